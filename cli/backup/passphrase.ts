@@ -16,10 +16,11 @@ const lengthMin = 12
 export const passphraseOptions = {
   'passphrase-file': {
     type: 'string',
+    path: 'file',
     requiresArg: true,
-    describe: `file with the passphrase of the private keys; or set ${fileVariable}, or ${variable}`
+    describe: `File with the passphrase of the private keys; or set ${fileVariable}, or ${variable}`
   },
-  'ask-passphrase': { type: 'boolean', describe: 'ask for the passphrase on the terminal' }
+  'ask-passphrase': { type: 'boolean', describe: 'Ask for the passphrase on the terminal' }
 } as const
 
 export interface PassphraseOptions {

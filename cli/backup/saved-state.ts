@@ -98,10 +98,10 @@ export async function reportBackup(
 
 /** For yargs. */
 export const restoreStateOptions = {
-  'without-keys': { type: 'boolean', describe: 'the passphrase is lost: names and published pinsets get new keys' },
+  'without-keys': { type: 'boolean', describe: 'If the passphrase is lost: give names and published pinsets new keys' },
   'bring-back-removed': {
     type: 'boolean',
-    describe: 'also restore tokens, deny rules, names and published pinsets that were removed from this cluster after the backup'
+    describe: 'Also restore tokens, deny rules, names and published pinsets that were removed from this cluster after the backup'
   }
 } as const
 

@@ -22,10 +22,11 @@ export const initCommand = command({
         type: 'string',
         array: true,
         default: [],
-        describe: 'Addresses of other peers, such as /ip4/10.0.0.1/tcp/9096/p2p/12D3Koo…, separated by commas or blanks'
+        describe: 'Addresses of other peers, such as /ip4/10.0.0.1/tcp/9096/p2p/12D3Koo…, separated by commas or spaces'
       })
       .option('join', {
         type: 'string',
+        path: 'file',
         nargs: 1,
         describe: 'File with an invitation, or - for stdin: the peer joins that cluster at its first start [default: $FLOTILLA_INVITATION]'
       })
@@ -44,7 +45,7 @@ export const initCommand = command({
       .hide('host')
       .epilogue(
         'The folder is $FLOTILLA_PATH, else $IPFS_CLUSTER_PATH, else ~/.flotilla. The values of CLUSTER_* variables are written to the file. ' +
-          'All peers of a cluster have the same secret. The first init makes one. The others get it with an invitation, which ' +
+          'All peers of a cluster have the same secret. The first init generates it. The others get it with an invitation, which ' +
           '"flotilla peers add" prints, or in the variable CLUSTER_SECRET.'
       ),
   async handler({ json, force, peers, join, profile, consensus: wanted = 'raft' }) {
@@ -118,5 +119,5 @@ async function hasSecretOf({ secret }: Invitation, folder: string): Promise<bool
 function addressesOf(words: readonly string[]): readonly Multiaddr[] {
   const addresses = peerAddresses.fromText(words.map(withoutQuotes).join(','))
   if (addresses !== undefined) return addresses
-  throw invalid('--peers takes addresses such as /ip4/10.0.0.1/tcp/9096/p2p/12D3Koo…, separated by commas or blanks')
+  throw invalid('--peers takes addresses such as /ip4/10.0.0.1/tcp/9096/p2p/12D3Koo…, separated by commas or spaces')
 }

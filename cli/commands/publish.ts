@@ -61,7 +61,7 @@ export function followersOf({ copies }: Pick<Publication, 'copies'>): string {
 
 const removeCommand = command({
   command: 'rm <name>',
-  describe: 'End a published pinset, and its link for good; all pins stay, also those of followers',
+  describe: 'Stop publishing a pinset; its link stops working, and all pins stay, at followers too',
   builder: parser => parser.positional('name', { type: 'string', demandOption: true, describe: 'Name of the published pinset' }),
   async handler({ name, ...options }) {
     await using client = connect(options)
@@ -81,7 +81,7 @@ export const publishCommand = command({
         default: [],
         describe: 'Publish only pins with this metadata, as key=value'
       })
-      .option('names', { type: 'boolean', describe: 'Publish the names of the pins too; old lists stay readable for ever' })
+      .option('names', { type: 'boolean', describe: 'Publish the names of the pins too; old lists stay readable forever' })
       .option('address', {
         type: 'string',
         array: true,
@@ -91,10 +91,10 @@ export const publishCommand = command({
       })
       .command(listCommand)
       .command(removeCommand)
-      .example('$0 publish books --prefix books/', 'prints the line that a follower types')
+      .example('$0 publish books --prefix books/', 'prints the command for followers')
       .example('$0 publish ls', 'what followers hold')
       .epilogue(
-        'Followers ask for the list at the port of the gateway (api.gateway in service.json). If you publish a name again, the link stays, and so do the options that you leave out; but either of --prefix and --meta replaces both. --prefix "" means all pins, and --no-names ends --names.'
+        'Followers fetch the list from the gateway port (api.gateway in service.json). If you publish a name again, the link stays, and so do the options that you leave out; but either of --prefix and --meta replaces both. --prefix "" means all pins, and --no-names turns --names off.'
       ),
   async handler({ name, prefix, meta, names, address, ...options }) {
     if (name === undefined) throw invalid('which name? flotilla publish NAME, or "flotilla publish ls" for what is published')

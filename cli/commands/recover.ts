@@ -15,7 +15,7 @@ export const recoverCommand = command({
     parser
       .option('accept-data-loss', {
         type: 'string',
-        describe: 'Do it. The value is TERM/INDEX of the last log entry, which the command prints without this option'
+        describe: 'Confirm the recovery. The value is TERM/INDEX of the last log entry, which the command prints without this option'
       })
       // The CIDs are not declared as positionals, so yargs must not reject them as unknown commands.
       .strictCommands(false)

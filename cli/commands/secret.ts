@@ -63,7 +63,7 @@ const replaceCommand = command({
 
 const endOldCommand = command({
   command: 'end-old',
-  describe: 'End the old secret after "secret replace --keep-old"',
+  describe: 'Revoke the old secret after "secret replace --keep-old"',
   async handler(options) {
     await using client = connect(options)
     const status = await client.endOldSecret()

@@ -46,7 +46,7 @@ const unlimited = 'unlimited'
 
 const addCommand = command({
   command: 'add <name>',
-  describe: 'Make a token and print it; it is not shown again',
+  describe: 'Create a token and print it; it is not shown again',
   builder: parser =>
     parser
       .positional('name', { ...nameArgument, describe: 'Name of the token, in lists and on what it changes' })
@@ -56,9 +56,9 @@ const addCommand = command({
         type: 'string',
         describe: 'Validity, such as 12h, 90d or 6mo, or its last day (2027-05-11) [default: until "token rm"]'
       })
-      .option('max-pins', { type: 'number', describe: 'Most pins under the prefix' })
-      .option('max-bytes', { type: 'string', describe: 'Most bytes of these pins, such as 10GB' })
-      .option('max-copies', { type: 'number', describe: 'Most copies of each pin' })
+      .option('max-pins', { type: 'number', describe: 'Maximum number of pins under the prefix' })
+      .option('max-bytes', { type: 'string', describe: 'Maximum total size of these pins, such as 10GB' })
+      .option('max-copies', { type: 'number', describe: 'Maximum number of copies of each pin' })
       .example('$0 token add site --prefix site/ --for 90d --max-pins 1000', 'a token for one customer')
       .epilogue(
         'All ports of all peers accept the token: as "Authorization: Bearer TOKEN", as the password of any user, and as the key of a pinning service. ' +
@@ -119,10 +119,10 @@ const editCommand = command({
       .positional('name', nameArgument)
       .option('may', { choices: rights, describe: 'What the token allows' })
       .option('for', { type: 'string', describe: `Validity from now on, such as 90d, or its last day (2027-05-11), or "${unlimited}"` })
-      .option('max-pins', { type: 'string', describe: `Most pins under the prefix, or "${unlimited}"` })
-      .option('max-bytes', { type: 'string', describe: `Most bytes of these pins, such as 10GB, or "${unlimited}"` })
-      .option('max-copies', { type: 'string', describe: `Most copies of each new pin, or "${unlimited}"` })
-      .option('end-grace', { type: 'boolean', describe: 'End the previous secret now, see "token rotate --grace"' })
+      .option('max-pins', { type: 'string', describe: `Maximum number of pins under the prefix, or "${unlimited}"` })
+      .option('max-bytes', { type: 'string', describe: `Maximum total size of these pins, such as 10GB, or "${unlimited}"` })
+      .option('max-copies', { type: 'string', describe: `Maximum number of copies of each new pin, or "${unlimited}"` })
+      .option('end-grace', { type: 'boolean', describe: 'Revoke the previous secret now; see "token rotate --grace"' })
       .example('$0 token edit site --for 1y --max-bytes 50GB --max-pins unlimited', 'a larger plan for another year'),
   async handler({ name, may, 'end-grace': endsGrace, ...options }) {
     requireTokenName(name)
@@ -151,11 +151,11 @@ const editCommand = command({
 
 const rotateCommand = command({
   command: 'rotate <name>',
-  describe: 'Give a token a new secret and print it; the previous one ends on all peers',
+  describe: 'Give a token a new secret and print it; the previous one is revoked on all peers',
   builder: parser =>
     parser.positional('name', nameArgument).option('grace', {
       type: 'string',
-      describe: 'Keep the previous secret valid for this long, such as 1h or 7d [default: end it now]'
+      describe: 'Keep the previous secret valid for this long, such as 1h or 7d [default: revoke it now]'
     }),
   async handler({ name, grace, ...options }) {
     requireTokenName(name)
@@ -173,7 +173,7 @@ const rotateCommand = command({
 
 const removeCommand = command({
   command: ['rm <name>', 'remove <name>'],
-  describe: 'End a token on all peers at once; by default its pins stay',
+  describe: 'Revoke a token on all peers at once; by default its pins stay',
   builder: parser =>
     parser
       .positional('name', nameArgument)
@@ -204,7 +204,7 @@ async function removeWithPins(
     const { warnings = [] } = await client.token(name)
     for await (const { pins, prefix } of client.removeCustomer(name, { isTrial: true })) {
       for (const warning of warnings) noteLine(`Warning: ${warning}`)
-      await confirm(`End the token ${name}, and remove its pins (${pins} under ${prefix})?`)
+      await confirm(`Revoke the token ${name}, and remove its pins (${pins} under ${prefix})?`)
     }
   }
   using progress = new ProgressLine()

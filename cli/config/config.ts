@@ -49,7 +49,7 @@ export const rows = {
       'secret',
       secret,
       null,
-      'Secret that all peers of a cluster share. A new peer needs it to join. "flotilla init" makes one.'
+      'Secret that all peers of a cluster share. A new peer needs it to join. "flotilla init" creates one.'
     ),
     leaveOnShutdown: row(
       'leave_on_shutdown',

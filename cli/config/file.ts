@@ -121,7 +121,7 @@ async function textOf(file: string): Promise<string> {
   try {
     return await readText(file)
   } catch (error) {
-    const hint = codeOf(error) === 'ENOENT' ? 'it does not exist, "flotilla init" makes one' : reasonOf(error, reasons)
+    const hint = codeOf(error) === 'ENOENT' ? 'it does not exist, "flotilla init" creates one' : reasonOf(error, reasons)
     throw cannotStart(`the configuration ${file} cannot be read: ${hint}`, error)
   }
 }

@@ -40,8 +40,8 @@ export const daemonCommand = command({
       .example('$0 daemon', 'a new peer founds a cluster; a member rejoins its own')
       .example('$0 daemon --bootstrap /ip4/10.0.0.1/tcp/9096', 'join the cluster of the peer at this address')
       .epilogue(
-        'The folder is $FLOTILLA_PATH, else $IPFS_CLUSTER_PATH, else ~/.flotilla; "flotilla init" makes it. Logs are JSON lines on stdout. ' +
-          'On SIGTERM and Ctrl-C it answers the running calls, and ends.'
+        'The folder is $FLOTILLA_PATH, else $IPFS_CLUSTER_PATH, else ~/.flotilla; "flotilla init" creates it. Logs are JSON lines on stdout. ' +
+          'On SIGTERM and Ctrl-C it finishes running requests, and exits.'
       ),
   // Addresses are parsed first, so that a usage error is reported before anything is read or locked.
   handler: async ({ bootstrap }) => runDaemon({ bootstrap: bootstrap.flatMap(addressesIn) })

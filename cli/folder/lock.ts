@@ -187,7 +187,7 @@ function textOf(file: string): string | undefined {
 const reasons: Readonly<Record<string, string>> = {
   EACCES: 'this user may not write there',
   EPERM: 'this user may not write there',
-  ENOENT: 'it does not exist, "flotilla init" makes it',
+  ENOENT: 'it does not exist, "flotilla init" creates it',
   ENOTDIR: 'it is a file',
   EROFS: 'the file system is read-only'
 }

@@ -25,6 +25,7 @@ interface ListOptions {
 
 const folderOption = {
   type: 'string',
+  path: 'folder',
   describe: 'Folder of the follower [default: $FLOTILLA_FOLLOW_PATH or ~/.flotilla-follow]'
 } as const
 
@@ -65,7 +66,7 @@ async function changeOne(folder: string, name: string, change: (follow: WantedFo
 
 const removeCommand = command({
   command: ['rm <name>', 'remove <name>'],
-  describe: 'End following; the pins stay as your own, or go with --remove',
+  describe: 'Stop following; the pins stay as your own, unless you add --remove',
   builder: parser =>
     parser
       .positional('name', { type: 'string', demandOption: true, describe: 'Name from "follow ls"' })
@@ -75,7 +76,7 @@ const removeCommand = command({
     const folder = followFolder(dir)
     await changeOne(folder, name, () => ({ end: remove ? 'remove' : 'keep' }))
     if ((await lockOwnerOf(folder)) === undefined)
-      noteLine('The follower does not run: "flotilla follow" carries it out, and ends if nothing else is followed.')
+      noteLine('The follower is not running: "flotilla follow" carries it out, and ends if nothing else is followed.')
     if (remove)
       noteLine(
         'Kubo frees the space at its next garbage collection. "ipfs repo gc" does that now: it removes all blocks that no pin and no file of yours needs.'
@@ -86,10 +87,10 @@ const removeCommand = command({
 export const followCommand = command({
   builder: parser =>
     withPositional(parser)
-      .positional('link', { type: 'string', describe: 'Link from the publisher, or its domain; without it, goes on with what is followed' })
-      .option('space', { type: 'string', describe: 'Space that you give, such as 200GB' })
+      .positional('link', { type: 'string', describe: 'Link from the publisher, or its domain; without it, resumes all that you follow' })
+      .option('space', { type: 'string', describe: 'Disk space to contribute, such as 200GB' })
       .option('name', { type: 'string', describe: 'Your name for it [default: from the link]' })
-      .option('hours', { type: 'string', describe: 'Fetch only in these hours, such as 22:00-06:00; "always" ends that' })
+      .option('hours', { type: 'string', describe: 'Fetch only in these hours, such as 22:00-06:00; "always" removes the limit' })
       .option('except', {
         type: 'string',
         array: true,
@@ -101,19 +102,19 @@ export const followCommand = command({
       .option('dir', folderOption)
       .hide('host')
       .command(listCommand)
-      .command(changing('pause', 'Fetch nothing more until "follow resume"; what is there stays', () => ({ isPaused: true }), 'Paused.'))
-      .command(changing('resume', 'Go on after "follow pause"', () => ({ isPaused: false }), 'It goes on.'))
+      .command(changing('pause', 'Stop fetching until "follow resume"; existing pins stay', () => ({ isPaused: true }), 'Paused.'))
+      .command(changing('resume', 'Resume fetching after "follow pause"', () => ({ isPaused: false }), 'Resumed.'))
       .command(
         changing(
           'tidy',
-          'Remove pins that the publisher has taken off the list, if there are many at once',
+          'Confirm a mass removal: unpin what the publisher has taken off the list',
           () => ({ confirmedAt: Date.now() }),
           'They are being removed.'
         )
       )
       .command(removeCommand)
-      .example('$0 follow k51…@archive.example:9098 --space 200GB', 'runs until Ctrl-C; the next start goes on')
-      .example('$0 follow', 'go on with all that is followed, for a service manager')
+      .example('$0 follow k51…@archive.example:9098 --space 200GB', 'runs until Ctrl-C; the next start resumes')
+      .example('$0 follow', 'resume all that you follow, as in a service unit')
       .example('$0 follow ls', 'what you hold, and for whom')
       .epilogue(
         'Login at a Kubo with API.Authorizations: FLOTILLA_KUBO_AUTH=basic:user:password or bearer:token, or user:password@ in the URL of --kubo.'

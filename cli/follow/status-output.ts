@@ -21,7 +21,7 @@ export function printStatus(config: FollowConfig, status: WrittenStatus | undefi
   if (config.follows.length === 0) return noteLine('You follow nothing: flotilla follow LINK --space 200GB, with the link from a publisher')
   if (!isRunning) {
     const since = status === undefined ? '' : `, and this is what it knew ${ago(status.writtenAt)}`
-    printLine(`The follower does not run${since}. What you hold stays in your Kubo; "flotilla follow" goes on.`)
+    printLine(`The follower is not running${since}. What you hold stays in your Kubo; "flotilla follow" resumes it.`)
   }
   if (status?.kuboError) printLine(`Your Kubo does not answer: ${status.kuboError}`)
   if (status?.kuboWarning) printLine(status.kuboWarning)

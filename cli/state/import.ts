@@ -36,7 +36,7 @@ export const importCommand = command({
   describe: 'Import pins from a file, a running cluster, a Kubo or a pinning service',
   builder: parser =>
     parser
-      .option('file', { type: 'string', nargs: 1, describe: 'File to read; - is stdin [default: stdin]' })
+      .option('file', { type: 'string', path: 'file', nargs: 1, describe: 'File to read; - is stdin [default: stdin]' })
       .option('from', {
         type: 'string',
         nargs: 1,
@@ -50,7 +50,11 @@ export const importCommand = command({
         nargs: 1,
         describe: 'URL of an HTTP gateway from which this command fetches the content; can be repeated'
       })
-      .option('content-timeout', { type: 'string', nargs: 1, describe: 'How long to wait for a silent gateway [default: 30s]' })
+      .option('content-timeout', {
+        type: 'string',
+        nargs: 1,
+        describe: 'How long to wait for a gateway that does not respond [default: 30s]'
+      })
       .option('dry-run', { type: 'boolean', default: false, describe: 'Show what would change, and change nothing' })
       .option('offline', {
         type: 'boolean',
@@ -78,7 +82,7 @@ export const importCommand = command({
       .example('$0 state import --from http://127.0.0.1:5001', 'the pins of a Kubo, with their names')
       .example(
         '$0 state import --file pins.csv --content-from https://gateway.example',
-        'the pins with their content, from a host that closes'
+        'the pins with their content, from a hosting service that is shutting down'
       )
       .epilogue(
         'A file can be an export, JSON, a list with one CID a line, the output of "ipfs pin ls --names", or a table with the columns cid and name; ' +

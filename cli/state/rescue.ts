@@ -69,7 +69,7 @@ export class Rescue implements AsyncDisposable {
       }
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error
-      const message = `${error.message} (after ${counted(tally.pins, 'pin')}: solve the problem and run it again, which goes on from there)`
+      const message = `${error.message} (after ${counted(tally.pins, 'pin')}: solve the problem and run it again to resume)`
       throw new ClusterError(error.fault, message, { cause: error })
     } finally {
       this.#line.clear()

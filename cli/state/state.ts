@@ -19,10 +19,10 @@ import { importCommand } from './import.ts'
 
 const exportCommand = command({
   command: 'export',
-  describe: 'Write all pins, one JSON document a line',
+  describe: 'Write all pins, one JSON document per line',
   builder: parser =>
     parser
-      .option('file', { type: 'string', nargs: 1, describe: 'File to write, whole or not at all; - is stdout [default: stdout]' })
+      .option('file', { type: 'string', path: 'file', nargs: 1, describe: 'File to write atomically; - is stdout [default: stdout]' })
       .option('offline', { type: 'boolean', default: false, describe: 'Read the folder of a stopped peer' })
       .option('consistency', {
         choices: ['local', 'linearizable'] as const,

@@ -42,11 +42,12 @@ interface UpOptions extends CommonOptions {
 export const upCommand = command({
   builder: parser =>
     parser
-      .option('peers', { type: 'number', default: 3, describe: 'How many peers, each with a Kubo of its own (1 to 9)' })
+      .option('peers', { type: 'number', default: 3, describe: 'Number of peers, each with its own Kubo (1 to 9)' })
       .option('dir', {
         type: 'string',
+        path: 'folder',
         default: '.flotilla',
-        describe: 'Folder for everything; start again with it and all pins are there'
+        describe: 'Data folder; pins survive a restart with the same folder'
       })
       .option('base-port', {
         type: 'number',
@@ -56,22 +57,22 @@ export const upCommand = command({
       })
       .option('ipfs', {
         type: 'string',
+        path: 'file',
         describe: 'Path of the Kubo program. Default: $KUBO_BIN, ipfs on PATH, or an official build that is fetched once'
       })
       .option('build-kubo', {
         type: 'boolean',
         default: false,
-        describe:
-          'If there is no Kubo, build it from source with Go, which takes minutes. Otherwise a small IPFS node of flotilla stands in'
+        describe: 'If there is no Kubo, build it from source with Go, which takes minutes. Otherwise a small built-in IPFS node is used'
       })
       .option('consensus', {
         choices: ['raft', 'etcd'] as const,
-        describe: 'How the peers agree: among themselves, or by an etcd that is started, too. Default: as in the folder, else raft'
+        describe: 'Consensus engine; for etcd, a server is started too. Default: as in the folder, else raft'
       })
       .option('open', { type: 'boolean', default: false, describe: 'Open the dashboard in the browser when all peers are ready' })
       .hide('host')
       .example('$0 up', 'three peers on ports 9094 to 9121')
-      .example('$0 up --dir other --base-port 20000', 'a second cluster beside it')
+      .example('$0 up --dir other --base-port 20000', 'a second cluster on the same machine')
       .epilogue(
         'Runs until Ctrl-C. With --json it prints one line when all are ready. A process that dies is reported, not restarted; each peer ' +
           'can be started alone: FLOTILLA_PATH=.flotilla/peer-1 flotilla daemon.'
@@ -155,7 +156,7 @@ async function start(
   tasks.push(download)
   if (kubo === null) {
     say(`Using flotilla's built-in IPFS node. It is for a first try on this machine alone, and slower than Kubo.`)
-    say('To go on with Kubo, install it and start this again: all pins move into it.')
+    say('To switch to Kubo, install it and start this again: all pins move into it.')
   }
   say(`starting ${counted(layouts.length, 'peer')} in ${options.dir} …`)
   const identities = await prepare(layouts, consensus)

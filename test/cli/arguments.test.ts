@@ -115,3 +115,15 @@ test('the sizes of the heap go by the command, not by a value that looks like on
   for (const line of ['pin add --name backup', '--host=h add daemon', '--host backup id', 'name import'])
     assert.ok(!(await isSized(line)), line)
 })
+
+test('--wait without a value waits, and leaves the next word alone', async () => {
+  const waitOf = (...words: string[]) =>
+    commandLine(words, '')
+      // Stops before the command runs.
+      .middleware(({ wait }) => Promise.reject({ wait }))
+      .parseAsync()
+      .catch(({ wait }) => wait)
+  assert.equal(await waitOf('peers', 'balance', '--wait'), true)
+  assert.equal(await waitOf('pin', 'add', '--wait', a), 'min')
+  assert.equal(await waitOf('pin', 'add', '--wait=all', a), 'all')
+})

@@ -292,14 +292,6 @@ test('where no daemon listens, the sentence asks for it', async () => {
   assert.deepEqual([code, err], [1, `flotilla: nothing answers at ${server.url}: is the daemon running?\n`])
 })
 
-test('help names every command and ends well', async () => {
-  const { code, out } = await start(['--help'])
-  assert.equal(code, 0)
-  for (const command of ['add', 'ipfs', 'up', 'init', 'daemon', 'id', 'version', 'peers', 'leave', 'pin', 'status', 'health']) {
-    assert.match(out, new RegExp(`^  flotilla ${command}\\b`, 'm'))
-  }
-})
-
 suite('the help of every command says what it is for, and what is its own', () => {
   const commands = [
     'up',

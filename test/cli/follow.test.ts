@@ -70,6 +70,7 @@ test('a size may have a blank before its unit', () => {
   const joined = (line: string) => withWholeSizes(line.split(' ')).join(' ')
   assert.equal(joined('follow x --space 200 GB --name b'), 'follow x --space 200GB --name b')
   assert.equal(joined('token add a --max-bytes=1.5 TiB'), 'token add a --max-bytes=1.5TiB')
+  assert.equal(joined('backup create b --limit-rate 10 MB/s'), 'backup create b --limit-rate 10MB/s')
   for (const line of ['follow --space 200 books', 'follow --space 2GB b', 'add -- --space 1 GB']) assert.equal(joined(line), line)
 })
 

@@ -172,7 +172,7 @@ test('a key goes into a private file and never to a terminal, and brings a remov
   const file = join(cluster.dir, 'moving.key')
   const line = `flotilla name export moving -; flotilla name export moving ${file}; flotilla name rm moving --delete-key`
   const seen = await answeredOnTerminal(cluster.peer(0).rest, line, 'y')
-  assert.match(seen, /^flotilla: a key is not printed to a terminal.*\n.*\n.*key is deleted for good.*y\nmoving is removed/)
+  assert.match(seen, /^flotilla: a key is not printed to a terminal.*\n.*\n.*key is deleted permanently.*y\nmoving is removed/)
   assert.equal((await stat(file)).mode & 0o777, 0o600)
   assert.match((await flotilla('name', 'export', 'moving', file)).err, /exists/)
   const { out, err } = await flotilla('name', 'import', 'moved', file, '--sequence', '5000')

@@ -126,7 +126,7 @@ describe('mistakes', () => {
     }
     const { code, said } = await flotilla(['daemon'], { FLOTILLA_PATH: join(folder, 'nowhere') })
     assert.equal(code, 1)
-    assert.match(said, /does not exist, "flotilla init" makes one/)
+    assert.match(said, /does not exist, "flotilla init" creates one/)
   })
 
   test('init does not overwrite', async () => {

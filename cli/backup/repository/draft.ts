@@ -145,7 +145,7 @@ export class Draft {
   async #requireNoLoss(): Promise<Set<string>> {
     const { target } = this.#parts
     const now = await readCatalog(target, { signal: this.#settings.signal })
-    const again = 'no snapshot was made. Run the command again; it goes on with the blocks that are there'
+    const again = 'no snapshot was made. Run the command again; it reuses the blocks that are stored'
     if (!new Set(now.losses).isSubsetOf(new Set(this.#catalog.losses)))
       throw refused(`${target.location} was pruned or found damaged during this backup: ${again}`)
     const gone = [...standingPacks(this.#catalog.packs), ...this.#packs.stored].find(name => now.packs.get(name)?.file === undefined)

@@ -18,6 +18,7 @@ export const addCommand = command({
       parser
         .positional('paths', {
           type: 'string',
+          path: 'file',
           array: true,
           demandOption: true,
           describe: 'Files, folders or web addresses, or - for a file on stdin; each becomes a pin with the same options'
@@ -27,7 +28,7 @@ export const addCommand = command({
           type: 'boolean',
           alias: 'H',
           default: false,
-          describe: 'Include files in folders whose names begin with a dot'
+          describe: 'Include files whose names begin with a dot'
         })
         .option('wrap-with-directory', {
           type: 'boolean',

@@ -18,7 +18,7 @@ export const createCommand = command({
   describe: 'Save the content, the pins, tokens, names, published pinsets and deny rules',
   builder: parser =>
     withTransfer(parser)
-      .example('$0 backup create /mnt/backup --passphrase-file pass.txt', 'stores only new blocks; goes on where it was interrupted')
+      .example('$0 backup create /mnt/backup --passphrase-file pass.txt', 'stores only new blocks; resumes after an interruption')
       .example('$0 backup create s3://bucket/ann --prefix ann/', 'the pins of one customer')
       .epilogue(
         'Content is not encrypted. The exit code is 3 if the snapshot was made, but lacks the content of some pins, which are named.'

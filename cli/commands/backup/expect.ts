@@ -12,10 +12,10 @@ export const expectCommand = command({
       .positional('within', {
         type: 'string',
         demandOption: true,
-        describe: 'a duration, such as 8d for weekly backups, or never; at first it is 2d',
+        describe: 'A duration, such as 8d for weekly backups, or never (initially 2d)',
         coerce: (text: string) => ({ ms: text === 'never' ? null : parseDurationOption(text) })
       })
-      .example('flotilla backup expect never', 'backups have ended on purpose'),
+      .example('$0 backup expect never', 'after you have stopped making backups'),
   async handler({ within: { ms }, ...options }) {
     await using client = connect(options)
     await client.expectBackups(ms)

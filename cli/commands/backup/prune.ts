@@ -20,7 +20,7 @@ export const pruneCommand = command({
         nargs: 1,
         describe: 'A number of latest snapshots, or rules like last=3,daily=7,weekly=4,monthly=12; also hourly and yearly'
       })
-      .option('remove', { type: 'string', array: true, nargs: 1, describe: 'A snapshot to remove, whatever --keep says' })
+      .option('remove', { type: 'string', array: true, nargs: 1, describe: 'A snapshot to remove, regardless of --keep' })
       .option('compact', {
         type: 'boolean',
         default: false,
@@ -30,7 +30,7 @@ export const pruneCommand = command({
       .option('yes', yesOption)
       .example('$0 backup prune /mnt/backup --keep daily=7,monthly=12', 'the last snapshot of each of 7 days and 12 months')
       .epilogue(
-        'Periods are those of UTC, and count only if they have a snapshot. Each cluster and each prefix is counted by itself. ' +
+        'Periods are in UTC, and count only if they have a snapshot. Each cluster and each prefix is counted separately. ' +
           'Snapshots that are not complete never push out complete ones.'
       ),
   async handler({ target, keep, remove = [], compact, dryRun, yes, json }) {
@@ -70,7 +70,7 @@ function printPlan({ kept, resumableBytes }: PrunePlan, snapshots: readonly Snap
   })
   if (rows.length > 0) printLines(tableOf(['SNAPSHOT', 'TIME', ...(hasPrefixes ? ['PREFIX'] : []), 'STATE', 'PLAN'], rows))
   if (resumableBytes > 0)
-    noteLine(`${sizeOf(resumableBytes)} of an interrupted create stay, so that the next one can go on; --compact removes them.`)
+    noteLine(`${sizeOf(resumableBytes)} of an interrupted create stay, so that the next one can resume; --compact removes them.`)
 }
 
 function planJson({ kept, removed, unused, rewritten, freedBytes, resumableBytes }: PrunePlan, isDryRun: boolean) {

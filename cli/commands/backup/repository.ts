@@ -10,6 +10,7 @@ import { Failed, noteLine, ProgressLine } from '../../output.ts'
 export function withTarget<Options>(parser: Argv<Options>) {
   return parser.positional('target', {
     type: 'string',
+    path: 'folder',
     demandOption: true,
     describe: 'A folder, or s3://bucket/path with the AWS_* variables',
     coerce: plainTarget

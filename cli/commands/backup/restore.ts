@@ -12,7 +12,7 @@ import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
 export const restoreCommand = command({
   command: 'restore <target>',
-  describe: 'Bring a snapshot back into an empty or a running cluster, and take nothing away',
+  describe: 'Restore a snapshot into an empty or a running cluster; nothing is removed',
   builder: parser =>
     withTransfer(parser)
       .option('cid', {
@@ -23,16 +23,20 @@ export const restoreCommand = command({
       })
       .option('at', { type: 'string', nargs: 1, describe: 'The latest snapshot up to this time, date or age, such as 2026-05-11 or 3d' })
       .option('snapshot', { type: 'string', nargs: 1, describe: 'The snapshot with this id [default: the latest]' })
-      .option('dry-run', { type: 'boolean', default: false, describe: 'Show what would be restored, by the index, and change nothing' })
+      .option('dry-run', {
+        type: 'boolean',
+        default: false,
+        describe: 'Show what would be restored, according to the index, and change nothing'
+      })
       .option('pin-incomplete', {
         type: 'boolean',
         default: false,
-        describe: 'Also make pins whose content the backup lacks, so that the Kubos search the network for it'
+        describe: 'Also create pins whose content the backup lacks, so that the Kubos search the network for it'
       })
       .options(restoreStateOptions)
-      .example('$0 backup restore /mnt/backup --passphrase-file pass.txt', 'everything; goes on where it was interrupted')
+      .example('$0 backup restore /mnt/backup --passphrase-file pass.txt', 'everything; resumes after an interruption')
       .example('$0 backup restore /mnt/backup --prefix ann/ --at 2026-05-11', 'what one customer had on that day')
-      .epilogue('A pin counts as restored when a Kubo has pinned it whole. The exit code is 3 if some are not, which are named.'),
+      .epilogue('A pin counts as restored when a Kubo has pinned all of it. If some are not, they are listed, and the exit code is 3.'),
   async handler(options) {
     const { target, json, prefix = '', snapshot: id, dryRun: isTrial, pinIncomplete: pinsIncomplete } = options
     if (id !== undefined && options.at !== undefined) throw invalid('--at and --snapshot exclude each other: give one of them')

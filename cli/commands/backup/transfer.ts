@@ -11,7 +11,7 @@ import { withTarget } from './repository.ts'
 export function withTransfer<Options>(parser: Argv<Options>) {
   return withTarget(parser)
     .option('prefix', { type: 'string', nargs: 1, describe: 'Only pins, tokens and names that begin with this', coerce: parsePrefix })
-    .option('limit-rate', { type: 'string', nargs: 1, describe: 'Bytes of content a second, such as 10MB', coerce: parseRate })
+    .option('limit-rate', { type: 'string', nargs: 1, describe: 'Maximum bytes of content per second, such as 10MB', coerce: parseRate })
     .options(passphraseOptions)
 }
 

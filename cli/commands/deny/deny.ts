@@ -22,7 +22,7 @@ const namedMax = 10
 
 const listCommand = command({
   command: ['ls [targets..]', 'list [targets..]'],
-  describe: 'List the deny rules, the newest first, and where blocks are still left',
+  describe: 'List the deny rules, the newest first, and the peers that still have blocks',
   builder: parser =>
     parser
       .positional('targets', { ...targetsOption, describe: 'Only the rules for these CIDs or addresses; - reads a list from stdin' })

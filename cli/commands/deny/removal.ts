@@ -24,7 +24,7 @@ export async function awaitRemoval(
     const open = new Set(rules.flatMap(({ peers }) => peers.filter(({ state }) => isOpen(state)).map(({ peerName }) => peerName)))
     const leftMs = endMs - performance.now()
     if (open.size === 0 || leftMs <= 0) return rules
-    progress.show(`removing the blocks; Ctrl-C only ends the waiting for ${[...open].join(', ')}`)
+    progress.show(`removing the blocks; Ctrl-C only stops waiting for ${[...open].join(', ')}`)
     await new Promise(resolve => setTimeout(resolve, Math.min(leftMs, 2_000, 250 * polls)))
   }
 }
@@ -74,7 +74,9 @@ export class RemovalReport {
           ]
     )
     const isOpen = this.#states.has('pending') || this.#states.has('unknown')
-    const outlook = isOpen ? ['The peers go on by themselves, also one that is down now. "flotilla deny ls" shows how far they are.'] : []
+    const outlook = isOpen
+      ? ['The peers continue in the background, including any that is down now. "flotilla deny ls" shows the progress.']
+      : []
     return [...tableOf(['PEER', 'BLOCKS'], rows), ...advice, ...outlook]
   }
 

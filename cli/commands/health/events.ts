@@ -12,7 +12,7 @@ export const eventsCommand = command({
   builder: parser =>
     parser
       .option('follow', { type: 'boolean', default: false, describe: 'Print new events as they come, until Ctrl-C' })
-      .option('limit', { type: 'number', describe: 'Print only the newest ones' })
+      .option('limit', { type: 'number', describe: 'Maximum number of events to list, the newest ones' })
       .option('before', {
         type: 'string',
         describe: 'Print only events before a time (2026-05-11 10:17:41 UTC), a date, a duration before now (2h), or the event with this id'

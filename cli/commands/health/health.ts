@@ -32,7 +32,7 @@ export const healthCommand = command({
         type: 'boolean',
         default: false,
         global: false,
-        describe: 'Only send a test message to flotilla.notify_url, as the configuration of this folder has it'
+        describe: 'Only send a test message to flotilla.notify_url, from the configuration in this folder'
       })
       .command(metricsCommand)
       .command(alertsCommand)

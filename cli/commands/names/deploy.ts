@@ -25,11 +25,11 @@ export const deployCommand = command({
   builder: parser =>
     withSettings(
       parser
-        .positional('folder', { type: 'string', demandOption: true, describe: 'The built site, or a single file' })
+        .positional('folder', { type: 'string', path: 'file', demandOption: true, describe: 'The built site, or a single file' })
         .option('name', { ...nameArgument, describe: 'Label of the name, such as books; the first deploy creates it' })
         .option('message', messageOption)
     )
-      .option('hidden', { type: 'boolean', alias: 'H', default: false, describe: 'Include names that begin with a dot' })
+      .option('hidden', { type: 'boolean', alias: 'H', default: false, describe: 'Include files whose names begin with a dot' })
       .option('follow-links', { type: 'boolean', default: false, describe: 'Also follow symbolic links that lead out of the folder' })
       .example('$0 deploy ./dist --name books --domain books.example', 'also prints the DNS records to set')
       .epilogue(

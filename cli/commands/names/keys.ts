@@ -27,12 +27,17 @@ export const importCommand = command({
     withSettings(
       parser
         .positional('name', nameArgument)
-        .positional('file', { type: 'string', demandOption: true, describe: 'What "ipfs key export" has written; - reads it from stdin' })
+        .positional('file', {
+          type: 'string',
+          path: 'file',
+          demandOption: true,
+          describe: 'A key file from "ipfs key export"; - reads it from stdin'
+        })
         .option('sequence', { type: 'number', describe: 'The last sequence number that the key has signed [default: it is looked up]' })
     )
       .example('$0 name import books books.key', 'after "ipfs key export books" on the old machine')
       .epilogue(
-        'The name has no version until the next deploy or "name set". Remove the key from the old Kubo, or that may take the name back.'
+        'The name has no version until the next deploy or "name set". Remove the key from the old Kubo, or it may publish over your records.'
       ),
   async handler(options) {
     const label = labelOf(options.name)
@@ -55,8 +60,12 @@ export const exportCommand = command({
   builder: parser =>
     parser
       .positional('name', nameArgument)
-      .positional('file', { type: 'string', describe: 'A new file, which only you can read; - writes to a pipe [default: NAME.key]' })
-      .epilogue('Anybody who has the key can change the name. The cluster goes on publishing it until "name rm".'),
+      .positional('file', {
+        type: 'string',
+        path: 'file',
+        describe: 'A new file, which only you can read; - writes to a pipe [default: NAME.key]'
+      })
+      .epilogue('Anyone with the key can change the name. The cluster keeps publishing it until "name rm".'),
   async handler(options) {
     const label = labelOf(options.name)
     const { file = `${label.replace(/[^\w.-]/g, '-')}.key` } = options
@@ -70,7 +79,7 @@ export const exportCommand = command({
       throw codeOf(error) === 'EEXIST' ? exists : refused(`cannot write to ${file}: ${reasonOf(error, reasons)}`)
     })
     if (options.json) printJson({ file })
-    else printLine(`${file} has the key of ${label}. Anybody who reads it can change the name.`)
+    else printLine(`${file} has the key of ${label}. Anyone who reads it can change the name.`)
   }
 })
 

@@ -24,7 +24,7 @@ const listCommand = command({
     await using client = connect(options)
     const names = await Array.fromAsync(client.names({ withRemoved: options.removed }))
     if (options.json) for (const name of names) printJson(nameJson.write(name))
-    else if (names.length === 0) noteLine('There are no names: "flotilla deploy" makes one.')
+    else if (names.length === 0) noteLine('There are no names: "flotilla deploy" creates one.')
     else printLines(tableOf(['NAME', 'VERSION', 'MADE', 'CID', 'IPNS', 'DOMAINS'], names.map(rowOf)))
   }
 })
@@ -103,7 +103,11 @@ const removeCommand = command({
   builder: parser =>
     parser
       .positional('name', nameArgument)
-      .option('delete-key', { type: 'boolean', default: false, describe: 'Also delete the key for good, also of a name removed earlier' })
+      .option('delete-key', {
+        type: 'boolean',
+        default: false,
+        describe: 'Also delete the key permanently; works on a name that was removed earlier'
+      })
       .option('yes', yesOption)
       .epilogue('Without --delete-key the cluster keeps the key, so a later deploy under the same label has the same IPNS name.'),
   async handler({ name: given, deleteKey: forgetsKey, yes, ...options }) {
@@ -123,16 +127,16 @@ const removeCommand = command({
 
 const trackCommand = command({
   command: 'track <source>',
-  describe: "Pin each new version of somebody else's name",
+  describe: 'Pin each new version of an external IPNS name or DNSLink',
   builder: parser =>
     withSettings(
       parser
         .positional('source', { type: 'string', demandOption: true, describe: '/ipns/KEY, or a domain with a DNSLink' })
         .option('name', { type: 'string', describe: 'Label under which it is kept [default: the domain, or the end of the key]' })
-        .option('max-bytes', { type: 'string', describe: `Larger versions are not pinned [at first: ${sizeOf(defaultTrackedBytes)}]` })
+        .option('max-bytes', { type: 'string', describe: `Larger versions are not pinned (initially ${sizeOf(defaultTrackedBytes)})` })
     )
       .example('$0 name track docs.ipfs.tech --max-bytes 2GB', 'a mirror of that site')
-      .epilogue('The old version stays until the new one has its copies. "name rm" ends the tracking.'),
+      .epilogue('The old version stays until the new one has its copies. "name rm" stops tracking.'),
   async handler(options) {
     const source = sourceOf(options.source)
     const [, , root = ''] = source.split('/')
@@ -193,7 +197,7 @@ function settingRows({
 
 /** @param name `null` if it was removed before */
 function removalQuestion(name: Name | null, { label, forgetsKey }: { readonly label: string; readonly forgetsKey: boolean }): string {
-  const lost = 'Its key is deleted for good: unless you have exported it, nobody can change this IPNS name again.'
+  const lost = 'Its key is deleted permanently: unless you have exported it, nobody can change this IPNS name again.'
   if (name === null) return `${label} is not served. ${lost} Delete it?`
   const key = name.id === null ? '' : forgetsKey ? ` ${lost}` : ' Its key is kept.'
   const domains = name.domains.length > 0 ? ` (${name.domains.join(', ')})` : ''

@@ -18,7 +18,7 @@ export const messageOption = { type: 'string', alias: 'm', describe: 'A note for
 export function withSettings<T>(parser: Argv<T>) {
   return parser
     .option('domain', { type: 'string', array: true, nargs: 1, describe: 'Serve it under this domain too; can be repeated' })
-    .option('keep', { type: 'number', describe: `Versions that stay pinned, from now on [at first: ${defaultKeep}]` })
+    .option('keep', { type: 'number', describe: `Number of versions to keep pinned (initially ${defaultKeep})` })
     .option('replication-min', { type: 'number', alias: 'rmin', describe: 'Minimum number of copies of new versions; -1 means every peer' })
     .option('replication-max', { type: 'number', alias: 'rmax', describe: 'Maximum number of copies of new versions; -1 means every peer' })
 }

@@ -55,7 +55,7 @@ function recordLines(records: readonly DnsRecord[]): readonly string[] {
   })
   const alias = records.find(({ type }) => type === 'CNAME')?.value?.slice(0, -1)
   return [
-    ...section('A domain opens once it has these DNS records. They stay the same for every version:', rows),
+    ...section('A domain works once it has these DNS records. They stay the same for every version:', rows),
     ...(alias ? [`At the top of a zone, which can have no CNAME, copy the A and AAAA records of ${alias}.`] : [])
   ]
 }

@@ -15,18 +15,18 @@ const failuresMax = 60
 
 export const balanceCommand = command({
   command: 'balance',
-  describe: 'Move copies from full peers to empty ones, until all disks have the same share in use',
+  describe: 'Move copies from full peers to empty ones, until all disks are equally full',
   builder: parser =>
     parser
-      .option('dry-run', { type: 'boolean', default: false, describe: 'Only show the plan, or the balance that is running' })
+      .option('dry-run', { type: 'boolean', default: false, describe: 'Only show the plan, or the running balance' })
       .option('yes', yesOption)
-      .option('wait', { type: 'boolean', default: true, describe: 'Show progress until it ends; with --no-wait it goes on unwatched' })
+      .option('wait', { type: 'boolean', default: true, describe: 'Show progress until it is done; --no-wait returns at once' })
       .option('include-older', {
         type: 'boolean',
         default: false,
         describe: 'Also move pins of which it is not known whether they were placed by hand'
       })
-      .option('stop', { type: 'boolean', default: false, describe: 'Stop the balance that is running; what has moved stays' })
+      .option('stop', { type: 'boolean', default: false, describe: 'Stop the running balance; completed moves stay' })
       .example('$0 peers balance', 'after a peer with an empty disk has joined'),
   async handler({ 'dry-run': isDryRun, yes, wait, 'include-older': includesOlder, stop, ...options }) {
     if (stop && isDryRun) throw invalid('--stop has no dry run: leave out one of the two')
@@ -44,7 +44,7 @@ export const balanceCommand = command({
       status = await client.startBalance({ includesOlder })
     }
     if (wait && !isDryRun) {
-      if (!stop && !options.json) noteLine('The balance goes on without this command. "flotilla peers balance --stop" ends it.')
+      if (!stop && !options.json) noteLine('The balance continues in the background. "flotilla peers balance --stop" stops it.')
       status = await followed(client, status)
     }
     if (options.json) printJson(balanceStatusJson.write(status))

@@ -17,7 +17,7 @@ const duties: readonly { readonly name: string; readonly duty: MachineDuty; read
   {
     name: 'cordon',
     duty: 'cordoned',
-    describe: 'Assign no new pins to a peer; it keeps its present ones',
+    describe: 'Assign no new pins to a peer; it keeps those that it has',
     confirmation: 'gets no new pins until "flotilla peers uncordon"'
   },
   {
@@ -33,7 +33,12 @@ const duties: readonly { readonly name: string; readonly duty: MachineDuty; read
     describe: 'Put a peer into maintenance: its pins are not copied to others',
     confirmation: 'is in maintenance: its pins are not copied to others, and it gets no new ones'
   },
-  { name: 'uncordon', duty: 'full', describe: 'End cordon, drain or maintenance', confirmation: 'gets new pins again' }
+  {
+    name: 'uncordon',
+    duty: 'full',
+    describe: 'Return a peer to service after a cordon, drain or maintenance',
+    confirmation: 'gets new pins again'
+  }
 ]
 
 export const dutyCommands: readonly Command[] = duties.map(({ name, duty, describe, confirmation }) =>

@@ -25,7 +25,7 @@ export function withPinOptions<T>(parser: Argv<T>) {
     .option('allocations', {
       type: 'string',
       alias: 'allocs',
-      describe: 'Peers that should hold the copies: names or ids, separated by commas. A peer that cannot is replaced by another'
+      describe: 'Peers that should hold the copies: names or ids, separated by commas. An unavailable or full peer is replaced by another'
     })
 }
 

@@ -23,7 +23,7 @@ import { printAgreed, waitAndPrint, waitOption, warnIfNotAllocated } from './wai
 
 const addCommand = command({
   command: 'add <targets..>',
-  describe: 'Pin CIDs, or the present content of paths',
+  describe: 'Pin CIDs, or the current content of paths',
   builder: parser =>
     withPinOptions(
       parser.positional('targets', {
@@ -43,7 +43,7 @@ const addCommand = command({
       .example('$0 pin add --rmin 2 --rmax 2 --allocations peer-a,peer-b bafybei…', 'two copies on chosen peers')
       .example('$0 pin add --wait --rmin 2 --rmax 3 /ipns/docs.ipfs.tech', 'returns when there are two copies')
       .example('$0 pin add - < cids.txt', 'a list of CIDs; "state import" is faster, and also reads names')
-      .example('$0 pin add --wait=all --meta owner=ann bafybei…', 'returns when there are all copies'),
+      .example('$0 pin add --wait=all --meta owner=ann bafybei…', 'returns when all copies are complete'),
   async handler(options) {
     const wanted = { ...pinOptionsOf(options), ...(options.mode && { mode: options.mode }) }
     await using input = await inputItems(options.targets, { parseArgument: typedTarget, parseList: targetsInFile })
@@ -91,7 +91,7 @@ const listCommand = command({
       .option('name-prefix', { type: 'string', alias: 'prefix', describe: 'Only pins whose names begin with this text, sorted by name' })
       .option('search', {
         type: 'string',
-        describe: 'Only pins with this text anywhere in their names; capital and small letters are the same'
+        describe: 'Only pins with this text anywhere in their names; case-insensitive'
       })
       .conflicts('search', ['name', 'name-prefix'])
       .option('since', { type: 'string', alias: 'after', describe: `Only pins added at this time or later: ${pastTimeFormats}` })
@@ -101,7 +101,7 @@ const listCommand = command({
         describe: 'Only pins added at this time or earlier; the same formats as --since'
       })
       .option('order', { choices: ['oldest', 'newest'] as const, describe: 'Sort by the time at which the pins were added' })
-      .option('limit', { type: 'number', describe: 'Largest number of pins to list' })
+      .option('limit', { type: 'number', describe: 'Maximum number of pins to list' })
       .example('$0 pin ls --order newest --limit 10', 'the latest ten pins'),
   async handler(options) {
     const filter = filterOf(options)

@@ -28,7 +28,7 @@ export const pinRequestsCommand = command({
 
 export const pinEditCommand = command({
   command: 'edit <cid>',
-  describe: 'Change one request for a CID; it keeps what is not given',
+  describe: 'Change one request for a CID; omitted options keep their values',
   builder: parser =>
     withPinOptions(
       parser

@@ -48,7 +48,7 @@ export const statusCommand = command({
         nargs: 1,
         choices: shortageFilters,
         describe:
-          'List the pins that have too few copies (short), no copy in reach (unreachable), no copy yet (arriving), no peer to move to (stuck), or fewer holders than their minimum (unplaced)'
+          'List the pins that have too few copies (short), no reachable copy (unreachable), no copy yet (arriving), no peer to move to (stuck), or fewer holders than their minimum (unplaced)'
       })
       .option('watch', { type: 'boolean', default: false, describe: 'Repeat every two seconds, until Ctrl-C' })
       .conflicts('filter', 'cid')

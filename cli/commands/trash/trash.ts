@@ -16,8 +16,8 @@ const listCommand = command({
   describe: 'List removed and expired pin requests, the latest first',
   builder: parser =>
     withFilters(parser)
-      .option('limit', { type: 'number', describe: 'Largest number of requests to list' })
-      .option('long', { type: 'boolean', default: false, describe: 'Also show the address of the caller, and the entry' })
+      .option('limit', { type: 'number', describe: 'Maximum number of requests to list' })
+      .option('long', { type: 'boolean', default: false, describe: 'Also show the address of the caller, and the entry id' })
       .example('$0 trash ls --since 2h', 'what was removed in the last two hours, and by whom')
       .epilogue(
         'HELD is the time for which the Kubos still keep the content: see flotilla.unpin_delay. "denied": a deny rule has removed it.'
@@ -33,7 +33,7 @@ const listCommand = command({
 
 const restoreCommand = command({
   command: 'restore [cids..]',
-  describe: 'Bring requests back as they were, and say whose content is gone',
+  describe: 'Restore removed requests, and report those whose content is gone',
   builder: parser =>
     withExplicitFilters(parser)
       .option('expired', { type: 'boolean', default: false, describe: 'Also restore requests whose expiry has passed, without an expiry' })
@@ -53,7 +53,7 @@ const restoreCommand = command({
 
 const emptyCommand = command({
   command: 'empty [cids..]',
-  describe: 'Purge requests for good, and let the Kubos delete their content',
+  describe: 'Purge requests permanently, and let the Kubos delete their content',
   builder: parser =>
     withExplicitFilters(parser)
       .option('yes', yesOption)

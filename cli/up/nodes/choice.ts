@@ -54,7 +54,7 @@ export async function chooseProgram(layouts: readonly PeerLayout[], choice: Choi
     return { kubo: first.path, download: nothing }
   }
   if (mustBeKubo) throw cannotStart(`the content of this folder is in Kubo, and there is none here (${first?.failure}): ${kuboAdvice}`)
-  say(first ? `It cannot be fetched: ${first.failure}` : 'This takes longer, and goes on meanwhile.')
+  say(first ? `It cannot be fetched: ${first.failure}` : 'This takes longer, and continues in the background.')
   const notifyWhenDone = async () => {
     const { path } = await download
     if (first === undefined && path !== null && !signal?.aborted)

@@ -41,7 +41,7 @@ export async function moveIntoKubos(layouts: readonly PeerLayout[], moving: Migr
       if (!(await moveOne(layout, moving))) incomplete.add(layout)
     } catch (error) {
       moving.signal?.throwIfAborted()
-      const advice = 'Nothing is lost: start again to go on, or use the old node with --ipfs built-in'
+      const advice = 'Nothing is lost: start again to resume, or use the old node with --ipfs built-in'
       throw cannotStart(`the content of ${layout.name} could not be moved into Kubo: ${messageOf(error)}. ${advice}`, error)
     }
   }

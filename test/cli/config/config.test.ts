@@ -105,6 +105,15 @@ test('a duration longer than any timer counts as the longest there is', () => {
   assert.equal(load({ ipfs_connector: { ipfshttp: { pin_timeout: '9000h' } } }).config.ipfsConnector.ipfshttp.pinTimeoutMs, 2 ** 31 - 1)
 })
 
+test('a duration may have days, and one that is cut causes a warning', () => {
+  const week = load({ flotilla: { unpin_delay: '7d' } })
+  assert.deepEqual([week.config.flotilla.unpinDelayMs, week.doubts], [7 * 86_400_000, []])
+  assert.match(
+    load({ flotilla: { unpin_delay: '30d' } }).doubts.join(),
+    /flotilla\.unpin_delay has a longer duration .* counts as 24 days$/
+  )
+})
+
 test('a server that the section "api" lacks is not opened; without the section all are', () => {
   const { api } = load({ api: { restapi: {} } }).config
   assert.deepEqual([api.restapi === null, api.ipfsproxy, api.pinsvcapi], [false, null, null])

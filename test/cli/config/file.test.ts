@@ -107,7 +107,7 @@ test('a file that cannot be read is named, with a way out', async () => {
   await using folder = await temporaryFolder()
   await assert.rejects(
     loadConfig(join(folder.path, 'service.json'), {}),
-    /service\.json cannot be read: it does not exist, "flotilla init" makes one/
+    /service\.json cannot be read: it does not exist, "flotilla init" creates one/
   )
   await assert.rejects(loadConfig(folder.path, {}), /cannot be read: it is a folder/)
 })

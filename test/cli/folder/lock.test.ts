@@ -161,7 +161,7 @@ test('a folder that does not exist is named, with a way out', async () => {
   const missing = join(folder.path, 'missing')
   await assert.rejects(
     lockFolder(missing),
-    error => isFault(error, 'cannot_start') && /does not exist, "flotilla init" makes it/.test(error.message)
+    error => isFault(error, 'cannot_start') && /does not exist, "flotilla init" creates it/.test(error.message)
   )
 })
 

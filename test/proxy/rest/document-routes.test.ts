@@ -196,3 +196,13 @@ suite('a garbage collection', () => {
     assert.equal(keys.length, 4)
   })
 })
+
+test('a duration in an option may have days, as on the command line', async () => {
+  const asked: unknown[] = []
+  const cluster = new MemoryCluster()
+  cluster.setDuty = async (_peer, _duty, { forMs }: { forMs?: number | undefined; signal?: unknown } = {}) => void asked.push(forMs)
+  await using server = await openTestServer(cluster)
+  for (const length of ['for=1d12h', 'for-ms=5000'])
+    await fetch(`${server.url}/peers/${first}/duty?duty=maintenance&${length}`, { method: 'POST' })
+  assert.deepEqual(asked, [36 * 3_600_000, 5_000])
+})

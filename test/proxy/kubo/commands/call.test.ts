@@ -47,7 +47,8 @@ describe('a call is read as Kubo reads it', () => {
     '/api/v0/pin/add?arg=a&name=x&name=y',
     '/api/v0/pin/add?arg=a&encoding=nope',
     '/api/v0/pin/add?arg=a&cid-base=nope',
-    '/api/v0/pin/add?arg=a&timeout=soon'
+    '/api/v0/pin/add?arg=a&timeout=soon',
+    '/api/v0/pin/add?arg=a&timeout=1d'
   ]
   for (const target of others) test(`${target} is not run by the cluster`, () => assert.equal(readCall(target), undefined))
 

@@ -1,0 +1,90 @@
+/** The command line is one product: its help lists every command, and an option means the same wherever it appears. */
+import assert from 'node:assert/strict'
+import { globSync, readFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { test } from 'node:test'
+import type { Command } from '../../cli/command.ts'
+import { type Declarations, declarationsOf, flagsOf, namesOf } from '../../cli/declarations.ts'
+import { allCommands, commandLine } from '../../cli/main.ts'
+import { start } from '../support/command.ts'
+
+interface Found extends Declarations {
+  readonly path: string
+  readonly names: readonly string[]
+}
+
+async function commandsBelow(parent: Pick<Command, 'builder'>, above = ''): Promise<Found[]> {
+  const found: Found[] = []
+  for (const command of (await declarationsOf(parent)).commands) {
+    const names = namesOf(command)
+    const path = `${above}${names[0]}`
+    found.push({ path, names, ...(await declarationsOf(command)) }, ...(await commandsBelow(command, `${path} `)))
+  }
+  return found
+}
+
+const commands = await commandsBelow(allCommands)
+const options = commands.flatMap(({ path, options }) => options.map(option => ({ path, flags: flagsOf(option), ...option[1] })))
+
+test('the help says what flotilla is, and lists each command once under a task, on two screens', async () => {
+  const { code, out } = await start(['--help'])
+  const lines = out.trimEnd().split('\n')
+  assert.deepEqual([code, lines[0]], [0, 'flotilla keeps, serves and backs up IPFS content behind the Kubo API.'])
+  assert.ok(lines.length <= 50 && lines.every(line => line.length <= 80), out)
+  // What yargs accepts, and not the list from which the help is made. This is not in its types.
+  const parser = commandLine([], '') as unknown as { getInternalMethods(): { getCommandInstance(): { getCommands(): string[] } } }
+  const groups = out.split('\n\n').filter(block => /^[A-Z][a-z ]+:\n/.test(block) && !block.startsWith('Options:'))
+  const listed = groups.flatMap(group => group.split('\n').slice(1)).map(line => /^ {2}([a-z]+) +[A-Z]/.exec(line)?.[1] ?? line)
+  assert.deepEqual(listed.toSorted(), parser.getInternalMethods().getCommandInstance().getCommands().toSorted())
+})
+
+test('an option has the same spellings in every command', () => {
+  // The prefix of a token, a pinset or a backup is no filter; `events --before` is a cursor.
+  const others = ['token add --prefix', 'publish --prefix', 'backup create --prefix', 'backup restore --prefix', 'events --before']
+  // Only the harmless one has a short form.
+  others.push('init --force')
+  const compared = options.filter(({ path, flags }) => !others.includes(`${path} ${flags[0]}`))
+  for (const one of compared) {
+    for (const other of compared.filter(({ flags }) => flags.some(flag => one.flags.includes(flag))))
+      assert.deepEqual(one.flags, other.flags, `${one.path} and ${other.path}`)
+  }
+})
+
+test('no option is a synonym of a common one', () => {
+  const synonyms =
+    /^--(trial|simulate|preview|assume-yes|confirm|no-confirm|format|output|count|max-results|copies|replicas|.*-(ms|seconds))$/
+  assert.deepEqual(
+    options.filter(({ flags }) => flags.some(flag => synonyms.test(flag))),
+    []
+  )
+})
+
+test('ls is also list, and rm also remove', () => {
+  for (const { path, names } of commands) {
+    if (names[0] === 'ls') assert.deepEqual(names, ['ls', 'list'], path)
+    // "publish remove" publishes a pinset of that name.
+    if (names[0] === 'rm' && path !== 'publish rm') assert.deepEqual(names, ['rm', 'remove'], path)
+  }
+})
+
+test('an option or argument that names a file or a folder is completed as one', () => {
+  for (const { path, options, positionals } of commands) {
+    for (const [name, parameter] of [...options, ...positionals])
+      if (/(^|-)(file|dir|folder|paths?)$/.test(name)) assert.ok(parameter.path, `${path}: ${name}`)
+  }
+})
+
+test('the commands that messages advise exist, with their options', () => {
+  const root = resolve(import.meta.dirname, '../..')
+  const advised = globSync('{src,cluster,proxy,cli}/**/*.ts', { cwd: root }).flatMap(file =>
+    [...readFileSync(resolve(root, file), 'utf8').matchAll(/(?:"|command: ['`])flotilla ([a-z][^"'`\n]*)/g)].map(([, call = '']) => call)
+  )
+  assert.ok(advised.length > 50)
+  for (const call of advised) {
+    const command = commands.findLast(({ path }) => `${call} `.startsWith(`${path} `)) ?? assert.fail(call)
+    const isGroup = command.commands.length > 0 && command.positionals.length === 0
+    if (isGroup) assert.doesNotMatch(call.slice(command.path.length), /^ [a-z]/, call)
+    const known = [...command.options.flatMap(flagsOf), '--host', '--json', '--help']
+    for (const [flag] of call.matchAll(/--[a-z-]+/g)) assert.ok(known.includes(flag.replace('--no-', '--')), call)
+  }
+})
