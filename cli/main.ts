@@ -35,7 +35,11 @@ export function commandLine(args: readonly string[], version: string) {
   return (
     withCommonOptions(withoutUnreadHelp(yargs(escapeArguments(withWholeSizes(args)).map(withWaitValue))))
       .scriptName('flotilla')
-      .usage(overview())
+      .usage(
+        'flotilla keeps, serves and backs up IPFS content behind the Kubo API.\n\nUsage: $0 <command> [options]   (each command has its own --help)'
+      )
+      // yargs cannot group commands, so they are hidden from its own list.
+      .epilogue(`${groupedCommands()}\n\n${commonNotes}`)
       .command(commands.map(command => ({ ...command, describe: false as const })))
       .option(endOfOptions, { type: 'boolean', hidden: true, global: true })
       .middleware(argv => void Object.assign(argv, unescapeValues(argv)), true)
@@ -108,6 +112,9 @@ export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
 
 const commands = Object.values(commandGroups).flat()
 
+export const commonNotes =
+  'To log in, set FLOTILLA_TOKEN, or FLOTILLA_BASIC_AUTH=user:password.\nExit codes: 0 done, 1 failed, 2 usage error, 3 done in part.'
+
 /** The whole command line, as one command. */
 export const allCommands: Pick<Command, 'builder'> = { builder: parser => withCommonOptions(parser).command(commands) }
 
@@ -118,21 +125,14 @@ function withCommonOptions(parser: Argv): Argv<CommonOptions> {
       global: true,
       describe: 'REST API of the peer to contact: multiaddress, URL or host:port [default: $FLOTILLA_HOST or /ip4/127.0.0.1/tcp/9094]'
     })
-    .option('json', { type: 'boolean', default: false, global: true, describe: 'Print JSON; for lists, one document per line' })
-    .epilogue('To log in, set FLOTILLA_TOKEN, or FLOTILLA_BASIC_AUTH=user:password.')
-    .epilogue('Exit codes: 0 done, 1 failed, 2 usage error, 3 done in part.')
+    .option('json', { type: 'boolean', default: false, global: true, describe: 'Print JSON, one document per line' })
 }
 
-/** The head of `flotilla --help`. yargs cannot group commands, so they are hidden from its own list. */
-function overview(): string {
-  const groups = Object.entries(commandGroups).map(([task, members]) =>
-    [`${task}:`, ...members.map(member => `  ${namesOf(member).join().padEnd(12)}${member.describe}`)].join('\n')
-  )
-  return [
-    'flotilla keeps, serves and backs up IPFS content behind the Kubo API.',
-    'Usage: $0 <command> [options]\nNew here? Try "$0 up". For details: "$0 <command> --help".',
-    ...groups
-  ].join('\n\n')
+function groupedCommands(): string {
+  const lineOf = (member: Command) => `  ${namesOf(member).join().padEnd(12)}${member.describe}`
+  return Object.entries(commandGroups)
+    .map(([task, members]) => [`${task}:`, ...members.map(lineOf)].join('\n'))
+    .join('\n\n')
 }
 
 /** Refuses an option that is given twice, which yargs turns into an array. @param known yargs' option table, which its types describe wrongly */

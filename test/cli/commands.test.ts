@@ -380,7 +380,7 @@ test('a balance shows its plan, starts only with --yes in a script, and is stopp
   await cluster.pin(cid)
   assert.match((await run('peers', 'balance')).out, /no pin may move or fits\.\n1 pin stays: made before .* --include-older moves/)
   const asked = await run('peers', 'balance', '--include-older')
-  assert.match(asked.out, /peer-0 .* 90 % .* 89 % [\s\S]*1 copy with 1000 B will move/)
+  assert.match(asked.out, /peer-0 .* 90 % .* 89 % [\s\S]*1 copy with 1\.0 kB will move/)
   assert.deepEqual([asked.code, /add --yes/.test(asked.err), cluster.lastBalance], [2, true, null])
   const started = await run('peers', 'balance', '--include-older', '--yes', '--no-wait', '--json')
   assert.equal(JSON.parse(started.out).state, 'running')

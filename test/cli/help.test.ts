@@ -81,7 +81,7 @@ test('the commands that messages advise exist, with their options', () => {
   )
   assert.ok(advised.length > 50)
   for (const call of advised) {
-    const command = commands.findLast(({ path }) => `${call} `.startsWith(`${path} `)) ?? assert.fail(call)
+    const command = commands.findLast(({ path }) => `${call.replace('$', ' $')} `.startsWith(`${path} `)) ?? assert.fail(call)
     const isGroup = command.commands.length > 0 && command.positionals.length === 0
     if (isGroup) assert.doesNotMatch(call.slice(command.path.length), /^ [a-z]/, call)
     const known = [...command.options.flatMap(flagsOf), '--host', '--json', '--help']

@@ -2,7 +2,7 @@
 import type { Options } from 'yargs'
 import type { Command } from '../../cli/command.ts'
 import { type Declarations, declarationsOf, flagsOf, namesOf } from '../../cli/declarations.ts'
-import { allCommands, commandGroups } from '../../cli/main.ts'
+import { allCommands, commandGroups, commonNotes } from '../../cli/main.ts'
 import { rowsOf } from './table.ts'
 
 export async function commandsPage(): Promise<string> {
@@ -23,7 +23,7 @@ export async function commandsPage(): Promise<string> {
     ),
     'Options of all commands; `--host` is for those that contact a running peer:',
     optionTable(main),
-    main.epilogues.map(sentence).join('\n\n'),
+    commonNotes,
     '`-` as an argument reads a list from stdin, or a file for `add`. `--` ends the options.',
     ...sections.flat()
   ].join('\n\n')}\n`

@@ -31,14 +31,14 @@ test('add warns of an overlapping prefix and of existing pins, and ls repeats th
   assert.equal(err.match(/^Warning/gm)?.length, 1)
 })
 
-test('set changes only what is named, and says in one sentence what is wrong with a value', async () => {
+test('edit changes only what is named, and says in one sentence what is wrong with a value', async () => {
   const cluster = new MemoryCluster()
   const { token } = await cluster.addToken('ann', { prefix: 'ann/', pinsMax: 5, bytesMax: 1_000, forMs: 60_000 })
   await cluster.pin(testCid(1), { name: 'ann/site' })
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   const changed = await run('token', 'edit', 'ann', '--max-pins', '0', '--for', 'unlimited')
-  assert.match(changed.out, /Pins +1 of 0\n.* of 1000 B.*\n.*\n +Valid +until it is removed/)
+  assert.match(changed.out, /Pins +1 of 0\n.* of 1\.0 kB.*\n.*\n +Valid +until it is removed/)
   assert.match(changed.err, /over its limit/)
   const own = (...words: string[]) => start(['token', ...words, '--host', server.url], { FLOTILLA_TOKEN: token.reveal() })
   const [shown, ...wrong] = await Promise.all([
