@@ -20,7 +20,7 @@ export interface LaterParts {
   /** The tracker reallocates a pin if its Kubo is full, and a removal reallocates all pins of a peer. `Pins` needs both. */
   readonly pins: Pick<Pins, 'giveAway' | 'relocate'>
   /** Events contain the names of the members, and the roster's own dependencies emit events. */
-  readonly roster: Pick<Roster, 'peers'>
+  readonly roster: Pick<Roster, 'peers' | 'candidates'>
   /** Many parts schedule a report, and the report has a section of each. */
   readonly reporter: Pick<ReportSender, 'schedule'>
   /** Pages of pins and the locator use its results, and it reads the reports. */

@@ -34,7 +34,8 @@ export function buildTracker(
     pinset,
     readBarrier,
     kuboId: () => informer.identity.id,
-    kuboOf: peer => monitor.of(peer)?.report.ipfsId
+    kuboOf: peer => monitor.of(peer)?.report.ipfsId,
+    isLost: peer => later.parts.roster.candidates.some(({ id, isLost }) => id === peer && isLost)
   })
   const tracker: KuboTracker = opened.use(
     new KuboTracker(

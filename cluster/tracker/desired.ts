@@ -1,7 +1,7 @@
 /**
  * Decides which pins this peer should hold, and which copies its Kubo may remove. A copy is removed only if its pin no longer exists,
- * or if enough other holders have it: as many as the minimum have had their Kubo read all its blocks. No copy is removed while the trash
- * holds its CID.
+ * or if its holders have had their Kubos read all its blocks: all that are not lost, and at least the minimum. No copy is removed while the
+ * trash holds its CID.
  */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
@@ -24,6 +24,8 @@ export interface DesiredPinsParts {
   readonly kuboId: () => string | null
   /** The peer id of the Kubo that another member has last reported. */
   readonly kuboOf?: (peer: PeerId) => string | null | undefined
+  /** Whether a member has been away for so long that its copies no longer count. */
+  readonly isLost: (peer: PeerId) => boolean
 }
 
 type DrivenTracker = Pick<Tracker, 'start' | 'want' | 'prefetch' | 'release' | 'review' | 'recover' | 'hasPin'> & AsyncDisposable
@@ -155,14 +157,17 @@ export class DesiredPins {
     return undefined
   }
 
-  /** Whether the holders that confirm their copies have as many Kubos as the minimum of the pin. */
+  /** Whether all holders but lost ones confirm their copies, in as many Kubos as the minimum of the pin. */
   async #areEnough(pin: Pin, options: { readsBlocks: boolean } & Abortable): Promise<boolean> {
     const kubos = await Promise.all(pin.allocations.map(peer => this.#parts.confirm(peer, pin, options)))
     // Members that share a Kubo have one copy. If one of them should hold the pin, none of them may remove it.
     const own = this.#parts.kuboId()
     const isShared = kubos.includes(own) || pin.allocations.some(peer => this.#parts.kuboOf?.(peer) === own)
     if (own === null || isShared) return false
-    return new Set(kubos.filter(id => id !== null)).size >= Math.max(1, pin.replicationMin)
+    // With the minimum alone, a move would leave the pin with a copy fewer until the new holder has fetched it, or for good if that fails.
+    const isAwaited = pin.allocations.some((peer, at) => kubos[at] === null && !this.#parts.isLost(peer))
+    const copies = new Set(kubos.filter(id => id !== null)).size
+    return !isAwaited && copies >= Math.max(1, pin.replicationMin)
   }
 
   /**

@@ -9,8 +9,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'drops-a-copy-when-others-are-chosen',
     file: 'tracker/desired',
-    line: 'new Set(kubos.filter(id => id !== null)).size',
-    wrong: 'Number.POSITIVE_INFINITY'
+    line: '!isAwaited && copies >= Math.max(1, pin.replicationMin)',
+    wrong: 'true'
   },
   {
     name: 'counts-a-listed-pin-as-a-copy',
@@ -198,8 +198,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'takes-one-copy-for-the-minimum',
     file: 'tracker/desired',
-    line: 'Math.max(1, pin.replicationMin)',
-    wrong: '1'
+    line: '!isAwaited && copies >= Math.max(1, pin.replicationMin)',
+    wrong: 'copies >= 1'
   },
   {
     name: 'counts-a-holder-that-says-no',

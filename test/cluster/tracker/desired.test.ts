@@ -27,6 +27,7 @@ class Member {
   kuboId: string | null
   barrier: () => Promise<void> = async () => {}
   readonly reportedKubos = new Map<PeerId, string | null>()
+  readonly lost = new Set<PeerId>()
   readonly trackerCalls: string[] = []
   readonly desired: DesiredPins
   #listeners = new Set<(changes: readonly PinChange[]) => void>()
@@ -55,7 +56,8 @@ class Member {
       pinset,
       readBarrier: () => this.barrier(),
       kuboId: () => this.kuboId,
-      kuboOf: peer => this.reportedKubos.get(peer)
+      kuboOf: peer => this.reportedKubos.get(peer),
+      isLost: peer => this.lost.has(peer)
     })
     const tracker = {
       isUnchecked: (): boolean => false,
@@ -114,7 +116,7 @@ function three(): readonly [Member, Member, Member] {
 
 const isSpare = (member: Member) => member.desired.isSpare(cid, {})
 
-test('a copy is spare when its pin is gone, or when as many holders as its minimum have found it in their Kubo', async () => {
+test('a copy is spare when its pin is gone, or when its holders have found it in their Kubos', async () => {
   const members = three()
   const [first, second, third] = members
   assert.equal(await isSpare(first), true)
@@ -125,6 +127,18 @@ test('a copy is spare when its pin is gone, or when as many holders as its minim
   third.hasPin = true
   assert.equal(await isSpare(first), true)
   assert.equal(await isSpare(second), false, 'a holder keeps its copy')
+})
+
+test('a copy waits for all holders but lost ones, and always for the minimum', async () => {
+  const members = three()
+  const [first, second] = members
+  for (const member of members) member.apply(on([b, c], 1), 5)
+  second.hasPin = true
+  assert.equal(await isSpare(first), false)
+  first.lost.add(c)
+  assert.equal(await isSpare(first), true)
+  for (const member of members) member.apply(on([b, c], 2), 6)
+  assert.equal(await isSpare(first), false)
 })
 
 test('a holder that has not applied the change yet does not count: it may be removing its copy by an older one', async () => {
@@ -212,7 +226,9 @@ test('a holder whose Kubo lists the pin but cannot read it does not count, and n
   const isHeldForEarlier = async () => decode(await earlier.call(b, 'pins/held', encode([cidBytes(cid), 5]), {})) !== null
   assert.deepEqual([await isSpare(first), await isHeldForEarlier()], [false, false])
   second.isReadable = true
-  assert.deepEqual([await isSpare(first), await isHeldForEarlier()], [true, true])
+  assert.deepEqual([await isSpare(first), await isHeldForEarlier()], [false, true])
+  for (const member of [first, second]) member.apply(on([b], 1), 6)
+  assert.equal(await isSpare(first), true)
 })
 
 test('a copy stays if the pin changes on either side while the other one is read', async () => {
@@ -251,6 +267,7 @@ test('a copy stays for a holder that has reported the same Kubo, also if that on
   const [first, , third] = members
   for (const member of members) member.apply(on([b, c], 1), 5)
   third.hasPin = true
+  first.lost.add(b)
   assert.equal(await isSpare(first), true)
   first.reportedKubos.set(b, first.kuboId)
   assert.equal(await isSpare(first), false)

@@ -180,3 +180,17 @@ test('under a limit of the rate the time left holds in a burst and in a pause, a
   await world.run(5_000)
   assert.deepEqual([section()?.moves, section()?.hasMore], [undefined, true])
 })
+
+test('a drained peer keeps each copy until the new holder has one, also if the minimum is met without it', async () => {
+  using world = await PlacementWorld.open({ ...settings, peers: 3, fetchMs: 20_000 })
+  await world.fill(10, { min: 1, max: 2, among: 2 })
+  const [first, drained] = world.members
+  assert.ok(first && drained)
+  const pins = await world.pins()
+  await Promise.all([first.life?.duties.set(drained.id, 'drained'), world.run(100)])
+  for (let second = 0; second < 150; second++) {
+    await world.run(1_000)
+    for (const { cid } of pins) assert.ok(world.members.filter(({ kubo }) => kubo.pinned.has(cid)).length >= 2, `after ${second} s`)
+  }
+  assert.equal(drained.kubo.pinned.size, 0)
+})
