@@ -44,6 +44,11 @@ export class Features {
     return this.#lacking(feature).length === 0
   }
 
+  /** Whether a member has reported a version without the feature. */
+  isLacked(feature: Feature): boolean {
+    return this.#lacking(feature).some(({ id }) => this.#parts.reportOf(id) !== undefined)
+  }
+
   /**
    * Call it right before proposing an operation of `feature`.
    *

@@ -9,7 +9,15 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { ReadOptions } from '../../src/api.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
-import { hasRequests, type PinRequest, requestsOf, storedForm, withRequests } from '../../src/pin-requests.ts'
+import {
+  hasRequests,
+  isPlacedByHand,
+  type PinRequest,
+  requestsOf,
+  storedForm,
+  withPlacedMark,
+  withRequests
+} from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, ImportOptions, ImportProgress, Pin, StateExport } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
@@ -224,7 +232,9 @@ export class ExportImport {
     const isShared = requests.length > 1 || existing === 'keep'
     const basis =
       isShared && (before.mode === 'recursive' || given.mode === 'direct') ? { ...before, allocations: given.allocations } : given
-    return { pin: withRequests(basis, requests), isExtended }
+    // The present holders stay, so their mark does.
+    const metadata = withPlacedMark({}, isPlacedByHand(before) || isPlacedByHand(given))
+    return { pin: withRequests({ ...basis, metadata }, requests), isExtended }
   }
 
   /** @returns for each change whether it was applied */

@@ -78,6 +78,8 @@ export interface PinsParts {
   readonly isServed?: (pin: Pin, request: PinRequest) => boolean
   readonly isListed?: PinContext['isListed']
   readonly removalEvents?: Pick<RemovalEvents, 'addUntrashed'>
+  /** COMPAT(0.2.0): such a peer would show the mark of a pin that is placed by hand as metadata. Pins of that time count as older ones. */
+  readonly hasOlderPeer?: () => boolean
 }
 
 /** A change that is ready to be proposed. */
@@ -459,8 +461,8 @@ export class Pins {
   #compose(cid: Cid, call: PinCall, { edit, before, source }: { edit: PinEdit; before: Pin | undefined; source: Pin | undefined }): Pin {
     const pinUpdate = edit.mayPlace ? (call.replaces ?? call.pinUpdate ?? null) : null
     const userAllocations = edit.mayPlace ? (call.userAllocations ?? []) : []
-    const isPlaced = (userAllocations.length > 0 && call.isPlacedByHand !== false) || isPlacedByHand(before ?? source ?? newPin)
-    const metadata = withPlacedMark(newPin.metadata, isPlaced)
+    const isPlaced = userAllocations.length > 0 && call.isPlacedByHand !== false && !this.#parts.hasOlderPeer?.()
+    const metadata = withPlacedMark(newPin.metadata, isPlaced || isPlacedByHand(before ?? source ?? newPin))
     const pin = withRequests({ ...newPin, cid, ...depthOf(edit.mode), pinUpdate, metadata }, edit.requests)
     const { replicationMin: min, replicationMax: max } = pin
     // A pin on every peer needs no allocation.

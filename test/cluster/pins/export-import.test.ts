@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ExportImport } from '../../../cluster/pins/export-import.ts'
 import { ClusterError, type Fault, isFault } from '../../../src/errors.ts'
+import { isPlacedByHand, withPlacedMark } from '../../../src/pin-requests.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { ImportOptions, PeerId, Pin } from '../../../src/types.ts'
@@ -58,6 +59,15 @@ test('thousands of pins take a few entries, are on every peer, and come out as t
       given
     )
   }
+})
+
+test('a pin stays marked as placed by hand if a file without the mark replaces it', async () => {
+  await using peers = await three()
+  const transfer = transferOf(peers.get(1))
+  await imported(transfer, pins(0, 1, { metadata: withPlacedMark({}, true) }))
+  await imported(transfer, pins(0, 1, { name: 'other', metadata: {} }))
+  const [pin] = await collect((await transfer.export()).pins)
+  assert.deepEqual([pin?.name, pin && isPlacedByHand(pin)], ['other', true])
 })
 
 test('a repeated import resumes where it was cut off, and does not touch existing pins', async () => {

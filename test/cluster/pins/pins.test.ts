@@ -24,6 +24,7 @@ class Agreed {
   having: readonly PeerId[] = []
   /** Called before an operation is applied: what another client does in between. */
   meanwhile: ((proposal: number) => void) | undefined
+  hasOlderPeer = false
   #index = 10
 
   readonly consensus = {
@@ -60,6 +61,7 @@ class Agreed {
         if (!this.consensus.isReady) throw new ClusterError({ code: 'not_ready' }, 'it is catching up')
       },
       verifier: { among: async () => this.having },
+      hasOlderPeer: () => this.hasOlderPeer,
       tracker: {
         adopt: async () => void this.reported.push(`adopt before ${this.proposals + 1}`),
         reconcile: async () => void this.reported.push(`reconcile after ${this.proposals}`)
@@ -88,6 +90,15 @@ test('an existing pin moves to the named peers, as far as they have free space',
   // The full ones keep what they have and take nothing.
   assert.deepEqual(await pinned(three), [one, two])
   assert.deepEqual(await pinned(two), [one, two])
+})
+
+test('a pin is marked as placed by hand, but not while an older peer would show the mark to clients', async () => {
+  const agreed = new Agreed()
+  const userAllocations = ['peer-1' as PeerId]
+  agreed.hasOlderPeer = true
+  assert.deepEqual((await agreed.verbs.pin(cid, { userAllocations })).metadata, {})
+  agreed.hasOlderPeer = false
+  assert.deepEqual((await agreed.verbs.pin(cid, { userAllocations })).metadata, { 'flotilla/placed': 'true' })
 })
 
 test('a pin takes the default factors and as many peers as it wants; a path is pinned by what it names', async () => {
