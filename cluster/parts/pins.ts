@@ -1,5 +1,6 @@
 /** Builds what changes the pinset: calls of clients, imports, and what the leader does at intervals. */
 import type { PinRequest } from '../../src/pin-requests.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { OwnNames } from '../content/own-names.ts'
 import { withOwnNames } from '../content/resolve-path.ts'
@@ -75,7 +76,8 @@ export function buildPins({ self, clock, settings, store, network, tasks, pinset
       removals,
       removalEvents,
       isServed: served,
-      isListed: listed
+      isListed: listed,
+      hasOlderPeer: () => features.isLacked('balance')
     },
     settings.pins
   )
@@ -113,6 +115,7 @@ export function buildUpkeep(core: Core, { peers, pins, copies }: { peers: PeersP
   const repinner = new Repinner({ ...moving, awayMs: peer => absences.of(peer), balanceBytes: () => record.bytesLeft }, settings.restoring)
   const marks = new Marks({ store, features, isReady: () => consensus.isReady, nowMs, clock })
   const holders = { rpc: network, members: () => roster.peers }
+  const sizes = ({ signal }: Abortable) => repositories.sizes({ sizeOnly: true, signal })
   const ownReport = () => ({ kuboDiskBytes: ipfs.informer.scarceDiskBytes ?? undefined, marksSince: marks.since })
   return {
     upkeep: new Upkeep(shared),
@@ -121,13 +124,12 @@ export function buildUpkeep(core: Core, { peers, pins, copies }: { peers: PeersP
     marks,
     balance: record,
     balancer: new Balancer(
-      { ...moving, record, repinner, measure: (some, options) => sizesAtHolders(holders, some, options) },
+      { ...moving, record, repinner, sizes, measure: (some, options) => sizesAtHolders(holders, some, options) },
       settings.restoring
     ),
     balanceCalls: new BalanceCalls(
       {
-        ...{ ...moving, record, requireState },
-        sizes: ({ signal }) => repositories.sizes({ sizeOnly: true, signal }),
+        ...{ ...moving, record, requireState, sizes },
         reportOf: peer => (peer === self ? ownReport() : monitor.of(peer)?.report)
       },
       { isFilling: settings.restoring.delayMs !== null }

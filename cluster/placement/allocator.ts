@@ -79,7 +79,7 @@ export function allocate(placement: Placement): PeerId[] {
 /**
  * Moves a pin to the `wanted` peers, as far as these have free space. They are added up to the maximum, and then replace other holders.
  *
- * @param holders as from {@link allocate}
+ * @param holders as from {@link allocate}. During the move of a balance they are one more than the maximum
  * @returns the holders, sorted
  */
 export function moveTo(
@@ -93,7 +93,7 @@ export function moveTo(
   const isReachable = (id: PeerId) => isEligible(byId.get(id)) && byId.get(id)?.isAlive === true
   const others = holders.filter(id => !available.includes(id)).toSorted((a, b) => Number(isReachable(b)) - Number(isReachable(a)))
   return distinct([...new Set([...available, ...others])], byId)
-    .slice(0, Math.max(holders.length, replicationMax))
+    .slice(0, replicationMax)
     .toSorted()
 }
 

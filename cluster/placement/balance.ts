@@ -93,7 +93,7 @@ export class Leveller {
     for (const giver of this.#givers.toSorted((one, other) => shareOf(other) - shareOf(one))) {
       const from = pin.allocations.find(id => this.#isOn(giver, id))
       const taker = from && takers.find(one => this.#fits(giver, one, bytes) && this.#mayReplace(pin, { from, to: one.disk.peer }))
-      if (from && taker) return { cid: pin.cid, from, to: taker.disk.peer, bytes }
+      if (from && taker) return { cid: pin.cid, from, to: taker.disk.peer, bytes, holders: pin.allocations.length }
     }
     return null
   }
@@ -112,12 +112,21 @@ export class Leveller {
     return sharesKubo(this.#byId.get(disk.peer), this.#byId.get(peer))
   }
 
-  /** Whether both disks end closer to the level, and not far past it. */
+  /**
+   * Whether both disks end closer to the level, and not far past it. What disks pass it by adds up, and is left on the last one. So once
+   * all of one side are near the level, they may also move away from it for a disk that is not.
+   */
   #fits(giver: Load, taker: Load, bytes: number): boolean {
-    const isCloser = ({ disk: { capacityBytes } }: Load, distance: number) =>
-      distance > 0 && bytes / capacityBytes < distance + Math.min(distance, overshootShare)
-    const [above, below] = [shareOf(giver) - this.#level, this.#level - shareOf(taker)]
-    return above + below > closeShare && bytes < taker.roomBytes && isCloser(giver, above) && isCloser(taker, below)
+    const above = (load: Load) => shareOf(load) - this.#level
+    const below = (load: Load) => -above(load)
+    const hasRoom = ({ disk }: Load, distance: number, givesWay: boolean) =>
+      bytes / disk.capacityBytes < distance + (givesWay ? overshootShare : Math.min(distance, overshootShare))
+    return (
+      above(giver) + below(taker) > closeShare &&
+      bytes < taker.roomBytes &&
+      hasRoom(giver, above(giver), below(taker) > overshootShare && this.#givers.every(one => above(one) <= overshootShare)) &&
+      hasRoom(taker, below(taker), above(giver) > overshootShare && this.#takers.every(one => below(one) <= overshootShare))
+    )
   }
 
   #mayReplace({ allocations }: Pin, { from, to }: Pick<Move, 'from' | 'to'>): boolean {

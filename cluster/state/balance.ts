@@ -51,6 +51,8 @@ export interface Move {
   readonly from: PeerId
   readonly to: PeerId
   readonly bytes: number
+  /** The number of holders that the pin had. The move never leaves it with fewer. */
+  readonly holders: number
 }
 
 export const movesMax = 200
@@ -67,7 +69,7 @@ const shape = z.tuple([
   z.tuple([whole, whole.nullable(), whole]),
   z.array(z.tuple([peer, whole.min(1), whole, whole, z.int(), z.int(), z.boolean()])),
   z.tuple([cid.nullable(), z.boolean()]),
-  z.array(z.tuple([cid, peer, peer, whole])).max(movesMax),
+  z.array(z.tuple([cid, peer, peer, whole, whole])).max(movesMax),
   z.tuple([whole, whole])
 ])
 
@@ -103,7 +105,7 @@ export function fieldsOfBalance(balance: AgreedBalance): readonly unknown[] {
     [startedAt, endedAt, movesSince],
     disks.map(one => [one.peer, one.capacityBytes, one.usedBytes, one.garbageBytes, one.movedBytes, one.movedCopies, one.isCollected]),
     [cursor, hasMoved],
-    moves.map(({ cid, from, to, bytes }) => [cid, from, to, bytes]),
+    moves.map(({ cid, from, to, bytes, holders }) => [cid, from, to, bytes, holders]),
     [failed, failedInRow]
   ]
 }
@@ -118,6 +120,6 @@ export function balanceOfFields(fields: unknown): AgreedBalance | undefined {
     disks: disks.map(([peer, capacityBytes, usedBytes, garbageBytes, movedBytes, movedCopies, isCollected]) => {
       return { peer, capacityBytes, usedBytes, garbageBytes, movedBytes, movedCopies, isCollected }
     }),
-    moves: moves.map(([cid, from, to, bytes]) => ({ cid, from, to, bytes }))
+    moves: moves.map(([cid, from, to, bytes, holders]) => ({ cid, from, to, bytes, holders }))
   }
 }

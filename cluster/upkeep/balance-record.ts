@@ -101,7 +101,7 @@ function textOf(
     case 'even':
       return `the balance has ended, and the disks are even: ${moved}`
     case 'uneven':
-      return `the balance has ended, but the disks are not even, because no further pin may move or fits: ${moved}`
+      return `the balance has ended, but the disks are not even, because ${reason || 'no further pin may move or fits'}: ${moved}`
     case 'stopped':
       return `the balance was stopped: ${moved}`
     case 'interrupted':

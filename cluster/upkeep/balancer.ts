@@ -8,14 +8,14 @@
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { isPlacedByHand } from '../../src/pin-requests.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
-import type { BalanceState, Cid, PeerId, Pin } from '../../src/types.ts'
+import type { BalanceState, Cid, PeerId, Pin, RepositorySize } from '../../src/types.ts'
 import { fingerprint, notStarted } from '../copies/copy.ts'
 import type { CopiesView } from '../copies/view.ts'
 import type { Pins } from '../pins/pins.ts'
 import { isSettled, Leveller, withMoves } from '../placement/balance.ts'
 import { type AgreedBalance, type Move, movesMax } from '../state/balance.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { BalanceRecord } from './balance-record.ts'
+import { type BalanceRecord, totalsOf } from './balance-record.ts'
 import type { Repinner, RepinnerSettings } from './repinning.ts'
 import type { UpkeepParts } from './upkeep.ts'
 
@@ -27,6 +27,8 @@ export interface BalancerParts extends Omit<UpkeepParts, 'pins' | 'pinset'> {
   readonly view: Pick<CopiesView, 'copy'>
   /** The bytes of pins; `null` where no holder knows them. Calls `onMeasuring` if one of those is still being measured. */
   readonly measure: (pins: readonly Pin[], options: Abortable & { readonly onMeasuring: () => void }) => Promise<readonly (number | null)[]>
+  /** Asks the Kubos, because reports may be older than the last moves. */
+  readonly sizes: (options: Abortable) => AsyncIterable<RepositorySize>
   readonly nameOf: (peer: PeerId) => string
   readonly nowMs: () => number
 }
@@ -35,8 +37,11 @@ export interface BalancerParts extends Omit<UpkeepParts, 'pins' | 'pinset'> {
 type Outcome = 'moved' | 'failed' | 'dropped' | 'open'
 
 /** `signal` stops the peer. `cancelled` also aborts if this peer no longer leads, or the balance is to end. */
-interface Step extends Abortable {
+interface Step {
+  readonly signal: AbortSignal
   readonly cancelled: AbortSignal
+  /** The moves that this peer has begun, and not yet counted. */
+  readonly running: Map<Cid, { readonly outcome: Promise<Outcome>; readonly hasEnded: boolean }>
 }
 
 /** Time between two checks whether there is something to do. */
@@ -50,6 +55,8 @@ const dutyCycle = 0.1
 const failedInRowMax = 50
 /** How often a fetch may stall or fail, or its peer not answer, before the move is taken back. */
 const fetchWaitsMax = 3
+/** If less than this share of the counted bytes has arrived, that is given as the reason for an uneven end. */
+const arrivedShareMin = 0.9
 /** The longest wait for an old holder to remove its copy. */
 const removalMs = 30_000
 const waitMs = 5_000
@@ -57,8 +64,6 @@ const waitMs = 5_000
 export class Balancer {
   readonly #parts: BalancerParts
   readonly #settings: RepinnerSettings
-  /** The progress at which a pass has last found nothing to move. */
-  #unevenAt = ''
 
   constructor(parts: BalancerParts, settings: RepinnerSettings) {
     this.#parts = parts
@@ -66,36 +71,76 @@ export class Balancer {
   }
 
   async run(stop: AbortSignal): Promise<void> {
-    const { record, isLeader, clock, log } = this.#parts
+    const { record, isLeader, clock } = this.#parts
     for (;;) {
+      if (record.row?.endedAt === null && isLeader()) await this.#lead(record.row, stop)
+      await clock.sleep(record.row?.state === 'stopping' ? watchMs : idleMs, { signal: stop })
+    }
+  }
+
+  /** Takes steps until this peer no longer leads, or the balance is to end. After that, one step, which takes open moves back. */
+  async #lead({ startedAt }: AgreedBalance, signal: AbortSignal): Promise<void> {
+    const { record, isLeader, clock, log } = this.#parts
+    using limit = new Limit([signal])
+    const check = () => {
       const { row } = record
-      let restMs = idleMs
-      try {
-        if (row?.endedAt === null && isLeader()) restMs = await this.#step(row, stop)
-      } catch (error) {
-        stop.throwIfAborted()
-        if (!(error instanceof ClusterError)) throw error
-        log.info({ reason: messageOf(error) }, 'balance waits')
-      }
-      await clock.sleep(restMs, { signal: stop })
+      if (isLeader() && row?.startedAt === startedAt && row.state === 'running' && !this.#hindrance(row).ends) return
+      limit.abort(new Error('the balance does not go on here'))
+    }
+    let noting: Promise<unknown> | undefined
+    using _watching = clock.every(watchMs, () => {
+      check()
+      // A step may wait for hours. After a failure the next call tries again.
+      if (isLeader())
+        noting ??= this.#noteHindrance(signal)
+          .catch(() => {})
+          .finally(() => (noting = undefined))
+    })
+    const step: Step = { signal, cancelled: limit.signal, running: new Map() }
+    try {
+      do {
+        check()
+        const restMs = await this.#step(step).catch(error => {
+          signal.throwIfAborted()
+          if (!(error instanceof ClusterError)) throw error
+          log.info({ reason: messageOf(error) }, 'balance waits')
+          return idleMs
+        })
+        await clock.sleep(restMs, { signal })
+      } while (!limit.signal.aborted)
+    } finally {
+      limit.abort(new Error('the balance does not go on here'))
+      // The next step finds out from the pins what has become of them.
+      await Promise.allSettled([noting, ...[...step.running.values()].map(({ outcome }) => outcome)])
     }
   }
 
   /** @returns milliseconds until the next step */
-  async #step(row: AgreedBalance, signal: AbortSignal): Promise<number> {
-    const { record, isLeader, clock } = this.#parts
-    const { reason, ends } = this.#hindrance(row)
-    if (row.state === 'running' && reason !== row.reason) return this.#replace(row, { reason, ...(ends && { state: 'stopping' }) }, signal)
-    using limit = new Limit([signal])
-    const watch = () =>
-      (!isLeader() || record.row?.state !== 'running' || this.#hindrance(row).ends) &&
-      limit.abort(new Error('the balance does not go on here'))
-    using _watching = clock.every(watchMs, watch)
-    watch()
-    const step = { signal, cancelled: limit.signal }
-    if (row.moves.length > 0) return await this.#makeMoves(row, step)
-    if (row.state === 'stopping') return this.#end(row, row.reason === '' ? 'stopped' : 'interrupted', signal)
-    return reason === '' ? await this.#chooseMoves(row, step) : idleMs
+  async #step(step: Step): Promise<number> {
+    const { record } = this.#parts
+    await this.#noteHindrance(step.signal)
+    if (record.row?.moves.length) await this.#makeMoves(record.row, step)
+    const { row } = record
+    if (row?.endedAt !== null) return 0
+    if (row.state === 'stopping' && row.moves.length === 0)
+      return this.#end(row, row.reason === '' ? 'stopped' : 'interrupted', step.signal)
+    if (step.cancelled.aborted || row.reason !== '') return watchMs
+    return row.moves.length > this.#movesMax / 2 ? 0 : this.#chooseMoves(row, step)
+  }
+
+  /** More than may fetch at once: some wait for their turn, and some for the removal of the old copy. */
+  get #movesMax(): number {
+    return Math.min(movesMax, 4 * this.#settings.pinsAtOnce)
+  }
+
+  /** Has it agreed what the balance waits for, or that it ends. */
+  async #noteHindrance(signal: AbortSignal): Promise<void> {
+    const noted = (row: AgreedBalance | null) => {
+      if (row?.state !== 'running') return undefined
+      const { reason, ends } = this.#hindrance(row)
+      return reason === row.reason ? undefined : { ...row, reason, ...(ends && { state: 'stopping' as const }) }
+    }
+    await this.#parts.record.change(noted, { signal })
   }
 
   /** Why no move may begin. The reason is empty if one may. */
@@ -134,19 +179,25 @@ export class Balancer {
     return 0
   }
 
-  /** A report from the middle of a fetch can show a disk fuller than it is. So a balance ends uneven only if a later pass agrees. */
-  async #conclude(row: AgreedBalance, { isEven }: Leveller, { signal }: Step): Promise<number> {
-    const progress = JSON.stringify([row.startedAt, row.disks])
-    if (isEven || this.#unevenAt === progress) return this.#end(row, isEven ? 'even' : 'uneven', signal)
-    this.#unevenAt = progress
-    await this.#replace(row, { cursor: null, hasMoved: false }, signal)
-    return waitMs
+  /** Ends a balance that has nothing left to move. Pins were counted with their whole size, so the Kubos are asked what has arrived. */
+  async #conclude(row: AgreedBalance, { signal }: Step): Promise<number> {
+    const sizes = await Array.fromAsync(this.#parts.sizes({ signal }))
+    const disks = row.disks.map(disk => {
+      const size = sizes.find(({ peer, error }) => peer === disk.peer && error === '')
+      return size ? { ...disk, movedBytes: Math.min(disk.movedBytes, Math.max(0, Number(size.repoBytes) - disk.usedBytes)) } : disk
+    })
+    const { isEven } = this.#leveller({ ...row, disks })
+    const isLess = totalsOf(disks).bytes < arrivedShareMin * totalsOf(row.disks).bytes
+    const reason = !isEven && isLess ? 'less has arrived than was counted, as happens if pins share blocks' : ''
+    return this.#end({ ...row, disks, reason }, isEven ? 'even' : 'uneven', signal)
   }
 
   async #chooseMoves(row: AgreedBalance, step: Step): Promise<number> {
-    const { pinset, clock } = this.#parts
-    const before = this.#leveller(row)
-    if (!before.hasWork) return this.#conclude(row, before, step)
+    const { pinset, candidates, clock } = this.#parts
+    const leveller = () => this.#leveller({ ...row, disks: withMoves(row.disks, row.moves, candidates()) })
+    const before = leveller()
+    const isBusy = row.moves.length > 0
+    if (!before.hasWork) return isBusy ? 0 : this.#conclude(row, step)
     const startedMs = clock.monotonicMs()
     const pins: Pin[] = []
     let cursor: Cid | null = null
@@ -154,20 +205,22 @@ export class Balancer {
     for await (const pin of pinset.list({ after: row.cursor ?? undefined })) {
       cursor = pin.cid
       if (before.moveOf(pin, 0) !== null) pins.push(pin)
-      if (++read === scanMax || pins.length >= Math.min(movesMax, 2 * this.#settings.pinsAtOnce)) break
+      if (++read === scanMax || row.moves.length + pins.length >= this.#movesMax) break
     }
     const restMs = (clock.monotonicMs() - startedMs) * (1 / dutyCycle - 1)
     const sizes = await this.#measure(pins, step)
     // Pins of a peer that has just gone would be passed over.
     if (step.cancelled.aborted || this.#hindrance(row).reason !== '') return watchMs
-    if (cursor === null && !row.hasMoved) return this.#conclude(row, before, step)
-    const leveller = this.#leveller(row)
+    // A pass ends with its last move, so that the next does not choose the same pin.
+    if (cursor === null && isBusy) return 0
+    if (cursor === null && !row.hasMoved) return this.#conclude(row, step)
+    const now = leveller()
     const moves = pins.flatMap((pin, at) => {
-      const move = sizes[at] ? leveller.moveOf(pin, sizes[at]) : null
-      if (move !== null) leveller.choose(move)
+      const move = sizes[at] ? now.moveOf(pin, sizes[at]) : null
+      if (move !== null) now.choose(move)
       return move ?? []
     })
-    await this.#replace(row, { cursor, moves, hasMoved: row.hasMoved && cursor !== null }, step.signal)
+    await this.#replace(row, { cursor, moves: [...row.moves, ...moves], hasMoved: row.hasMoved && cursor !== null }, step.signal)
     return restMs
   }
 
@@ -180,38 +233,38 @@ export class Balancer {
     }
   }
 
-  async #makeMoves(row: AgreedBalance, step: Step): Promise<number> {
-    const { record, candidates } = this.#parts
-    const running: Promise<Outcome>[] = []
-    try {
-      for (const move of row.moves) {
-        const begun = await this.#begin(move, row, step)
-        const outcome =
-          typeof begun === 'string'
-            ? Promise.resolve(begun)
-            : this.#finish(move, begun, { ...step, row, fetch: this.#track(move, begun, step) })
-        // Its error is thrown below.
-        outcome.catch(() => {})
-        running.push(outcome)
+  /** Begins moves and waits for them, but not for long: a large pin holds up no others. Then has those counted that have ended. */
+  async #makeMoves(row: AgreedBalance, step: Step): Promise<void> {
+    const { record, candidates, clock } = this.#parts
+    const { running, signal } = step
+    const endMs = clock.monotonicMs() + watchMs
+    for (const move of row.moves.filter(({ cid }) => !running.has(cid))) {
+      const begun = await this.#begin(move, row, step)
+      const outcome = typeof begun === 'string' ? Promise.resolve(begun) : this.#finish(move, begun, row, step)
+      const one = { outcome, hasEnded: false }
+      const end = () => (one.hasEnded = true)
+      // Its error is thrown below.
+      outcome.then(end, end)
+      running.set(move.cid, one)
+      if (clock.monotonicMs() >= endMs) break
+    }
+    await clock.sleep(Math.max(0, endMs - clock.monotonicMs()), { signal })
+    const outcomes = new Map<Cid, Outcome>()
+    for (const [cid, { outcome, hasEnded }] of running) if (hasEnded && running.delete(cid)) outcomes.set(cid, await outcome)
+    // Only those that are still in the row, because another leader may have counted them.
+    const counted = (now: AgreedBalance | null) => {
+      if (now?.startedAt !== row.startedAt) return undefined
+      const those = (outcome: Outcome) => now.moves.filter(({ cid }) => (outcomes.get(cid) ?? 'open') === outcome)
+      const [moved, failed, moves] = [those('moved'), those('failed').length, those('open')]
+      if (moves.length === now.moves.length) return undefined
+      return {
+        ...{ ...now, moves, disks: withMoves(now.disks, moved, candidates()) },
+        hasMoved: now.hasMoved || moved.length > 0,
+        failed: now.failed + failed,
+        failedInRow: moved.length > 0 ? 0 : now.failedInRow + failed
       }
-    } finally {
-      await Promise.allSettled(running)
     }
-    const outcomes = await Promise.all(running)
-    const those = (outcome: Outcome) => row.moves.filter((_, at) => outcomes[at] === outcome)
-    const [moved, failed, moves] = [those('moved'), those('failed').length, those('open')]
-    if (moves.length === row.moves.length) return watchMs
-    const counted = {
-      moves,
-      disks: withMoves(row.disks, moved, candidates()),
-      hasMoved: row.hasMoved || moved.length > 0,
-      failed: row.failed + failed,
-      failedInRow: moved.length > 0 ? 0 : row.failedInRow + failed
-    }
-    // The balance may have been stopped meanwhile, but another leader must not have counted these moves.
-    const keyOf = (one: AgreedBalance) => JSON.stringify([one.startedAt, one.moves, one.disks])
-    await record.change(now => (now && keyOf(now) === keyOf(row) ? { ...now, ...counted } : undefined), step)
-    return 0
+    await record.change(counted, { signal })
   }
 
   /** Adds the new holder, unless an earlier leader has. @returns the pin with both holders, or else what has become of the move */
@@ -219,8 +272,15 @@ export class Balancer {
     const { pinset, pins, repinner } = this.#parts
     const isHeldBack = () => cancelled.aborted || this.#hindrance(row).reason !== ''
     if (!(await pinset.get(move.cid))?.allocations.includes(move.to)) {
-      if (!isHeldBack()) await repinner.awaitCapacity({ signal: cancelled }).catch(() => signal?.throwIfAborted())
-      if (isHeldBack()) return row.state === 'stopping' ? 'dropped' : 'open'
+      // Moves that have ended are counted during a pause for the limit of the rate.
+      using limit = new Limit([cancelled], { ms: watchMs })
+      const mayBegin =
+        !isHeldBack() &&
+        (await repinner.awaitCapacity(limit).then(
+          () => true,
+          () => false
+        ))
+      if (!mayBegin || isHeldBack()) return row.state === 'stopping' ? 'dropped' : 'open'
       const added = (pin: Pin) => (!cancelled.aborted && this.#leveller(row).allows(pin, move) ? [...pin.allocations, move.to] : undefined)
       await pins.setHolders(move.cid, added, { signal })
     }
@@ -233,20 +293,21 @@ export class Balancer {
   }
 
   /** Waits for the new copy, and takes one of the two holders off the pin. */
-  async #finish(move: Move, begun: Pin, step: Step & { readonly row: AgreedBalance; readonly fetch: Promise<void> }): Promise<Outcome> {
-    const { pinset, pins, view, isLeader, clock } = this.#parts
+  async #finish(move: Move, begun: Pin, row: AgreedBalance, step: Step): Promise<Outcome> {
+    const { pinset, pins, view, candidates, isLeader, clock } = this.#parts
     const { signal, cancelled } = step
     let { version } = begun
     let waits = 1
-    await step.fetch
+    await this.#track(move, begun, step)
     for (;;) {
-      signal?.throwIfAborted()
+      signal.throwIfAborted()
       // The next leader goes on with the fetch.
       if (!isLeader()) return 'open'
       const pin = await pinset.get(move.cid)
       if (pin === undefined || !hasBoth(pin, move)) return isMoved(pin, move) ? 'moved' : 'dropped'
-      // An owner has asked for both copies meanwhile.
-      if (pin.allocations.length <= (isPlacedByHand(pin) ? pin.replicationMax : pin.replicationMin)) return 'dropped'
+      // It needs both now: it has lost another holder, or an owner has asked for more or for these.
+      const needed = isPlacedByHand(pin) ? pin.replicationMax : Math.max(pin.replicationMin, Math.min(move.holders, pin.replicationMax))
+      if (pin.allocations.length <= needed) return 'dropped'
       const isWhole = (await view.copy(move.to, pin, { signal })).status === 'pinned'
       if (!isWhole && !cancelled.aborted && (pin.version !== version || waits++ < fetchWaitsMax)) {
         version = pin.version
@@ -254,21 +315,23 @@ export class Balancer {
         await this.#track(move, pin, step)
         continue
       }
-      const gone = isWhole && !isPlacedByHand(pin) ? move.from : move.to
+      // The removal of a peer counts on the other holders.
+      const isStaying = candidates().some(({ id, isLeaving, isDraining }) => id === move.to && !isLeaving && !isDraining)
+      const gone = isWhole && isStaying && !isPlacedByHand(pin) ? move.from : move.to
       const without = (now: Pin) => (now.version === pin.version ? now.allocations.filter(id => id !== gone) : undefined)
       if (!(await pins.setHolders(move.cid, without, { signal }))) continue
-      if (gone === move.to) return isWhole ? 'dropped' : cancelled.aborted || this.#hindrance(step.row).reason !== '' ? 'open' : 'failed'
-      await this.#awaitRemoval(move, { signal })
+      if (gone === move.to) return isWhole ? 'dropped' : cancelled.aborted || this.#hindrance(row).reason !== '' ? 'open' : 'failed'
+      await this.#awaitRemoval(move, step)
       return 'moved'
     }
   }
 
   /** So that a garbage collection after the end of the balance frees the space, and removals do not pile up. */
-  async #awaitRemoval({ cid, from }: Move, { signal }: Abortable): Promise<void> {
+  async #awaitRemoval({ cid, from }: Move, { signal, cancelled }: Step): Promise<void> {
     const { pinset, view, clock } = this.#parts
     const pin = await pinset.get(cid)
     const endMs = clock.monotonicMs() + removalMs
-    for (let known = notStarted; pin !== undefined && clock.monotonicMs() < endMs; ) {
+    for (let known = notStarted; pin !== undefined && !cancelled.aborted && clock.monotonicMs() < endMs; ) {
       const copy = await view.copy(from, pin, { known, waitMs, signal })
       if (!['pin_queued', 'unpin_queued', 'unpinning'].includes(copy.status)) return
       known = fingerprint(copy)

@@ -101,6 +101,8 @@ export class PlacementWorld implements Disposable {
   moves = 0
   /** The highest number of simultaneous fetches for new holders. Tests may reset it to 0. */
   fetchesMost = 0
+  /** The size of a pin by itself. It is more than a Kubo needs for it if pins share blocks. */
+  measuredBytes = pinBytes
   readonly violations: string[] = []
   readonly #settings: WorldSettings
   readonly #log: { readonly data: Uint8Array; result: Uint8Array | undefined }[] = []
@@ -261,7 +263,8 @@ export class PlacementWorld implements Disposable {
       confirm: (...args) => verifier.confirm(...args),
       pinset,
       readBarrier,
-      kuboId: () => kubo.identity
+      kuboId: () => kubo.identity,
+      isLost: peer => candidates().some(one => one.id === peer && one.isLost)
     })
     const tracker: KuboTracker = new KuboTracker(
       {
@@ -304,8 +307,7 @@ export class PlacementWorld implements Disposable {
     const repinner = new Repinner({ pinset, pins, view, candidates, isLeader, clock, log, ...shared }, this.#settings)
     const record = new BalanceRecord({ consensus, pinset, features: { require: () => {} }, ...shared })
     const balancing = { record, pinset, view, candidates, clock, nowMs: () => Math.round(clock.wallMs()), ...shared }
-    const measure = async (some: readonly Pin[]) => some.map(() => pinBytes)
-    const balancer = new Balancer({ ...balancing, pins, repinner, measure, isLeader, log }, this.#settings)
+    const measure = async (some: readonly Pin[]) => some.map(() => this.measuredBytes)
     const all = this.members
     async function* repositories() {
       for (const { id, kubo } of all) {
@@ -313,6 +315,7 @@ export class PlacementWorld implements Disposable {
         yield { peer: id, repoBytes, maxBytes, objects: 0n, error: '' }
       }
     }
+    const balancer = new Balancer({ ...balancing, pins, repinner, measure, sizes: repositories, isLeader, log }, this.#settings)
     const surveying = { ...balancing, sizes: repositories, reportOf: () => undefined, requireState: () => {} }
     const balance = new BalanceCalls(surveying, { isFilling: delayMs !== null })
     const stop = new AbortController()

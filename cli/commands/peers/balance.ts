@@ -3,13 +3,28 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { FlotillaClient } from '../../../src/client.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
 import { balancePlanJson, balanceStatusJson } from '../../../src/json/balance.ts'
-import type { BalancedPeer, BalancePlan, BalanceStatus } from '../../../src/types.ts'
+import type { BalancedPeer, BalancePlan, BalanceStatus, Transfer } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
-import { counted, Failed, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, sizeOf, tableOf } from '../../output.ts'
+import {
+  counted,
+  estimateTexts,
+  Failed,
+  momentOf,
+  noteLine,
+  ProgressLine,
+  ProgressLines,
+  printJson,
+  printLine,
+  printLines,
+  sizeOf,
+  tableOf
+} from '../../output.ts'
 
 const pollMs = 1_000
+/** Between two lines of progress in a log. */
+const loggedProgressMs = 300_000
 /** Calls in a row that may fail, as while the peer restarts. */
 const failuresMax = 60
 
@@ -34,7 +49,7 @@ export const balanceCommand = command({
     if (stop) await client.stopBalance()
     let status = await client.balance()
     if (status === null || (!stop && status.endedAt !== null)) {
-      const plan = await client.planBalance({ includesOlder })
+      const plan = await planned(client, includesOlder)
       const isOnlyPlan = isDryRun || (plan.copies === 0 && !plan.isEstimate)
       if (!options.json) printLines(planLines(plan))
       else if (isOnlyPlan) printJson(balancePlanJson.write(plan))
@@ -48,19 +63,34 @@ export const balanceCommand = command({
       status = await followed(client, status)
     }
     if (options.json) printJson(balanceStatusJson.write(status))
-    else printStatus(status)
+    else printStatus(status, status.endedAt === null ? (await client.overview()).moves : undefined)
     if (status.state === 'interrupted') throw new Failed()
   }
 })
 
-async function followed(client: FlotillaClient, first: BalanceStatus): Promise<BalanceStatus> {
+async function planned(client: FlotillaClient, includesOlder: boolean): Promise<BalancePlan> {
   using line = new ProgressLine()
+  line.show('Checking all pins…')
+  return await client.planBalance({ includesOlder })
+}
+
+async function followed(client: FlotillaClient, first: BalanceStatus): Promise<BalanceStatus> {
+  using lines = new ProgressLines()
   let status = first
+  let moves: Transfer | undefined
+  let loggedMs = performance.now()
   for (let failures = 0; status.endedAt === null; ) {
-    line.show(`${status.text}, ${sizeOf(status.bytes)}`)
+    const progress = [sentenceOf(status), progressOf(status, moves)]
+    lines.show(progress)
+    if (!process.stderr.isTTY && performance.now() >= loggedMs + loggedProgressMs) {
+      loggedMs = performance.now()
+      noteLine(progress.join(' '))
+    }
     await sleep(pollMs)
     try {
-      status = (await client.balance()) ?? status
+      const overview = await client.overview()
+      moves = overview.moves
+      status = overview.balance ?? (await client.balance()) ?? status
       failures = 0
     } catch (error) {
       const isPassing = (['peer_unreachable', 'not_ready', 'no_leader'] as const).some(code => isFault(error, code))
@@ -70,12 +100,23 @@ async function followed(client: FlotillaClient, first: BalanceStatus): Promise<B
   return status
 }
 
+function sentenceOf({ text }: BalanceStatus): string {
+  return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
+}
+
+/** `1.2 GB of 4.0 GB, 48.0 MB/s, about 1m left` */
+function progressOf({ bytes, bytesMax }: BalanceStatus, moves: Transfer | undefined): string {
+  return [`${sizeOf(bytes)} of ${sizeOf(Math.max(bytes, bytesMax))}`, ...estimateTexts(moves ?? {})].join(', ')
+}
+
 function planLines({ isEven, peers, leftOut, unmoved, copies, bytes, bytesMax, isEstimate, movesSince }: BalancePlan): readonly string[] {
   const amount = `${copies === 1 ? '1 copy' : `${copies} copies`} with ${sizeOf(bytes)}`
   const stay = (count: number, why: string) => count > 0 && `${counted(count, 'pin')} ${count === 1 ? 'stays' : 'stay'}: ${why}.`
   const lines = [
     isEven
-      ? 'The disks are even: nothing has to move.'
+      ? leftOut.length > 0
+        ? 'Nothing can move between the disks that take part.'
+        : 'The disks are even: nothing has to move.'
       : isEstimate
         ? `About ${amount} will move, by a sample of the pins. The surplus of the full peers is ${sizeOf(bytesMax)}.`
         : copies === 0
@@ -92,9 +133,11 @@ function planLines({ isEven, peers, leftOut, unmoved, copies, bytes, bytesMax, i
   return [...peerTable(peers, 'AFTER'), '', ...lines.filter(line => line !== false)]
 }
 
-function printStatus({ text, bytes, peers, endedAt }: BalanceStatus): void {
+function printStatus(status: BalanceStatus, moves: Transfer | undefined): void {
+  const { peers, endedAt } = status
   printLines([...peerTable(peers, endedAt === null ? 'NOW' : 'AFTER'), ''])
-  printLine(`${text.charAt(0).toUpperCase()}${text.slice(1)} (${sizeOf(bytes)}).`)
+  printLine(sentenceOf(status))
+  if (endedAt === null) printLine(progressOf(status, moves))
   const garbage = endedAt !== null && garbageLine(peers)
   if (garbage) printLine(garbage)
 }

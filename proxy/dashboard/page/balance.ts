@@ -42,7 +42,8 @@ function build(box: HTMLDialogElement): Child {
 
 function described({ isEven, copies, bytes, isEstimate, peers, leftOut, unmoved }: BalancePlan): Child {
   const amount = `${isEstimate ? 'About ' : ''}${plural(copies, 'copy', 'copies')} with ${formatBytes(bytes)} will move.`
-  const none = isEven ? 'The disks are even.' : 'No pin may move or fits.'
+  const even = leftOut.length > 0 ? 'Nothing can move between the disks that take part.' : 'The disks are even.'
+  const none = isEven ? even : 'The disks are not even, but no pin may move or fits.'
   return [
     h('p', copies === 0 && !isEstimate ? none : `${amount} Each stays until the new one is whole, and you can stop at any time.`),
     leftOut.map(({ peerName, reason }) => h('p', `${sanitize(peerName, 60)} takes no part: it ${sanitize(reason)}.`)),

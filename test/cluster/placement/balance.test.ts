@@ -92,6 +92,17 @@ test('no pin loses a holder or a region, none moves that must stay, and no disk 
   }
 })
 
+test('a disk that is left far from the level gets or gives a copy, although the others have reached it', () => {
+  const moveOf = (movedBytes: readonly number[], usedBytes: readonly number[], pin: Pin) => {
+    const disks = usedBytes.map((bytes, at) => ({ ...diskOf(at, bytes), movedBytes: movedBytes[at] ?? 0 }))
+    return new Leveller(disks, rulesOf(disks.map(memberOf))).moveOf(pin, 400)
+  }
+  // The level is 60 %. Large copies have taken two disks past it.
+  assert.equal(moveOf([-22_000, -22_000, -16_000, 60_000], [80_000, 80_000, 80_000, 0], pinOn([0, 1, 2]))?.from, idOf(2))
+  assert.equal(moveOf([-90_000, 32_000, 32_000, 26_000], [150_000, 30_000, 30_000, 30_000], pinOn([0]))?.to, idOf(3))
+  assert.equal(moveOf([-21_000, -21_000, -18_000, 60_000], [80_000, 80_000, 80_000, 0], pinOn([0, 1, 2])), null, 'these are even')
+})
+
 test('a pin stays if a holder is down, it lacks copies, or the empty peer cannot take it', () => {
   const disks = [diskOf(0, 90_000), diskOf(1, 90_000), diskOf(2, 0)]
   const moveOf = (pin: Pin, changed: Readonly<Record<number, Partial<Candidate>>> = {}, bytes = 100) =>

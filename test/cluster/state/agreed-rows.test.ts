@@ -98,7 +98,7 @@ for (const seed of [1, 2, 3]) {
         }
         case 9: {
           const revision = (log.pinset.balance?.revision ?? 0) + below(2)
-          const moves = [{ cid: one(cids), from: one(peers), to: one(peers), bytes: at }]
+          const moves = [{ cid: one(cids), from: one(peers), to: one(peers), bytes: at, holders: 2 }]
           const times = { startedAt: at, endedAt: null, movesSince: 0 }
           const rest = { state: 'running', reason: '', disks: [], cursor: one(cids), hasMoved: true, failed: 0, failedInRow: 0 } as const
           return { type: 'balance', change: { revision: Math.max(1, revision), moves, ...times, ...rest } }

@@ -1,6 +1,7 @@
 /** Balances in simulated time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Cid, PeerId } from '../../../src/types.ts'
 import { Random } from '../../sim/random.ts'
 import { type Member, PlacementWorld, type WorldSettings } from '../../support/placement-world.ts'
 
@@ -13,13 +14,39 @@ async function begun(more: Partial<WorldSettings> = {}) {
   for (const { kubo } of world.members) kubo.room = 60
   await world.fill(81, { min: 1, max: 2, among: 3 })
   await world.run(5_000)
-  const call = async <T>(work: Promise<T> | undefined) => (await Promise.all([work, world.run(100)]))[0]
+  const call = async <T>(work: Promise<T> | undefined) => {
+    const ended = Promise.allSettled([work]).then(() => true)
+    do await world.run(100)
+    while (!(await Promise.race([ended, false])))
+    return work
+  }
   await call(world.leader?.life?.balance.start({ includesOlder: true }))
   const status = () => world.leader?.life?.record.status
   const counts = () => world.members.map(({ kubo }) => kubo.pinned.size)
   /** Every pin has its two holders, and only these have copies. */
   const isTidy = async () => (await world.pins()).every(({ allocations }) => allocations.length === 2) && (await world.surplus()) === 0
-  return { world, call, status, counts, isTidy, empty: world.members[3] as Member, [Symbol.dispose]: () => world[Symbol.dispose]() }
+  /** Waits for a pin that has both its old and its new holder. */
+  const moving = async () => {
+    for (let steps = 0; steps < 100; steps++) {
+      const pin = (await world.pins()).find(({ allocations }) => allocations.length === 3)
+      const move = world.leader?.life?.record.row?.moves.find(({ cid }) => cid === pin?.cid)
+      if (pin && move) return { ...move, other: pin.allocations.find(id => id !== move.from && id !== move.to) as PeerId }
+      await world.run(100)
+    }
+    return assert.fail('nothing moves')
+  }
+  const holdersOf = async (cid: Cid) => (await world.pins()).find(pin => pin.cid === cid)?.allocations
+  return {
+    world,
+    call,
+    moving,
+    holdersOf,
+    status,
+    counts,
+    isTidy,
+    empty: world.members[3] as Member,
+    [Symbol.dispose]: () => world[Symbol.dispose]()
+  }
 }
 
 test('a balance keeps the pace, removes no copy before the new one is whole, and a second one moves nothing', async () => {
@@ -88,13 +115,78 @@ test('a peer that can fetch nothing ends the balance, and every pin keeps its ho
   assert.deepEqual([run.counts(), await run.isTidy()], [[54, 54, 54, 0], true])
 })
 
-test('a disk that looks full for a moment does not end a balance', async () => {
+test('a large pin holds up no others', async () => {
+  using run = await begun()
+  const { kubo } = run.empty
+  const pin = kubo.pin.bind(kubo)
+  const large = Promise.withResolvers<void>()
+  let calls = 0
+  kubo.pin = async (asked, options) => {
+    if (calls++ === 0) await large.promise
+    return pin(asked, options)
+  }
+  await run.world.run(40_000)
+  assert.ok((run.status()?.copies ?? 0) > 30, run.status()?.text)
+  large.resolve()
+  await run.world.run(minute)
+  assert.deepEqual([run.status()?.state, await run.isTidy()], ['even', true])
+})
+
+test('a fetch that pauses for 20 s is not taken back', async () => {
+  using run = await begun()
+  await run.moving()
+  run.empty.kubo.fetchMs = 80_000
+  await run.world.run(25_000)
+  run.empty.kubo.fetchMs = 2_000
+  await run.world.run(3 * minute)
+  assert.deepEqual([run.status()?.state, run.status()?.failed], ['even', 0])
+})
+
+test('a pin that loses another holder during its move keeps both that are left', async () => {
+  using run = await begun({ delayMs: null })
+  const { cid, from, to } = await run.moving()
+  await run.call(run.world.leader?.life?.pins.setHolders(cid, () => [from, to], {}))
+  await run.world.run(minute)
+  assert.deepEqual([run.status()?.state, await run.isTidy()], ['even', true])
+})
+
+test('a pin that is placed by hand during its move stays where it was put', async () => {
+  using run = await begun()
+  const { cid, to, other } = await run.moving()
+  await run.call(run.world.leader?.life?.pins.pin(cid, { replicationMin: 1, replicationMax: 2, userAllocations: [to, other] }))
+  await run.world.run(minute)
+  assert.deepEqual([await run.holdersOf(cid), await run.isTidy()], [[other, to], true])
+})
+
+test('no holder gives way to a whole copy on a peer that is to be emptied', async () => {
   using run = await begun()
   const { world, empty } = run
-  for (let steps = 0; steps < 100 && world.moves < 8; steps++) await world.run(100)
-  empty.kubo.room = 20
-  await world.run(4_000)
-  empty.kubo.room = 60
-  await world.run(minute)
-  assert.equal(run.status()?.state, 'even')
+  const { cid, from, other } = await run.moving()
+  const leader = world.leader as Member
+  world.kill(leader)
+  const drained = run.call(world.leader?.life?.duties.set(empty.id, 'drained'))
+  // The copy is whole at once, before the next leader looks.
+  empty.kubo.pinned.set(cid, 'recursive')
+  await drained
+  await world.run(10_000)
+  assert.deepEqual(await run.holdersOf(cid), [from, other].toSorted())
+})
+
+test('a balance says that it waits while its fetches do', async () => {
+  using run = await begun()
+  await run.moving()
+  run.empty.kubo.kill()
+  await run.world.run(10_000)
+  assert.match(run.status()?.text ?? '', /waits, because peer-3 or its Kubo does not answer/)
+  run.empty.kubo.start()
+  await run.world.run(2 * minute)
+  assert.deepEqual([run.status()?.state, await run.isTidy()], ['even', true])
+})
+
+test('disks are not called even if pins share blocks, and less has arrived than was counted', async () => {
+  using run = await begun()
+  run.world.measuredBytes *= 4
+  await run.world.run(minute)
+  assert.match(run.status()?.text ?? '', /not even, because .* share blocks/)
+  assert.equal(run.status()?.bytes, run.empty.kubo.blocks.size * 1_000_000)
 })
