@@ -19,7 +19,6 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
   const reportOf = (peer: PeerId) => observed.known(peer)?.report
   const { balance } = observed
   const notes = [
-    ...(balance ? [`${balance.text.charAt(0).toUpperCase()}${balance.text.slice(1)}.`] : []),
     ...etcdNotes(answering, reportOf),
     ...heldNotes(peers, reportOf),
     ...undialableNotes(answering, reportOf),

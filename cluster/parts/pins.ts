@@ -117,6 +117,8 @@ export function buildUpkeep(core: Core, { peers, pins, copies }: { peers: PeersP
   const holders = { rpc: network, members: () => roster.peers }
   const sizes = ({ signal }: Abortable) => repositories.sizes({ sizeOnly: true, signal })
   const ownReport = () => ({ kuboDiskBytes: ipfs.informer.scarceDiskBytes ?? undefined, marksSince: marks.since })
+  const reportOf = (peer: PeerId) => (peer === self ? ownReport() : monitor.of(peer)?.report)
+  const balancing = { ...moving, record, sizes, reportOf }
   return {
     upkeep: new Upkeep(shared),
     expiry: expiryWorker(shared, { intervalMs: settings.expiryIntervalMs }),
@@ -124,15 +126,9 @@ export function buildUpkeep(core: Core, { peers, pins, copies }: { peers: PeersP
     marks,
     balance: record,
     balancer: new Balancer(
-      { ...moving, record, repinner, sizes, measure: (some, options) => sizesAtHolders(holders, some, options) },
+      { ...balancing, repinner, measure: (some, options) => sizesAtHolders(holders, some, options) },
       settings.restoring
     ),
-    balanceCalls: new BalanceCalls(
-      {
-        ...{ ...moving, record, requireState, sizes },
-        reportOf: peer => (peer === self ? ownReport() : monitor.of(peer)?.report)
-      },
-      { isFilling: settings.restoring.delayMs !== null }
-    )
+    balanceCalls: new BalanceCalls({ ...balancing, requireState }, { isFilling: settings.restoring.delayMs !== null })
   }
 }

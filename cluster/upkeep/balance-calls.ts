@@ -18,7 +18,6 @@ export interface BalanceCallsParts {
   readonly pinset: Pick<Pinset, 'list'>
   readonly view: Pick<CopiesView, 'read'>
   readonly candidates: () => readonly Candidate[]
-  /** Asks the Kubos, because reports may be older than the last balance. */
   readonly sizes: (options: Abortable) => AsyncIterable<RepositorySize>
   readonly reportOf: (peer: PeerId) => Pick<Report, 'kuboDiskBytes' | 'marksSince'> | undefined
   readonly nameOf: (peer: PeerId) => string
@@ -132,17 +131,13 @@ export class BalanceCalls {
     requireState()
     record.requireFeature()
     this.#requireNone()
-    const sizes = await Array.fromAsync(this.#parts.sizes({ signal }))
-    const candidates = this.#parts.candidates()
+    const candidates = await measuredMembers(this.#parts, { signal })
     const last = record.row
     const earlier = last !== null && nowMs() - (last.endedAt ?? 0) < garbageMs ? last.disks : []
     const disks: Disk[] = []
     const leftOut: BalancePlan['leftOut'][number][] = []
-    for (const candidate of candidates) {
-      const peer = candidate.id
-      const size = sizes.find(one => one.peer === peer && one.error === '')
-      const repoBytes = Number(size?.repoBytes ?? 0)
-      const capacityBytes = Math.min(Number(size?.maxBytes ?? 0), repoBytes + (reportOf(peer)?.kuboDiskBytes ?? Number.POSITIVE_INFINITY))
+    for (const candidate of candidates.toSorted((one, other) => nameOf(one.id).localeCompare(nameOf(other.id)))) {
+      const { id: peer, repoBytes = 0, capacityBytes = 0 } = candidate
       const isSized = Number.isSafeInteger(capacityBytes) && capacityBytes > 0
       const reason = exclusionOf(candidate, { candidates, nameOf }) ?? (isSized ? undefined : 'does not know the size of its disk')
       const before = earlier.find(disk => disk.peer === peer)
@@ -176,6 +171,27 @@ export class BalanceCalls {
     }
     return sizes
   }
+}
+
+/** Both sizes are absent if its Kubo has not answered. */
+export interface MeasuredMember extends Candidate {
+  readonly repoBytes?: number
+  readonly capacityBytes?: number
+}
+
+/** The members with the space that their Kubos have now. A report may be from before the last moves, or a garbage collection. */
+export async function measuredMembers(
+  { sizes, candidates, reportOf }: Pick<BalanceCallsParts, 'sizes' | 'candidates' | 'reportOf'>,
+  { signal }: Abortable
+): Promise<readonly MeasuredMember[]> {
+  const all = await Array.fromAsync(sizes({ signal }))
+  return candidates().map(candidate => {
+    const size = all.find(({ peer, error }) => peer === candidate.id && error === '')
+    if (size === undefined || candidate.freeBytes === null) return candidate
+    const repoBytes = Number(size.repoBytes)
+    const capacityBytes = Math.min(Number(size.maxBytes), repoBytes + (reportOf(candidate.id)?.kuboDiskBytes ?? Number.POSITIVE_INFINITY))
+    return { ...candidate, repoBytes, capacityBytes, freeBytes: Math.max(0, capacityBytes - repoBytes) }
+  })
 }
 
 /** Why a member takes no part. Of members that share a Kubo, the first stands for all. */

@@ -8,18 +8,19 @@
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { isPlacedByHand } from '../../src/pin-requests.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
-import type { BalanceState, Cid, PeerId, Pin, RepositorySize } from '../../src/types.ts'
+import type { BalanceState, Cid, PeerId, Pin } from '../../src/types.ts'
 import { fingerprint, notStarted } from '../copies/copy.ts'
 import type { CopiesView } from '../copies/view.ts'
 import type { Pins } from '../pins/pins.ts'
 import { isSettled, Leveller, withMoves } from '../placement/balance.ts'
 import { type AgreedBalance, type Move, movesMax } from '../state/balance.ts'
 import type { Pinset } from '../state/pinset.ts'
+import { type BalanceCallsParts, type MeasuredMember, measuredMembers } from './balance-calls.ts'
 import { type BalanceRecord, totalsOf } from './balance-record.ts'
 import type { Repinner, RepinnerSettings } from './repinning.ts'
 import type { UpkeepParts } from './upkeep.ts'
 
-export interface BalancerParts extends Omit<UpkeepParts, 'pins' | 'pinset'> {
+export interface BalancerParts extends Omit<UpkeepParts, 'pins' | 'pinset'>, Pick<BalanceCallsParts, 'sizes' | 'reportOf'> {
   readonly record: BalanceRecord
   readonly pinset: Pick<Pinset, 'get' | 'list'>
   readonly pins: Pick<Pins, 'setHolders'>
@@ -27,8 +28,6 @@ export interface BalancerParts extends Omit<UpkeepParts, 'pins' | 'pinset'> {
   readonly view: Pick<CopiesView, 'copy'>
   /** The bytes of pins; `null` where no holder knows them. Calls `onMeasuring` if one of those is still being measured. */
   readonly measure: (pins: readonly Pin[], options: Abortable & { readonly onMeasuring: () => void }) => Promise<readonly (number | null)[]>
-  /** Asks the Kubos, because reports may be older than the last moves. */
-  readonly sizes: (options: Abortable) => AsyncIterable<RepositorySize>
   readonly nameOf: (peer: PeerId) => string
   readonly nowMs: () => number
 }
@@ -42,6 +41,8 @@ interface Step {
   readonly cancelled: AbortSignal
   /** The moves that this peer has begun, and not yet counted. */
   readonly running: Map<Cid, { readonly outcome: Promise<Outcome>; readonly hasEnded: boolean }>
+  /** The last {@link movesMax} moves that it has made. */
+  readonly latest: Move[]
 }
 
 /** Time between two checks whether there is something to do. */
@@ -57,7 +58,7 @@ const failedInRowMax = 50
 const fetchWaitsMax = 3
 /** If less than this share of the counted bytes has arrived, that is given as the reason for an uneven end. */
 const arrivedShareMin = 0.9
-/** The longest wait for an old holder to remove its copy. */
+/** The longest wait for the old holders to remove the last copies. */
 const removalMs = 30_000
 const waitMs = 5_000
 
@@ -96,7 +97,7 @@ export class Balancer {
           .catch(() => {})
           .finally(() => (noting = undefined))
     })
-    const step: Step = { signal, cancelled: limit.signal, running: new Map() }
+    const step: Step = { signal, cancelled: limit.signal, running: new Map(), latest: [] }
     try {
       do {
         check()
@@ -128,7 +129,7 @@ export class Balancer {
     return row.moves.length > this.#movesMax / 2 ? 0 : this.#chooseMoves(row, step)
   }
 
-  /** More than may fetch at once: some wait for their turn, and some for the removal of the old copy. */
+  /** More than may fetch at once, so that the next ones are agreed when they can begin. */
   get #movesMax(): number {
     return Math.min(movesMax, 4 * this.#settings.pinsAtOnce)
   }
@@ -147,7 +148,7 @@ export class Balancer {
   #hindrance({ disks, failedInRow }: AgreedBalance): { readonly reason: string; readonly ends: boolean } {
     const { candidates, nameOf, repinner } = this.#parts
     const members = new Map(candidates().map(candidate => [candidate.id, candidate]))
-    if (failedInRow >= failedInRowMax) return { reason: `${failedInRow} new copies in a row could not be fetched`, ends: true }
+    if (failedInRow >= failedInRowMax) return { reason: unfetched(failedInRow), ends: true }
     let reason = repinner.isRepairing ? 'a repair or a drain comes first' : ''
     for (const { peer } of disks) {
       const member = members.get(peer)
@@ -160,8 +161,8 @@ export class Balancer {
     return { reason, ends: false }
   }
 
-  #leveller({ disks, movesSince }: AgreedBalance): Leveller {
-    return new Leveller(disks, { candidates: this.#parts.candidates(), movesSince, isFilling: this.#settings.delayMs !== null })
+  #leveller({ disks, movesSince }: AgreedBalance, candidates = this.#parts.candidates()): Leveller {
+    return new Leveller(disks, { candidates, movesSince, isFilling: this.#settings.delayMs !== null })
   }
 
   /** Changes the row, unless it has been changed since it was read. */
@@ -179,45 +180,48 @@ export class Balancer {
     return 0
   }
 
-  /** Ends a balance that has nothing left to move. Pins were counted with their whole size, so the Kubos are asked what has arrived. */
-  async #conclude(row: AgreedBalance, { signal }: Step): Promise<number> {
-    const sizes = await Array.fromAsync(this.#parts.sizes({ signal }))
+  /** Ends a balance that has nothing left to move. Pins were counted with their whole size, so less may have arrived. */
+  async #conclude(row: AgreedBalance, members: readonly MeasuredMember[], step: Step): Promise<number> {
+    const { signal } = step
+    await this.#awaitRemovals(step)
     const disks = row.disks.map(disk => {
-      const size = sizes.find(({ peer, error }) => peer === disk.peer && error === '')
-      return size ? { ...disk, movedBytes: Math.min(disk.movedBytes, Math.max(0, Number(size.repoBytes) - disk.usedBytes)) } : disk
+      const repoBytes = members.find(({ id }) => id === disk.peer)?.repoBytes ?? Number.POSITIVE_INFINITY
+      return { ...disk, movedBytes: Math.min(disk.movedBytes, Math.max(0, repoBytes - disk.usedBytes)) }
     })
-    const { isEven } = this.#leveller({ ...row, disks })
+    const { isEven } = this.#leveller({ ...row, disks }, members)
+    if (!isEven && row.failedInRow > 1) return this.#end({ ...row, disks, reason: unfetched(row.failedInRow) }, 'interrupted', signal)
     const isLess = totalsOf(disks).bytes < arrivedShareMin * totalsOf(row.disks).bytes
     const reason = !isEven && isLess ? 'less has arrived than was counted, as happens if pins share blocks' : ''
     return this.#end({ ...row, disks, reason }, isEven ? 'even' : 'uneven', signal)
   }
 
   async #chooseMoves(row: AgreedBalance, step: Step): Promise<number> {
-    const { pinset, candidates, clock } = this.#parts
-    const leveller = () => this.#leveller({ ...row, disks: withMoves(row.disks, row.moves, candidates()) })
-    const before = leveller()
+    const { pinset, clock } = this.#parts
+    const members = await measuredMembers(this.#parts, step)
+    // A peer that has just gone would end the balance, or its pins would be passed over.
+    if (!row.disks.every(({ peer }) => members.some(member => member.id === peer && isSettled(member) && !member.isCordoned)))
+      return watchMs
+    const leveller = this.#leveller({ ...row, disks: withMoves(row.disks, row.moves, members) }, members)
     const isBusy = row.moves.length > 0
-    if (!before.hasWork) return isBusy ? 0 : this.#conclude(row, step)
+    if (!leveller.hasWork) return isBusy ? watchMs : this.#conclude(row, members, step)
     const startedMs = clock.monotonicMs()
     const pins: Pin[] = []
     let cursor: Cid | null = null
     let read = 0
     for await (const pin of pinset.list({ after: row.cursor ?? undefined })) {
       cursor = pin.cid
-      if (before.moveOf(pin, 0) !== null) pins.push(pin)
+      if (leveller.moveOf(pin, 0) !== null) pins.push(pin)
       if (++read === scanMax || row.moves.length + pins.length >= this.#movesMax) break
     }
     const restMs = (clock.monotonicMs() - startedMs) * (1 / dutyCycle - 1)
     const sizes = await this.#measure(pins, step)
-    // Pins of a peer that has just gone would be passed over.
     if (step.cancelled.aborted || this.#hindrance(row).reason !== '') return watchMs
     // A pass ends with its last move, so that the next does not choose the same pin.
-    if (cursor === null && isBusy) return 0
-    if (cursor === null && !row.hasMoved) return this.#conclude(row, step)
-    const now = leveller()
+    if (cursor === null && isBusy) return watchMs
+    if (cursor === null && !row.hasMoved) return this.#conclude(row, members, step)
     const moves = pins.flatMap((pin, at) => {
-      const move = sizes[at] ? now.moveOf(pin, sizes[at]) : null
-      if (move !== null) now.choose(move)
+      const move = sizes[at] ? leveller.moveOf(pin, sizes[at]) : null
+      if (move !== null) leveller.choose(move)
       return move ?? []
     })
     await this.#replace(row, { cursor, moves: [...row.moves, ...moves], hasMoved: row.hasMoved && cursor !== null }, step.signal)
@@ -321,22 +325,28 @@ export class Balancer {
       const without = (now: Pin) => (now.version === pin.version ? now.allocations.filter(id => id !== gone) : undefined)
       if (!(await pins.setHolders(move.cid, without, { signal }))) continue
       if (gone === move.to) return isWhole ? 'dropped' : cancelled.aborted || this.#hindrance(row).reason !== '' ? 'open' : 'failed'
-      await this.#awaitRemoval(move, step)
+      if (step.latest.push(move) > movesMax) step.latest.shift()
       return 'moved'
     }
   }
 
-  /** So that a garbage collection after the end of the balance frees the space, and removals do not pile up. */
-  async #awaitRemoval({ cid, from }: Move, { signal, cancelled }: Step): Promise<void> {
+  /** So that a garbage collection after the end of the balance frees the space. */
+  async #awaitRemovals({ latest, signal, cancelled }: Step): Promise<void> {
     const { pinset, view, clock } = this.#parts
-    const pin = await pinset.get(cid)
     const endMs = clock.monotonicMs() + removalMs
-    for (let known = notStarted; pin !== undefined && !cancelled.aborted && clock.monotonicMs() < endMs; ) {
-      const copy = await view.copy(from, pin, { known, waitMs, signal })
-      if (!['pin_queued', 'unpin_queued', 'unpinning'].includes(copy.status)) return
-      known = fingerprint(copy)
+    for (const { cid, from } of latest.splice(0)) {
+      const pin = await pinset.get(cid)
+      for (let known = notStarted; pin !== undefined && !cancelled.aborted && clock.monotonicMs() < endMs; ) {
+        const copy = await view.copy(from, pin, { known, waitMs, signal })
+        if (!['pin_queued', 'unpin_queued', 'unpinning'].includes(copy.status)) break
+        known = fingerprint(copy)
+      }
     }
   }
+}
+
+function unfetched(count: number): string {
+  return `${count} new copies in a row could not be fetched`
 }
 
 function hasBoth({ allocations }: Pin, { from, to }: Move): boolean {

@@ -315,8 +315,8 @@ export class PlacementWorld implements Disposable {
         yield { peer: id, repoBytes, maxBytes, objects: 0n, error: '' }
       }
     }
-    const balancer = new Balancer({ ...balancing, pins, repinner, measure, sizes: repositories, isLeader, log }, this.#settings)
     const surveying = { ...balancing, sizes: repositories, reportOf: () => undefined, requireState: () => {} }
+    const balancer = new Balancer({ ...surveying, pins, repinner, measure, isLeader, log }, this.#settings)
     const balance = new BalanceCalls(surveying, { isFilling: delayMs !== null })
     const stop = new AbortController()
     const life: Life = Object.assign(ending, {

@@ -1,13 +1,18 @@
 /** Says how far the peers are with fetching pins, and the leader with moving them. */
-import type { Overview, Transfer } from '../../../src/types.ts'
+import type { BalanceStatus, Overview, Transfer } from '../../../src/types.ts'
 import { counted, estimateTexts, sizeOf } from '../../output.ts'
 
-/** A line for the moves, and one for each peer that has been fetching for a while. */
-export function describeTransfers({ moves, peers }: Pick<Overview, 'moves' | 'peers'>): readonly string[] {
+/** A line for a balance, one for the moves, and one for each peer that has been fetching for a while. */
+export function describeTransfers({ balance, moves, peers }: Pick<Overview, 'balance' | 'moves' | 'peers'>): readonly string[] {
   return [
+    ...(balance ? [describeBalance(balance)] : []),
     ...(moves ? [`Pins move to new holders: ${transferText(moves)}`] : []),
     ...peers.flatMap(({ name, fetching }) => (fetching ? [`${name} is fetching: ${transferText(fetching)}`] : []))
   ]
+}
+
+export function describeBalance({ text }: Pick<BalanceStatus, 'text'>): string {
+  return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
 }
 
 /** `120 of 500 pins, 1.2 GiB, 48.0 MiB/s, about 3m left` */

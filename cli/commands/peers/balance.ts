@@ -21,6 +21,7 @@ import {
   sizeOf,
   tableOf
 } from '../../output.ts'
+import { describeBalance } from '../health/transfers.ts'
 
 const pollMs = 1_000
 /** Between two lines of progress in a log. */
@@ -80,7 +81,7 @@ async function followed(client: FlotillaClient, first: BalanceStatus): Promise<B
   let moves: Transfer | undefined
   let loggedMs = performance.now()
   for (let failures = 0; status.endedAt === null; ) {
-    const progress = [sentenceOf(status), progressOf(status, moves)]
+    const progress = [describeBalance(status), progressOf(status, moves)]
     lines.show(progress)
     if (!process.stderr.isTTY && performance.now() >= loggedMs + loggedProgressMs) {
       loggedMs = performance.now()
@@ -100,10 +101,6 @@ async function followed(client: FlotillaClient, first: BalanceStatus): Promise<B
   return status
 }
 
-function sentenceOf({ text }: BalanceStatus): string {
-  return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
-}
-
 /** `1.2 GB of 4.0 GB, 48.0 MB/s, about 1m left` */
 function progressOf({ bytes, bytesMax }: BalanceStatus, moves: Transfer | undefined): string {
   return [`${sizeOf(bytes)} of ${sizeOf(Math.max(bytes, bytesMax))}`, ...estimateTexts(moves ?? {})].join(', ')
@@ -117,10 +114,10 @@ function planLines({ isEven, peers, leftOut, unmoved, copies, bytes, bytesMax, i
       ? leftOut.length > 0
         ? 'Nothing can move between the disks that take part.'
         : 'The disks are even: nothing has to move.'
-      : isEstimate
+      : isEstimate && copies > 0
         ? `About ${amount} will move, by a sample of the pins. The surplus of the full peers is ${sizeOf(bytesMax)}.`
         : copies === 0
-          ? 'The disks are not even, but no pin may move or fits.'
+          ? `The disks are not even, but no pin${isEstimate ? ' of a sample' : ''} may move or fits.`
           : `${amount} will move.`,
     ...leftOut.map(({ peer, peerName, reason }) => `${peerName || peer} takes no part: it ${reason}.`),
     stay(unmoved.everywhere, 'on every peer'),
@@ -136,7 +133,7 @@ function planLines({ isEven, peers, leftOut, unmoved, copies, bytes, bytesMax, i
 function printStatus(status: BalanceStatus, moves: Transfer | undefined): void {
   const { peers, endedAt } = status
   printLines([...peerTable(peers, endedAt === null ? 'NOW' : 'AFTER'), ''])
-  printLine(sentenceOf(status))
+  printLine(describeBalance(status))
   if (endedAt === null) printLine(progressOf(status, moves))
   const garbage = endedAt !== null && garbageLine(peers)
   if (garbage) printLine(garbage)

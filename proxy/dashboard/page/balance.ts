@@ -11,7 +11,9 @@ export function balanceSection(): Child {
   if (status === undefined) return false
   const mayStop = may('administer') && status.state === 'running'
   const stop = mayStop && actionButton('Stop the balance', () => void tryChange(() => live.client.stopBalance()))
-  return section('Balance', stop, h('p', asSentence(sanitize(status.text, 600))))
+  const { text, bytes, bytesMax } = status
+  const done = h('small', `${formatBytes(bytes)} of ${formatBytes(Math.max(bytes, bytesMax))}`)
+  return section('Balance', stop, h('p', asSentence(sanitize(text, 600))), done)
 }
 
 export function offerBalance(): void {
@@ -43,9 +45,9 @@ function build(box: HTMLDialogElement): Child {
 function described({ isEven, copies, bytes, isEstimate, peers, leftOut, unmoved }: BalancePlan): Child {
   const amount = `${isEstimate ? 'About ' : ''}${plural(copies, 'copy', 'copies')} with ${formatBytes(bytes)} will move.`
   const even = leftOut.length > 0 ? 'Nothing can move between the disks that take part.' : 'The disks are even.'
-  const none = isEven ? even : 'The disks are not even, but no pin may move or fits.'
+  const none = isEven ? even : `The disks are not even, but no pin${isEstimate ? ' of a sample' : ''} may move or fits.`
   return [
-    h('p', copies === 0 && !isEstimate ? none : `${amount} Each stays until the new one is whole, and you can stop at any time.`),
+    h('p', copies === 0 ? none : `${amount} Each stays until the new one is whole, and you can stop at any time.`),
     leftOut.map(({ peerName, reason }) => h('p', `${sanitize(peerName, 60)} takes no part: it ${sanitize(reason)}.`)),
     unmoved.byHand > 0 && h('p', `${plural(unmoved.byHand, 'pin stays', 'pins stay')}: placed by hand.`),
     unmoved.older > 0 &&

@@ -222,7 +222,7 @@ class LiveState {
   #overviewMs(): number {
     if (this.connection === 'offline') return 0
     const { overview, shortage } = this
-    const isSettled = overview?.problems.length === 0 && hasAllCopies(shortage, overview)
+    const isSettled = overview?.problems.length === 0 && hasAllCopies(shortage, overview) && !overview.balance && !overview.moves
     // A customer's feed reports neither problems nor peers.
     return !isSettled ? overviewMs.unsettled : overviewMs[this.hasFeed && !this.isRestricted ? 'withFeed' : 'withoutFeed']
   }

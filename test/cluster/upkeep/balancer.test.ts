@@ -190,3 +190,16 @@ test('disks are not called even if pins share blocks, and less has arrived than 
   assert.match(run.status()?.text ?? '', /not even, because .* share blocks/)
   assert.equal(run.status()?.bytes, run.empty.kubo.blocks.size * 1_000_000)
 })
+
+test('a plan and a balance go by what the Kubos have, also if garbage was collected after the last reports', async () => {
+  using run = await begun()
+  const { world, empty } = run
+  for (const { life } of world.members) {
+    const { monitor } = life ?? assert.fail()
+    const receive = monitor.receive.bind(monitor)
+    monitor.receive = (peer, report) => receive(peer, peer === empty.id ? { ...report, freeBytes: 1_000_000 } : report)
+  }
+  await world.run(minute)
+  assert.deepEqual([run.status()?.state, run.counts()[3]], ['even', run.status()?.copies])
+  assert.ok((await run.call(world.leader?.life?.balance.plan()))?.isEven)
+})
