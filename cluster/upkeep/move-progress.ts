@@ -123,9 +123,8 @@ export class MoveProgress {
     const left = { queued, sized: 0, missingBytes: 0, unsized: 0 }
     for (const { copies } of this.#running) {
       const open = [...copies.values()].filter(({ status }) => status !== 'pinned')
-      if (open.every(({ status }) => status === 'pin_queued')) left.queued++
       // A holder has a time left only while blocks arrive, and the size is known.
-      else if (open.some(({ progress }) => progress?.leftMs === undefined)) left.unsized++
+      if (open.length === 0 || open.some(({ progress }) => progress?.leftMs === undefined)) left.unsized++
       else {
         left.sized++
         for (const { progress } of open) left.missingBytes += (progress?.size ?? 0) - (progress?.bytes ?? 0)

@@ -39,9 +39,13 @@ export function formatEstimate({ bytesPerSecond, leftMs }: Pick<Transfer, 'bytes
 
 /** `120 of 500 pins, 1.2 GB, 48 MB/s, about 3 minutes left` */
 export function formatTransfer(transfer: Transfer): string {
-  const { pins, pinsLeft, bytes } = transfer
+  return [formatDone(transfer), formatEstimate(transfer)].filter(Boolean).join(', ')
+}
+
+/** `120 of 500 pins, 1.2 GB` */
+export function formatDone({ pins, pinsLeft, bytes }: Transfer): string {
   const count = pinsLeft === undefined ? `${plural(pins, 'pin')} so far` : `${formatCount(pins)} of ${plural(pins + pinsLeft, 'pin')}`
-  return [count, bytes > 0 && formatBytes(bytes), formatEstimate(transfer)].filter(Boolean).join(', ')
+  return bytes > 0 ? `${count}, ${formatBytes(bytes)}` : count
 }
 
 export const formatTime: (ms: number) => string = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' }).format

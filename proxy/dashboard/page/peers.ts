@@ -4,7 +4,7 @@ import { balanceSection, offerBalance } from './balance.ts'
 import { movesLine } from './capacity-gauge.ts'
 import { actionButton, pageHeader, type TableRow, table } from './components.ts'
 import { h } from './dom.ts'
-import { formatBytes, formatCount, formatDuration, formatTransfer, fraction, numberWord, plural, sanitize } from './format.ts'
+import { formatBytes, formatCount, formatDone, formatDuration, formatEstimate, fraction, numberWord, plural, sanitize } from './format.ts'
 import { invitationList, invite } from './invitations.ts'
 import { live, type Member, may } from './live.ts'
 import { dutyLabel, isDown, isNearlyFull, isUnreachable, queueLabel, spaceOf } from './member-state.ts'
@@ -71,6 +71,8 @@ function faultTolerance(members: readonly Member[]): string {
 
 function rowOf(member: Member): TableRow {
   const { id, name, role, isVoter, tags = {}, pinned, info, kuboError, inspectionAgeMs, lagEntries } = member
+  // One long line would squeeze the other columns.
+  const fetching = member.fetching ? [formatDone(member.fetching), formatEstimate(member.fetching)] : []
   const { used, free, max } = spaceOf(member)
   const isOffline = isUnreachable(member)
   const tagList = Object.values(tags).join(', ')
@@ -94,7 +96,7 @@ function rowOf(member: Member): TableRow {
           h(isNearlyFull(member) ? 'span.meter.low' : 'span.meter', { '--level': `${Math.round(100 * fraction(used, max))}%` })
       ],
       [formatCount(pinned), inspectionAgeMs !== null && h('small', `checked within ${formatDuration(inspectionAgeMs)}`)],
-      isDown(member) ? 'unknown' : [queueLabel(member) || 'idle', member.fetching && h('small', formatTransfer(member.fetching))],
+      isDown(member) ? 'unknown' : [queueLabel(member) || 'idle', ...fetching.map(text => h('small', text))],
       sanitize(version, 40),
       ...(may('administer') ? [actionButton('Change…', () => changePeer(member), '', `Change… ${sanitize(name, 60)}`)] : [])
     ]

@@ -23,6 +23,9 @@ test('a large pin that moves last has a time left only if its holder has one', a
   const done = { pins: 0, pinsLeft: 1, bytes: 1_000, bytesPerSecond: 100 }
   assert.deepEqual((await lastMove({ size: 7_000, leftMs: 59_000 })).read(), { ...done, leftMs: 60_000 })
   assert.deepEqual((await lastMove({ size: 7_000 })).read(), done, 'it has stalled, or its holder runs 0.2.0')
+  const moves = await lastMove({ size: 7_000, leftMs: 59_000 })
+  moves.begin([holder])
+  assert.equal(moves.read()?.leftMs, undefined, 'nothing is known of the other pin')
 })
 
 test('a balance goes by its bytes, also beside the count of earlier moves', async () => {

@@ -14,7 +14,7 @@ test('the overview and the peers show how far a refill and the moves are', { ski
   await using dashboard = await Dashboard.open(cluster)
   for (const route of ['', 'peers']) {
     await dashboard.goTo(route)
-    await dashboard.see(/120 of 500 pins, 1.2 GB, 48 MB\/s, about 3 minutes left/)
+    await dashboard.see(/120 of 500 pins, 1.2 GB,?\s*48 MB\/s, about 3 minutes left/)
     await dashboard.see('Pins move to new holders: 7 pins so far, 5 kB.')
   }
   assert.deepEqual(dashboard.errors, [])
