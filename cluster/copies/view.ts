@@ -88,7 +88,9 @@ export class CopiesView {
     const peers = await Promise.all(ids.map(peer => this.read(peer, query, options)))
     const failures = new Map(peers.flatMap(copies => (copies.isKnown ? [] : [[copies.peer, copies]])))
     const about = async (copies: PeerCopies, pins: readonly Pin[]) => {
-      if (copies.isComplete) return copies
+      // A pin that has changed since the snapshot, as each does in a repair, would seem to have lost the copies that it has.
+      const isOutdated = query.detail === 'lack' && pins.some(pin => !copies.hasApplied(pin.version) && holds(copies.peer, pin))
+      if (copies.isComplete && !isOutdated) return copies
       const failure = failures.get(copies.peer)
       if (failure && failure.ageMs < retryMs) return failure
       const held = pins.filter(pin => holds(copies.peer, pin))

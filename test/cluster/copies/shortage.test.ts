@@ -195,3 +195,13 @@ test('pins without a peer that can take them are listed by the leader, or not at
   world.peer(a).unknownCalls = ofRelease020
   await assert.rejects(world.nonLeader.list('stuck', null), /only the leader lists these pins/)
 })
+
+test('a pin that gets a new holder during a count keeps the copy of its old one', async () => {
+  const world = new CopiesWorld(ids)
+  const snapshot = await world.peer(a).view.snapshot([b, c], { detail: 'lack' })
+  const moved = world.add(inline('moved'), { allocations: [b, c], version: 6 })
+  for (const id of ids) world.peer(id).applied = 6
+  world.peer(c).lack(moved.cid)
+  const lacks = (await snapshot.about([moved])).map(copies => copies.lackOf(moved))
+  assert.deepEqual(lacks, [null, 'missing'])
+})
