@@ -100,7 +100,7 @@ function diskStatus(member: Member): Child {
 /** How far a repair, a drain or a balance is. */
 export function movesLine(): Child {
   const moves = live.overview?.moves
-  return moves && h('p', `Pins move to new holders: ${formatTransfer(moves)}.`)
+  return moves && h('p.moves', `Pins move to new holders: ${formatTransfer(moves)}.`)
 }
 
 /** The relative width of a gauge, with a minimum that fits its labels. */
