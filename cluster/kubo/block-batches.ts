@@ -50,8 +50,9 @@ export class BlockBatches {
     }
     try {
       let extra = 0
-      // It ends with an error at the first missing block.
-      for await (const block of ahead > 0 ? this.#export(cids, 'offline=true', signal) : []) {
+      // This export ends at the first missing block. It reads each block once, and one with `local-only` three times.
+      const listed = ahead > 0 ? cids : [...left.keys()]
+      for await (const block of ahead > 0 || left.size > getsMax ? this.#export(listed, 'offline=true', signal) : []) {
         const wanted = take(block)
         if (wanted.length > 0) yield* wanted
         else if (extra++ < ahead) yield block

@@ -3,8 +3,10 @@ import { test } from 'node:test'
 import { BlockBatches } from '../../../cluster/kubo/block-batches.ts'
 import { KuboError } from '../../../cluster/kubo/transport.ts'
 import { carHeader } from '../../../src/content/blocks/car.ts'
+import { linksOf } from '../../../src/content/blocks/links.ts'
+import { sectionHead } from '../../../src/content/blocks/sections.ts'
 import type { Cid } from '../../../src/types.ts'
-import { Dags } from '../../support/dags.ts'
+import { blockOf, Dags } from '../../support/dags.ts'
 
 const failure = (Message: string) => new KuboError(500, JSON.stringify({ Message }))
 
@@ -28,6 +30,34 @@ for (const fault of ['a full disk', 'a collection that takes the list', 'an expo
     const read = await Array.fromAsync(kubo.read(cids, { ahead: 16 }), ({ cid }) => cid)
     assert.deepEqual(read, [...dags.blocks.keys()])
   })
+
+test('the slower export is asked only for what follows a missing block, also if a proxy drops the error of the first', async () => {
+  const dags = new Dags()
+  const cids = Array.from({ length: 20 }, () => dags.leaf())
+  const exports: [blocks: number, isLocalOnly: boolean][] = []
+  let list = blockOf(Buffer.of())
+  const kubo = new BlockBatches({
+    async bytes(_, { file = [] }) {
+      list = blockOf(Buffer.concat(file), 0x71)
+      return Buffer.of()
+    },
+    async *chunks(path) {
+      const [links, isLocalOnly] = [linksOf(list), path.includes('local-only')]
+      exports.push([links.length, isLocalOnly])
+      yield [carHeader(), sectionHead(list), list.bytes]
+      for (const cid of links) {
+        const bytes = dags.blocks.get(cid)
+        if (bytes !== undefined) yield [sectionHead({ cid, bytes }), bytes]
+        else if (!isLocalOnly) return
+      }
+    }
+  })
+  const read = () => Array.fromAsync(kubo.read(cids, {}), ({ cid }) => cid)
+  assert.deepEqual([await read(), exports.splice(0)], [cids, [[20, false]]])
+  dags.blocks.delete(cids[5] as Cid)
+  assert.deepEqual(await read(), [...dags.blocks.keys()])
+  assert.deepEqual(exports.flat(), [20, false, 15, true])
+})
 
 test('a block that Kubo cannot read is an error, and does not pass as absent', async () => {
   const kubo = new BlockBatches({ bytes: () => Promise.reject(failure('input/output error')), async *chunks() {} })
