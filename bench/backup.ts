@@ -4,7 +4,8 @@
  * Times include the start of each program.
  *
  * Environment: KUBO_BIN; WEED_BIN, without which S3 is left out; BLOCKS of the largest pin (default 1000000); LARGE_MIB (default 1024);
- * ROUNDS (default 1); RESTORE=1 also restores the largest pin; FOLDER, which keeps the filled repository for the next run.
+ * ROUNDS (default 1); SHAPES (default large,small,many); RESTORE, those of them that are restored (default large,small); FOLDER, which
+ * keeps the filled repository for the next run.
  */
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { hash, randomBytes } from 'node:crypto'
@@ -38,6 +39,8 @@ const rounds = Number(process.env.ROUNDS ?? 1)
 const [smallBytes, largeBytes, linksMax] = [512, 256 << 10, 200]
 const shapes = { large: largeBlocks, small: mostBlocks / 10, many: mostBlocks }
 type Shape = keyof typeof shapes
+const shapesIn = (list: string) => (Object.keys(shapes) as Shape[]).filter(shape => list.split(',').includes(shape))
+const chosen = shapesIn(process.env.SHAPES ?? 'large,small,many')
 const program = await kuboProgram()
 
 interface Link {
@@ -193,24 +196,24 @@ function show(label: string, runs: readonly (Awaited<ReturnType<typeof backup>> 
 }
 
 const times: Partial<Record<string, number>> = {}
-for (const shape of ['large', 'small'] as const) {
-  // Unmeasured, so that neither side reads a cold disk.
-  if (shape === 'large') await exported(shape)
+for (const shape of chosen) {
+  // Unmeasured, so that neither side reads a cold disk. The largest pin lies in the same files as the small one.
+  await exported(shape === 'large' ? shape : 'small')
   const runs = []
-  for (let round = 0; round < rounds; round++) {
+  for (let round = 0; round < (shape === 'many' ? 1 : rounds); round++) {
     const anchor = await exported(shape)
-    const targets = { folder: join(scratch, `${shape}-${round}`), ...(s3 && { S3: `s3://${s3.bucket}/${shape}-${round}` }) }
-    for (const [kind, target] of Object.entries(targets))
+    const onS3 = s3 && shape !== 'many' && { S3: `s3://${s3.bucket}/${shape}-${round}` }
+    for (const [kind, target] of Object.entries({ folder: join(scratch, `${shape}-${round}`), ...onS3 }))
       runs.push({ kind, anchor, ...(await backup(source, 'create', target, '--prefix', shape)) })
   }
   for (const [kind, some] of Map.groupBy(runs, ({ kind }) => kind)) times[`${shape} ${kind}`] = show(`${shape} blocks, to ${kind}`, some)
+  if (shape === 'many') show('the same, unchanged', [await backup(source, 'create', join(scratch, 'many-0'), '--prefix', shape)])
 }
-const manyTime = show('many small blocks, to folder', [await backup(source, 'create', join(scratch, 'many-0'), '--prefix', 'many')])
-show('the same, unchanged', [await backup(source, 'create', join(scratch, 'many-0'), '--prefix', 'many')])
 
 ipfs(join(scratch, 'empty'), 'init', '--profile', 'test,pebbleds')
 const empty = await startPeer(join(scratch, 'empty'))
-for (const shape of ['large', process.env.RESTORE === '1' ? 'many' : 'small'])
+for (const shape of shapesIn(process.env.RESTORE ?? 'large,small').filter(shape => chosen.includes(shape)))
   show(`restore of ${shape}, pinned`, [await backup(empty, 'restore', join(scratch, `${shape}-0`))])
 console.log(table.toString())
-console.log(`ten times the blocks take ${(manyTime / (times['small folder'] ?? Number.NaN)).toFixed(1)} times as long`)
+const { 'many folder': many, 'small folder': small } = times
+if (many && small) console.log(`ten times the blocks take ${(many / small).toFixed(1)} times as long`)
