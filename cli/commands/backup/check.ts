@@ -103,7 +103,9 @@ function* summaryOf(result: CheckResult, snapshots: readonly { readonly isComple
   else if (bad.some(([, verdict]) => verdict !== 'unreadable'))
     yield 'The next flotilla backup create stores again what the cluster still has.'
   if (bad.length > 0) return
-  yield damagedPacks.length === 0 ? 'No damage was found.' : 'No snapshot needs the damaged bytes; flotilla backup prune removes them.'
+  if (damagedPacks.length > 0) yield 'No snapshot needs the damaged bytes; flotilla backup prune removes them.'
+  else if (read.packs === packs) yield 'No damage was found.'
+  else yield `Nothing is missing or cut short. The bytes of ${counted(packs - read.packs, 'pack')} were not verified.`
   const incomplete = snapshots.filter(({ isComplete }) => !isComplete).length
   if (incomplete > 0) yield `${counted(incomplete, 'snapshot')} did not get everything when made: see flotilla backup ls.`
 }

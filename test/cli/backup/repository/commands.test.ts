@@ -31,7 +31,7 @@ test('check names a damaged block with its pin and snapshot, and fails; ls then 
   const [json, list] = await Promise.all([w.run('check', '--json'), w.run('ls')])
 
   assert.deepEqual([structure.code, data.code, json.code, list.code], [0, 1, 1, 0])
-  assert.match(structure.out, /No data was read/)
+  assert.match(structure.out, /No data was read.*\nNothing is missing or cut short. The bytes of \d+ packs were not verified.\n$/)
   const lines = [`damaged block ${leaf} in packs/${pack}`, `damaged pin ${w.a} "pin 0"`, `  lacks ${leaf}`, `  in ${w.ids[0]}`]
   assert.deepEqual(data.out.split('\n').slice(0, 4), lines)
   assert.deepEqual(JSON.parse(json.out.split('\n')[1]!), { type: 'pin', cid: w.a, name: 'pin 0', snapshot: w.ids[0], blocks: [leaf] })
