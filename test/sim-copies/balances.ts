@@ -44,10 +44,14 @@ export async function runBalance(world: World, random: Random, { clients, faults
   await clock.sleep(reportsMs)
 
   const isStarted = await clients.untilDone(peer => peer.startBalance({ includesOlder: true }).then(Boolean, ifRefused))
-  invariants.isBalancing = true
+  /** The members that are fetching the copy of a move. */
+  const takers = () =>
+    members.filter(({ id, kubo }) => log.pins.values().some(pin => pin.allocations.includes(id) && !kubo.pins.has(pin.cid)))
+  invariants.balancingSinceMs = world.agenda.now
   for (let left = random.between(2, 6); isStarted && left > 0; left--) {
     await clock.sleep(random.between(1, 2_500))
-    const member = random.any([...members, ...members.filter(({ id }) => id === log.leader)])
+    await world.until(() => takers().length > 0, { limitMs: 5_000, everyMs: 50 })
+    const member = random.any(random.pick([members, members.filter(({ id }) => id === log.leader), takers(), takers()]))
     const step = member && { member, content: random.any(contents) as Block, random }
     if (step && random.chance(0.7)) faults.cause(random.any(kinds) ?? 'cut', step)
     else if (step) clients.call(random.pick(['collect all', 'collect all', 'list', 'unpin', 'stop balance']), step)
@@ -62,7 +66,7 @@ export async function runBalance(world: World, random: Random, { clients, faults
   }
   if (!(await world.until(hasEnded, { limitMs: endMs, everyMs: 2_000 })))
     world.fail('a balance ends, and leaves no move half done', `${(await status())?.text}`)
-  invariants.isBalancing = false
+  invariants.balancingSinceMs = null
   world.count(`balances that ended ${(await status())?.state ?? 'before they began'}`)
   for (const [at, kubo] of kubos.entries()) kubo.storageMaxBytes = capacities[at] ?? 0
   await converge()

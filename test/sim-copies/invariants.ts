@@ -83,7 +83,7 @@ class Copy {
 
 export class Invariants {
   /** Set while only a balance and repairs change the holders of pins. */
-  isBalancing = false
+  balancingSinceMs: number | null = null
   readonly #world: World
   readonly #copies = new Map<string, Copy>()
   /** All versions of each pin, the oldest first. `undefined` stands for none. */
@@ -143,7 +143,7 @@ export class Invariants {
       const text = after ? `${after.mode} '${after.name}' min ${after.replicationMin} on ${after.allocations.join() || 'all'}` : 'unpinned'
       this.#world.note(`agreed ${index}: ${cid} ${text}${after?.expireAt ? ` until ${(after.expireAt - epochMs) / 1_000}` : ''}`)
       this.#history.set(cid, [...(this.#history.get(cid) ?? []), { atMs: this.#nowMs, pin: after }])
-      if (this.isBalancing && before && after) this.#checkMove(before, after)
+      if (this.balancingSinceMs !== null && before && after) this.#checkMove(before, after)
       if (after || this.#unpinning.includes(cid)) continue
       this.#world.count('expiries')
       if ((before?.expireAt ?? Number.POSITIVE_INFINITY) > epochMs + this.#nowMs)
@@ -207,7 +207,7 @@ export class Invariants {
     if (before.allocations.every(id => after.allocations.includes(id))) return
     // A repair replaces a lost holder at once. Its absence is noticed a little earlier than the delay says.
     const { repinDelayMs } = this.#world.plan
-    const recent = this.#faults.filter(({ endMs }) => endMs >= this.#nowMs - slowEvidenceMs)
+    const recent = this.#faults.filter(({ endMs }) => endMs >= (this.balancingSinceMs ?? 0))
     if (recent.reduce((sum, { beganMs, endMs }) => sum + Math.min(endMs, this.#nowMs) - beganMs, 0) >= repinDelayMs - 5_000) return
     this.#world.count('holders removed by a balance')
     const { cid, mode, replicationMin } = after
