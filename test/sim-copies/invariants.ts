@@ -39,6 +39,8 @@ const slowEvidenceMs = 3 * requestTimeoutMs
 const uploadMs = 6_000
 /** docs/reference/guarantees.md: lists notice a pin that was removed in Kubo within a minute. */
 const recordsMs = 60_000
+/** Until an unpin that has interrupted a fetch is repeated. */
+const interruptedMs = 10_000
 const delaying: readonly Fault[] = ['freeze kubo', 'slow kubo', 'slow link']
 const modes = ['recursive', 'direct'] as const
 
@@ -117,6 +119,11 @@ export class Invariants {
 
   isManual(kubo: Kubo, { cid }: Block): boolean {
     return this.#copy(kubo, cid).manual !== null
+  }
+
+  hasJustLostUnnamedPin({ cid }: Block): boolean {
+    const [before, last] = this.#history.get(cid)?.slice(-2) ?? []
+    return before?.pin?.name === '' && last !== undefined && last.atMs >= this.#nowMs - interruptedMs
   }
 
   uploaded(kubo: Kubo, { cid }: Block): void {
