@@ -92,11 +92,11 @@ export class Cluster implements AsyncDisposable {
   async drainAndBalance({ peer: { name }, client }: Machine): Promise<void> {
     this.#run.say(`${name} is drained`)
     await this.insist('peers', 'drain', name)
-    await waitFor(`${name} is empty`, async () => {
+    const emptied = waitFor(`${name} is empty`, async () => {
       const { pinned } = (await client.overview()).peers.find(peer => peer.name === name) ?? {}
       return pinned !== 0 && `it has ${pinned} copies`
     })
-    this.#run.count('drains')
+    await this.#run.check(emptied.then(() => this.#run.count('drains')))
     // Together, so that new pins do not fill the peer first, and no fault keeps it out of the balance.
     await this.#run.fault(async () => {
       await this.insist('peers', 'uncordon', name)

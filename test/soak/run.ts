@@ -46,6 +46,11 @@ export class Run {
     this.say(`FINDING: ${text}`)
   }
 
+  /** Records a failure of `work`, so that the run can go on. */
+  async check(work: Promise<unknown>): Promise<void> {
+    await work.catch(error => this.fail(messageOf(error)))
+  }
+
   count(what: string, more = 1): void {
     this.counts.set(what, (this.counts.get(what) ?? 0) + more)
   }
@@ -55,8 +60,7 @@ export class Run {
     const random = this.random.fork()
     const { signal } = this.#ending
     const repeat = async () => {
-      while (await sleep(random.between(pauseMs / 2, 1.5 * pauseMs), true, { signal }).catch(() => false))
-        await work(random).catch(error => this.fail(messageOf(error)))
+      while (await sleep(random.between(pauseMs / 2, 1.5 * pauseMs), true, { signal }).catch(() => false)) await this.check(work(random))
     }
     this.#activities.push(repeat())
   }

@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { messageOf } from '../../src/errors.ts'
 import type { Random } from '../sim/random.ts'
 import { bin } from '../support/command.ts'
 import { freeBase } from '../support/ports.ts'
@@ -68,7 +67,7 @@ export async function soak(run: Run, resources: Resources, { minutes, losesConte
   const random = run.random.fork()
   do {
     const nextMs = performance.now() + Math.min(lengthMs / 3, 600_000)
-    await cluster.drainAndBalance(random.any(cluster.machines) as Machine)
+    await run.check(cluster.drainAndBalance(random.any(cluster.machines) as Machine))
     await cluster.replace(random.between(1, 2))
     await sleepUntil(Math.min(nextMs, beganMs + lengthMs))
   } while (performance.now() < beganMs + lengthMs)
@@ -76,21 +75,20 @@ export async function soak(run: Run, resources: Resources, { minutes, losesConte
 
   run.say('the load has ended')
   await run.calm()
-  const check = (work: Promise<unknown>) => work.catch(error => run.fail(messageOf(error)))
-  await check(cluster.hasAllCopies())
-  await check(followerHasAll(volunteer, customers.ledger))
+  await run.check(cluster.hasAllCopies())
+  await run.check(followerHasAll(volunteer, customers.ledger))
   // Nobody else can make up for a loss from here on.
   await endOutsiders()
-  await check(backup(['create']))
-  await check(backup(['check', '--read-data']))
+  await run.check(backup(['create']))
+  await run.check(backup(['check', '--read-data']))
   if (losesContent) await loseContent(run, cluster, customers.ledger)
   const verify = async (where: string) => {
-    await check(customers.verify(where))
-    await check(site.verify(where))
-    await check(waitFor(`${where} is healthy`, async () => (await cluster.client.overview()).problems.join(' ')))
+    await run.check(customers.verify(where))
+    await run.check(site.verify(where))
+    await run.check(waitFor(`${where} is healthy`, async () => (await cluster.client.overview()).problems.join(' ')))
   }
   await verify('the cluster')
-  await check(hasNoLeftovers(cluster, customers.ledger))
+  await run.check(hasNoLeftovers(cluster, customers.ledger))
 
   await run.fault(async begin => {
     begin('all machines are lost, and the backup is restored into a new cluster')
@@ -99,7 +97,7 @@ export async function soak(run: Run, resources: Resources, { minutes, losesConte
   })
   await run.calm()
   await backup(['restore'], { cache: 'new cache' })
-  await check(cluster.hasAllCopies())
+  await run.check(cluster.hasAllCopies())
   await verify('the restored cluster')
 }
 
