@@ -199,7 +199,7 @@ async function measure(system: string, one: Case, { roots, known, blocks }: Cont
   while (!isDone && !(mayProject && ms >= limitMs)) {
     if (failure) throw failure
     if (ms > 600_000) throw new Error(`${system} has not finished in ten minutes`)
-    await sleep(10 + ms / 100)
+    await sleep(10 + ms / 80)
     ms = performance.now() - startedMs
     isDone = await isWhole()
   }

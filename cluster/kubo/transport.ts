@@ -48,6 +48,8 @@ interface Response {
 /** Upper bounds, in characters, for a body that is read as a whole, and for one line. */
 const textMax = 16 << 20
 const lineMax = 4 << 20
+/** The parts of an upload are joined if they are smaller on average. */
+const joinedBytesMax = 64 << 10
 
 export class Transport implements AsyncDisposable {
   readonly #settings: TransportSettings
@@ -345,10 +347,12 @@ async function readAtMost(bytesMax: number, body: AsyncIterable<Buffer>): Promis
 function multipart(file: readonly Uint8Array[], headers: Readonly<Record<string, string>>) {
   const boundary = `flotilla${randomBytes(12).toString('hex')}`
   const head = `--${boundary}\r\nContent-Disposition: form-data; name="file"; filename="file"\r\nContent-Type: application/octet-stream\r\n\r\n`
-  const body = Buffer.concat([Buffer.from(head), ...file, Buffer.from(`\r\n--${boundary}--\r\n`)])
+  const parts = [Buffer.from(head), ...file, Buffer.from(`\r\n--${boundary}--\r\n`)]
+  const length = parts.reduce((sum, part) => sum + part.length, 0)
   return {
-    headers: { ...headers, 'content-type': `multipart/form-data; boundary=${boundary}`, 'content-length': String(body.length) },
-    body
+    headers: { ...headers, 'content-type': `multipart/form-data; boundary=${boundary}`, 'content-length': String(length) },
+    // Each part is a write, so small ones are joined. A copy of large ones would cause full garbage collections.
+    body: length < parts.length * joinedBytesMax ? Buffer.concat(parts) : (parts as unknown as Readable) // undici takes any iterable
   }
 }
 

@@ -1,6 +1,7 @@
 /** Builds what serves content: finding holders, and the connections to their Kubos. */
 
 import type { ContentApi } from '../../src/content/api.ts'
+import { recycle } from '../../src/content/chunks.ts'
 import { GatewayConfigCache } from '../content/gateway-config.ts'
 import { GatewayService } from '../content/gateway-service.ts'
 import { NameResolver } from '../content/name-resolver.ts'
@@ -73,7 +74,10 @@ export function buildContent(core: Core, { roster }: PeersParts, { locator, hold
     readBlocks: (wanted, options) =>
       blocks.read(wanted, { ahead: options.ahead, first: options.first, signal: options.signal, onlyOthers: true }),
     findBlocks: (cids, options) => blocks.find(cids, options),
-    writeBlocks: (written, options) => blocks.write(written, options),
+    async writeBlocks(written, options) {
+      await blocks.write(written, options)
+      for (const { bytes } of written) recycle(bytes)
+    },
     farHolder: (block, options) => blocks.farHolder(block, options)
   }
   return { blocks, memberBlocks, api }

@@ -38,9 +38,10 @@ export class KuboServer {
     this.#parts = parts
   }
 
-  /** @param path from `/api/v0/` on @param form a multipart body with one file */
-  dispatch(client: Client, path: string, handler: Dispatcher.DispatchHandler, form?: unknown): void {
+  /** @param path from `/api/v0/` on @param body a form with one file, whole or in parts */
+  dispatch(client: Client, path: string, handler: Dispatcher.DispatchHandler, body?: unknown): void {
     if (client.life.aborted) return
+    const form = Array.isArray(body) ? Buffer.concat(body) : body
     const file = Buffer.isBuffer(form) ? form.subarray(form.indexOf('\r\n\r\n') + 4, form.lastIndexOf('\r\n--')) : Buffer.of()
     this.#serve(client, { path: path.slice('/api/v0/'.length), file }, new Connection(client, handler)).catch(this.#parts.onFailure)
   }

@@ -13,7 +13,7 @@ import type { BlockBatches } from '../../kubo/block-batches.ts'
 
 export interface LevelsParts {
   readonly kubo: Pick<BlockBatches, 'read'>
-  /** Has Kubo fetch the blocks. @returns whether all have come in time */
+  /** Has Kubo fetch the blocks. @returns whether all have come in time, and before an abort */
   readonly fetch: (cids: readonly Cid[], options: Abortable) => Promise<boolean>
   readonly isDenied: (cid: Cid) => boolean
 }
@@ -62,7 +62,7 @@ export class Levels {
   }
 
   /**
-   * Goes on until the DAG ends, or `mayGoOn` says no. It can be called again then.
+   * Goes on until the DAG ends, `mayGoOn` says no, or `signal` aborts. It can be called again then.
    * @param options.known how many blocks `pin/add` is past. These are not asked for
    */
   async run({ mayGoOn, known, signal }: { mayGoOn: () => boolean; known: () => number; signal: AbortSignal }): Promise<void> {
@@ -103,12 +103,13 @@ export class Levels {
     }
     this.taken -= cids.length
     this.#wanted.unshift(...cids)
-    this.#roundBlocks = Math.min(this.#roundBlocks, Math.floor(Math.min(size, cids.length) / 4))
+    if (!signal.aborted) this.#roundBlocks = Math.min(this.#roundBlocks, Math.floor(Math.min(size, cids.length) / 4))
   }
 
   async #read(signal: AbortSignal): Promise<void> {
-    for await (const { links } of linksIn(this.#parts.kubo, this.#unread.splice(0, roundBlocksMax), { signal }))
-      for (const link of links) this.#want(link)
+    const cids = this.#unread.slice(0, roundBlocksMax)
+    for await (const { links } of linksIn(this.#parts.kubo, cids, { signal })) for (const link of links) this.#want(link)
+    this.#unread.splice(0, cids.length)
   }
 
   #want(cid: Cid): void {

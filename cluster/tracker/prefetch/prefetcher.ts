@@ -97,7 +97,8 @@ interface SlowFetch {
   hasLargeBlocks: boolean
   /** `fast`: its latest sample was. `slow`: it needs help. */
   pace: 'fast' | 'unsure' | 'slow'
-  isBusy: boolean
+  /** The way that runs now. */
+  running: { readonly way: 'levels' | 'streams'; readonly limit: Limit } | undefined
   hasFailed: boolean
   /** Each shape is tried once. */
   readonly streamed: Set<StreamOptions['shape']>
@@ -149,6 +150,8 @@ export class Prefetcher {
           if (slow) {
             slow.pace = pace
             slow.hasLargeBlocks = bytes / nodes >= largeBlockBytes
+            // The top of a large file has small blocks, so levels may have begun. Their rounds would keep the stream waiting for seconds.
+            if (slow.hasLargeBlocks && slow.running?.way === 'levels') slow.running.limit.abort(new Error('the blocks are large'))
             this.#charge(progress.bytes === null ? nodes * assumedBlockBytes : bytes, seconds * 1_000)
             this.#serve(slow)
           }
@@ -187,31 +190,33 @@ export class Prefetcher {
     const levels = new Levels({ kubo: this.#parts.kubo, isDenied: this.#isDenied, fetch }, pin)
     return {
       ...{ pin, size, progress, allowance, levels, limit: new Limit([signal]), streamed: new Set(), pace: 'slow' },
-      ...{ hasLargeBlocks: false, isBusy: false, hasFailed: false, bulk: { nodes: 0, bytes: 0 }, total: { nodes: 0, bytes: 0 } }
+      ...{ hasLargeBlocks: false, running: undefined, hasFailed: false, bulk: { nodes: 0, bytes: 0 }, total: { nodes: 0, bytes: 0 } }
     }
   }
 
   /** Starts the way that suits the fetch now, unless one runs. If none may start, the next report of `pin/add` tries again. */
   #serve(fetch: SlowFetch): void {
     const { pin, levels, limit, hasLargeBlocks } = fetch
-    if (fetch.isBusy || fetch.hasFailed || limit.signal.aborted || !this.#mayFetch()) return
+    if (fetch.running || fetch.hasFailed || limit.signal.aborted || !this.#mayFetch()) return
     if (hasLargeBlocks && fetch.pace !== 'slow') return
     const shape = hasLargeBlocks ? 'bulk' : levels.narrowLevels >= chainLevels && !levels.isDone ? 'chain' : null
     const members = shape !== null && !fetch.streamed.has(shape) ? this.#parts.members?.() : undefined
     const way = members ? 'streams' : 'levels'
     const turns = this.#turns[way]
     if ((!turns.has(fetch) && turns.size >= (members ? streamsMax : levelsMax)) || (!members && !this.#suitsLevels(fetch))) return
-    fetch.isBusy = true
+    const run = new Limit([limit.signal])
+    fetch.running = { way, limit: run }
     turns.add(fetch)
     this.#parts.tasks.run('prefetch', async () => {
       try {
         if (members && shape) await this.#stream(fetch, members, shape)
-        else await levels.run({ mayGoOn: () => this.#suitsLevels(fetch), known: () => fetch.progress.nodes, signal: limit.signal })
+        else await levels.run({ mayGoOn: () => this.#suitsLevels(fetch), known: () => fetch.progress.nodes, signal: run.signal })
       } catch (error) {
-        fetch.hasFailed = way === 'levels'
-        if (!limit.signal.aborted) this.#parts.log.debug({ cid: pin, way, reason: messageOf(error) }, 'prefetch failed')
+        fetch.hasFailed = way === 'levels' && !run.signal.aborted
+        if (!run.signal.aborted) this.#parts.log.debug({ cid: pin, way, reason: messageOf(error) }, 'prefetch failed')
       } finally {
-        fetch.isBusy = false
+        run[Symbol.dispose]()
+        fetch.running = undefined
         if (members || levels.listed <= pausedBlocksMax) turns.delete(fetch)
       }
       this.#serve(fetch)
@@ -265,13 +270,13 @@ export class Prefetcher {
       if (!(await Promise.all(samples.map(({ cid }) => localBlocks.sizeOf(cid, { signal })))).includes(null)) return
       for (let depth = 1; level.length > 0; depth++) {
         for await (const round of batches(level, roundBlocksMax)) {
-          if (allowance.bytes <= 0 || !this.#hasSpace()) return
+          if (allowance.bytes <= 0 || !this.#hasSpace() || signal.aborted) return
           const cids = round.flatMap(({ cid, pin }) => (depth === 1 || isWanted(pin) ? cid : []))
           this.#charge(cids.length * assumedBlockBytes, 0)
           // As raw, so that one block that Kubo cannot decode does not end it for all.
           if (cids.length > 0) await this.#fetch(cids, { nameOf: rawCid, allowance, signal })
         }
-        if (depth === smallDepthMax) return
+        if (depth === smallDepthMax || signal.aborted) return
         const parents = new Map(level.filter(({ cid, pin }) => mayHaveLinks(cid) && isWanted(pin)).map(({ cid, pin }) => [cid, pin]))
         level = []
         for await (const { cid, links } of linksIn(kubo, [...parents.keys()], { signal })) {
@@ -289,7 +294,7 @@ export class Prefetcher {
     }
   }
 
-  /** One round of Bitswap. The rounds of all prefetches take turns. @returns whether all blocks have come in time */
+  /** One round of Bitswap. The rounds of all prefetches take turns. @returns as {@link LevelsParts.fetch} */
   async #fetch(
     cids: readonly Cid[],
     { nameOf, allowance, signal }: { readonly nameOf: (cid: Cid) => Cid; readonly allowance: Allowance } & Abortable
@@ -308,7 +313,7 @@ export class Prefetcher {
       allowance.bytes -= bytes
       return true
     } catch (error) {
-      if (signal?.aborted || !limit.signal.aborted) throw error
+      if (!limit.signal.aborted) throw error
       allowance.bytes -= cids.length * assumedBlockBytes
       return false
     } finally {

@@ -19,7 +19,7 @@ import type { BlockBatches } from '../../kubo/block-batches.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import { narrowBlocks } from './levels.ts'
 
-/** Reads from the Kubos of the other members, and finds and writes in this one. These calls obey the deny rules. */
+/** Reads from the Kubos of the other members, and finds and writes in this one. These calls obey the deny rules. Written blocks are recycled. */
 export type MemberBlocks = ConstructorParameters<typeof ClusterSink>[0] & {
   /** @param options.first is asked before the others */
   readBlocks(

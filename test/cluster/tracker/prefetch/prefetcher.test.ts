@@ -254,6 +254,25 @@ test('a stream passes over the blocks that pin/add fetches meanwhile, and ends w
   assert.ok(seen.streamed.length < 140)
 })
 
+test('rounds that began at the small top of a large file give way to the stream at once, and go on if small blocks follow', async () => {
+  for (const isFar of [true, false]) {
+    const { clock, dags, stored, seen, begin } = world({ isFar })
+    const leaves = Array.from({ length: 3_000 }, () => dags.leaf())
+    using fetch = await begin(dags.node(leaves), 4)
+    await clock.advance(450)
+    assert.ok(seen.running > 0)
+    fetch.onProgress({ nodes: 8, bytes: mib })
+    await clock.advance(1)
+    assert.equal(seen.running, 0)
+    await clock.advance(1_000)
+    assert.equal(seen.streamed.length > 0, isFar)
+
+    fetch.onProgress({ nodes: 900, bytes: 2 * mib })
+    await clock.advance(2_000)
+    assert.equal(stored.size, dags.blocks.size)
+  }
+})
+
 test('a stream keeps to the budget', async () => {
   const { clock, dags, seen, begin } = world({ isFar: true, bytesPerSecond: mib })
   using _fetch = await begin(dags.tree(40, 1, mib / 2), 4, mib / 2)
