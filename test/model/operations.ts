@@ -266,6 +266,7 @@ function unpin(context: Context): Step {
 
 function unpinStep({ world, model, who }: Context, file: File, port: 'rest' | 'proxy'): Step {
   return {
+    who,
     text: `unpins ${file} at ${port === 'rest' ? 9094 : 9095}`,
     run: () =>
       outcomeOf(port === 'rest' ? world.rest(who, client => client.unpin(cidOf(file))) : world.proxy(who, `pin/rm?arg=${cidOf(file)}`)),
