@@ -64,7 +64,7 @@ export interface PinsParts {
   readonly resolve: (path: IpfsPath, options: Abortable) => Promise<Cid>
   /** All members, as placement sees them. */
   readonly candidates: () => readonly Candidate[]
-  readonly tracker: Pick<Tracker, 'adopt' | 'reconcile'> & Partial<Pick<Tracker, 'skipProvide'>>
+  readonly tracker: Pick<Tracker, 'adopt' | 'reconcile'> & Partial<Pick<Tracker, 'skipProvide' | 'retain'>>
   readonly verifier: Pick<CopyVerifier, 'among'>
   /** Cluster time: the wall-clock time that a majority of the voters has reached. `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
@@ -124,8 +124,9 @@ export class Pins {
     const { tracker } = this.#parts
     tracker.skipProvide?.(cid, options.isQuiet ?? false)
     if (!options.isUploaded) return this.#pin(cid, options)
-    await tracker.adopt(cid, options.name)
     try {
+      using _retained = tracker.retain?.(cid)
+      await tracker.adopt(cid, options.name)
       const pin = await this.#pin(cid, options)
       if (options.scope && pin.replaced) await this.#parts.quotas?.repeated(options.scope, cid)
       return pin

@@ -90,6 +90,8 @@ export class Executor {
   readonly batches: PinBatches
   /** CIDs that Kubo should not announce when it pins them. */
   readonly unannounced = new Recent<Cid, true>(1_000)
+  /** The names by which pins were taken for manual ones. That of an upload looks the same until the upload is adopted. */
+  readonly manualNames = new Recent<Cid, string>(1_000)
   /** Wanted pins that Kubo has got, and did not have whole before. */
   arrived = 0
   readonly #parts: ExecutorParts
@@ -393,7 +395,9 @@ export class Executor {
       const direct = await names.nameOf({ cid, mode: 'direct' }, options)
       return direct !== null && (isPinned || !isName(name, direct))
     }
-    return present !== null && !isName(name, present)
+    if (present === null || isName(name, present)) return false
+    this.manualNames.set(cid, present)
+    return true
   }
 
   /** Fetches the blocks that Kubo has lost. The pin stays, so garbage collection cannot remove the blocks that arrive. */

@@ -70,6 +70,8 @@ export interface Tracker extends AsyncDisposable {
   cancel(cid: Cid): void
   /** Takes ownership of the pin that Kubo has made for an upload, so that it is removed if it is not wanted here. */
   adopt(cid: Cid, requestedName?: string): Promise<void>
+  /** Removes no copy of `cid` until the result is disposed, as while the pin of an upload is being agreed. Call {@link reconcile} after that. */
+  retain(cid: Cid): Disposable
   /** Pins content that is all in Kubo's store, although other peers are to hold it. The copy is ours, and stays until they have theirs. */
   keep(pin: Pick<Wanted, 'cid' | 'mode' | 'name'>, options?: Abortable): Promise<void>
   /** Compares the wanted pin of one CID with its record, and starts the operation that it needs. */

@@ -15,6 +15,7 @@ import type { Store } from '../state/store.ts'
 import { Executor, type ExecutorParts, type ExecutorSettings } from './executor.ts'
 import { FetchMonitor, type FetchMonitorParts } from './fetch-monitor.ts'
 import { statusFromOperation, statusFromRecord } from './local-status.ts'
+import { isRunning } from './operation.ts'
 import { Prefetcher, type PrefetchSources } from './prefetch/prefetcher.ts'
 import { Queue } from './queue.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
@@ -72,7 +73,7 @@ export class KuboTracker implements Tracker {
   readonly #monitor: FetchMonitor
   readonly #prefetcher: Prefetcher | undefined
   readonly #scheduler: Scheduler
-  /** CIDs that {@link keep} is pinning, once for each call. They have no operation, and no sweep or unpin may overtake them. */
+  /** CIDs that {@link keep} is pinning or {@link retain} protects, once for each call. No sweep or unpin may overtake them. */
   readonly #keeping: Cid[] = []
   #isStarted = false
   /** When Kubo last came back from an outage, on the monotonic clock. It may have lost pins meanwhile. */
@@ -266,12 +267,21 @@ export class KuboTracker implements Tracker {
     if (name === null) return
     // An upload renames a pin of the cluster, which would otherwise count as manual.
     const isRenamed = name !== '' && nameInKubo(requestedName).endsWith(name)
-    const isOutdated = (record: CopyRecord) => record.name !== name && (record.name === undefined || isRenamed)
-    await this.#records.updateAll(
-      [cid],
-      (_, now) => (now?.isOurs && now.isPinned && isOutdated(now) && !this.#hasOperation(cid) ? { ...now, name } : undefined),
-      { isHurried: this.#scheduler.isNearlyIdle }
-    )
+    const withName = (_: Cid, now: CopyRecord | undefined) => {
+      // An unpin may have seen the new name before this call.
+      const isOurs = now?.isOurs || (isRenamed && this.#executor.manualNames.get(cid) === name)
+      if (now === undefined || !isOurs || now.name === name) return undefined
+      if (!isRenamed) return now.name === undefined && now.isPinned && !this.#hasOperation(cid) ? { ...now, name } : undefined
+      this.#restart(cid)
+      return { ...now, isOurs, name }
+    }
+    await this.#records.updateAll([cid], withName, { isHurried: this.#scheduler.isNearlyIdle })
+  }
+
+  retain(cid: Cid): Disposable {
+    this.#keeping.push(cid)
+    if (this.#scheduler.operations.get(cid)?.pin === null) this.#restart(cid)
+    return { [Symbol.dispose]: () => void this.#keeping.splice(this.#keeping.indexOf(cid), 1) }
   }
 
   async keep({ cid, mode, name }: Pick<Wanted, 'cid' | 'mode' | 'name'>, { signal = this.#tasks.signal }: Abortable = {}): Promise<void> {
@@ -423,6 +433,13 @@ export class KuboTracker implements Tracker {
     if (!wasAway) return
     this.#kuboBackMs = this.#parts.clock.monotonicMs()
     this.#reconciler.requestSweep()
+  }
+
+  /** Has a running attempt begin anew, because it has decided by what was true before. It writes no record after this. */
+  #restart(cid: Cid): void {
+    const operation = this.#scheduler.operations.get(cid)
+    if (operation && isRunning(operation.state))
+      this.#scheduler.dispatch(cid, { type: 'schedule', pin: operation.pin, history: { sinceMs: operation.sinceMs } })
   }
 
   /** Records that the pin of `cid` is ours, unless it was a manual pin before. */

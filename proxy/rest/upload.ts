@@ -4,8 +4,8 @@
  */
 import type { IncomingMessage } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { AgreedPin, ClusterApi, UploadLimit } from '../../src/api.ts'
-import { type Staging, stagingKey } from '../../src/content/versioned-names.ts'
+import type { AgreedPin, ClusterApi, PinCall, UploadLimit } from '../../src/api.ts'
+import { stagingKey } from '../../src/content/versioned-names.ts'
 import { invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { tryCid } from '../../src/text/codec.ts'
@@ -99,7 +99,7 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
   } finally {
     if (!isDone) for (const root of await storage.abandon()) roots.push(root)
     storage[Symbol.dispose]()
-    if (!isDone && options.pin !== null) await rollBack(parts, roots, pins, options.pin.staging)
+    if (!isDone && options.pin !== null) await rollBack(parts, roots, pins, options.pin)
   }
 }
 
@@ -297,7 +297,7 @@ async function rollBack(
   { api, log }: UploadParts,
   roots: readonly Root[],
   pins: readonly AgreedPin[],
-  staging: Staging | undefined
+  { staging, name }: Pick<PinCall, 'staging' | 'name'>
 ): Promise<void> {
   for (const { cid, version, timestamp, replaced } of pins) {
     if (replaced !== null && !staging) continue
@@ -307,7 +307,8 @@ async function rollBack(
   }
   for (const { cid } of roots.slice(pins.length)) {
     // No pin has this version, so the cluster changes nothing. The peer then removes Kubo's pin of an upload that is not kept.
-    await api.pin(cid, { isUploaded: true, version: -1 }).catch(error => {
+    // It needs the name to recognise a pin of its own that the upload has renamed.
+    await api.pin(cid, { isUploaded: true, version: -1, ...(name !== undefined && { name }) }).catch(error => {
       if (!isFault(error, 'conflict')) log.warn({ cid, reason: messageOf(error) }, 'Kubo keeps a pin of a failed upload')
     })
   }

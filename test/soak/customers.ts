@@ -113,6 +113,7 @@ export class Customers {
     if (entry === undefined) return false
     const result = await this.#run.attempt(`${what} of ${content.cid} by ${customer.name}`, signal => call(customer, entry, signal))
     if ('error' in result) {
+      if (!isRefusal(result.error) && this.#uploads.some(([upload]) => upload === what)) this.ledger.interrupted.add(content.cid)
       this.ledger.close(entry, isRefusal(result.error) ? 'absent' : 'unknown')
       return false
     }

@@ -30,6 +30,8 @@ export class Ledger {
   readonly entries = new Set<Entry>()
   /** Every CID that there ever was a call for. */
   readonly cids = new Set<string>()
+  /** CIDs of failed uploads. If the peer died after its Kubo had stored one, that Kubo keeps it as a manual pin. */
+  readonly interrupted = new Set<string>()
 
   /** A busy entry for a call that is about to be made. `undefined` if the owner has one for this content. */
   open(owner: string, content: Content): Entry | undefined {

@@ -168,7 +168,7 @@ function followerHasAll(kubo: Kubo, ledger: Ledger): Promise<void> {
 /** A copy that is never removed would fill a disk in the end. */
 async function hasNoLeftovers(cluster: Cluster, ledger: Ledger): Promise<void> {
   await cluster.insist('trash', 'empty', '--all', '--yes')
-  const removed = ledger.cids.difference(new Set(ledger.entries.values().map(({ content }) => content.cid)))
+  const removed = ledger.cids.difference(ledger.interrupted).difference(new Set(ledger.entries.values().map(({ content }) => content.cid)))
   for (const { kubo } of cluster.machines)
     await waitFor(`${kubo.service.name} has unpinned all that was removed`, async () =>
       [...removed.intersection(await kubo.pins())].join(' ')

@@ -60,10 +60,12 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
 }
 
 /** Has this peer remove Kubo's pins of these roots, unless the cluster wants them. */
-async function release({ api, log }: ForwardParts, roots: ReadonlySet<Cid>): Promise<void> {
+async function release({ api, log, call }: ForwardParts, roots: ReadonlySet<Cid>): Promise<void> {
+  // By this name the peer recognises a pin of its own that the upload has renamed.
+  const name = call.text('pin-name')
   for (const cid of roots) {
     // No pin has this version, so the cluster changes nothing.
-    await api.pin(cid, { isUploaded: true, version: -1 }).catch(error => {
+    await api.pin(cid, { isUploaded: true, version: -1, ...(name && { name }) }).catch(error => {
       if (!isFault(error, 'conflict')) log.warn({ cid, reason: messageOf(error) }, 'Kubo keeps a pin of a failed upload')
     })
   }

@@ -284,6 +284,52 @@ test('an upload leaves Kubo also if the cluster knows it by another name, as wit
   assert.deepEqual([...world.fake.pins], [])
 })
 
+/** What the tracker is doing with a pin when an upload of the same CID gives it another name. */
+const meetings: Record<string, (world: TrackerWorld, cid: Cid) => Promise<unknown>> = {
+  'it is being renewed': async (world, cid) => {
+    world.fake.faults.set('pin/ls', { type: 'hang' })
+    world.want(cid, { name: 'ann/old' })
+    await world.clock.sleep(100)
+    world.fake.faults.clear()
+  },
+  'its unpin asks the other peers': async (world, cid) => {
+    const asked = Promise.withResolvers<void>()
+    world.onSpared = () => {
+      asked.resolve()
+      return world.clock.sleep(100)
+    }
+    world.release(cid)
+    await asked.promise
+  },
+  'its unpin has just seen that name': async (world, cid) => {
+    world.release(cid)
+    await world.idle()
+  }
+}
+
+for (const [meeting, happen] of Object.entries(meetings))
+  test(`an upload that renames our pin while ${meeting} stays until its own pin is agreed, and goes with that`, async () => {
+    await using world = await TrackerWorld.open()
+    world.tracker.start()
+    const cid = inline('uploaded again')
+    world.want(cid, { name: 'ann/old' })
+    await world.idle()
+    world.fake.pins.set(cid, { mode: 'recursive', name: 'new' })
+    await happen(world, cid)
+    {
+      using _retained = world.tracker.retain(cid)
+      await world.tracker.adopt(cid, 'bob/new')
+      await world.idle()
+      assert.ok(world.fake.pins.has(cid))
+      world.want(cid, { name: 'bob/new' })
+    }
+    await world.tracker.reconcile(cid)
+    await world.untilStatus(cid, 'pinned')
+    world.release(cid)
+    await world.idle()
+    assert.deepEqual([...world.fake.pins], [])
+  })
+
 test('recover finds a lost block also while the pin is being renewed', async () => {
   await using world = await TrackerWorld.open()
   world.tracker.start()
