@@ -2,7 +2,8 @@
  * `npm run bench:versions -- COMMIT`: pins a second of this checkout beside those of an earlier commit, through REST and through the IPFS proxy. Both clusters
  * are up at the same time, three peers each, and take turns, round after round; the ratio is the median of the rounds' ratios.
  *
- * Environment: KUBO_BIN; WAYS (default rest,proxy); CLIENTS (default 1,16,64); SECONDS a turn (default 5); ROUNDS (default 5).
+ * Environment: KUBO_BIN; WAYS (default rest,proxy); CLIENTS (default 1,16,64); SECONDS a turn (default 5); ROUNDS (default 5);
+ * KUBOS=stopped, with WAYS=rest, measures commits alone: otherwise many clients leave a backlog that disturbs the next turn.
  */
 import { join } from 'node:path'
 import Table from 'cli-table3'
@@ -14,7 +15,7 @@ import { packageOf, pidIn, pins } from './systems.ts'
 const seconds = Number(process.env.SECONDS ?? 5)
 const rounds = Number(process.env.ROUNDS ?? 5)
 const columns = (process.env.CLIENTS ?? '1,16,64').split(',').map(Number)
-const warmSeconds = 20
+const warmSeconds = 4 * seconds
 const settleMs = 30_000
 const paths = { rest: '/pins/{cid}?replication-min=-1&replication-max=-1', proxy: '/api/v0/pin/add?arg={cid}' }
 type Way = keyof typeof paths
@@ -33,7 +34,10 @@ for (const version of [undefined, commit]) {
   const { program } = opened.use(await packageOf(version))
   clusters.push(opened.use(await LocalCluster.start({ program })))
 }
-const everybody = clusters.flatMap(({ peers }) => peers.flatMap(({ pid, kuboDir }) => [pid, pidIn(join(kuboDir, 'pid'))]))
+const peers = clusters.flatMap(cluster => cluster.peers)
+const kubos = peers.map(({ kuboDir }) => pidIn(join(kuboDir, 'pid')))
+if (process.env.KUBOS === 'stopped') for (const pid of kubos.splice(0)) process.kill(pid)
+const everybody = [...peers.map(({ pid }) => pid), ...kubos]
 
 /** At the peer that leads, as elsewhere a call takes one step more. */
 async function load(cluster: LocalCluster, way: Way, clients: number, forSeconds: number): Promise<number> {
