@@ -1,4 +1,5 @@
 /** Customers who upload, pin and unpin at all three APIs, through the reverse proxy, and keep the ledger. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { CID } from 'multiformats/cid'
 import { identity } from 'multiformats/hashes/identity'
 import { FlotillaClient } from '../../src/client.ts'
@@ -121,6 +122,8 @@ export class Customers {
     this.#run.count(what)
     const wait = (signal: AbortSignal) => Array.fromAsync(customer.client.follow(content.cid, { signal }))
     try {
+      // COMPAT(0.2.0): such a peer refuses to wait for a pin that another has acknowledged, until it has applied that itself.
+      if (waits && !this.#run.counts.has('upgrades')) await sleep(1_000)
       if (waits) await this.#run.insist(`waiting for ${content.cid}`, wait)
     } finally {
       this.ledger.close(entry, 'pinned')
