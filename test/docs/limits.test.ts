@@ -47,7 +47,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['head of a REST request', kib(defaultOf('api.restapi.max_header_bytes') + constantOf('proxy/http/api-server.ts', 'graceBytes'))],
   ['body of a REST request', kib(constantOf('proxy/http/api-server.ts', 'bodyMaxBytes'))],
   ['pin that a client of the pinning service', kib(constantOf('proxy/http/api-server.ts', 'bodyMaxBytes'))],
-  ['requests of one owner for one CID', `${kib(ownerBytesMax)}, which is some hundred`],
+  ['requests of one owner for one CID', `${kib(ownerBytesMax)}, or a few hundred`],
   [
     'requests of all owners for one CID',
     `${pinBytesMax >> 20} MiB. Above half of that, an owner gets 512 bytes, so a thousand owners always fit`
@@ -67,7 +67,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['results of the pinning service', `${pageLimits.countedMax}, or ${pageLimits.beyondMax} beyond the page`],
   ['results beyond', `${pageLimits.tiedMax}`],
   ['requests that the pinning service looks at', `${pageLimits.scannedMax}`],
-  ['filter in the body', `${mib(constantOf('proxy/rest/routes/trash.ts', 'trashFilterBytesMax'))}, which is some 200,000 CIDs or entries`],
+  ['filter in the body', `${mib(constantOf('proxy/rest/routes/trash.ts', 'trashFilterBytesMax'))}, or about 200,000 CIDs or entries`],
   ['its recent uploads', `${unpinnedQuotasMax} quotas, of which one is forgotten in ${seconds(leakMs)}`],
   [
     'pins of customers',
@@ -76,7 +76,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['line of an import', mib(constantOf('src/pin-files/lines.ts', 'lineBytesMax'))],
   [
     'body of `POST /pins/changes`',
-    `${mib(readAheadLimits.bytesMax)}, which is some 900,000 unpins; ${mib(readAheadLimits.totalBytesMax)} of all calls`
+    `${mib(readAheadLimits.bytesMax)}, which is about 900,000 unpins; ${mib(readAheadLimits.totalBytesMax)} of all calls`
   ],
   ['pin, with its name', mib(constantOf('cluster/state/state-machine.ts', 'operationBytesMax'))],
   ['head of a request to the IPFS proxy', mib(constantOf('proxy/kubo/http/head.ts', 'headBytesMax'))],
@@ -110,9 +110,9 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['lists at a time', `${listLimits.activeMax}`],
   ['how long a list waits', seconds(listLimits.waitMs)],
   ['lists that wait', `${listLimits.waitingMax}`],
-  ['how long a client may take nothing', seconds(listLimits.stallTimeoutMs)],
+  ['how long a client may stall', seconds(listLimits.stallTimeoutMs)],
   ['how long a reader of `GET', seconds(constantOf('proxy/rest/feed-response.ts', 'defaultStallTimeoutMs'))],
-  ['items of a list that needs no place', `${constantOf('cluster/pins/list-limits.ts', 'smallListMax')}`],
+  ['largest list that skips the queue', `${constantOf('cluster/pins/list-limits.ts', 'smallListMax')}`],
   ['changes that wait', `${constantOf('cluster/consensus/proposals/proposals.ts', 'windowMax')}`],
   ['garbage collections', `${constantOf('cluster/repositories/gc-sessions.ts', 'sessionsMax')}`],
   ['refusals of wrong passwords', `${constantOf('proxy/http/refused-secrets.ts', 'waitingMax')}`],
