@@ -176,6 +176,13 @@ export const measureCopies = endpoint('copies/sizes', {
   timeoutMs: 5_000
 })
 
+/** Those of the CIDs that are manual pins in the peer's Kubo. */
+export const listManual = endpoint('copies/manual', {
+  request: z.array(binaryCid).max(queryPinsMax),
+  response: z.array(binaryCid).max(queryPinsMax),
+  timeoutMs: 5_000
+})
+
 /**
  * The id of the peer's Kubo if the peer is a holder of the pin at `version` or later and that Kubo has it; otherwise `null`. With
  * `readsBlocks`, Kubo must also read every block: only that answer permits the removal of another copy.

@@ -7,7 +7,15 @@ import type { Pinset } from '../state/pinset.ts'
 import { isLost, type Records } from '../tracker/records.ts'
 import type { LocalStatus, Tracker } from '../tracker/tracker-api.ts'
 import { fingerprint, notStarted, plainCopy } from './copy.ts'
-import { copyStatus, type Exception, type Exceptions, type ExceptionsQuery, listExceptions, measureCopies } from './endpoints.ts'
+import {
+  copyStatus,
+  type Exception,
+  type Exceptions,
+  type ExceptionsQuery,
+  listExceptions,
+  listManual,
+  measureCopies
+} from './endpoints.ts'
 import type { Sizes } from './sizes.ts'
 
 export interface LocalCopiesParts {
@@ -72,6 +80,11 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
     if (query.detail === undefined) return { applied, kuboError, isComplete, entries }
     // Each lack costs a read from the store, and an incomplete list of them is of no use.
     return { applied, kuboError, isComplete, entries: isComplete ? await Promise.all(entries.map(withLack)) : [] }
+  })
+
+  listManual.serve(rpc, async cids => {
+    const records = await Promise.all(cids.map(cid => parts.records.get(cid)))
+    return cids.filter((_, at) => records[at]?.isPinned && !records[at].isOurs)
   })
 
   measureCopies.serve(rpc, pins => parts.sizes.measured(pins))

@@ -18,7 +18,8 @@ import {
   type Exception,
   type Exceptions,
   type ExceptionsQuery,
-  listExceptions
+  listExceptions,
+  listManual
 } from './endpoints.ts'
 import type { KnownPeer } from './enough-copies.ts'
 import { exceptionsOfOlderPeer, isUnknownCall } from './legacy.ts'
@@ -57,6 +58,11 @@ export class CopiesView {
     const fallback = (error: unknown) => plainCopy('cluster_error', this.#clock.wallMs(), messageOf(error))
     const copy = await copyStatus.callOr(this.#rpc, peer, { cid, version, known, waitMs, ignoresProgress }, { signal, fallback })
     return copy === 'not_applied' ? plainCopy('pin_queued', this.#clock.wallMs()) : copy
+  }
+
+  /** Those of `cids` that are manual pins on `peer`. @throws ClusterError if it does not answer */
+  manual(peer: PeerId, cids: readonly Cid[], { signal }: Abortable = {}): Promise<readonly Cid[]> {
+    return listManual.call(this.#rpc, peer, [...cids], { signal })
   }
 
   /** The exceptions of one peer. @throws only the reason of `signal` */

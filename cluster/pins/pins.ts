@@ -64,7 +64,7 @@ export interface PinsParts {
   readonly resolve: (path: IpfsPath, options: Abortable) => Promise<Cid>
   /** All members, as placement sees them. */
   readonly candidates: () => readonly Candidate[]
-  readonly tracker: Pick<Tracker, 'adopt' | 'reconcile'> & Partial<Pick<Tracker, 'skipProvide' | 'retain'>>
+  readonly tracker: Pick<Tracker, 'adopt' | 'reconcile'> & Partial<Pick<Tracker, 'skipProvide' | 'retain' | 'keep'>>
   readonly verifier: Pick<CopyVerifier, 'among'>
   /** Cluster time: the wall-clock time that a majority of the voters has reached. `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
@@ -126,7 +126,9 @@ export class Pins {
     if (!options.isUploaded) return this.#pin(cid, options)
     try {
       using _retained = tracker.retain?.(cid)
-      await tracker.adopt(cid, options.name)
+      const isPinned = await tracker.adopt(cid, options.name, options.uploadBegan)
+      // An unpin of the same CID has come in between, and a garbage collection may have too. So the upload fails unless Kubo pins it again.
+      if (!isPinned && options.version !== -1) await tracker.keep?.({ cid, mode: 'recursive', name: options.name ?? '' }, options)
       const pin = await this.#pin(cid, options)
       if (options.scope && pin.replaced) await this.#parts.quotas?.repeated(options.scope, cid)
       return pin

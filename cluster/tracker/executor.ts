@@ -90,8 +90,6 @@ export class Executor {
   readonly batches: PinBatches
   /** CIDs that Kubo should not announce when it pins them. */
   readonly unannounced = new Recent<Cid, true>(1_000)
-  /** The names by which pins were taken for manual ones. That of an upload looks the same until the upload is adopted. */
-  readonly manualNames = new Recent<Cid, string>(1_000)
   /** Wanted pins that Kubo has got, and did not have whole before. */
   arrived = 0
   readonly #parts: ExecutorParts
@@ -270,7 +268,9 @@ export class Executor {
       return 'deferred'
     }
     if (await this.#isManual(cid, before, { signal })) {
-      await this.#write(attempt, before, { ...before, isOurs: false, version: 0, error: '' })
+      // The time tells whether it may be the pin of an upload that is still under way.
+      const manual = { isOurs: false, version: 0, error: '', name: undefined, timestamp: this.#parts.clock.wallMs() }
+      await this.#write(attempt, before, { ...before, ...manual })
       return 'done'
     }
     attempt.report({ type: 'calling' })
@@ -395,9 +395,7 @@ export class Executor {
       const direct = await names.nameOf({ cid, mode: 'direct' }, options)
       return direct !== null && (isPinned || !isName(name, direct))
     }
-    if (present === null || isName(name, present)) return false
-    this.manualNames.set(cid, present)
-    return true
+    return present !== null && !isName(name, present)
   }
 
   /** Fetches the blocks that Kubo has lost. The pin stays, so garbage collection cannot remove the blocks that arrive. */

@@ -68,8 +68,13 @@ export interface Tracker extends AsyncDisposable {
   markGone(cid: Cid): Promise<void>
   /** Stops fetching a pin that is still wanted, until {@link recover}, or {@link want} with a newer version. */
   cancel(cid: Cid): void
-  /** Takes ownership of the pin that Kubo has made for an upload, so that it is removed if it is not wanted here. */
-  adopt(cid: Cid, requestedName?: string): Promise<void>
+  /**
+   * Takes ownership of the pin that Kubo has made for an upload, so that it is removed if it is not wanted here.
+   *
+   * @param began Unix milliseconds at which the upload began
+   * @returns `false` if Kubo says that it has no such pin any more
+   */
+  adopt(cid: Cid, requestedName?: string, began?: number): Promise<boolean>
   /** Removes no copy of `cid` until the result is disposed, as while the pin of an upload is being agreed. Call {@link reconcile} after that. */
   retain(cid: Cid): Disposable
   /** Pins content that is all in Kubo's store, although other peers are to hold it. The copy is ours, and stays until they have theirs. */

@@ -260,22 +260,25 @@ export class KuboTracker implements Tracker {
     return this.#records.onChange(listener)
   }
 
-  async adopt(cid: Cid, requestedName = ''): Promise<void> {
+  async adopt(cid: Cid, requestedName = '', began = Number.POSITIVE_INFINITY): Promise<boolean> {
     await this.#claim(cid)
     // Only Kubo knows the name: that of the cluster's pin may have a prefix. If Kubo does not answer, the upload does not fail.
-    const name = await this.#names.ofUpload(cid, { signal: this.#tasks.signal }).catch(() => null)
-    if (name === null) return
+    const name = await this.#names.ofUpload(cid, { signal: this.#tasks.signal }).catch(() => undefined)
+    if (name == null) return name === undefined
     // An upload renames a pin of the cluster, which would otherwise count as manual.
     const isRenamed = name !== '' && nameInKubo(requestedName).endsWith(name)
     const withName = (_: Cid, now: CopyRecord | undefined) => {
-      // An unpin may have seen the new name before this call.
-      const isOurs = now?.isOurs || (isRenamed && this.#executor.manualNames.get(cid) === name)
-      if (now === undefined || !isOurs || now.name === name) return undefined
-      if (!isRenamed) return now.name === undefined && now.isPinned && !this.#hasOperation(cid) ? { ...now, name } : undefined
-      this.#restart(cid)
-      return { ...now, isOurs, name }
+      if (now === undefined) return undefined
+      // A sweep or an unpin that came upon the pin during the upload has taken it for a manual one.
+      const isMistaken = !now.isOurs && now.isPinned && now.version === 0 && now.timestamp >= began && (now.name ?? name) === name
+      if (isMistaken || (now.isOurs && isRenamed && now.name !== name)) {
+        this.#restart(cid)
+        return { ...now, isOurs: true, name }
+      }
+      return now.isOurs && now.isPinned && now.name === undefined && !this.#hasOperation(cid) ? { ...now, name } : undefined
     }
     await this.#records.updateAll([cid], withName, { isHurried: this.#scheduler.isNearlyIdle })
+    return true
   }
 
   retain(cid: Cid): Disposable {

@@ -25,7 +25,7 @@ export interface BalancerParts extends Omit<UpkeepParts, 'pins' | 'pinset'>, Pic
   readonly pinset: Pick<Pinset, 'get' | 'list'>
   readonly pins: Pick<Pins, 'setHolders'>
   readonly repinner: Pick<Repinner, 'awaitCapacity' | 'trackFetch' | 'isRepairing'>
-  readonly view: Pick<CopiesView, 'copy'>
+  readonly view: Pick<CopiesView, 'copy' | 'manual'>
   /** The bytes of pins; `null` where no holder knows them. Calls `onMeasuring` if one of those is still being measured. */
   readonly measure: (pins: readonly Pin[], options: Abortable & { readonly onMeasuring: () => void }) => Promise<readonly (number | null)[]>
   readonly nameOf: (peer: PeerId) => string
@@ -43,6 +43,8 @@ interface Step {
   readonly running: Map<Cid, { readonly outcome: Promise<Outcome>; readonly hasEnded: boolean }>
   /** The last {@link movesMax} moves that it has made. */
   readonly latest: Move[]
+  /** The last peer whose copy was passed over because it is a manual pin. */
+  keeper?: PeerId
 }
 
 /** Time between two checks whether there is something to do. */
@@ -191,7 +193,8 @@ export class Balancer {
     const { isEven } = this.#leveller({ ...row, disks }, members)
     if (!isEven && row.failedInRow > 1) return this.#end({ ...row, disks, reason: unfetched(row.failedInRow) }, 'interrupted', signal)
     const isLess = totalsOf(disks).bytes < arrivedShareMin * totalsOf(row.disks).bytes
-    const reason = !isEven && isLess ? 'less has arrived than was counted, as happens if pins share blocks' : ''
+    const manual = step.keeper && `${this.#parts.nameOf(step.keeper)} has copies that are manual pins in its Kubo, and so cannot be removed`
+    const reason = isEven ? '' : (manual ?? (isLess ? 'less has arrived than was counted, as happens if pins share blocks' : ''))
     return this.#end({ ...row, disks, reason }, isEven ? 'even' : 'uneven', signal)
   }
 
@@ -214,18 +217,32 @@ export class Balancer {
       if (++read === scanMax || row.moves.length + pins.length >= this.#movesMax) break
     }
     const restMs = (clock.monotonicMs() - startedMs) * (1 / dutyCycle - 1)
-    const sizes = await this.#measure(pins, step)
+    const [sizes, manual] = await Promise.all([this.#measure(pins, step), this.#manualCopies(row, pins, step)])
     if (step.cancelled.aborted || this.#hindrance(row).reason !== '') return watchMs
     // A pass ends with its last move, so that the next does not choose the same pin.
     if (cursor === null && isBusy) return watchMs
     if (cursor === null && !row.hasMoved) return this.#conclude(row, members, step)
     const moves = pins.flatMap((pin, at) => {
       const move = sizes[at] ? leveller.moveOf(pin, sizes[at]) : null
-      if (move !== null) leveller.choose(move)
-      return move ?? []
+      if (move === null) return []
+      if (manual.get(move.from)?.has(pin.cid)) {
+        step.keeper = move.from
+        return []
+      }
+      leveller.choose(move)
+      return move
     })
     await this.#replace(row, { cursor, moves: [...row.moves, ...moves], hasMoved: row.hasMoved && cursor !== null }, step.signal)
     return restMs
+  }
+
+  /** No peer removes a manual pin, so moving such a copy would free nothing. */
+  async #manualCopies({ disks }: AgreedBalance, pins: readonly Pin[], { signal }: Step): Promise<ReadonlyMap<PeerId, ReadonlySet<Cid>>> {
+    const manualOf = async ({ peer }: { readonly peer: PeerId }) => {
+      const held = pins.filter(({ allocations }) => allocations.includes(peer)).map(({ cid }) => cid)
+      return [peer, new Set(held.length === 0 ? [] : await this.#parts.view.manual(peer, held, { signal }))] as const
+    }
+    return new Map(await Promise.all(disks.map(manualOf)))
   }
 
   async #measure(pins: readonly Pin[], { signal, cancelled }: Step): Promise<readonly (number | null)[]> {
@@ -280,7 +297,7 @@ export class Balancer {
       using limit = new Limit([cancelled], { ms: watchMs })
       const mayBegin =
         !isHeldBack() &&
-        (await repinner.awaitCapacity(limit).then(
+        (await repinner.awaitCapacity({ signal: limit.signal, isBalance: true }).then(
           () => true,
           () => false
         ))
@@ -293,7 +310,11 @@ export class Balancer {
   }
 
   #track({ to }: Move, pin: Pin, { cancelled }: Step): Promise<void> {
-    return this.#parts.repinner.trackFetch(pin, { ...pin, allocations: pin.allocations.filter(id => id !== to) }, { signal: cancelled })
+    return this.#parts.repinner.trackFetch(
+      pin,
+      { ...pin, allocations: pin.allocations.filter(id => id !== to) },
+      { signal: cancelled, isBalance: true }
+    )
   }
 
   /** Waits for the new copy, and takes one of the two holders off the pin. */

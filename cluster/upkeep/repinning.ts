@@ -66,11 +66,17 @@ const waitMs = 5_000
 /** After this time without progress a pin no longer counts as in flight, because it may have no provider. */
 const stalledMs = 15_000
 
+interface MoveOptions extends Abortable {
+  readonly isBalance?: boolean
+}
+
 export class Repinner {
   readonly #parts: RepinnerParts
   readonly #settings: RepinnerSettings
   readonly #progress: MoveProgress
   readonly #running = new Set<Promise<void>>()
+  /** Those among them that are moves of a balance. */
+  #balancing = 0
   /** The members at the last check. Empty while this peer does not lead. */
   #candidates: readonly Candidate[] = []
   #byId: ReadonlyMap<PeerId, Candidate> = new Map()
@@ -268,16 +274,16 @@ export class Repinner {
     return reasons.join(' and ')
   }
 
-  /** Returns once the limits allow another pin. A balance shares them. */
-  async awaitCapacity({ signal }: Abortable): Promise<void> {
+  /** Returns once the limits allow another pin. A repair does not wait for the moves of a balance, whose peer may be off for maintenance. */
+  async awaitCapacity({ signal, isBalance }: MoveOptions): Promise<void> {
     const { clock } = this.#parts
-    while (this.#running.size >= this.#settings.pinsAtOnce) await Promise.race(this.#running)
+    while (this.#running.size - (isBalance ? 0 : this.#balancing) >= this.#settings.pinsAtOnce) await Promise.race(this.#running)
     const restMs = this.#throttledUntilMs - clock.monotonicMs()
     if (restMs > 0) await clock.sleep(restMs, { signal })
   }
 
   /** Counts the pin as in flight until the new holders have it, or have failed. Resolves then, and never rejects. */
-  trackFetch(pin: Pin, before: Pin, { signal }: Abortable): Promise<void> {
+  trackFetch(pin: Pin, before: Pin, { signal, isBalance }: MoveOptions): Promise<void> {
     const added = pin.allocations.filter(id => !before.allocations.includes(id))
     const move = this.#progress.begin(added)
     const running = Promise.all(added.map(peer => this.#fetched(peer, pin, { ...move, signal })))
@@ -289,9 +295,11 @@ export class Repinner {
       .catch(() => {})
       .finally(() => {
         this.#running.delete(running)
+        if (isBalance) this.#balancing--
         this.#progress.end(move, this.#throttledUntilMs)
       })
     this.#running.add(running)
+    if (isBalance) this.#balancing++
     return running
   }
 

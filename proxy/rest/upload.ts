@@ -73,6 +73,7 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
   const { options, signal } = call
   const roots: Root[] = []
   const pins: AgreedPin[] = []
+  const uploaded = { isUploaded: true, uploadBegan: Date.now() }
   let isDone = false
   const storage = new KuboStorage(parts, call)
   try {
@@ -85,7 +86,7 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
     for (const { cid } of options.pin === null ? [] : roots) {
       signal.throwIfAborted()
       // Not aborted when the client leaves: a pin can only be removed again if it is known whether it was agreed.
-      pins.push(await parts.api.pin(cid, { ...options.pin, mode: 'recursive', isUploaded: true, signal: parts.closing }))
+      pins.push(await parts.api.pin(cid, { ...options.pin, mode: 'recursive', ...uploaded, signal: parts.closing }))
     }
     signal.throwIfAborted()
     isDone = true
@@ -99,7 +100,7 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
   } finally {
     if (!isDone) for (const root of await storage.abandon()) roots.push(root)
     storage[Symbol.dispose]()
-    if (!isDone && options.pin !== null) await rollBack(parts, roots, pins, options.pin)
+    if (!isDone && options.pin !== null) await rollBack(parts, roots, pins, { ...options.pin, ...uploaded })
   }
 }
 
@@ -297,7 +298,7 @@ async function rollBack(
   { api, log }: UploadParts,
   roots: readonly Root[],
   pins: readonly AgreedPin[],
-  { staging, name }: Pick<PinCall, 'staging' | 'name'>
+  { staging, name, uploadBegan }: Pick<PinCall, 'staging' | 'name' | 'uploadBegan'>
 ): Promise<void> {
   for (const { cid, version, timestamp, replaced } of pins) {
     if (replaced !== null && !staging) continue
@@ -308,7 +309,7 @@ async function rollBack(
   for (const { cid } of roots.slice(pins.length)) {
     // No pin has this version, so the cluster changes nothing. The peer then removes Kubo's pin of an upload that is not kept.
     // It needs the name to recognise a pin of its own that the upload has renamed.
-    await api.pin(cid, { isUploaded: true, version: -1, ...(name !== undefined && { name }) }).catch(error => {
+    await api.pin(cid, { isUploaded: true, uploadBegan, version: -1, ...(name !== undefined && { name }) }).catch(error => {
       if (!isFault(error, 'conflict')) log.warn({ cid, reason: messageOf(error) }, 'Kubo keeps a pin of a failed upload')
     })
   }

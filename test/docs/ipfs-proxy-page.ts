@@ -80,7 +80,7 @@ export function ipfsProxyPage(): string {
       '- An upload that Kubo has received completely is finished there, even if its client disconnects.',
       '- The answer to an upload names a root when the cluster has pinned it; until then Kubo keeps a pin of its own. If a later root fails, the answer ends with',
       '  `X-Stream-Error`, and the named roots stay pinned.',
-      '- Without a majority, calls that change pins fail after `flotilla.propose_timeout` or their own `timeout`, with an error in the form of Kubo. All others work.'
+      '- Without a majority, calls that change pins fail [within seconds](guarantees.md), at the latest after `flotilla.propose_timeout` or their own `timeout`, with an error in the form of Kubo. All others work.'
     ].join('\n'),
     '## Differences to Kubo',
     [

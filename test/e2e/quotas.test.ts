@@ -170,7 +170,7 @@ describe('quotas of a running cluster', () => {
     const { token, client } = await customer('renaming')
     const part = '--edge\r\nContent-Disposition: form-data; name="file"; filename="a"\r\n\r\n'
     for (const url of [`${proxy()}/api/v0/add?pin-name=second`, `${cluster.peer(0).rest}/add?name=second`]) {
-      const { cid } = (await client.upload([{ path: 'a', content: new Blob([url]) }], { name: 'first' })).at(-1) ?? assert.fail()
+      const cid = (await client.upload([{ path: 'a', content: new Blob([url]) }], { name: 'first' })).at(-1)?.cid ?? assert.fail()
       await until('the first pin', async () => (await kuboPins()).includes(cid))
       const headers = { Authorization: `Bearer ${token}`, 'Content-Type': 'multipart/form-data; boundary=edge' }
       const upload = request(url, { method: 'POST', headers }).on('error', () => {})

@@ -109,7 +109,7 @@ export class Members implements AsyncDisposable {
         clock,
         resolve: async () => Promise.reject(new Error('no paths here')),
         candidates,
-        tracker: { adopt: async () => {}, reconcile: async () => {} },
+        tracker: { adopt: async () => true, reconcile: async () => {} },
         verifier,
         agreedTimeMs: () => Date.now(),
         requireState

@@ -154,9 +154,9 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const dropped = name?.versions.find(version => !kept?.some(one => one.cid === version.cid))
     const replaces = dropped && { cid: dropped.cid, key: versionKey(label, dropped.number) }
     const stored = keep === undefined ? name : undefined
-    const { scope, author, signal, isUploaded, isQuiet, origins = [] } = call
+    const { scope, author, signal, isUploaded, uploadBegan, isQuiet, origins = [] } = call
     return pins.pin(cid, {
-      ...{ scope, author, signal, isUploaded, isQuiet, origins },
+      ...{ scope, author, signal, isUploaded, uploadBegan, isQuiet, origins },
       name: label,
       expireInMs: stagedMs,
       replicationMin: call.replicationMin || (stored?.replicationMin ?? 0),

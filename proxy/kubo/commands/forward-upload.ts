@@ -37,6 +37,7 @@ interface ForwardParts extends CallContext {
 }
 
 export async function forwardUpload(upload: Upload, parts: ForwardParts): Promise<void> {
+  const uploadBegan = Date.now()
   const sent = parts.meter ? sendMeteredBody(parts, parts.meter) : sendBody(parts)
   const { upstream, exchange, signal, abandoned, call, isCustomer } = parts
   /** Roots that Kubo pins for a customer, and that the cluster has not taken over. */
@@ -51,21 +52,21 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
   }
   const answer = new UploadAnswer({ upstream, response: exchange.response, signal, endBody, onLine: isCustomer ? onLine : undefined })
   try {
-    await sendAnswer(upload, { ...parts, onRoot: cid => roots.delete(cid) }, answer, sent)
+    await sendAnswer(upload, { ...parts, uploadBegan, onRoot: cid => roots.delete(cid) }, answer, sent)
   } finally {
-    if (isCustomer && (roots.size > 0 || !answer.isWhole)) abandoned.take(answer, () => release(parts, roots))
+    if (isCustomer && (roots.size > 0 || !answer.isWhole)) abandoned.take(answer, () => release({ ...parts, uploadBegan }, roots))
     else if (signal.aborted && sent.isWhole) abandoned.take(answer)
     else answer[Symbol.dispose]()
   }
 }
 
 /** Has this peer remove Kubo's pins of these roots, unless the cluster wants them. */
-async function release({ api, log, call }: ForwardParts, roots: ReadonlySet<Cid>): Promise<void> {
+async function release({ api, log, call, uploadBegan }: UploadContext, roots: ReadonlySet<Cid>): Promise<void> {
   // By this name the peer recognises a pin of its own that the upload has renamed.
   const name = call.text('pin-name')
   for (const cid of roots) {
     // No pin has this version, so the cluster changes nothing.
-    await api.pin(cid, { isUploaded: true, version: -1, ...(name && { name }) }).catch(error => {
+    await api.pin(cid, { isUploaded: true, uploadBegan, version: -1, ...(name && { name }) }).catch(error => {
       if (!isFault(error, 'conflict')) log.warn({ cid, reason: messageOf(error) }, 'Kubo keeps a pin of a failed upload')
     })
   }

@@ -24,6 +24,8 @@ export interface Upload {
 }
 
 export interface UploadContext extends CallContext {
+  /** Unix milliseconds. */
+  readonly uploadBegan: number
   /** Called when the cluster takes over Kubo's pin of a root. */
   readonly onRoot?: (cid: Cid) => void
 }
@@ -162,9 +164,9 @@ async function importedLine(context: UploadContext, line: string, root: Root): P
 
 /** Pins a root in the cluster. Also if this peer knows a pin of it: another peer may have removed that pin a moment ago. */
 async function pinRoot(context: UploadContext, cid: Cid, name: string): Promise<void> {
-  const { api, signal, onRoot } = context
+  const { api, signal, onRoot, uploadBegan } = context
   onRoot?.(cid)
-  await api.pin(cid, { existing: 'renew', isUploaded: true, mode: 'recursive', ...(name !== '' && { name }), signal })
+  await api.pin(cid, { existing: 'renew', isUploaded: true, uploadBegan, mode: 'recursive', ...(name !== '' && { name }), signal })
   await waitForPeers(context, cid)
 }
 

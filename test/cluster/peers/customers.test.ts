@@ -72,7 +72,7 @@ class World {
     }
     const tokens = new Tokens({ ...parts, rpc: { self, call: () => assert.fail(), handle: () => {} } })
     const removals = new Removals({ ...parts, delayMs: () => 0 })
-    const tracker = { adopt: async () => {}, reconcile: async () => {} }
+    const tracker = { adopt: async () => true, reconcile: async () => {} }
     const defaults = { replicationMin: 3, replicationMax: 3 }
     const pins = new Pins({ ...parts, removals, tracker, resolve: () => assert.fail(), verifier: { among: async () => [] } }, defaults)
     const changes = new BulkChanges({ ...parts, pins, rowsMax: this.rowsMax })

@@ -47,7 +47,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       candidates: () => [],
       verifier: { among: async () => [] },
       agreedTimeMs: nowMs,
-      tracker: { adopt: async () => {}, reconcile: async () => {} }
+      tracker: { adopt: async () => true, reconcile: async () => {} }
     },
     { replicationMin: -1, replicationMax: -1 }
   )

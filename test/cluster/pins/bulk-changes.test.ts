@@ -22,7 +22,7 @@ function changesOn(peers: TestPeers, number: number, { hasOlder = false } = {}):
   const { consensus, pinset } = peer
   const requireState = () => {}
   const agreedTimeMs = () => systemClock.wallMs()
-  const unused = { adopt: async () => {}, reconcile: async () => {} }
+  const unused = { adopt: async () => true, reconcile: async () => {} }
   const pins = new Pins(
     {
       self: peer.id,

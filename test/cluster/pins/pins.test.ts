@@ -16,6 +16,7 @@ const peers = [1, 2, 3].map(number => ({ id: `peer-${number}` as PeerId, isAlive
 class Agreed {
   readonly pins = new Map<Cid, Pin>()
   proposals = 0
+  isUploadPinned = true
   readonly reported: string[] = []
   wallMs: () => number = Date.now
   timeMs: () => number | null = () => Date.now()
@@ -63,7 +64,11 @@ class Agreed {
       verifier: { among: async () => this.having },
       hasOlderPeer: () => this.hasOlderPeer,
       tracker: {
-        adopt: async () => void this.reported.push(`adopt before ${this.proposals + 1}`),
+        adopt: async () => {
+          this.reported.push(`adopt before ${this.proposals + 1}`)
+          return this.isUploadPinned
+        },
+        keep: async () => Promise.reject(new Error('a block is missing')),
         reconcile: async () => void this.reported.push(`reconcile after ${this.proposals}`)
       }
     },
@@ -119,6 +124,13 @@ test("an upload's pin in Kubo is the cluster's before it is agreed, and compared
   }
   await assert.rejects(agreed.verbs.pin(cid, { isUploaded: true }))
   assert.deepEqual(agreed.reported.slice(2), ['adopt before 2', 'reconcile after 2'])
+})
+
+test('an upload that an unpin has taken from Kubo meanwhile fails unless Kubo can pin it again', async () => {
+  const agreed = new Agreed()
+  agreed.isUploadPinned = false
+  await assert.rejects(agreed.verbs.pin(cid, { isUploaded: true }), /a block is missing/)
+  assert.equal(agreed.proposals, 0)
 })
 
 test('an upload goes to the peers that its client prefers, and to the one that has it where more are wanted', async () => {

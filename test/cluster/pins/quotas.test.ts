@@ -29,7 +29,7 @@ function partsOf({ id: self, consensus, pinset }: ReturnType<(TestPeers | EtcdPe
     ...{ candidates: () => [], prefixOf: (name: string) => owners.prefixOf(name) }
   }
   const removals = new Removals({ ...parts, delayMs: () => 3_600_000 })
-  const ipfs = { tracker: { adopt: async () => {}, reconcile: async () => {} }, verifier: { among: async () => [] } }
+  const ipfs = { tracker: { adopt: async () => true, reconcile: async () => {} }, verifier: { among: async () => [] } }
   const pins = new Pins({ ...parts, ...ipfs, removals, resolve: () => assert.fail() }, { replicationMin: -1, replicationMax: -1 })
   const changes = new BulkChanges({ ...parts, pins, rowsMax: 124 })
   const contentOf = async (some: readonly unknown[]) => some.map(() => 'present' as const)

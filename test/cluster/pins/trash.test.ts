@@ -62,7 +62,7 @@ class World {
       ...{ requireState: () => {}, isLeader: () => true, emit: () => {}, prefixOf: (name: string) => owners.prefixOf(name) }
     }
     const removals = new Removals({ ...parts, delayMs: () => this.delayMs })
-    const tracker = { adopt: async () => {}, reconcile: async () => {} }
+    const tracker = { adopt: async () => true, reconcile: async () => {} }
     const defaults = { replicationMin: 2, replicationMax: 2 }
     const removalEvents = { addUntrashed: (...removed: unknown[]) => void this.untrashed.push(removed) }
     const pins = new Pins(

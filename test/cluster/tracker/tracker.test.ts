@@ -314,11 +314,12 @@ for (const [meeting, happen] of Object.entries(meetings))
     const cid = inline('uploaded again')
     world.want(cid, { name: 'ann/old' })
     await world.idle()
+    const began = world.clock.wallMs()
     world.fake.pins.set(cid, { mode: 'recursive', name: 'new' })
     await happen(world, cid)
     {
       using _retained = world.tracker.retain(cid)
-      await world.tracker.adopt(cid, 'bob/new')
+      await world.tracker.adopt(cid, 'bob/new', began)
       await world.idle()
       assert.ok(world.fake.pins.has(cid))
       world.want(cid, { name: 'bob/new' })
@@ -329,6 +330,32 @@ for (const [meeting, happen] of Object.entries(meetings))
     await world.idle()
     assert.deepEqual([...world.fake.pins], [])
   })
+
+test('a pin that a sweep first sees during its upload is ours, one that was manual before stays so, and a lost one is reported', async () => {
+  await using world = await TrackerWorld.open()
+  world.tracker.start()
+  const [manual, replaced, uploaded, lost] = ['manual', 'replaced', 'uploaded', 'lost'].map(inline) as [Cid, Cid, Cid, Cid]
+  const sweep = async (cid: Cid) => {
+    world.fake.pins.set(cid, { mode: 'recursive', name: 'site' })
+    await world.tracker.recover()
+    await until('a sweep', () => world.records().get(cid))
+    await world.idle()
+  }
+  world.want(replaced, { name: 'ours' })
+  await world.idle()
+  world.fake.pins.set(replaced, { mode: 'recursive', name: 'site' })
+  world.release(replaced)
+  await sweep(manual)
+  await world.clock.sleep(1_000)
+  const began = world.clock.wallMs()
+  await sweep(uploaded)
+  for (const cid of [manual, replaced, uploaded, lost]) {
+    assert.equal(await world.tracker.adopt(cid, 'site', began), cid !== lost)
+    await world.tracker.reconcile(cid)
+  }
+  await world.idle()
+  assert.deepEqual([...world.fake.pins.keys()], [replaced, manual])
+})
 
 test('recover finds a lost block also while the pin is being renewed', async () => {
   await using world = await TrackerWorld.open()

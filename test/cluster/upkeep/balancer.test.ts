@@ -1,6 +1,7 @@
 /** Balances in simulated time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { Records } from '../../../cluster/tracker/records.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import { Random } from '../../sim/random.ts'
 import { type Member, PlacementWorld, type WorldSettings } from '../../support/placement-world.ts'
@@ -9,11 +10,12 @@ const minute = 60_000
 const settings: WorldSettings = { peers: 4, fetchMs: 2_000, delayMs: 10 * minute, pinsAtOnce: 4, bytesPerSecond: 0 }
 
 /** Three peers at 90 % and an empty one, with a balance begun. 40 or 41 of the 162 copies have to move. */
-async function begun(more: Partial<WorldSettings> = {}) {
+async function begun(more: Partial<WorldSettings> = {}, prepare?: (first: Member) => Promise<void>) {
   const world = await PlacementWorld.open({ ...settings, ...more })
   for (const { kubo } of world.members) kubo.room = 60
   await world.fill(81, { min: 1, max: 2, among: 3 })
   await world.run(5_000)
+  await prepare?.(world.members[0] as Member)
   const call = async <T>(work: Promise<T> | undefined) => {
     const ended = Promise.allSettled([work]).then(() => true)
     do await world.run(100)
@@ -181,6 +183,31 @@ test('a balance says that it waits while its fetches do', async () => {
   run.empty.kubo.start()
   await run.world.run(2 * minute)
   assert.deepEqual([run.status()?.state, await run.isTidy()], ['even', true])
+})
+
+test('copies that are manual pins are not moved, and the disks are not called even', async () => {
+  using run = await begun({}, async ({ disk, kubo }) => {
+    const records = new Records(disk.open({ isOver: false }))
+    await records.updateAll([...kubo.pinned.keys()], (_, now) => now && { ...now, isOurs: false })
+  })
+  await run.world.run(2 * minute)
+  assert.match(run.status()?.text ?? '', /not even, because peer-0 has copies that are manual pins/)
+  assert.ok(await run.isTidy())
+})
+
+test('a repair does not wait for the moves of a balance to a peer whose Kubo is off', async () => {
+  using run = await begun()
+  const { world } = run
+  await run.moving()
+  await world.run(1_000)
+  run.empty.kubo.kill()
+  await world.run(10_000)
+  const { repinner } = world.leader?.life ?? assert.fail()
+  assert.equal(repinner.reportSection?.running, settings.pinsAtOnce)
+  let mayBegin = false
+  void repinner.awaitCapacity({}).then(() => (mayBegin = true))
+  await world.run(1_000)
+  assert.ok(mayBegin)
 })
 
 test('disks are not called even if pins share blocks, and less has arrived than was counted', async () => {
