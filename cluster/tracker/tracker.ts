@@ -282,9 +282,8 @@ export class KuboTracker implements Tracker {
   }
 
   retain(cid: Cid): Disposable {
-    this.#keeping.push(cid)
     if (this.#scheduler.operations.get(cid)?.pin === null) this.#restart(cid)
-    return { [Symbol.dispose]: () => void this.#keeping.splice(this.#keeping.indexOf(cid), 1) }
+    return this.#protect(cid)
   }
 
   async keep({ cid, mode, name }: Pick<Wanted, 'cid' | 'mode' | 'name'>, { signal = this.#tasks.signal }: Abortable = {}): Promise<void> {
@@ -294,8 +293,8 @@ export class KuboTracker implements Tracker {
       isClaimed = true
       return this.#claim(cid, nameInKubo(name))
     }
-    this.#keeping.push(cid)
     try {
+      using _protected = this.#protect(cid)
       const options = { signal, isOurs, ownName, claim, onProgress() {}, waiter: () => 'progress' as const }
       const held = await this.#executor.ensurePinned({ cid, mode, name }, options)
       // With another mode or name, the pin would count as manual. And a sweep may have listed Kubo's pins before this one was made.
@@ -304,8 +303,6 @@ export class KuboTracker implements Tracker {
       // Sweeps and refills have passed over the CID meanwhile.
       this.review(cid)
       throw error
-    } finally {
-      this.#keeping.splice(this.#keeping.indexOf(cid), 1)
     }
     await this.reconcile(cid)
   }
@@ -436,6 +433,11 @@ export class KuboTracker implements Tracker {
     if (!wasAway) return
     this.#kuboBackMs = this.#parts.clock.monotonicMs()
     this.#reconciler.requestSweep()
+  }
+
+  #protect(cid: Cid): Disposable {
+    this.#keeping.push(cid)
+    return { [Symbol.dispose]: () => void this.#keeping.splice(this.#keeping.indexOf(cid), 1) }
   }
 
   /** Has a running attempt begin anew, because it has decided by what was true before. It writes no record after this. */

@@ -77,7 +77,7 @@ test('a follower whose Kubo has too little free space gets a warning, and so doe
   const running = follower.follow(publisher.link, '--space', '1000TB', '--name', 'films')
   await running.logs('list taken')
   const shows = (text: RegExp) => until(`${text}`, async () => text.test((await follower.command('ls')).out), 30_000)
-  await shows(/not held +1 pin, .*larger than all your space.*problem +your Kubo has room for only [\d.]+ .iB of it: "ipfs repo gc"/s)
+  await shows(/not held +1 pin, .*larger than all your space.*problem +your Kubo has room for only [\d.]+ .B of it: "ipfs repo gc"/s)
   await follower.command('films', '--space', '1MB')
   await shows(/of the 1\.0 MB that you give(?!.*your Kubo has room).*problem +no pin fits into the space that you give/s)
 })
