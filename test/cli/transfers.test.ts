@@ -16,5 +16,5 @@ test('on a narrow terminal the bar of a copy gives way to its time left', () => 
   const text = 'pinning 1.0 GB of 4.0 GB (25 %), 48.0 MB/s, about 1m left, 4096 blocks'
   assert.deepEqual(copyLines([copy], 120), [`peer-a  [#####---------------]  ${text}`])
   assert.deepEqual(copyLines([copy], 80), [`peer-a  ${text}`])
-  assert.match(copyLines([{ ...copy, status: 'pin_error', error: 'timeout' }])[0] ?? '', /pin error 1.0 GiB .* 1m left, .*: timeout$/)
+  assert.match(copyLines([{ ...copy, status: 'pin_error', error: 'timeout' }])[0] ?? '', /pin error 1.0 GB .* 1m left, .*: timeout$/)
 })
