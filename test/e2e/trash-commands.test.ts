@@ -44,7 +44,7 @@ test("an operator removes one customer's pins, and the printed command brings th
 
   const [, undo = ''] = /^To undo it: flotilla (.*)/m.exec(removed.err) ?? []
   const restored = await host.run(['--host', cluster.peer(1).rest, ...undo.split(' ').map(word => word.replaceAll("'", ''))])
-  assert.equal(restored.code, 1, restored.err)
+  assert.equal(restored.code, 3, restored.err)
   assert.match(restored.out, new RegExp(`^${alone}  restored, content gone  b/photo\n2 requests restored:\n- 1 with all content`))
   assert.deepEqual(await requests(), before)
   assert.deepEqual(await collect(b.trash({ consistency: 'linearizable' })), [])
