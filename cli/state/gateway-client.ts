@@ -65,7 +65,9 @@ export class GatewayClient implements AsyncDisposable {
     requireEscapedLogin(url)
     const login = `${decodeURIComponent(url.username)}:${decodeURIComponent(url.password)}`
     this.name = url.origin
-    this.#url = new URL(`${url.origin}${url.pathname.replace(/\/+$/, '').replace(/\/ipfs$/, '')}/ipfs/${url.search}`)
+    // People paste the address of their content, which ends in /ipfs/CID or a path below it.
+    const prefix = url.pathname.replace(/\/+$/, '').replace(/\/ipfs(\/(Qm\w{44}|b[a-z2-7]{50,})(\/.*)?)?$/, '')
+    this.#url = new URL(`${url.origin}${prefix}/ipfs/${url.search}`)
     this.#authorization = login === ':' ? undefined : authorizationOf(`basic:${login}`)
     this.#options = options
     this.#clock = options.clock ?? ownClock

@@ -546,7 +546,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const present = names.anyByLabel(label)
     if (present !== undefined && present.id !== id) {
       const which = present.removedAt === null ? `the name ${label} exists` : `the key of the removed name ${label} is kept`
-      throw refused(`${which}, and this is another one: choose another label, or remove that name with its key`)
+      throw refused(`${which}, and this key is a different one: choose another label, or first use "flotilla name rm" with --delete-key`)
     }
     const other = id === null ? undefined : names.anyById(id)
     if (other === undefined || other.label === label) return

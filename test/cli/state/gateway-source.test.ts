@@ -108,6 +108,15 @@ test('a gateway that hangs on everything is given up once, and the next one give
   assert.equal(world.asked.filter(url => url.startsWith('/hanging/')).length, 5)
 })
 
+test('the address of content stands for its gateway', async () => {
+  await using world = await open()
+  for (const path of [`/ipfs/${world.dags.leaf()}`, '/ipfs/QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn/docs/', '/ipfs/']) {
+    const cid = world.dags.leaf()
+    assert.deepEqual(await world.rescue(cid, [world.sourceAt(`${world.url}/ipfs/team${path}`)]), [])
+    assert.equal(world.asked.at(-1)?.split('?')[0], `/ipfs/team/ipfs/${cid}`)
+  }
+})
+
 test('a passing 502 is repeated', async () => {
   let failures = 2
   await using world = await open(({ url }, response) => !url?.includes('bafkqaaa') && failures-- > 0 && response.writeHead(502).end())

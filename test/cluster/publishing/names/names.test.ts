@@ -167,7 +167,7 @@ for (const engine of ['raft', 'etcd'] as const)
       await peer().removeName('books')
       await assert.rejects(
         peer().importName('books', keyFile(new SigningKey(SigningKey.newSeed()))),
-        /key of the removed name books is kept/
+        /key of the removed name books is kept.*"flotilla name rm" with --delete-key/
       )
       await cluster.restart(2)
       const name = await set(peer(2), 'books', 'B', { ttlMs: 5_000 })
