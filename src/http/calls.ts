@@ -353,6 +353,9 @@ async function failureOf(reply: HttpReply, server: Server, call: Call): Promise<
   if (reported === undefined && isUnknownRoute && call.isRecent)
     return new ClusterError({ code: 'older_peers' }, `the peer at ${server.label} has a version that does not know this call: upgrade it`)
   const fault = reported ?? faultOfStatus(reply, call.cid)
+  // That is all that ipfs-cluster says to a route that only flotilla has.
+  if (reported === undefined && fault.code === 'refused' && failure.message === 'not found')
+    return new ClusterError(fault, `not found: the server at ${server.label} does not know this call; is ipfs-cluster still running there?`)
   return new ClusterError(fault, failure.message)
 }
 

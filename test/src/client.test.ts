@@ -296,6 +296,7 @@ test('a route that ipfs-cluster lacks is distinguished from a missing pin', asyn
   await using client = new FlotillaClient({ address: server.url })
   await assert.rejects(Array.fromAsync(client.follow(testCid(1))), error => isFault(error, 'older_peers'))
   await assert.rejects(client.allocation(testCid(1)), error => isFault(error, 'not_pinned'))
+  await assert.rejects(client.overview(), { code: 'refused', message: /does not know this call; is ipfs-cluster still running there/ })
 })
 
 test('the pins of all are not taken for those of an owner, if the peer ignores that filter', async () => {
