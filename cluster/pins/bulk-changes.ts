@@ -84,11 +84,22 @@ export class BulkChanges {
     changes: AsyncIterable<WishedChange>,
     { key, author, scope, owner, signal }: { readonly key?: string | undefined } & OfOwner & Signed = {}
   ): AsyncIterable<ChangeOutcome> {
-    const { pins, features, requireState } = this.#parts
+    const { pins, consensus, features, requireState } = this.#parts
     requireState()
+    let caughtUp: Promise<void> | undefined
+    // As in `Pins.unpin`: this peer may lag. One barrier covers all that was acknowledged before the call.
+    const prepare = async (change: WishedChange) => {
+      const options = { author, scope, owner, signal }
+      try {
+        return await pins.prepare(change, options)
+      } catch (error) {
+        if (!isFault(error, 'not_pinned')) throw error
+        await (caughtUp ??= consensus.readBarrier({ signal }))
+        return pins.prepare(change, options)
+      }
+    }
     async function* itemsOf(given: AsyncIterable<WishedChange> | Iterable<WishedChange>): AsyncIterable<BulkItem> {
-      for await (const change of given)
-        yield { cid: change.cid, isRemoval: change.options === null, prepare: () => pins.prepare(change, { author, scope, owner, signal }) }
+      for await (const change of given) yield { cid: change.cid, isRemoval: change.options === null, prepare: () => prepare(change) }
     }
     if (key === undefined) {
       for await (const { outcome } of this.run(itemsOf(changes), { scope, signal })) yield outcome

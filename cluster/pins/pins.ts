@@ -55,7 +55,7 @@ import { sparing } from './version-requests.ts'
 
 export interface PinsParts {
   readonly self: PeerId
-  readonly consensus: Pick<Consensus, 'propose'>
+  readonly consensus: Pick<Consensus, 'propose'> & Partial<Pick<Consensus, 'readBarrier'>>
   /** @throws ClusterError `not_ready` */
   readonly requireState: () => void
   readonly pinset: Pick<Pinset, 'get' | 'expired'>
@@ -156,6 +156,17 @@ export class Pins {
 
   async unpin(target: Cid | IpfsPath, call: UnpinCall = {}): Promise<Pin> {
     const cid = await this.#resolve(target, call)
+    try {
+      return await this.#unpin(cid, call)
+    } catch (error) {
+      if (!isFault(error, 'not_pinned')) throw error
+      // This peer may lag behind the one that has acknowledged the pin, and clients take "not pinned" for success.
+      await this.#parts.consensus.readBarrier?.({ signal: call.signal })
+      return this.#unpin(cid, call)
+    }
+  }
+
+  #unpin(cid: Cid, call: UnpinCall): Promise<Pin> {
     return this.#change(cid, call, async present => {
       const edit = this.#unpinned(cid, present, call)
       const before = present as Pin // there is one, or `unpinned` throws

@@ -56,7 +56,16 @@ export interface Wait {
  */
 export function openStartupServer(parts: ApiServerParts, settings: ApiServerSettings, { reason, isStarting }: Wait): Promise<OpenServer> {
   const name = { ...service, title: 'startup REST API', hasTokens: false }
-  return openApiServer(parts, name, settings, app => {
+  // The tokens are not known yet. With status 401, a client would give up instead of trying again, or another peer.
+  const notYet = new ClusterError({ code: 'not_ready' }, 'this peer is not ready, and cannot check tokens yet: its log says why')
+  const access = {
+    holder: () => notYet,
+    user: (): never => {
+      throw notYet
+    }
+  }
+  const hasLogin = settings.basicAuth !== null || settings.isTokenRequired
+  return openApiServer({ ...parts, ...(hasLogin && { access }) }, name, settings, app => {
     // In a hook, because a route would first read the body of an upload.
     app.addHook('onRequest', async (request, reply) => {
       if (isStarting && request.url === '/health') sendEmpty(reply)

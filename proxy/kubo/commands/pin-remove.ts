@@ -18,7 +18,12 @@ export async function pinRemove(context: CommandContext): Promise<void> {
   for (const argument of args) {
     const cid = await resolve(context, argument)
     try {
-      const pin = await api.allocation(cid, { signal })
+      // This peer may lag behind the one that has acknowledged the pin.
+      const pin = await api
+        .allocation(cid, { signal })
+        .catch(error =>
+          isFault(error, 'not_pinned') ? api.allocation(cid, { consistency: 'linearizable', signal }) : Promise.reject(error)
+        )
       if (pin.mode === 'recursive' && !isRecursive) throw kuboError(`${cidText(cid, call.cidBase)} is pinned recursively`)
       await api.unpin(cid, { author, signal })
       await waitUntilRemoved(context, cid)

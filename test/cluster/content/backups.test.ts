@@ -167,6 +167,7 @@ test('for every kind of agreed row, the reference says whether a backup saves it
     o: 'cordon',
     y: 'idempotency keys',
     e: 'quota counters',
+    L: 'a balance',
     B: 'the record of backups'
   }
   const isAgreed = (letter: string) => {

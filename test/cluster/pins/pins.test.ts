@@ -25,11 +25,14 @@ class Agreed {
   having: readonly PeerId[] = []
   /** Called before an operation is applied: what another client does in between. */
   meanwhile: ((proposal: number) => void) | undefined
+  /** Applies what this peer lags behind. */
+  catchUp: (() => void) | undefined
   hasOlderPeer = false
   #index = 10
 
   readonly consensus = {
     isReady: true,
+    readBarrier: async () => this.catchUp?.(),
     propose: async (data: Uint8Array) => {
       this.meanwhile?.(++this.proposals)
       const operation = decodeOperation(data)
@@ -131,6 +134,20 @@ test('an upload that an unpin has taken from Kubo meanwhile fails unless Kubo ca
   agreed.isUploadPinned = false
   await assert.rejects(agreed.verbs.pin(cid, { isUploaded: true }), /a block is missing/)
   assert.equal(agreed.proposals, 0)
+})
+
+test('an unpin at a peer that has not applied the pin yet removes it, and says "not pinned" only after catching up', async () => {
+  const agreed = new Agreed()
+  await agreed.verbs.pin(cid)
+  const pin = agreed.pins.get(cid) ?? assert.fail()
+  agreed.pins.clear()
+  agreed.catchUp = () => void agreed.pins.set(cid, pin)
+  await agreed.verbs.unpin(cid)
+  assert.equal(agreed.pins.size, 0)
+  agreed.catchUp = () => {
+    throw new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'no leader')
+  }
+  await assert.rejects(agreed.verbs.unpin(cid), { code: 'no_leader' })
 })
 
 test('an upload goes to the peers that its client prefers, and to the one that has it where more are wanted', async () => {

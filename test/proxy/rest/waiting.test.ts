@@ -25,6 +25,8 @@ test('every call gets the current reason of the wait, also one with a body, and 
   const upload = await fetch(`${url}/add`, { method: 'POST', headers, body: new Uint8Array(200_000) })
   assert.deepEqual([upload.status, JSON.parse(await upload.text()).message], [503, reason])
   assert.equal((await fetch(`${url}/pins`)).status, 401)
+  await using withToken = new FlotillaClient({ address: url, token: 'flotilla_0123' })
+  await assert.rejects(withToken.overview(), error => isFault(error, 'not_ready') && /cannot check tokens yet/.test(error.message))
   assert.equal((await fetch(`${url}/health`)).status, 503, 'a balancer sends its clients elsewhere')
 })
 
