@@ -62,7 +62,10 @@ export async function restoreSnapshot(
   const selected = cids.length === 0 ? all : await withCids(all, { cids, blocks })
   let count = 0
   for await (const _ of selected()) if (++count % 10_000 === 0) onProgress(`reading the pins: ${count}`)
-  if (count === 0 && prefix !== '') throw refused(`no pin of the snapshot ${snapshot.id} has a name that begins with ${prefix}`)
+  if (count === 0 && prefix !== '') {
+    const advice = 'if the pins were removed before it, choose an earlier one with --at or --snapshot'
+    throw refused(`no pin of the snapshot ${snapshot.id} has a name that begins with ${prefix}: ${advice}`)
+  }
 
   const { denied, ...before } = await state.restoreBefore(cluster, { signal })
   onState(before)

@@ -75,7 +75,7 @@ function summaryOf({ present, gone, unknown, exists, expired, failed }: Counts):
   const restored = present + gone + unknown
   const details: readonly (readonly [number, string])[] = [
     [present < restored ? present : 0, 'with all content in a Kubo'],
-    [gone, 'without content: no Kubo has all of it. Add it again, unless another IPFS node provides it'],
+    [gone, 'without content: no Kubo has all of it. Add it again or run "flotilla backup restore", unless another IPFS node provides it'],
     [unknown, 'with unknown content: a Kubo did not answer. "flotilla status CID" shows when it is back']
   ]
   const others: readonly (readonly [number, string])[] = [

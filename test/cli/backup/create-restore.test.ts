@@ -392,7 +392,7 @@ test('the snapshot is the latest that fits the time, the prefix or the CID, and 
   await assert.rejects(world.choose({ at: first.time - 1 }), /no snapshot of that time/)
   await assert.rejects(world.choose({ id: 'other' }), /no snapshot other/)
   await assert.rejects(world.choose({ cids: [world.content.leaf('unknown')] }), /no snapshot has a pin of/)
-  await assert.rejects(world.restore({ prefix: 'bob/' }), /no pin of the snapshot .* begins with bob\//)
+  await assert.rejects(world.restore({ prefix: 'bob/' }), /no pin of the snapshot .* begins with bob\/: .* --at or --snapshot/)
 })
 
 test('the snapshot of a new cluster is not taken for the backup until a restore has ended there', async () => {

@@ -232,7 +232,10 @@ test('restore lists what is not back with its content, and fails if something is
     out.match(/^baf.*/gm)?.sort(),
     [`${shared}  already pinned  b/logo`, `${ofB}  restored, content gone  b/photo`, `${own}  restored, content unknown  site`].sort()
   )
-  assert.match(out, /^3 requests restored:\n- 1 with all content.*\n- 1 without content.*\n- 1 with unknown content.*\n1 not needed.*\n$/m)
+  assert.match(
+    out,
+    /^3 requests restored:\n- 1 with all content.*\n- 1 without content.*backup restore.*\n- 1 with unknown content.*\n1 not needed.*\n$/m
+  )
 
   await removeAll()
   const json = await run('trash', 'restore', ofB, '--json')
