@@ -424,6 +424,14 @@ function explained(error: unknown, { label: at }: Server, { method = 'GET', sign
       return neverSent(`no address is known for ${at}`)
     case 'UND_ERR_CONNECT_TIMEOUT':
       return neverSent(`${at} cannot be reached: ${messageOf(error)}`)
+    case 'DEPTH_ZERO_SELF_SIGNED_CERT':
+    case 'SELF_SIGNED_CERT_IN_CHAIN':
+    case 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY':
+    case 'UNABLE_TO_VERIFY_LEAF_SIGNATURE':
+      return neverSent(`the certificate of ${at} is not trusted: set NODE_EXTRA_CA_CERTS to a file with it, or with that of its authority`)
+    case 'CERT_HAS_EXPIRED':
+    case 'ERR_TLS_CERT_ALTNAME_INVALID':
+      return neverSent(`the certificate of ${at} is not valid: ${messageOf(error)}`)
     case 'EHOSTUNREACH':
     case 'ENETUNREACH':
     case 'ETIMEDOUT':

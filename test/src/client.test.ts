@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { createServer, type RequestListener } from 'node:http'
+import { createServer as createHttpsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -11,6 +12,7 @@ import type { ClusterApi } from '../../src/api.ts'
 import { FlotillaClient } from '../../src/client.ts'
 import { ClusterError, type Fault, isFault } from '../../src/errors.ts'
 import type { IpfsPath } from '../../src/types.ts'
+import { certificates } from '../support/certificates.ts'
 import { testCid } from '../support/cids.ts'
 import { clusterApiSuite } from '../support/cluster-api-suite.ts'
 import { ipnsTarget, MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
@@ -186,6 +188,17 @@ test('if nothing listens, the error asks whether the daemon runs', async () => {
     fault: { code: 'peer_unreachable', peer: null },
     message: `nothing answers at http://127.0.0.1:${port}: is the daemon running?`
   })
+})
+
+test('a certificate that is not trusted fails a read and a write alike, and the error says how to trust it', async () => {
+  await using server = createHttpsServer(certificates.first, (_request, response) => response.end())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  await using client = new FlotillaClient({ address: `https://127.0.0.1:${(server.address() as AddressInfo).port}` })
+  const expected = { fault: { code: 'peer_unreachable', peer: null }, message: /is not trusted.*NODE_EXTRA_CA_CERTS/ }
+  await assert.rejects(client.id(), expected)
+  await assert.rejects(client.pin(cid), expected)
+  server.setSecureContext(certificates.expired)
+  await assert.rejects(client.pin(cid), { ...expected, message: /is not valid: certificate has expired/ })
 })
 
 test('a connection that breaks before the answer leaves a write unknown, a read failed', async () => {
