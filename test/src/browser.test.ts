@@ -10,7 +10,7 @@ import { clusterApiSuite } from '../support/cluster-api-suite.ts'
 import { MemoryCluster } from '../support/memory-cluster.ts'
 import { openTestServer } from '../support/rest.ts'
 
-const bytesMax = 30 << 10
+const bytesMax = 32 << 10
 let seed = 100
 
 clusterApiSuite('the client for browsers', async () => {
