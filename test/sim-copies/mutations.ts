@@ -360,9 +360,9 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'goes-on-streaming-after-an-unpin',
-    file: 'tracker/prefetch/stream',
-    line: 'new Limit([signal])',
-    wrong: 'new Limit([])'
+    file: 'tracker/prefetch/prefetcher',
+    line: '{ members, kubo, localBlocks, pin, shape, onBlock, mayGoOn, clock, signal }',
+    wrong: '{ members, kubo, localBlocks, pin, shape, onBlock, mayGoOn, clock, signal: new AbortController().signal }'
   },
   {
     name: 'replaces-the-holder-before-the-copy-is-made',
