@@ -77,13 +77,8 @@ services:
     volumes: [peer2:/data/flotilla]
 
 configs:
-  # The image of Kubo runs this before each start. Inline content needs Docker Compose 2.23.1.
-  kubo-settings:
-    content: |
-      # "ipfs config" refuses the repository of an earlier version.
-      ipfs repo migrate
-      # Large files reach distant Kubos sooner than with the default of 1 MiB.
-      ipfs config --json Internal.Bitswap.MaxOutstandingBytesPerPeer 8388608
+  # A file, because Docker Compose before 2.23.1 refuses inline content.
+  kubo-settings: { file: docs/production/kubo-settings.sh }
 
 volumes:
   kubo0:

@@ -28,7 +28,7 @@ const service = z.strictObject({
   ports: z.array(z.string().regex(/^127\.0\.0\.1:\d+:\d+$/)).optional(),
   volumes: z.array(z.string().regex(/^[a-z0-9]+:\/[a-z/]+$/))
 })
-const configs = z.record(z.string(), z.strictObject({ content: z.string() }))
+const configs = z.record(z.string(), z.strictObject({ file: z.string() }))
 const compose = z.object({ services: z.record(z.string(), service), configs, volumes: z.record(z.string(), z.null()) })
 const file = compose.parse(parse(readFileSync(resolve(root, 'docker-compose.yml'), 'utf8'), { merge: true }))
 const services = Object.entries(file.services)
@@ -48,7 +48,8 @@ test('each Kubo gets its settings from a script in the folder that its image run
   for (const number of [0, 1, 2]) {
     const [{ source = '', target = '' } = {}] = file.services[`kubo${number}`]?.configs ?? []
     assert.match(target, /^\/container-init\.d\/\w+\.sh$/)
-    assert.match(file.configs[source]?.content ?? '', /^ipfs config --json Internal.Bitswap.MaxOutstandingBytesPerPeer 8388608$/m)
+    const script = readFileSync(resolve(root, file.configs[source]?.file ?? ''), 'utf8')
+    assert.match(script, /^ipfs config --json Internal.Bitswap.MaxOutstandingBytesPerPeer 8388608$/m)
   }
 })
 
