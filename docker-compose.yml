@@ -28,6 +28,7 @@ x-variables: &variables
   CLUSTER_IPFSPROXY_LISTENMULTIADDRESS: /ip4/0.0.0.0/tcp/9095
   CLUSTER_LISTENMULTIADDRESS: /ip4/0.0.0.0/tcp/9096
   CLUSTER_PINSVCAPI_HTTPLISTENMULTIADDRESS: /ip4/0.0.0.0/tcp/9097
+  CLUSTER_GATEWAY_HTTPLISTENMULTIADDRESS: /ip4/0.0.0.0/tcp/9098
 
 services:
   kubo0:
@@ -49,7 +50,8 @@ services:
       CLUSTER_PEERNAME: peer0
       CLUSTER_ANNOUNCEMULTIADDRESS: /dns4/peer0/tcp/9096
       CLUSTER_IPFSHTTP_NODEMULTIADDRESS: /dns4/kubo0/tcp/5001
-    ports: ["127.0.0.1:9094:9094", "127.0.0.1:9095:9095", "127.0.0.1:9097:9097"]
+      CLUSTER_GATEWAY_NODEMULTIADDRESS: /dns4/kubo0/tcp/8080
+    ports: ["127.0.0.1:9094:9094", "127.0.0.1:9095:9095", "127.0.0.1:9097:9097", "127.0.0.1:9098:9098"]
     volumes: [peer0:/data/flotilla]
   peer1:
     <<: *peer
@@ -61,7 +63,8 @@ services:
       CLUSTER_PEERNAME: peer1
       CLUSTER_ANNOUNCEMULTIADDRESS: /dns4/peer1/tcp/9096
       CLUSTER_IPFSHTTP_NODEMULTIADDRESS: /dns4/kubo1/tcp/5001
-    ports: ["127.0.0.1:9104:9094", "127.0.0.1:9105:9095", "127.0.0.1:9107:9097"]
+      CLUSTER_GATEWAY_NODEMULTIADDRESS: /dns4/kubo1/tcp/8080
+    ports: ["127.0.0.1:9104:9094", "127.0.0.1:9105:9095", "127.0.0.1:9107:9097", "127.0.0.1:9108:9098"]
     volumes: [peer1:/data/flotilla]
   peer2:
     <<: *peer
@@ -73,7 +76,8 @@ services:
       CLUSTER_PEERNAME: peer2
       CLUSTER_ANNOUNCEMULTIADDRESS: /dns4/peer2/tcp/9096
       CLUSTER_IPFSHTTP_NODEMULTIADDRESS: /dns4/kubo2/tcp/5001
-    ports: ["127.0.0.1:9114:9094", "127.0.0.1:9115:9095", "127.0.0.1:9117:9097"]
+      CLUSTER_GATEWAY_NODEMULTIADDRESS: /dns4/kubo2/tcp/8080
+    ports: ["127.0.0.1:9114:9094", "127.0.0.1:9115:9095", "127.0.0.1:9117:9097", "127.0.0.1:9118:9098"]
     volumes: [peer2:/data/flotilla]
 
 configs:
