@@ -12,7 +12,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { type Duplex, pipeline } from 'node:stream'
 import { messageOf } from '../../src/errors.ts'
-import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
 
@@ -80,7 +80,7 @@ export class SwarmTunnels implements AsyncDisposable {
       // Kubo may give up before the other side is reached.
       socket.on('error', () => {})
       if (this.#sockets.size >= socketsMax) return void socket.destroy()
-      const signal = AbortSignal.any([this.#stop.signal, AbortSignal.timeout(connectMs)])
+      const signal = deadline(connectMs, this.#stop.signal)
       this.#parts.open(peer, { signal }).then(
         stream => this.#join(socket, stream),
         error => {
@@ -153,7 +153,7 @@ export class SwarmTunnels implements AsyncDisposable {
 async function connected(target: { readonly host: string; readonly port: number }, signal: AbortSignal): Promise<Socket> {
   const socket = connect({ ...target, noDelay: true })
   try {
-    await once(socket, 'connect', { signal: AbortSignal.any([signal, AbortSignal.timeout(connectMs)]) })
+    await once(socket, 'connect', { signal: deadline(connectMs, signal) })
     return socket
   } catch (error) {
     socket.on('error', () => {}).destroy()

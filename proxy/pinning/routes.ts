@@ -1,8 +1,10 @@
 /** The routes of the pinning service. Each one reads the request, makes one call and writes the response. */
+
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import type { ClusterApi } from '../../src/api.ts'
 import type { Json } from '../../src/json/fields.ts'
 import type { Requested } from '../../src/pin-requests.ts'
+import { deadline } from '../../src/runtime/lifetime.ts'
 import { formatMoment } from '../../src/text/moment.ts'
 import { underPrefix } from '../../src/tokens.ts'
 import type { PinStatus } from '../../src/types.ts'
@@ -32,7 +34,7 @@ export function addRoutes(app: FastifyInstance, callers: Callers, { api: unrestr
     addPath(scope, url, handlers, pinningErrors)
   const accept = async (api: ClusterApi, reply: FastifyReply, requested: Requested, signal: AbortSignal) => {
     // The request is agreed already, so a missing status is no error.
-    const status = await recorded(api, requested, AbortSignal.any([signal, AbortSignal.timeout(statusTimeoutMs)])).catch(() => undefined)
+    const status = await recorded(api, requested, deadline(statusTimeoutMs, signal)).catch(() => undefined)
     sendJson(reply, 202, toJson(requested, status))
   }
 

@@ -1,6 +1,8 @@
 /** Detects a Kubo that hangs during an upload. Its connection stays open then, and the upload would wait forever. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ClusterError } from '../../src/errors.ts'
+import { deadline } from '../../src/runtime/lifetime.ts'
 import type { Upstream } from '../kubo/http/upstream.ts'
 
 /**
@@ -17,7 +19,7 @@ export async function detectHungKubo(
     await sleep(halfMs, undefined, { signal })
     try {
       // Any answer will do, also a refusal.
-      await kubo.post('version', { signal: AbortSignal.any([signal, AbortSignal.timeout(halfMs)]) })
+      await kubo.post('version', { signal: deadline(halfMs, signal) })
     } catch {
       signal.throwIfAborted()
       const message = 'the Kubo of this peer has stopped answering during the upload: nothing was pinned'

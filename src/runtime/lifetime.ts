@@ -108,7 +108,10 @@ export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefin
 /** A signal that aborts with `signal`, or after `ms`. */
 export function deadline(ms: number, signal?: AbortSignal): AbortSignal {
   const timeout = AbortSignal.timeout(ms)
-  return signal ? AbortSignal.any([signal, timeout]) : timeout
+  // Node.js never frees a signal that `AbortSignal.any` has made from a timeout, once that is passed to `AbortSignal.any` again.
+  const expiry = new AbortController()
+  timeout.addEventListener('abort', () => expiry.abort(timeout.reason))
+  return signal ? AbortSignal.any([signal, expiry.signal]) : expiry.signal
 }
 
 /**

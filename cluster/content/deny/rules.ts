@@ -14,7 +14,7 @@ import {
 } from '../../../src/content/deny.ts'
 import { refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
-import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
 import { multihashOf } from '../../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
@@ -74,7 +74,7 @@ export class Rules {
   start(): void {
     const { rpc, purger } = this.#parts
     statesOf.serve(rpc, ({ multihashes, isFresh }, context) => {
-      const signal = AbortSignal.any([context.signal, AbortSignal.timeout(3_000)])
+      const signal = deadline(3_000, context.signal)
       return Promise.all(multihashes.map(multihash => purger.stateOf(keyText(multihash), { isFresh, signal })))
     })
   }

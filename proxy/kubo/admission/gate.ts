@@ -3,9 +3,11 @@
  * probes Kubo with the same command, the client's headers and an invalid option. Kubo parses options after all checks and before it runs the
  * command. So an error about the option means that the client may call, and any other response is the refusal for the client.
  */
+
 import { createHash } from 'node:crypto'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
+import { deadline } from '../../../src/runtime/lifetime.ts'
 import { headerOf, headerPairs, valuesOf } from '../http/head.ts'
 import type { Header } from '../http/response-writer.ts'
 import type { KuboResponse, Upstream } from '../http/upstream.ts'
@@ -72,7 +74,7 @@ export class Gate {
   /** @returns whether Kubo answered */
   async refresh(signal: AbortSignal): Promise<boolean> {
     try {
-      this.#isOpenToAll = isAllowed(await this.#probe('pin/ls', [], AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)])))
+      this.#isOpenToAll = isAllowed(await this.#probe('pin/ls', [], deadline(timeoutMs, signal)))
       return true
     } catch {
       return false

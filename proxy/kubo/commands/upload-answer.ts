@@ -1,6 +1,6 @@
 /** Kubo's answer to an upload, and the uploads whose client has left before Kubo was done. */
 import type { Socket } from 'node:net'
-import { type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { deadline, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { LineSplitter } from '../http/lines.ts'
 import { type ResponseHead, ResponseParser } from '../http/response-parser.ts'
 import type { ResponseWriter } from '../http/response-writer.ts'
@@ -186,7 +186,7 @@ export class AbandonedUploads {
     this.#count++
     this.#tasks.run('let kubo finish an upload', async stop => {
       try {
-        await unlessAborted(answer.ended, AbortSignal.any([stop, AbortSignal.timeout(finishTimeoutMs)])).catch(() => {})
+        await unlessAborted(answer.ended, deadline(finishTimeoutMs, stop)).catch(() => {})
       } finally {
         this.#count--
         answer[Symbol.dispose]()

@@ -1,8 +1,29 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
-import { aborted, Limit, Tasks } from '../../../src/runtime/lifetime.ts'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { aborted, deadline, Limit, Tasks } from '../../../src/runtime/lifetime.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
+import { until } from '../../support/until.ts'
+
+test('a deadline within another aborts with a timeout, and both are freed after that', async () => {
+  setFlagsFromString('--expose-gc')
+  const gc: () => void = runInNewContext('gc')
+  const stop = new AbortController()
+  const expired = async () => {
+    const outer = deadline(1, stop.signal)
+    const inner = deadline(1, outer)
+    await until('the deadlines', () => outer.aborted && inner.aborted)
+    assert.equal(inner.reason.name, 'TimeoutError')
+    return [new WeakRef(outer), new WeakRef(inner)]
+  }
+  const signals = await expired()
+  await until('their collection', () => {
+    gc()
+    return signals.every(signal => signal.deref() === undefined)
+  })
+})
 
 test('a limit aborts with the first of its signals, or when its time is over, and leaves no listener behind', async () => {
   const [one, other] = [new AbortController(), new AbortController()]
