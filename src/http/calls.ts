@@ -404,7 +404,7 @@ function parsed<T>(text: string, { label }: Server, codec: Decoder<T>): T {
 }
 
 /** Turns a network error into a fault with one sentence. */
-function explained(error: unknown, { label: at }: Server, { method = 'GET', signal }: Call): ClusterError {
+function explained(error: unknown, { label: at, transport }: Server, { method = 'GET', signal }: Call): ClusterError {
   // An abort by the caller is thrown unchanged.
   if (signal?.aborted) throw signal.reason
   if (error instanceof ClusterError) return error
@@ -415,6 +415,8 @@ function explained(error: unknown, { label: at }: Server, { method = 'GET', sign
     unsent.add(error)
     return error
   }
+  const refusal = transport.refusalOfTls?.(code, error, at)
+  if (refusal !== undefined) return neverSent(refusal)
   switch (code) {
     case 'ECONNREFUSED':
     case 'ENOENT':
@@ -424,14 +426,6 @@ function explained(error: unknown, { label: at }: Server, { method = 'GET', sign
       return neverSent(`no address is known for ${at}`)
     case 'UND_ERR_CONNECT_TIMEOUT':
       return neverSent(`${at} cannot be reached: ${messageOf(error)}`)
-    case 'DEPTH_ZERO_SELF_SIGNED_CERT':
-    case 'SELF_SIGNED_CERT_IN_CHAIN':
-    case 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY':
-    case 'UNABLE_TO_VERIFY_LEAF_SIGNATURE':
-      return neverSent(`the certificate of ${at} is not trusted: set NODE_EXTRA_CA_CERTS to a file with it, or with that of its authority`)
-    case 'CERT_HAS_EXPIRED':
-    case 'ERR_TLS_CERT_ALTNAME_INVALID':
-      return neverSent(`the certificate of ${at} is not valid: ${messageOf(error)}`)
     case 'EHOSTUNREACH':
     case 'ENETUNREACH':
     case 'ETIMEDOUT':

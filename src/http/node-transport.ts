@@ -1,5 +1,7 @@
 /** Requests of the client in Node.js. */
+
 import { Readable } from 'node:stream'
+import { messageOf } from '../errors.ts'
 import { Agent } from '../runtime/http-agent.ts'
 import { unjoined } from '../runtime/unjoined.ts'
 import {
@@ -49,6 +51,21 @@ export class NodeTransport implements HttpTransport {
     } catch (error) {
       readable?.destroy()
       throw error
+    }
+  }
+
+  refusalOfTls(code: unknown, error: unknown, label: string): string | undefined {
+    switch (code) {
+      case 'DEPTH_ZERO_SELF_SIGNED_CERT':
+      case 'SELF_SIGNED_CERT_IN_CHAIN':
+      case 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY':
+      case 'UNABLE_TO_VERIFY_LEAF_SIGNATURE':
+        return `the certificate of ${label} is not trusted: set NODE_EXTRA_CA_CERTS to a file with it, or with that of its authority`
+      case 'CERT_HAS_EXPIRED':
+      case 'ERR_TLS_CERT_ALTNAME_INVALID':
+        return `the certificate of ${label} is not valid: ${messageOf(error)}`
+      default:
+        return undefined
     }
   }
 

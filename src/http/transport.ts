@@ -43,6 +43,8 @@ export interface HttpTransport extends AsyncDisposable {
   request(request: HttpRequest): Promise<HttpReply>
   /** `POST` of a form. */
   upload(request: FormRequest): Promise<HttpReply>
+  /** Explains an error if it is about the certificate of the server `label`. Browsers do not tell. */
+  refusalOfTls?(code: unknown, error: unknown, label: string): string | undefined
 }
 
 export interface HttpTarget {
