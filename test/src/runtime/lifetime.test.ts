@@ -16,7 +16,9 @@ test('a deadline within another aborts with a timeout, and both are freed after 
     const inner = deadline(1, outer)
     await until('the deadlines', () => outer.aborted && inner.aborted)
     assert.equal(inner.reason.name, 'TimeoutError')
-    return [new WeakRef(outer), new WeakRef(inner)]
+    // Node.js frees a signal whose state was read after its timeout. Most are never read.
+    const unread = deadline(1, stop.signal)
+    return [outer, inner, unread, deadline(1, unread)].map(signal => new WeakRef(signal))
   }
   const signals = await expired()
   await until('their collection', () => {
