@@ -17,7 +17,7 @@ import type { AttemptEvent, Operation } from './operation.ts'
 import { PinBatches, type PinBatchesParts } from './pin-batches.ts'
 import type { Prefetcher } from './prefetch/prefetcher.ts'
 import type { Queue } from './queue.ts'
-import { type CopyRecord, eitherName, isName, type Records } from './records.ts'
+import { type CopyRecord, eitherName, isManualPin, isName, type Records } from './records.ts'
 import { repair } from './scrubber.ts'
 import type { Wanted } from './tracker-api.ts'
 
@@ -161,7 +161,8 @@ export class Executor {
         isOurs,
         isPinned: true,
         version: (written ?? pin).version,
-        name: knownName ?? held.name
+        name: knownName ?? held.name,
+        ...(!isOurs && isManualPin(record) && { timestamp: record.timestamp })
       }
       // Kubo has the pin, so a waiting client need not wait for the disk.
       await records.writeLater([{ cid, before: record, after }])
@@ -250,7 +251,7 @@ export class Executor {
     if (before === undefined) return 'done'
     if (!(before.isOurs || attempt.operation().isAdopted)) {
       // A manual pin stays in Kubo, and no longer counts as a copy of the cluster.
-      if (before.version > 0 || before.error !== '') await this.#write(attempt, before, { ...before, version: 0, error: '' })
+      if (before.version > 0 || before.error !== '') await this.#write(attempt, before, { ...before, ...this.#released })
       return 'done'
     }
     if (await isHeld(cid)) {
@@ -268,9 +269,7 @@ export class Executor {
       return 'deferred'
     }
     if (await this.#isManual(cid, before, { signal })) {
-      // The time tells whether it may be the pin of an upload that is still under way.
-      const manual = { isOurs: false, version: 0, error: '', name: undefined, timestamp: this.#parts.clock.wallMs() }
-      await this.#write(attempt, before, { ...before, ...manual })
+      await this.#write(attempt, before, { ...this.#asManual(before), ...this.#released })
       return 'done'
     }
     attempt.report({ type: 'calling' })
@@ -370,13 +369,24 @@ export class Executor {
     this.#interrupted.delete(cid)
     if (name === null || isName(record.name, name)) return record
     attempt.report({ type: 'learned', facts: { isAdopted: false } })
-    const manual = { ...record, isOurs: false }
+    const manual = this.#asManual(record)
     await this.#write(attempt, record, manual)
     signal.throwIfAborted()
     return manual
   }
 
+  /** With its old generation, a running sweep would delete the record, and the next upload would take the manual pin for ours. */
+  get #released(): Pick<CopyRecord, 'version' | 'error' | 'generation'> {
+    return { version: 0, error: '', generation: this.#parts.records.generation }
+  }
+
+  #asManual(record: CopyRecord): CopyRecord {
+    return { ...record, isOurs: false, name: undefined, timestamp: this.#parts.clock.wallMs() }
+  }
+
+  /** @throws the signal's reason: whoever has aborted the attempt may have written a newer record */
   #write(attempt: Attempt, before: CopyRecord | undefined, after: CopyRecord): Promise<void> {
+    attempt.signal.throwIfAborted()
     return this.#parts.records.write([{ cid: attempt.operation().cid, before, after }], { isHurried: attempt.isUrgent() })
   }
 

@@ -391,7 +391,7 @@ export class Reconciler {
         if (now && now.generation > sweep) return undefined
         // The operation may end without another write. The merge would then take the old generation for a pin that Kubo no longer has.
         if (isOwned(cid)) return now && { ...now, generation: sweep }
-        const timestamp = now?.isPinned && now.mode === mode ? now.timestamp : clock.wallMs()
+        const timestamp = now?.isPinned && (now.mode === mode || !now.isOurs) ? now.timestamp : clock.wallMs()
         // A damaged copy stays damaged, because Kubo lists pins even if their blocks are missing.
         const { isDamaged = false, error = '', version = 0, name = names?.get(cid), heldBytes } = now ?? {}
         // The cluster never makes a direct pin recursive without an operation, so that was done by hand.

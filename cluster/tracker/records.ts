@@ -22,7 +22,10 @@ export interface CopyRecord {
   readonly version: number
   /** The last sweep that saw the pin, an even number. An odd number means that the tracker wrote the record after the sweep below it began. */
   readonly generation: number
-  /** When the record last changed its meaning, in Unix milliseconds. */
+  /**
+   * When the record last changed its meaning, in Unix milliseconds. For a manual pin, when it was first taken for one: that tells it from the
+   * pin of an upload which is still under way.
+   */
   readonly timestamp: number
   /** Why the last attempt failed. Empty if it did not. */
   readonly error: string
@@ -56,14 +59,23 @@ export interface RecordChange {
 /** The error in the record of a cancelled pin. The record has the version that the pin had when it was cancelled. */
 export const cancelledError = 'it was cancelled: "flotilla pin recover" with its CID, or another "pin add", begins anew'
 
-/** The name in the record of a direct pin while Kubo makes it recursive, under a new name. */
+/** The name in the record of a pin that gets a new one: by an upload, or because Kubo makes a direct pin recursive. */
 export function eitherName(one: string, other: string): string {
   return one === other ? one : `${one}\0${other}`
+}
+
+/** The newer of the names in {@link eitherName}. */
+export function lastName(name: string): string {
+  return name.slice(name.lastIndexOf('\0') + 1)
 }
 
 /** Whether the pin may have the name `present` without being a manual one. */
 export function isName(name: string, present: string): boolean {
   return name === present || name.split('\0').includes(present)
+}
+
+export function isManualPin(record: CopyRecord | undefined): record is CopyRecord & { readonly isOurs: false } {
+  return record?.isPinned === true && !record.isOurs
 }
 
 interface WriteOptions {

@@ -8,7 +8,7 @@ import { type Abortable, Limit, logFailures, Tasks } from '../../src/runtime/lif
 import type { Log } from '../../src/runtime/log.ts'
 import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
-import { type KuboPin, nameInKubo } from '../kubo/kubo-pin.ts'
+import { type KuboPin, type NamedPin, nameInKubo } from '../kubo/kubo-pin.ts'
 import { PinNames } from '../kubo/pin-names.ts'
 import { Presence } from '../kubo/presence.ts'
 import type { Store } from '../state/store.ts'
@@ -19,7 +19,17 @@ import { isRunning } from './operation.ts'
 import { Prefetcher, type PrefetchSources } from './prefetch/prefetcher.ts'
 import { Queue } from './queue.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
-import { type CopyRecord, cancelledError, meets, type RecordListener, Records } from './records.ts'
+import {
+  type CopyRecord,
+  cancelledError,
+  eitherName,
+  isManualPin,
+  isName,
+  lastName,
+  meets,
+  type RecordListener,
+  Records
+} from './records.ts'
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
 import { Scrubber } from './scrubber.ts'
 import type { LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
@@ -268,14 +278,12 @@ export class KuboTracker implements Tracker {
     // An upload renames a pin of the cluster, which would otherwise count as manual.
     const isRenamed = name !== '' && nameInKubo(requestedName).endsWith(name)
     const withName = (_: Cid, now: CopyRecord | undefined) => {
-      if (now === undefined) return undefined
-      // A sweep or an unpin that came upon the pin during the upload has taken it for a manual one.
-      const isMistaken = !now.isOurs && now.isPinned && now.version === 0 && now.timestamp >= began && (now.name ?? name) === name
-      if (isMistaken || (now.isOurs && isRenamed && now.name !== name)) {
-        this.#restart(cid)
-        return { ...now, isOurs: true, name }
-      }
-      return now.isOurs && now.isPinned && now.name === undefined && !this.#hasOperation(cid) ? { ...now, name } : undefined
+      const uploaded = { mode: 'recursive', name } as const
+      if (!now?.isPinned) return this.#own(cid, now, uploaded)
+      // A sweep or an operation that came upon the pin during the upload has taken it for a manual one.
+      if (!now.isOurs) return now.timestamp >= began ? this.#own(cid, now, uploaded) : undefined
+      if (now.mode === 'direct' || (isRenamed && !isName(now.name ?? '', name))) return this.#own(cid, now, uploaded)
+      return now.name === undefined && !this.#hasOperation(cid) ? { ...now, name } : undefined
     }
     await this.#records.updateAll([cid], withName, { isHurried: this.#scheduler.isNearlyIdle })
     return true
@@ -297,8 +305,7 @@ export class KuboTracker implements Tracker {
       using _protected = this.#protect(cid)
       const options = { signal, isOurs, ownName, claim, onProgress() {}, waiter: () => 'progress' as const }
       const held = await this.#executor.ensurePinned({ cid, mode, name }, options)
-      // With another mode or name, the pin would count as manual. And a sweep may have listed Kubo's pins before this one was made.
-      if (isClaimed) await this.#records.updateAll([cid], (_, now) => now && { ...now, ...held, generation: this.#records.generation })
+      if (isClaimed) await this.#records.updateAll([cid], (_, now) => this.#own(cid, now, held))
     } catch (error) {
       // Sweeps and refills have passed over the CID meanwhile.
       this.review(cid)
@@ -447,11 +454,23 @@ export class KuboTracker implements Tracker {
       this.#scheduler.dispatch(cid, { type: 'schedule', pin: operation.pin, history: { sinceMs: operation.sinceMs } })
   }
 
+  /**
+   * The record of a pin that Kubo has made for the cluster without an operation. With another mode or name, the pin would count as manual;
+   * with an older generation, a sweep that has listed Kubo's pins before would take it for lost. Write the record in the same turn.
+   */
+  #own(cid: Cid, now: CopyRecord | undefined, pin: Pick<NamedPin, 'mode' | 'name'>): CopyRecord {
+    this.#restart(cid)
+    const known = now?.isPinned ? now : this.#executor.newRecord(pin.mode)
+    // An operation may have pinned it at the same time, and Kubo keeps the name of the call that came last.
+    const name = now?.isOurs && now.name !== undefined ? eitherName(lastName(now.name), pin.name) : pin.name
+    return { ...known, mode: pin.mode, name, isOurs: true, isPinned: true, generation: this.#records.generation }
+  }
+
   /** Records that the pin of `cid` is ours, unless it was a manual pin before. */
   async #claim(cid: Cid, name?: string): Promise<void> {
     this.#executor.lookups.invalidate(cid)
     const before = await this.#records.get(cid)
-    if (before?.isPinned && !before.isOurs) return
+    if (isManualPin(before)) return
     // An operation is the only writer of its record.
     if (this.#scheduler.dispatch(cid, { type: 'learned', facts: { isAdopted: true } }) || before?.isPinned) return
     const after = { ...this.#executor.newRecord('recursive'), isOurs: true, isPinned: true, name }
