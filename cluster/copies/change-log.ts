@@ -9,6 +9,9 @@ export interface Entry<Key, Value> {
   readonly value: Value
 }
 
+/** The log is compacted at this multiple of its maximum. More would save little time, and make the memory of a peer swing for hours. */
+const compactionFactor = 1.25
+
 export class ChangeLog<Key, Value> {
   readonly #max: number
   /** Ascending by position. Also has entries whose key has changed again since. */
@@ -43,7 +46,7 @@ export class ChangeLog<Key, Value> {
     this.#entries.push(entry)
     this.#latest.set(key, entry)
     this.#last = at
-    if (this.#entries.length >= 2 * this.#max) this.#compact()
+    if (this.#entries.length >= compactionFactor * this.#max) this.#compact()
   }
 
   /** Records that nothing else has changed up to `at`. */
