@@ -31,7 +31,12 @@ const settings: Variables = {
   CLUSTER_RAFT_TRAILINGLOGS: '1000'
 }
 /** For when no member runs 0.2.0. */
-const laterSettings: Variables = { CLUSTER_FLOTILLA_UNPINDELAY: '30s', CLUSTER_GATEWAY_PINNEDONLY: 'true' }
+const laterSettings: Variables = {
+  CLUSTER_FLOTILLA_UNPINDELAY: '30s',
+  CLUSTER_GATEWAY_PINNEDONLY: 'true',
+  // More than a customer has. By default it would be about 25, and a customer whose pins fail during a fault goes on removing.
+  CLUSTER_FLOTILLA_MASSREMOVALTHRESHOLD: '110'
+}
 
 export class Cluster implements AsyncDisposable {
   readonly machines: Machine[] = []
@@ -181,7 +186,8 @@ export class Cluster implements AsyncDisposable {
     const json = async (file: string) => JSON.parse(await readFile(join(folder, file), 'utf8'))
     for (const secret of [invitation, (await json('service.json')).cluster.secret, (await json('identity.json')).private_key])
       if (secret) this.#run.secrets.add(secret)
-    const peer = new Service(this.#run, name, { command: [program, 'daemon'], variables })
+    const probe = { NODE_OPTIONS: `--require ${JSON.stringify(join(import.meta.dirname, 'heap-probe.cjs'))}` }
+    const peer = new Service(this.#run, name, { command: [program, 'daemon'], variables: { ...variables, ...probe } })
     const client = new FlotillaClient({ address: at('rest'), basicAuth: this.#login })
     this.machines[place] = { peer, kubo, folder, client }
     peer.start()

@@ -9,6 +9,7 @@ import type { Machine } from './cluster.ts'
 /** `growthMax`: LevelDB fills 8 MiB in memory and in its log before it writes a table, so that much is no growth. */
 const measures = [
   { key: 'memoryMiB', title: 'memory (resident), MiB', growthMax: 12 },
+  { key: 'heapMiB', title: 'JavaScript heap after a full collection, MiB', growthMax: 4 },
   { key: 'openFiles', title: 'open files', growthMax: 10 },
   { key: 'diskMiB', title: 'folder of the peer, MiB', growthMax: 10 }
 ] as const
@@ -26,21 +27,22 @@ export class Resources {
 
   constructor(folder: string) {
     this.#folder = folder
-    writeFileSync(join(folder, 'resources.csv'), 'minute,peer,pid,memory_mib,open_files,disk_mib\n')
+    writeFileSync(join(folder, 'resources.csv'), 'minute,peer,pid,memory_mib,heap_mib,open_files,disk_mib\n')
   }
 
   sample({ peer: { name, pid }, folder }: Machine): void {
     if (pid === undefined) return
-    // It fails if the process is killed meanwhile.
+    // It fails if the process is killed meanwhile, or has had no full collection yet (`heap-probe.cjs`).
     const sample = tryParse(() => ({
       minute: Math.round(performance.now() / 600) / 100,
       peer: name,
       pid,
       memoryMiB: round(memoryKiB(pid) / 1_024),
+      heapMiB: round(Number.parseInt(readFileSync(`${folder}.heap-${pid}`, 'utf8'), 10) / 2 ** 20),
       openFiles: readdirSync(`/proc/${pid}/fd`).length,
       diskMiB: round(bytesIn(folder) / 2 ** 20)
     }))
-    if (sample === undefined) return
+    if (sample === undefined || Number.isNaN(sample.heapMiB)) return
     this.samples.push(sample)
     appendFileSync(join(this.#folder, 'resources.csv'), `${Object.values(sample).join()}\n`)
   }

@@ -6,6 +6,7 @@ import type { Random } from '../sim/random.ts'
 import { bin } from '../support/command.ts'
 import { freeBase } from '../support/ports.ts'
 import { released, releasedProgram } from '../support/releases.ts'
+import { bulkCids, bulkPinsMax, changeInBulk } from './bulk.ts'
 import { Cluster, type Machine } from './cluster.ts'
 import { Customers, owners } from './customers.ts'
 import { bytesOf, type Ledger } from './ledger.ts'
@@ -51,7 +52,8 @@ export async function soak(run: Run, resources: Resources, { minutes, losesConte
   const [beganMs, lengthMs] = [performance.now(), minutes * 60_000]
   const sleepUntil = (timeMs: number) => sleep(Math.max(0, timeMs - performance.now()))
   // From a quarter of the time on, the first peer is not killed, so that a leak can show in it.
-  const spared = () => (performance.now() > beganMs + lengthMs / 4 ? cluster.machines[0]?.peer : undefined)
+  const sparedFromMs = beganMs + lengthMs / 4
+  const spared = () => (performance.now() > sparedFromMs ? cluster.machines[0]?.peer : undefined)
   run.every(5_000, async () => cluster.machines.map(machine => resources.sample(machine)))
   run.every(60_000, async () => run.say(summaryOf(run)))
   run.every(minutes < 10 ? 25_000 : 45_000, random => kill(run, { cluster, others: [follower, volunteer.service], spared, random }))
@@ -65,11 +67,19 @@ export async function soak(run: Run, resources: Resources, { minutes, losesConte
   run.every(60_000, () => cluster.insist('trash', 'empty', '--until', '1m', '--yes'))
   run.every(60_000, () => flotilla(run, ['follow', 'tidy', 'library'], { variables: follower.variables }))
   const random = run.random.fork()
+  let bulk = bulkCids(Math.min(bulkPinsMax, 300 * minutes))
+  for (const cid of bulk) customers.ledger.cids.add(cid)
   do {
+    // A restart would empty the caches again.
+    if (spared() && bulk.length > 0) {
+      await run.calm()
+      await run.check(changeInBulk(run, cluster, bulk))
+      bulk = []
+    }
     const nextMs = performance.now() + Math.min(lengthMs / 3, 600_000)
     await run.check(cluster.drainAndBalance(random.any(cluster.machines) as Machine))
     await cluster.replace(random.between(1, 2))
-    await sleepUntil(Math.min(nextMs, beganMs + lengthMs))
+    await sleepUntil(Math.min(nextMs, bulk.length > 0 ? sparedFromMs + 1_000 : beganMs + lengthMs))
   } while (performance.now() < beganMs + lengthMs)
   await run.end()
 

@@ -19,20 +19,29 @@ test('an unknown outcome may go either way, and nothing else may', () => {
 
 test('growth is judged in the process that lived longest, after it has warmed up', () => {
   const life = (pid: number, minutes: number, at: (minute: number) => Partial<Sample>): Sample[] =>
-    Array.from({ length: minutes }, (_, minute) => ({ minute, peer: 'a', pid, memoryMiB: 100, openFiles: 50, diskMiB: 5, ...at(minute) }))
+    Array.from({ length: minutes }, (_, minute) => ({
+      minute,
+      peer: 'a',
+      pid,
+      memoryMiB: 100,
+      heapMiB: 40,
+      openFiles: 50,
+      diskMiB: 5,
+      ...at(minute)
+    }))
   const growing = (at: (minute: number) => Partial<Sample>) =>
     judge([...life(1, 10, () => ({})), ...life(2, 90, at)]).map(({ isGrowing }) => isGrowing)
   assert.deepEqual(
     growing(minute => ({ memoryMiB: 60 + 2 * Math.min(minute, 30), diskMiB: minute % 8 })),
-    [false, false, false]
+    [false, false, false, false]
   )
   assert.deepEqual(
-    growing(minute => ({ memoryMiB: 100 + minute / 2 })),
-    [true, false, false]
+    growing(minute => ({ memoryMiB: 100 + minute / 2, heapMiB: 40 + minute / 6 })),
+    [true, true, false, false]
   )
   assert.deepEqual(
     growing(minute => ({ openFiles: minute, diskMiB: minute })),
-    [false, true, true]
+    [false, false, true, true]
   )
   assert.match(judge(life(1, 40, minute => ({ openFiles: minute })))[0]?.text ?? '', /NOT JUDGED/)
 })
