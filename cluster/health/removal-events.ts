@@ -106,14 +106,16 @@ export class RemovalEvents {
     const { emit, clock } = this.#parts
     const nowMs = clock.monotonicMs()
     let events = Math.min(burstMax, this.#allowance.events + (nowMs - this.#allowance.atMs) / refillMs)
-    for (const [key, group] of this.#bySize()) {
+    for (const [rank, [key, group]] of this.#bySize().entries()) {
       if (nowMs < group.dueMs && !isLast) continue
       const { author, count, pauseMs } = group
+      // The largest group waits on: it may have been small when the last event was given out.
+      const isOverdue = rank > 0 && nowMs - group.dueMs >= refillMs
       if (count > 0 && events >= 1) {
         events--
         emit(topic, removalText({ ...group, by: author.name, port: author.port }), { author })
         Object.assign(group, { count: 0, dueMs: nowMs + pauseMs, pauseMs: Math.min(2 * pauseMs, pauseMsMax) })
-      } else if (count === 0 || isLast || nowMs - group.dueMs >= refillMs) this.#fold(key)
+      } else if (count === 0 || isLast || isOverdue) this.#fold(key)
     }
     this.#allowance = { events, atMs: nowMs }
     if (this.#others.count === 0 || (nowMs < this.#others.dueMs && !isLast)) return

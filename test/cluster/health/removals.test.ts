@@ -134,6 +134,18 @@ test('thousands of authors cause few events, which name the largest removal and 
   assert.deepEqual(world.texts, [], 'detection is switched off')
 })
 
+test('a large removal gets the next event, even if its author has waited in vain for one with a small removal', async () => {
+  await using world = await World.open(200, -1)
+  const pairs = range(0, 32).map(number => world.unpin(number, { by: `user-${number >> 1}` }))
+  await world.state.apply(...pairs.slice(0, 30))
+  await world.clock.advance(30_000)
+  await world.state.apply(...pairs.slice(30), world.unpin(32, { by: 'script' }))
+  await world.clock.advance(45_000)
+  await world.remove(33, 133, { by: 'script' })
+  await world.clock.advance(120_000)
+  assert.match(world.events.at(-1) ?? '', /^script: 101 /)
+})
+
 test('the threshold is a tenth of the pins, from 10 to 10,000, unless it is set', () => {
   const thresholdOf = (pins: number, threshold = 0) => {
     let removed = 0
