@@ -35,8 +35,8 @@ export interface ReconcilerParts {
   readonly isOwned: (cid: Cid) => boolean
   /** Whether Kubo answers, and there is a record for each of its pins. */
   readonly isReady: () => boolean
-  /** Whether another operation fits into memory. */
-  readonly hasCapacity: () => boolean
+  /** Whether another operation fits into memory; without `kind`, whatever it is. */
+  readonly hasCapacity: (kind?: Finding['difference']) => boolean
   /** Starts an operation. `pin` is `null` to unpin. */
   readonly schedule: (cid: Cid, pin: Wanted | null, history: FailureHistory) => void
   readonly onUnreachable: (reason: string) => void
@@ -337,7 +337,7 @@ export class Reconciler {
       for (const { cid, difference } of findings) {
         if (difference === undefined || isOwned(cid)) continue
         if (difference === 'pins' && this.backlog.pins === 0) this.#isCounting = true
-        if (difference !== 'failures' && hasCapacity()) await this.reconcile(cid)
+        if (difference !== 'failures' && hasCapacity(difference)) await this.reconcile(cid)
         else counted[difference]++
       }
       // The rest of the merge may take minutes.

@@ -103,6 +103,11 @@ export class Scheduler {
     return this.#operations.size < this.#windowMax / 2
   }
 
+  /** Like {@link hasCapacity}, for a missing copy: that has a quarter of the memory even if unpins fill their half. */
+  get hasCapacityForPin(): boolean {
+    return this.hasCapacity || this.#operations.size - this.counts.unpinning < this.#windowMax / 4
+  }
+
   /** Whether there are too few operations for their records to share a write. */
   get isNearlyIdle(): boolean {
     return this.#operations.size <= 2
@@ -145,7 +150,9 @@ export class Scheduler {
 
   /** See `Tracker.release`. */
   release(cid: Cid, version: number): void {
-    if (this.#fits(cid)) this.dispatch(cid, { type: 'release', version })
+    // Kubo removes only tens of pins a second if it has many, so unpins must leave room for new pins.
+    const isWithinShare = this.counts.unpinning < this.#windowMax / 2 || this.#operations.has(cid) || this.waiterOf(cid) !== null
+    if (isWithinShare && this.#fits(cid)) this.dispatch(cid, { type: 'release', version })
     else this.#parts.backlog.drop(cid, 'unpin')
   }
 

@@ -122,7 +122,7 @@ export class KuboTracker implements Tracker {
         ...detector,
         held: options => holds.held(options),
         isHeld,
-        hasCapacity: () => this.#scheduler.hasCapacity,
+        hasCapacity: kind => (kind === 'pins' ? this.#scheduler.hasCapacityForPin : this.#scheduler.hasCapacity),
         schedule: (cid, pin, history) => this.#scheduler.dispatch(cid, { type: 'schedule', pin, history })
       },
       settings

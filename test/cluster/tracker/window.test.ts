@@ -100,6 +100,27 @@ test('a new pin does not wait behind the whole backlog', async () => {
   assert.ok(world.fake.pins.size < 100, `${world.fake.pins.size} went before`)
 })
 
+test('a pin does not wait for a backlog of removals, whether it is new or a sweep finds it', async () => {
+  await using world = await TrackerWorld.open(small)
+  world.tracker.start()
+  const removed = many(200)
+  for (const one of removed) world.want(one)
+  await world.idle()
+  const gate = Promise.withResolvers<void>()
+  world.fake.faults.set('pin/rm', { type: 'slow', until: gate.promise })
+  for (const one of removed) world.release(one)
+  // Both come after the removals in the order of a sweep.
+  const [added, missing] = [inline('added meanwhile'), inline('missing after a restart')]
+  world.want(added)
+  await world.untilStatus(added, 'pinned')
+  await world.restart(() => void world.agree(missing))
+  await world.untilStatus(missing, 'pinned')
+  assert.ok(inMemory(world) <= 40)
+  gate.resolve()
+  await world.idle()
+  assert.deepEqual([...world.fake.pins.keys()], [added, missing])
+})
+
 test('an awaited pin does not wait for the many that were requested before it', async () => {
   await using world = await TrackerWorld.open({ tracker: { windowMax: 40, concurrentPins: 1 } })
   world.tracker.start()
