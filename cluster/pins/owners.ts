@@ -37,7 +37,10 @@ export class Owners {
   /** The prefix of a token, for an operator who acts on its requests. No limits apply. @throws ClusterError `refused` */
   scopeOf(owner: string): TokenScope {
     const { prefix = '' } = this.#tokens().byName.get(owner) ?? {}
-    if (prefix === '') throw refused(`there is no token ${owner.slice(0, 100)} with a prefix: "flotilla token ls" lists them`)
+    if (prefix === '')
+      throw refused(
+        `there is no token ${owner.slice(0, 100)} with a prefix: "flotilla token ls" lists them. If it was removed, list its pins with --name-prefix`
+      )
     return { name: owner, prefix, pinsMax: null, bytesMax: null }
   }
 
