@@ -53,6 +53,19 @@ function changesOn(peers: TestPeers, number: number, { hasOlder = false } = {}):
   })
 }
 
+test('a peer that lags catches up before it says that a CID is not pinned, once for a batch', async t => {
+  await using peers = await TestPeers.open()
+  await three(peers)
+  const changes = changesOn(peers, 1)
+  await collect(changes.change(streamOf([pin(1), pin(2)])))
+  const { pinset, consensus } = peers.peers.get(1) ?? assert.fail()
+  const lagging = t.mock.method(pinset, 'get', async () => undefined)
+  const barrier = t.mock.method(consensus, 'readBarrier', async () => lagging.mock.restore())
+  const outcomes = await collect(changes.change(streamOf([unpin(1), unpin(2), unpin(3)])))
+  assert.deepEqual(outcomes.map(wordOf), ['done', 'done', 'not_pinned'])
+  assert.equal(barrier.mock.callCount(), 1)
+})
+
 for (const hasOlder of [false, true]) {
   test(`each change has an outcome, in order${hasOlder ? ', also beside a member of an earlier version' : ''}`, async () => {
     await using peers = await TestPeers.open()

@@ -29,6 +29,17 @@ test('a pin of this Kubo alone is removed there', async () => {
   assert.equal((await call(proxy, `pin/rm/${a}`)).text, `{"Pins":["${a}"]}\n`)
 })
 
+test('a pin that another peer has just acknowledged is removed from the cluster, not only from this Kubo', async () => {
+  const cluster = new MemoryCluster()
+  await cluster.pin(a)
+  const allocation = cluster.allocation.bind(cluster)
+  cluster.allocation = (cid, options) => allocation(options?.consistency === 'linearizable' ? cid : b, options)
+  await using kubo = await ScriptedKubo.start({ 'pin/rm': says({ Pins: [a] }) })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  assert.equal((await call(proxy, `pin/rm?arg=${a}`)).status, 200)
+  assert.ok(!cluster.pins.has(a))
+})
+
 test('a recursive pin is not ended as a direct one', async () => {
   const cluster = new MemoryCluster()
   await cluster.pin(a)
