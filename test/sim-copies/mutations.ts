@@ -177,10 +177,16 @@ export const mutations: readonly Mutation[] = [
     wrong: '0'
   },
   {
+    name: 'lets-a-sweep-overtake-a-pin-for-a-collection',
+    file: 'tracker/tracker',
+    line: 'this.#own(cid, now, held)',
+    wrong: 'now && { ...now, ...held, generation: this.#records.generation }'
+  },
+  {
     name: 'records-a-direct-pin-for-a-collection-as-recursive',
     file: 'tracker/tracker',
-    line: '{ ...now, ...held, generation: this.#records.generation }',
-    wrong: '{ ...now, generation: this.#records.generation }'
+    line: 'this.#own(cid, now, held)',
+    wrong: "this.#own(cid, now, { ...held, mode: 'recursive' })"
   },
   {
     name: 'takes-a-manual-pin-for-an-interrupted-one',
