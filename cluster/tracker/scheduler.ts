@@ -150,7 +150,7 @@ export class Scheduler {
 
   /** See `Tracker.release`. */
   release(cid: Cid, version: number): void {
-    // Kubo removes only tens of pins a second if it has many, so unpins must leave room for new pins.
+    // Thousands of unpins take minutes, so they must leave room for new pins.
     const isWithinShare = this.counts.unpinning < this.#windowMax / 2 || this.#operations.has(cid) || this.waiterOf(cid) !== null
     if (isWithinShare && this.#fits(cid)) this.dispatch(cid, { type: 'release', version })
     else this.#parts.backlog.drop(cid, 'unpin')

@@ -8,7 +8,7 @@ import { type Abortable, Limit, logFailures, Tasks } from '../../src/runtime/lif
 import type { Log } from '../../src/runtime/log.ts'
 import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
-import { type KuboPin, type NamedPin, nameInKubo } from '../kubo/kubo-pin.ts'
+import { type KuboPin, nameInKubo } from '../kubo/kubo-pin.ts'
 import { PinNames } from '../kubo/pin-names.ts'
 import { Presence } from '../kubo/presence.ts'
 import type { Store } from '../state/store.ts'
@@ -272,17 +272,18 @@ export class KuboTracker implements Tracker {
 
   async adopt(cid: Cid, requestedName = '', began = Number.POSITIVE_INFINITY): Promise<boolean> {
     await this.#claim(cid)
-    // Only Kubo knows the name: that of the cluster's pin may have a prefix. If Kubo does not answer, the upload does not fail.
+    // Only Kubo knows the name: that of the cluster's pin may have a prefix. If Kubo does not answer, the name is unknown.
     const name = await this.#names.ofUpload(cid, { signal: this.#tasks.signal }).catch(() => undefined)
-    if (name == null) return name === undefined
+    if (name === null) return false
     // An upload renames a pin of the cluster, which would otherwise count as manual.
-    const isRenamed = name !== '' && nameInKubo(requestedName).endsWith(name)
+    const isRenamed = (known = '') =>
+      name === undefined || (name !== '' && !isName(known, name) && nameInKubo(requestedName).endsWith(name))
     const withName = (_: Cid, now: CopyRecord | undefined) => {
       const uploaded = { mode: 'recursive', name } as const
       if (!now?.isPinned) return this.#own(cid, now, uploaded)
       // A sweep or an operation that came upon the pin during the upload has taken it for a manual one.
       if (!now.isOurs) return now.timestamp >= began ? this.#own(cid, now, uploaded) : undefined
-      if (now.mode === 'direct' || (isRenamed && !isName(now.name ?? '', name))) return this.#own(cid, now, uploaded)
+      if (now.mode === 'direct' || isRenamed(now.name)) return this.#own(cid, now, uploaded)
       return now.name === undefined && !this.#hasOperation(cid) ? { ...now, name } : undefined
     }
     await this.#records.updateAll([cid], withName, { isHurried: this.#scheduler.isNearlyIdle })
@@ -458,11 +459,11 @@ export class KuboTracker implements Tracker {
    * The record of a pin that Kubo has made for the cluster without an operation. With another mode or name, the pin would count as manual;
    * with an older generation, a sweep that has listed Kubo's pins before would take it for lost. Write the record in the same turn.
    */
-  #own(cid: Cid, now: CopyRecord | undefined, pin: Pick<NamedPin, 'mode' | 'name'>): CopyRecord {
+  #own(cid: Cid, now: CopyRecord | undefined, pin: Pick<CopyRecord, 'mode' | 'name'>): CopyRecord {
     this.#restart(cid)
     const known = now?.isPinned ? now : this.#executor.newRecord(pin.mode)
     // An operation may have pinned it at the same time, and Kubo keeps the name of the call that came last.
-    const name = now?.isOurs && now.name !== undefined ? eitherName(lastName(now.name), pin.name) : pin.name
+    const name = now?.isOurs && now.name !== undefined && pin.name !== undefined ? eitherName(lastName(now.name), pin.name) : pin.name
     return { ...known, mode: pin.mode, name, isOurs: true, isPinned: true, generation: this.#records.generation }
   }
 

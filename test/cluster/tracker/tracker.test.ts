@@ -331,6 +331,22 @@ for (const [meeting, happen] of Object.entries(meetings))
     assert.deepEqual([...world.fake.pins], [])
   })
 
+test('an upload that renames our pin leaves Kubo also if Kubo is down when the tracker asks for the new name', async () => {
+  await using world = await TrackerWorld.open()
+  world.tracker.start()
+  world.want(cid, { name: 'ann/old' })
+  await world.idle()
+  world.fake.pins.set(cid, { mode: 'recursive', name: 'new' })
+  await world.fake.stop()
+  assert.equal(await world.tracker.adopt(cid, 'bob/new', world.clock.wallMs()), true)
+  world.want(cid, { name: 'bob/new' })
+  await world.fake.start()
+  await world.idle()
+  world.release(cid)
+  await world.idle()
+  assert.deepEqual([...world.fake.pins], [])
+})
+
 test('a pin that a sweep first sees during its upload is ours, one that was manual before stays so, and a lost one is reported', async () => {
   await using world = await TrackerWorld.open()
   world.tracker.start()
