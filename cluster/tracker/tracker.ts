@@ -8,28 +8,18 @@ import { type Abortable, Limit, logFailures, Tasks } from '../../src/runtime/lif
 import type { Log } from '../../src/runtime/log.ts'
 import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
-import { type KuboPin, nameInKubo } from '../kubo/kubo-pin.ts'
+import type { KuboPin } from '../kubo/kubo-pin.ts'
 import { PinNames } from '../kubo/pin-names.ts'
 import { Presence } from '../kubo/presence.ts'
 import type { Store } from '../state/store.ts'
 import { Executor, type ExecutorParts, type ExecutorSettings } from './executor.ts'
 import { FetchMonitor, type FetchMonitorParts } from './fetch-monitor.ts'
 import { statusFromOperation, statusFromRecord } from './local-status.ts'
-import { isRunning } from './operation.ts'
+import { Ownership } from './ownership.ts'
 import { Prefetcher, type PrefetchSources } from './prefetch/prefetcher.ts'
 import { Queue } from './queue.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
-import {
-  type CopyRecord,
-  cancelledError,
-  eitherName,
-  isManualPin,
-  isName,
-  lastName,
-  meets,
-  type RecordListener,
-  Records
-} from './records.ts'
+import { cancelledError, meets, type RecordListener, Records } from './records.ts'
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
 import { Scrubber } from './scrubber.ts'
 import type { LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
@@ -75,7 +65,6 @@ export class KuboTracker implements Tracker {
   readonly #tasks: Tasks
   readonly #queue: Queue
   readonly #records: Records
-  readonly #names: PinNames
   readonly #presence: Presence
   readonly #reconciler: Reconciler
   readonly #scrubber: Scrubber
@@ -83,8 +72,7 @@ export class KuboTracker implements Tracker {
   readonly #monitor: FetchMonitor
   readonly #prefetcher: Prefetcher | undefined
   readonly #scheduler: Scheduler
-  /** CIDs that {@link keep} is pinning or {@link retain} protects, once for each call. No sweep or unpin may overtake them. */
-  readonly #keeping: Cid[] = []
+  readonly #ownership: Ownership
   #isStarted = false
   /** When Kubo last came back from an outage, on the monotonic clock. It may have lost pins meanwhile. */
   #kuboBackMs = Number.NEGATIVE_INFINITY
@@ -114,7 +102,7 @@ export class KuboTracker implements Tracker {
       records,
       tasks,
       onUnreachable,
-      isOwned: (cid: Cid) => this.#hasOperation(cid) || this.#keeping.includes(cid),
+      isOwned: (cid: Cid) => this.#hasOperation(cid) || this.#ownership.isProtected(cid),
       isReady: () => this.kuboError === '' && this.#reconciler.hasSwept
     }
     const reconciler = new Reconciler(
@@ -132,7 +120,7 @@ export class KuboTracker implements Tracker {
 
     // The scheduler has the executor perform the operations.
     const names = new PinNames({ ...parts, isUnpinning: cid => this.#scheduler.operations.get(cid)?.pin === null })
-    const isSpare = async (cid: Cid, options: Abortable) => (await parts.isSpare(cid, options)) && !this.#keeping.includes(cid)
+    const isSpare = async (cid: Cid, options: Abortable) => (await parts.isSpare(cid, options)) && !this.#ownership.isProtected(cid)
     const monitor = new FetchMonitor({ ...parts, onTick: () => this.#prefetcher?.lookAhead() }, queue)
     const prefetcher =
       parts.prefetchSources &&
@@ -152,10 +140,10 @@ export class KuboTracker implements Tracker {
       settings
     )
     this.#prefetcher = prefetcher
-    this.#names = names
     this.#executor = executor
     this.#monitor = monitor
     this.#scheduler = new Scheduler({ ...parts, queue, executor, monitor, backlog: reconciler, tasks, onUnreachable }, settings)
+    this.#ownership = new Ownership({ scheduler: this.#scheduler, executor, reconciler, records, names, signal: tasks.signal })
   }
 
   get kuboError(): string {
@@ -270,49 +258,16 @@ export class KuboTracker implements Tracker {
     return this.#records.onChange(listener)
   }
 
-  async adopt(cid: Cid, requestedName = '', began = Number.POSITIVE_INFINITY): Promise<boolean> {
-    await this.#claim(cid)
-    // Only Kubo knows the name: that of the cluster's pin may have a prefix. If Kubo does not answer, the name is unknown.
-    const name = await this.#names.ofUpload(cid, { signal: this.#tasks.signal }).catch(() => undefined)
-    if (name === null) return false
-    // An upload renames a pin of the cluster, which would otherwise count as manual.
-    const isRenamed = (known = '') =>
-      name === undefined || (name !== '' && !isName(known, name) && nameInKubo(requestedName).endsWith(name))
-    const withName = (_: Cid, now: CopyRecord | undefined) => {
-      const uploaded = { mode: 'recursive', name } as const
-      if (!now?.isPinned) return this.#own(cid, now, uploaded)
-      // A sweep or an operation that came upon the pin during the upload has taken it for a manual one.
-      if (!now.isOurs) return now.timestamp >= began ? this.#own(cid, now, uploaded) : undefined
-      if (now.mode === 'direct' || isRenamed(now.name)) return this.#own(cid, now, uploaded)
-      return now.name === undefined && !this.#hasOperation(cid) ? { ...now, name } : undefined
-    }
-    await this.#records.updateAll([cid], withName, { isHurried: this.#scheduler.isNearlyIdle })
-    return true
+  adopt(cid: Cid, requestedName?: string, began?: number): Promise<boolean> {
+    return this.#ownership.adopt(cid, requestedName, began)
   }
 
   retain(cid: Cid): Disposable {
-    if (this.#scheduler.operations.get(cid)?.pin === null) this.#restart(cid)
-    return this.#protect(cid)
+    return this.#ownership.retain(cid)
   }
 
-  async keep({ cid, mode, name }: Pick<Wanted, 'cid' | 'mode' | 'name'>, { signal = this.#tasks.signal }: Abortable = {}): Promise<void> {
-    const { isOurs = false, name: ownName } = (await this.#records.get(cid)) ?? {}
-    let isClaimed = false
-    const claim = () => {
-      isClaimed = true
-      return this.#claim(cid, nameInKubo(name))
-    }
-    try {
-      using _protected = this.#protect(cid)
-      const options = { signal, isOurs, ownName, claim, onProgress() {}, waiter: () => 'progress' as const }
-      const held = await this.#executor.ensurePinned({ cid, mode, name }, options)
-      if (isClaimed) await this.#records.updateAll([cid], (_, now) => this.#own(cid, now, held))
-    } catch (error) {
-      // Sweeps and refills have passed over the CID meanwhile.
-      this.review(cid)
-      throw error
-    }
-    await this.reconcile(cid)
+  keep(pin: Pick<Wanted, 'cid' | 'mode' | 'name'>, options?: Abortable): Promise<void> {
+    return this.#ownership.keep(pin, options)
   }
 
   /**
@@ -329,14 +284,8 @@ export class KuboTracker implements Tracker {
   }
 
   /** Leaves pins in Kubo for good, as if they were manual. */
-  async disown(cids: readonly Cid[]): Promise<void> {
-    let left = cids
-    while (left.length > 0) {
-      await this.#records.update(left, (_, now) => (now?.isOurs ? { ...now, isOurs: false, version: 0 } : undefined))
-      // Unlike `updateAll`, this also finds a record that a running operation has written while ours went to the disk.
-      const records = await Promise.all(left.map(cid => this.#records.get(cid)))
-      left = left.filter((_, index) => records[index]?.isOurs && records[index]?.isPinned)
-    }
+  disown(cids: readonly Cid[]): Promise<void> {
+    return this.#ownership.disown(cids)
   }
 
   reconcile(cid: Cid): Promise<void> {
@@ -441,43 +390,6 @@ export class KuboTracker implements Tracker {
     if (!wasAway) return
     this.#kuboBackMs = this.#parts.clock.monotonicMs()
     this.#reconciler.requestSweep()
-  }
-
-  #protect(cid: Cid): Disposable {
-    this.#keeping.push(cid)
-    return { [Symbol.dispose]: () => void this.#keeping.splice(this.#keeping.indexOf(cid), 1) }
-  }
-
-  /** Has a running attempt begin anew, because it has decided by what was true before. It writes no record after this. */
-  #restart(cid: Cid): void {
-    const operation = this.#scheduler.operations.get(cid)
-    if (operation && isRunning(operation.state))
-      this.#scheduler.dispatch(cid, { type: 'schedule', pin: operation.pin, history: { sinceMs: operation.sinceMs } })
-  }
-
-  /**
-   * The record of a pin that Kubo has made for the cluster without an operation. With another mode or name, the pin would count as manual;
-   * with an older generation, a sweep that has listed Kubo's pins before would take it for lost. Write the record in the same turn.
-   */
-  #own(cid: Cid, now: CopyRecord | undefined, pin: Pick<CopyRecord, 'mode' | 'name'>): CopyRecord {
-    this.#restart(cid)
-    const known = now?.isPinned ? now : this.#executor.newRecord(pin.mode)
-    // An operation may have pinned it at the same time, and Kubo keeps the name of the call that came last.
-    const name = now?.isOurs && now.name !== undefined && pin.name !== undefined ? eitherName(lastName(now.name), pin.name) : pin.name
-    return { ...known, mode: pin.mode, name, isOurs: true, isPinned: true, generation: this.#records.generation }
-  }
-
-  /** Records that the pin of `cid` is ours, unless it was a manual pin before. */
-  async #claim(cid: Cid, name?: string): Promise<void> {
-    this.#executor.lookups.invalidate(cid)
-    const before = await this.#records.get(cid)
-    if (isManualPin(before)) return
-    // An operation is the only writer of its record.
-    if (this.#scheduler.dispatch(cid, { type: 'learned', facts: { isAdopted: true } }) || before?.isPinned) return
-    const after = { ...this.#executor.newRecord('recursive'), isOurs: true, isPinned: true, name }
-    await this.#records.write([{ cid, before, after }], {
-      isHurried: this.#scheduler.isNearlyIdle && this.#scheduler.waiterOf(cid) !== null
-    })
   }
 
   /** Restarts the operation of a CID if it has failed, or starts one for its wanted pin if there is none. @returns whether it did */

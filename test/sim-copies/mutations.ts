@@ -172,19 +172,19 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'lets-a-sweep-overtake-a-pin-for-a-collection',
-    file: 'tracker/tracker',
+    file: 'tracker/ownership',
     line: 'this.#keeping.push(cid)',
     wrong: '0'
   },
   {
     name: 'lets-a-sweep-overtake-a-pin-for-a-collection',
-    file: 'tracker/tracker',
+    file: 'tracker/ownership',
     line: 'this.#own(cid, now, held)',
-    wrong: 'now && { ...now, ...held, generation: this.#records.generation }'
+    wrong: 'now && { ...now, ...held, generation: this.#parts.records.generation }'
   },
   {
     name: 'records-a-direct-pin-for-a-collection-as-recursive',
-    file: 'tracker/tracker',
+    file: 'tracker/ownership',
     line: 'this.#own(cid, now, held)',
     wrong: "this.#own(cid, now, { ...held, mode: 'recursive' })"
   },
