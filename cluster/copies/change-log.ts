@@ -9,7 +9,7 @@ export interface Entry<Key, Value> {
   readonly value: Value
 }
 
-/** The log is compacted at this multiple of its maximum. More would save little time, and make the memory of a peer swing for hours. */
+/** The log is compacted at this multiple of its maximum. At a few changes a second, a larger one makes memory grow for hours. */
 const compactionFactor = 1.25
 
 export class ChangeLog<Key, Value> {

@@ -109,7 +109,7 @@ export class RemovalEvents {
     for (const [rank, [key, group]] of this.#bySize().entries()) {
       if (nowMs < group.dueMs && !isLast) continue
       const { author, count, pauseMs } = group
-      // The largest group waits on: it may have been small when the last event was given out.
+      // The largest group keeps waiting for an event of its own: it may have been small when the last one was emitted.
       const isOverdue = rank > 0 && nowMs - group.dueMs >= refillMs
       if (count > 0 && events >= 1) {
         events--
