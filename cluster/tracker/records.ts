@@ -163,7 +163,7 @@ export class Records {
     return value && decode(value)
   }
 
-  /** Writes records without forcing them to the disk: after a crash the next sweep corrects them. */
+  /** Writes records without forcing them to the disk: after a crash the next sweep corrects them. Reads see them at once. */
   async write(changes: readonly RecordChange[], { isHurried = false }: WriteOptions = {}): Promise<void> {
     if (changes.length === 0) return
     for (const { cid, before, after } of changes) {
@@ -176,8 +176,10 @@ export class Records {
       changes.map(({ cid, after }): WriteOp => {
         return after === null ? { type: 'delete', key: recordKey(cid) } : { type: 'put', key: recordKey(cid), value: encode(after) }
       }),
-      { sync: false, canWait: !isHurried }
+      // Reads see only such a write at once. An operation that begins in this turn would otherwise write the old record back.
+      { sync: false, canWait: true }
     )
+    if (isHurried) this.hurry()
     for (const listener of this.#listeners) listener(changes, written)
     await written
   }

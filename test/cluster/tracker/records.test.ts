@@ -187,3 +187,14 @@ test('a change that must not be lost is made on top of a record that is written 
   assert.deepEqual(await records.get(a), { ...record, generation: 3, name: 'new' })
   assert.deepEqual(await records.get(b), { ...record, name: 'new' })
 })
+
+test('a record is read back before its write has ended, also if the write is hurried', async () => {
+  await using opened = await openRecords()
+  const { records } = opened
+  for (const [version, isHurried] of [false, true].entries()) {
+    const after = { ...record, version }
+    const written = records.write([{ cid: a, before: await records.get(a), after }], { isHurried })
+    assert.deepEqual(await records.get(a), after)
+    await written
+  }
+})

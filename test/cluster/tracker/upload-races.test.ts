@@ -20,7 +20,11 @@ async function race(seed: number): Promise<string | undefined> {
   // As on a disk, a read gives what was there at its start, and a write is visible before it ends.
   const { get, write } = store
   store.get = async key => (await Promise.all([get(key), pause(2)]))[0]
-  store.write = async (...call) => void (await Promise.all([write(...call), pause(10)]))
+  // As in the real store, reads see a write before its end only if it can wait.
+  store.write = async (ops, options) => {
+    if (!options.canWait) await pause(10)
+    await Promise.all([write(ops, options), options.canWait && pause(10)])
+  }
   world.onSpared = () => pause(10)
   tracker.onRecords(changes => changes.map(({ after }) => say(`record ${JSON.stringify(after)}`)))
   const isManual = random.chance(0.2)
