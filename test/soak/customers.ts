@@ -112,9 +112,12 @@ export class Customers {
   async #add(customer: Customer, content: Content, [what, call]: readonly [string, Call], { waits = false } = {}): Promise<boolean> {
     const entry = this.ledger.open(customer.name, content)
     if (entry === undefined) return false
+    const isUpload = this.#uploads.some(([upload]) => upload === what)
+    // COMPAT(0.2.0): such a peer may take the pin of an upload for a manual one.
+    if (isUpload && !this.#run.counts.has('upgrades')) this.ledger.mayStay.add(content.cid)
     const result = await this.#run.attempt(`${what} of ${content.cid} by ${customer.name}`, signal => call(customer, entry, signal))
     if ('error' in result) {
-      if (!isRefusal(result.error) && this.#uploads.some(([upload]) => upload === what)) this.ledger.interrupted.add(content.cid)
+      if (!isRefusal(result.error) && isUpload) this.ledger.mayStay.add(content.cid)
       this.ledger.close(entry, isRefusal(result.error) ? 'absent' : 'unknown')
       return false
     }

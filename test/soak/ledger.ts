@@ -30,8 +30,8 @@ export class Ledger {
   readonly entries = new Set<Entry>()
   /** Every CID that there ever was a call for. */
   readonly cids = new Set<string>()
-  /** CIDs of failed uploads. If the peer died after its Kubo had stored one, that Kubo keeps it as a manual pin. */
-  readonly interrupted = new Set<string>()
+  /** CIDs that a Kubo may keep as manual pins: of failed uploads, whose peer may have died after Kubo stored them, and of uploads to 0.2.0. */
+  readonly mayStay = new Set<string>()
 
   /** A busy entry for a call that is about to be made. `undefined` if the owner has one for this content. */
   open(owner: string, content: Content): Entry | undefined {

@@ -178,11 +178,9 @@ function followerHasAll(kubo: Kubo, ledger: Ledger): Promise<void> {
 /** A copy that is never removed would fill a disk in the end. */
 async function hasNoLeftovers(cluster: Cluster, ledger: Ledger): Promise<void> {
   await cluster.insist('trash', 'empty', '--all', '--yes')
-  const removed = ledger.cids.difference(ledger.interrupted).difference(new Set(ledger.entries.values().map(({ content }) => content.cid)))
-  for (const { kubo } of cluster.machines)
-    await waitFor(`${kubo.service.name} has unpinned all that was removed`, async () =>
-      [...removed.intersection(await kubo.pins())].join(' ')
-    )
+  const removed = ledger.cids.difference(ledger.mayStay).difference(new Set(ledger.entries.values().map(({ content }) => content.cid)))
+  const leftIn = async ({ kubo }: Machine) => Array.from(removed.intersection(await kubo.pins()), cid => `${kubo.service.name} has ${cid}`)
+  await waitFor('all that was removed is unpinned', async () => (await Promise.all(cluster.machines.map(leftIn))).flat().join(', '))
 }
 
 /** Deletes an acknowledged file from every Kubo, to show that the soak notices. */
