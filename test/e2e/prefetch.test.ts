@@ -74,7 +74,8 @@ test('a chain comes from the other member as a stream, and ends whole although a
   await receiver.call('repo/gc')
 
   await untilWhole(head)
-  assert.ok((await blocksByBitswap()) - before < 1_500)
+  const blocks = (await blocksByBitswap()) - before
+  assert.ok(blocks < 1_500, `${blocks} blocks came by Bitswap`)
   assert.equal((await copyOf(head))?.progress?.nodes, 2_001)
 })
 

@@ -61,6 +61,11 @@ export class Levels {
     return [...this.#unread, ...this.#wanted]
   }
 
+  /** Allows small rounds again after late ones have ended the run. */
+  resume(): void {
+    this.#roundBlocks = Math.max(this.#roundBlocks, roundBlocksMin)
+  }
+
   /**
    * Goes on until the DAG ends, `mayGoOn` says no, or `signal` aborts. It can be called again then.
    * @param options.known how many blocks `pin/add` is past. These are not asked for

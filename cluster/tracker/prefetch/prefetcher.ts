@@ -78,6 +78,8 @@ const smallDepthMax = 3
 const smallBlocksMax = 2 * roundBlocksMax
 /** What a block of unknown size counts for in the budget: Kubo's default chunk. */
 const assumedBlockBytes = 256 << 10
+/** A way that has failed is tried again after this time, and then each time that the age of the prefetch has doubled. */
+const retryMs = 5_000
 /** After an error the backlog is left alone for this time. Kubo may allow only some commands. */
 const pauseMs = 60_000
 
@@ -100,7 +102,10 @@ interface SlowFetch {
   /** The way that runs now. */
   running: { readonly way: 'levels' | 'streams'; readonly limit: Limit } | undefined
   hasFailed: boolean
-  /** Each shape is tried once. */
+  /** When it was first slow, and when the next retry is due, on the monotonic clock. */
+  readonly openedMs: number
+  retryAtMs: number
+  /** The shapes that were tried since the last retry. */
   readonly streamed: Set<StreamOptions['shape']>
   /** Blocks that were streamed from the far end of the DAG, and the progress with them at the latest of these. */
   bulk: { nodes: number; bytes: number }
@@ -153,6 +158,7 @@ export class Prefetcher {
             // The top of a large file has small blocks, so levels may have begun. Their rounds would keep the stream waiting for seconds.
             if (slow.hasLargeBlocks && slow.running?.way === 'levels') slow.running.limit.abort(new Error('the blocks are large'))
             this.#charge(progress.bytes === null ? nodes * assumedBlockBytes : bytes, seconds * 1_000)
+            if (pace === 'slow' && nodes > 0) retryIfDue(slow, atMs)
             this.#serve(slow)
           }
         }
@@ -188,7 +194,9 @@ export class Prefetcher {
     const nameOf = (cid: Cid) => (pin.startsWith('Qm') ? (versionsOf(cid).at(-1) ?? cid) : cid)
     const fetch: LevelsParts['fetch'] = (cids, { signal }) => this.#fetch(cids, { nameOf, allowance, signal })
     const levels = new Levels({ kubo: this.#parts.kubo, isDenied: this.#isDenied, fetch }, pin)
+    const openedMs = this.#parts.clock.monotonicMs()
     return {
+      ...{ openedMs, retryAtMs: openedMs + retryMs },
       ...{ pin, size, progress, allowance, levels, limit: new Limit([signal]), streamed: new Set(), pace: 'slow' },
       ...{ hasLargeBlocks: false, running: undefined, hasFailed: false, bulk: { nodes: 0, bytes: 0 }, total: { nodes: 0, bytes: 0 } }
     }
@@ -345,6 +353,15 @@ export class Prefetcher {
   #hasSpace(): boolean {
     return this.#parts.spareBytes() >= spareBytesMin
   }
+}
+
+/** Otherwise one late block, or a member that was away for a moment, would leave hours of a fetch to `pin/add` alone. */
+function retryIfDue(fetch: SlowFetch, nowMs: number): void {
+  if (fetch.running || nowMs < fetch.retryAtMs) return
+  fetch.retryAtMs = 2 * nowMs - fetch.openedMs
+  fetch.hasFailed = false
+  fetch.streamed.clear()
+  fetch.levels.resume()
 }
 
 function withStreamed({ progress, total, size }: SlowFetch): FetchProgress {

@@ -6,6 +6,7 @@ import type { MemberBlocks } from '../../../../cluster/tracker/prefetch/stream.t
 import { Queue } from '../../../../cluster/tracker/queue.ts'
 import { blockCid, rawCid } from '../../../../src/content/blocks/cids.ts'
 import { linksOf } from '../../../../src/content/blocks/links.ts'
+import type { Block } from '../../../../src/content/blocks/types.ts'
 import { Tasks } from '../../../../src/runtime/lifetime.ts'
 import { openLog } from '../../../../src/runtime/log.ts'
 import { otherVersionOf } from '../../../../src/text/codec.ts'
@@ -99,7 +100,7 @@ function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFa
     fetch.onProgress({ nodes, bytes })
     return fetch
   }
-  return { clock, dags, stored, seen, waiting, unwanted, prefetcher, store, begin }
+  return { clock, dags, stored, seen, waiting, unwanted, prefetcher, members, store, begin }
 }
 
 test('a slow tree is fetched in a few rounds, and fetches with many blocks or bytes a second are left alone', async () => {
@@ -204,6 +205,37 @@ test('a chain is streamed from the members, and without members Bitswap soon lea
     using _fetch = await begin(dags.chain(1_000), 10)
     await clock.advance(10_000)
     assert.equal(stored.size, blocks)
+  }
+})
+
+test('a prefetch that has given up is tried again while pin/add advances, less and less often', async () => {
+  for (const obstacle of ['a late round', 'no space for the stream', 'no member has it']) {
+    let spareBytes = 1e12
+    let streams = 0
+    const { clock, dags, stored, store, begin, members } = world({
+      spareBytes: () => spareBytes,
+      members: () => {
+        streams++
+        if (obstacle === 'no space for the stream' && streams === 1) spareBytes = 0
+        return obstacle === 'no member has it' ? { ...members, async *readBlocks() {} } : members
+      }
+    })
+    const head = dags.chain(1_000)
+    const late = [...dags.below(head)][5] as Block
+    if (obstacle === 'a late round') dags.blocks.delete(late.cid)
+    using fetch = await begin(head, 4)
+    await clock.advance(roundMs + 500)
+    assert.ok(stored.size < 50, obstacle)
+
+    dags.blocks.set(late.cid, late.bytes)
+    spareBytes = 1e12
+    for (let nodes = 6; nodes < 100; nodes++) {
+      store(head, nodes)
+      fetch.onProgress({ nodes, bytes: 1_000 * nodes })
+      await clock.advance(1_000)
+    }
+    if (obstacle === 'no member has it') assert.equal(streams, 6)
+    else assert.equal(stored.size, 1_001, obstacle)
   }
 })
 
