@@ -60,3 +60,10 @@ export function allocate(length: number): Buffer {
   used += length
   return block.subarray(used - length, used)
 }
+
+/** A copy for the log. Received bytes lie in Node's buffer pool, where an entry of 200 bytes could keep 64 KiB alive. */
+export function copyForLog(bytes: Uint8Array): Buffer {
+  const copy = allocate(bytes.length)
+  copy.set(bytes)
+  return copy
+}

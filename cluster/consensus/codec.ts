@@ -10,7 +10,7 @@ import { decode as decodeCbor, encode as encodeCbor } from 'cborg'
 import { z } from 'zod'
 import { bytes, converted } from '../net/endpoint.ts'
 import type { Configuration, Entry, Message, NodeId } from '../raft/types.ts'
-import { allocate, readNumber, writeNumber } from './bytes.ts'
+import { allocate, copyForLog, readNumber, writeNumber } from './bytes.ts'
 
 const entryTypes = ['normal', 'empty', 'configuration'] as const satisfies readonly Entry['type'][]
 const messageTypes = [
@@ -135,10 +135,7 @@ export function encodeMessage(message: Message): Uint8Array {
   return result
 }
 
-/**
- * @param data must not change afterwards, because the entries refer to these bytes
- * @throws Error for bytes that are no message, and for entries that do not follow each other
- */
+/** @throws Error for bytes that are no message, and for entries that do not follow each other */
 export function decodeMessage(data: Uint8Array, { from, to }: { readonly from: NodeId; readonly to: NodeId }): Message {
   const bytes = view(data)
   check(bytes.length >= 2, 'a message is cut off')
@@ -164,7 +161,8 @@ function messageOf(bytes: Buffer, flags: number, ends: { readonly from: NodeId; 
       const previousIndex = number(1)
       const previousTerm = number(2)
       const commit = number(3)
-      return { ...envelope, type, previousIndex, previousTerm, commit, entries: entriesFrom(bytes, 34, { previousIndex, previousTerm }) }
+      const entries = entriesFrom(copyForLog(bytes.subarray(34)), { previousIndex, previousTerm })
+      return { ...envelope, type, previousIndex, previousTerm, commit, entries }
     }
     case 'append_reply':
       return rejected
@@ -218,10 +216,10 @@ function flagsOf(message: Message): number {
 }
 
 /** Decodes the entries of an append. They must be contiguous with terms that never decrease, or the core would stop this peer. */
-function entriesFrom(data: Buffer, start: number, previous: { readonly previousIndex: number; readonly previousTerm: number }): Entry[] {
+function entriesFrom(data: Buffer, previous: { readonly previousIndex: number; readonly previousTerm: number }): Entry[] {
   const entries: Entry[] = []
   let { previousIndex: index, previousTerm: term } = previous
-  for (let at = start; at < data.length; ) {
+  for (let at = 0; at < data.length; ) {
     const { entry, end } = entryAt(data, at)
     check(entry.index === ++index && entry.term >= term, 'entries do not follow each other')
     term = entry.term

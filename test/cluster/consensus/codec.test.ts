@@ -79,10 +79,11 @@ test('an entry is encoded once: the bytes for the disk are the bytes for the pee
   assert.equal(encodeEntry(one), bytes)
   const sent = encodeMessage({ ...ends, type: 'append', term: 2, previousIndex: 6, previousTerm: 2, commit: 6, entries: [one] })
   const received = decodeMessage(sent, ends)
-  assert.ok(received.type === 'append' && received.entries[0])
+  assert.ok(received.type === 'append' && received.entries[0]?.type === 'normal')
   const stored = encodeEntry(received.entries[0])
   assert.deepEqual(Buffer.from(stored), Buffer.from(bytes))
-  assert.equal(stored.buffer, sent.buffer, 'a view of what arrived, not a copy')
+  received.entries[0].data[0] = 9
+  assert.equal(stored[21], 9, 'the data is a view of the stored bytes')
 })
 
 test('any bytes are either a message or one error, never anything else', () => {
@@ -130,4 +131,18 @@ test('entries that do not follow each other are refused before they reach the co
     const bytes = encodeMessage({ ...ends, type: 'append', term: 3, previousIndex: 6, previousTerm: 2, commit: 6, entries })
     assert.throws(() => decodeMessage(bytes, ends), /follow each other/)
   }
+})
+
+test('received entries keep little more memory alive than their size, whatever buffers they came in', () => {
+  const buffers = new Set<ArrayBufferLike>()
+  for (let index = 1; index <= 500; index++) {
+    const entries = [{ index, term: 1, type: 'normal', data: new Uint8Array(200) } as const]
+    const bytes = encodeMessage({ ...ends, type: 'append', term: 1, previousIndex: index - 1, previousTerm: 1, commit: 0, entries })
+    const pool = new Uint8Array(64 << 10)
+    pool.set(bytes)
+    const received = decodeMessage(pool.subarray(0, bytes.length), ends)
+    assert.ok(received.type === 'append' && received.entries[0]?.type === 'normal')
+    buffers.add(received.entries[0].data.buffer).add(encodeEntry(received.entries[0]).buffer)
+  }
+  assert.ok([...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0) < 500_000)
 })
