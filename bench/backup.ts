@@ -155,7 +155,7 @@ async function backup({ rest, pids }: typeof source, ...words: string[]) {
   const [kiB = 0, cpuUs = 0] = (stderr.trim().split('\n').at(-1) ?? '').split(' ').map(Number)
   const { added_blocks, sent_blocks } = JSON.parse(stdout)
   const cpu = [cpuUs / 1_000, cpuMs([pids.peer]) - before[0], cpuMs([pids.kubo]) - before[1]].map(ms => (ms / 1_000).toFixed(1)).join(' + ')
-  return { time, blocks: Number(added_blocks ?? sent_blocks), megabytes: Math.round((kiB * 1_024) / 1e6), cpu }
+  return { time, blocks: Number(added_blocks ?? sent_blocks), peakMiB: Math.round(kiB / 1_024), cpu }
 }
 
 await using owned = new AsyncDisposableStack()
@@ -173,7 +173,7 @@ for (const [name, cid] of Object.entries(roots)) {
 }
 
 const table = new Table({
-  head: ['', 'blocks', 'seconds', 'dag export, s', 'ratio', 'peak MB', 'CPU s: command + peer + Kubo'],
+  head: ['', 'blocks', 'seconds', 'dag export, s', 'ratio', 'peak MiB', 'CPU s: command + peer + Kubo'],
   style: { head: [], border: [] }
 })
 function show(label: string, runs: readonly (Awaited<ReturnType<typeof backup>> & { readonly anchor?: number })[]): number {
@@ -187,7 +187,7 @@ function show(label: string, runs: readonly (Awaited<ReturnType<typeof backup>> 
     time.toFixed(2),
     shownAnchor,
     shownRatio,
-    Math.max(...runs.map(({ megabytes }) => megabytes)),
+    Math.max(...runs.map(({ peakMiB }) => peakMiB)),
     runs[0]?.cpu
   ]
   table.push(row)

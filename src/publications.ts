@@ -63,7 +63,7 @@ export interface OutsideCopies {
   readonly aloneNamed: readonly string[]
   /** When the latest report came, in Unix milliseconds; `null`: there was none since this peer started. */
   readonly reportedAt: number | null
-  /** The answering peer has just started, so the counts may be incomplete: more followers may report within two minutes. */
+  /** The answering peer has just started, so the counts may be incomplete: more followers may report within 80 seconds. */
   readonly isSettling?: boolean
 }
 

@@ -98,7 +98,7 @@ export async function reportBackup(
 
 /** For yargs. */
 export const restoreStateOptions = {
-  'without-keys': { type: 'boolean', describe: 'If the passphrase is lost: give names and published pinsets new keys' },
+  'without-keys': { type: 'boolean', describe: 'Give names and published pinsets new keys: for a rehearsal, or if the passphrase is lost' },
   'bring-back-removed': {
     type: 'boolean',
     describe: 'Also restore tokens, deny rules, names and published pinsets that were removed from this cluster after the backup'

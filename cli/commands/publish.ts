@@ -52,11 +52,11 @@ export function aloneOf({ pins, copies: { alone } }: Pick<Publication, 'pins' | 
 /** A summary of the followers, with the age of their last report. */
 export function followersOf({ copies }: Pick<Publication, 'copies'>): string {
   const { followers, proven, silent, failed, space, reportedAt, isSettling = false } = copies
-  const more = isSettling ? '. This peer has just started: more may report within two minutes' : ''
+  const more = isSettling ? '. This peer has just started: more may report within 80 seconds' : ''
   if (reportedAt === null) return `none has reported${more}`
-  const doubts = failed > 0 ? `, ${failed} could not` : ''
+  const doubts = failed > 0 ? `, ${failed} failed it` : ''
   const gone = silent > 0 ? `, ${silent} silent for an hour or more, whose copies do not count now` : ''
-  return `${followers} with ${sizeOf(space)}; ${proven} ${proven === 1 ? 'has' : 'have'} shown blocks${gone}${doubts}; the last reported ${ago(reportedAt)}${more}`
+  return `${followers} with ${sizeOf(space)}; ${proven} passed the block check${doubts}${gone}; the last reported ${ago(reportedAt)}${more}`
 }
 
 const removeCommand = command({

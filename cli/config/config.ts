@@ -138,7 +138,7 @@ export const rows = {
         'Addresses of the members of etcd, such as https://10.0.0.1:2379. With them, the peers agree by etcd, and consensus.raft has no effect. The same cluster on every peer.',
         rare
       ),
-      prefix: row('prefix', text, 'flotilla/', 'What the keys of this cluster in etcd begin with. The same on every peer.', rare),
+      prefix: row('prefix', text, 'flotilla/', 'Key prefix of this cluster in etcd. The same on every peer.', rare),
       caFile: row('ca_file', text, '', 'PEM file of the authority that has signed the certificates of etcd.', rare),
       certFile: row(
         'cert_file',
@@ -154,7 +154,7 @@ export const rows = {
         'lease',
         duration({ leastMs: 2_000 }),
         10_000,
-        'After this silence of the leader, another peer takes over what one does for all. The pins of a silent peer stay with it.',
+        'If the leader is silent for this long, another peer becomes leader. A silent peer keeps its pins.',
         rare
       )
     })
@@ -383,7 +383,7 @@ export const rows = {
       'follower_interval',
       duration({ leastMs: 1_000 }),
       600_000,
-      'Followers of a published pinset decide once in this time which pins they take. Lists are renewed and followers are checked in shorter or longer times that follow from it. The same on every peer.'
+      'How often followers of a published pinset choose their pins. List renewals and block checks scale with it. The same on every peer.'
     ),
     repinPinsAtOnce: row(
       'repin_pins_at_once',

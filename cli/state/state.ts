@@ -29,9 +29,11 @@ const exportCommand = command({
         default: 'local' as const,
         describe: 'local: the pins that the contacted peer knows; linearizable: all changes up to now, which needs a majority'
       })
-      .example('$0 state export --file pins.ndjson', 'a backup')
-      .example('$0 state export --offline > pins.ndjson', 'a backup from the folder of a stopped or crashed peer')
-      .epilogue('An export has the pins with their options. It has no content, no tokens, and no keys of published pinsets.'),
+      .example('$0 state export --file pins.ndjson', 'save the list of pins')
+      .example('$0 state export --offline > pins.ndjson', 'the same, from the folder of a stopped or crashed peer')
+      .epilogue(
+        'An export has only the pins and their options: no content, tokens, names, published pinsets or deny rules. For those, use "flotilla backup create".'
+      ),
   async handler(options) {
     const { file } = options
     const target = file === undefined || isStdout(file) ? null : await exportTarget(file)

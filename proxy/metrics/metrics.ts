@@ -114,7 +114,7 @@ interface PublicationRow extends Metric {
 export const publicationGauges: Readonly<Record<string, PublicationRow>> = {
   flotilla_followers: {
     unit: 'followers',
-    help: 'Followers of a published pinset whose copies count, because they have lately shown blocks, by the label pinset; absent for 80 seconds after a start',
+    help: 'Followers of a published pinset whose copies count, because they recently passed a random block check, by the label pinset; absent for 80 seconds after a start',
     read: ({ copies }) => (copies.isSettling ? undefined : copies.proven)
   },
   flotilla_followers_pins_alone: {

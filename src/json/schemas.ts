@@ -264,7 +264,7 @@ describeFields(balancePlanJson, {
   is_estimate: 'the numbers of the moves come from a sample of the pins',
   left_out: 'members that take no part',
   unmoved: 'pins that stay',
-  moves_since: 'of earlier pins it is not known whether they were placed by hand; `null`: they move too'
+  moves_since: 'earlier pins stay, because they may have been placed by hand; `null`: they move too'
 })
 component(balanceStatusJson, 'Balance', 'A balance, and what it has moved.')
 describeFields(balanceStatusJson, {
@@ -348,7 +348,7 @@ describeFields(followerCopiesJson, {
   alone: 'pins of which no follower has a copy',
   alone_named: 'the first few of these',
   reported: 'when the latest report came; empty: none came since the answering peer started',
-  settling: 'whether the answering peer has just started, so that more followers may report within two minutes'
+  settling: 'whether the answering peer has just started, so that more followers may report within 80 seconds'
 })
 component(publicationJson, 'Publication', 'A published pinset.', {
   link: 'what a follower types: `flotilla follow LINK`',

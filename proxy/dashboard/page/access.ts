@@ -98,7 +98,7 @@ function rowOf(token: ListedToken, onChange: () => void): TableRow {
     ? action('Finish removal…', removeCustomerDialog)
     : [
         action('Change…', changeTokenDialog),
-        action('New secret…', rotateDialog),
+        action('Rotate…', rotateDialog),
         prefix === '' ? action('Revoke', revoke, `Revoke the token ${shownName}`) : action('Remove…', removeCustomerDialog)
       ]
   return {

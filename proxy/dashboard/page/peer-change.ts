@@ -103,7 +103,7 @@ function choicesFor(member: Member): ReadonlyMap<Choice, ChoiceText> {
   const entry = (choice: Choice, title: string, text: string) => [choice, { title, text }] as const
   const remove = entry('remove', 'Remove it', 'It leaves the cluster, and can return only with a new invitation.')
   if (isUnreachable(member))
-    return new Map([entry('maintenance', 'Wait for it', 'Its pins are not copied elsewhere for two hours.'), remove])
+    return new Map([entry('maintenance', 'Maintenance for two hours', 'Wait for it: its pins are not copied elsewhere.'), remove])
   return new Map([
     entry('full', 'Normal operation', `Takes new pins, and keeps its ${copies}.`),
     entry('cordoned', 'Cordon it', 'Takes no new pins, and keeps its copies. If it fails, others take over as usual.'),

@@ -13,23 +13,23 @@ export interface PinFields {
 type Edited = Pick<Pin, 'name' | 'expireAt' | 'replicationMin' | 'replicationMax'>
 
 const lifetimes = [
-  ['', 'forever'],
-  [7 * dayMs, 'for 1 week'],
-  [30 * dayMs, 'for 1 month'],
-  [365 * dayMs, 'for 1 year']
+  ['', 'never'],
+  [7 * dayMs, 'in 1 week'],
+  [30 * dayMs, 'in 1 month'],
+  [365 * dayMs, 'in 1 year']
 ] as const
 
 /** @param pin the request to edit; absent for a new one */
 export function pinFields(pin?: Edited): PinFields {
   const name = h('input', { type: 'text', placeholder: 'none', autocomplete: 'off', value: pin?.name })
   const copies = copiesSelect(pin)
-  const keep = select(pin?.expireAt ? [['same', `until ${formatDate(pin.expireAt)}`], ...lifetimes] : lifetimes)
+  const expiry = select(pin?.expireAt ? [['same', formatDate(pin.expireAt)], ...lifetimes] : lifetimes)
   return {
-    node: h('div.fields', field('Name', name), field('Copies', copies), field('Keep', keep)),
+    node: h('div.fields', field('Name', name), field('Copies', copies), field('Expires', expiry)),
     options: () => ({
       ...(name.value !== '' && { name: name.value }),
       ...(copies.value !== String(pin?.replicationMax) && replicationOf(copies.value)),
-      ...(keep.value === 'same' ? { expireAt: pin?.expireAt ?? null } : keep.value !== '' && { expireInMs: Number(keep.value) })
+      ...(expiry.value === 'same' ? { expireAt: pin?.expireAt ?? null } : expiry.value !== '' && { expireInMs: Number(expiry.value) })
     })
   }
 }

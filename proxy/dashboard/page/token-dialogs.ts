@@ -112,7 +112,7 @@ export function rotateDialog({ name }: ListedToken, onDone: () => void): void {
   formDialog(`New secret for ${sanitize(name, 60)}`, {
     content,
     command: 'flotilla token rotate',
-    submitLabel: 'Replace the secret',
+    submitLabel: 'Rotate',
     submit
   })
 }

@@ -22,18 +22,24 @@ export const consistencyOptions = lazy(() => z.object({ consistency: consistency
 export const pinFilter = lazy(() =>
   z.object({
     filter: option(pinTypeFilter).meta({
-      description: 'types, with commas between them: `pin`, `meta-pin`, `clusterdag-pin`, `shard-pin`, `all`',
+      description: 'types, comma-separated: `pin`, `meta-pin`, `clusterdag-pin`, `shard-pin`, `all`',
       examples: ['pin']
     }),
     owner: ownerName().meta({ isOurs: true }),
     name: text().meta({ description: 'only pins of this name', isOurs: true }),
-    'name-prefix': text().meta({ description: 'only pins whose name begins so', isOurs: true }),
+    'name-prefix': text().meta({ description: 'only pins whose names begin with this', isOurs: true }),
     after: parsed(parseTimestamp).meta({
       description: 'only pins made since then, such as `2026-05-11T10:17:41Z`',
       format: 'date-time',
+      otherNames: ['since'],
       isOurs: true
     }),
-    before: parsed(parseTimestamp).meta({ description: 'only pins made until then', format: 'date-time', isOurs: true }),
+    before: parsed(parseTimestamp).meta({
+      description: 'only pins made until then',
+      format: 'date-time',
+      otherNames: ['until'],
+      isOurs: true
+    }),
     order: oneOf(['oldest', 'newest']).meta({ description: '`oldest` or `newest` first', isOurs: true }),
     limit: count({ digitsMax: 9, expected: 'a number of pins' }).meta({ description: 'the largest number of pins', isOurs: true }),
     consistency: consistency()
@@ -49,11 +55,11 @@ export const statusOptions = lazy(() =>
   z.object({
     filter: option(statusFilter).meta({
       description:
-        'only peers with one of these statuses, with commas between them: `pinned`, `pinning`, `pin_queued`, `pin_error`, `unpinning`, `unpin_queued`, `unpin_error`, `cluster_error`, `unexpectedly_unpinned`, `remote`, `unpinned`, `sharded`; `error` and `queued` stand for all of their kind',
+        'only peers with one of these statuses, comma-separated: `pinned`, `pinning`, `pin_queued`, `pin_error`, `unpinning`, `unpin_queued`, `unpin_error`, `cluster_error`, `unexpectedly_unpinned`, `remote`, `unpinned`, `sharded`; `error` and `queued` stand for all of their kind',
       unless: 'cids',
       examples: ['pinned,error']
     }),
-    cids: list(parseCid).meta({ description: 'only these, with commas between them; `filter` has no effect then' }),
+    cids: list(parseCid).meta({ description: 'only these, comma-separated; `filter` has no effect then' }),
     local: local(),
     consistency: consistency()
   })

@@ -50,11 +50,11 @@ export const pinOptions = lazy(() =>
     }).meta({ description: '`recursive`, or `direct` for the one block alone', absent: '`recursive`' }),
     metadata: z.custom<Readonly<Record<string, string>>>().optional().meta({ description: 'text, kept with the pin', prefix: 'meta-' }),
     'user-allocations': parsed(peerIds).meta({
-      description: 'peer ids with commas between them: the holders, if they have space; an existing pin moves to them',
+      description: 'comma-separated peer ids: the holders, if they have space; an existing pin moves to them',
       absent: 'peers with free space, or the present holders',
       otherNames: ['allocations', 'user_allocations']
     }),
-    origins: list(origin).meta({ description: 'addresses with `/p2p/ID`, with commas between them: nodes that have the content' }),
+    origins: list(origin).meta({ description: 'addresses with `/p2p/ID`, comma-separated: nodes that have the content' }),
     'pin-update': parsed(parseCid).meta({
       description: 'CID of a pin whose options are taken over; Kubo fetches only what differs',
       otherNames: ['pin_update']

@@ -16,17 +16,24 @@ export const pinQuery = lazy(() =>
       .optional()
       .meta({ description: 'only pins with this text in their metadata', prefix: 'meta-' }),
     status: option(statusFilter).meta({
-      description: 'only pins with a copy in one of these states, with commas between them; the statuses are those of `GET /pins`',
+      description: 'only pins with a copy in one of these states, comma-separated; the statuses are those of `GET /pins`',
       examples: ['error']
     }),
     shortage: oneOf(shortageFilters).meta({
       description:
         'only the pins that `GET /health/pins` counts under this name, or those of the problems `pins-cannot-move` (`stuck`) and `too-few-peers-for-pins` (`unplaced`); in the order of their CIDs; a token with a prefix gets its own, in any order, and not the last two'
     }),
-    cid: text().meta({ description: 'the beginning of the CID, and behind `...` its end; in the order of CIDs', examples: ['bafybeig'] }),
+    cid: text().meta({
+      description: 'a prefix of the CID, optionally followed by `...` and a suffix; sorted by CID',
+      examples: ['bafybeig']
+    }),
     peer: parsed(parsePeerId).meta({ description: 'only pins that this peer should hold; with `status`, its copies alone count' }),
-    after: parsed(parseTimestamp).meta({ description: 'only pins made since then, such as `2026-05-11T10:17:41Z`', format: 'date-time' }),
-    before: parsed(parseTimestamp).meta({ description: 'only pins made until then', format: 'date-time' }),
+    after: parsed(parseTimestamp).meta({
+      description: 'only pins made since then, such as `2026-05-11T10:17:41Z`',
+      format: 'date-time',
+      otherNames: ['since']
+    }),
+    before: parsed(parseTimestamp).meta({ description: 'only pins made until then', format: 'date-time', otherNames: ['until'] }),
     order: oneOf(pinOrders).meta({
       description:
         '`newest` or `oldest` first; `name` or `name-descending`, where capital letters come before small ones, and no name last',

@@ -28,8 +28,8 @@ const feedOptions = lazy(() =>
         'the last `place` that the reader got, from this or another peer: the feed goes on from there. The index of an export works, too',
       absent: 'from now on'
     }),
-    kinds: list(kindOf).meta({ description: 'only these, with commas between them: `pin`, `copy`, `peers`, `problems`, `event`' }),
-    cids: list(parseCid).meta({ description: 'only these pins and their copies, with commas between them' }),
+    kinds: list(kindOf).meta({ description: 'only these, comma-separated: `pin`, `copy`, `peers`, `problems`, `event`' }),
+    cids: list(parseCid).meta({ description: 'only these pins and their copies, comma-separated' }),
     search: text().meta({ description: 'only pins with this text in their name, and their copies' })
   })
 )

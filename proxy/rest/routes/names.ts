@@ -34,7 +34,7 @@ const listOptions = lazy(() =>
 const settingsOptions = lazy(() =>
   nameOptions().extend({
     keep: count().meta({ description: 'how many versions stay pinned', absent: `${unchanged}; at first ${defaultKeep}` }),
-    domains: list(parseDomain).meta({ description: 'domains to add, with commas between them; only for administrators' }),
+    domains: list(parseDomain).meta({ description: 'domains to add, comma-separated; only for administrators' }),
     'replication-min': copies().meta({
       description: "copies of each new version; -1 for every peer, 0 for the configuration's",
       absent: unchanged

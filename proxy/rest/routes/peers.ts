@@ -26,7 +26,11 @@ const planOptions = lazy(() =>
 )
 
 const balanceOptions = lazy(() =>
-  z.object({ 'include-older': flag().meta({ description: '`true`: also pins of which it is not known whether they were placed by hand' }) })
+  z.object({
+    'include-older': flag().meta({
+      description: '`true`: also imported pins and those of flotilla 0.2.0, which may have been placed by hand'
+    })
+  })
 )
 
 const dutyOptions = lazy(() =>

@@ -28,7 +28,7 @@ const editOptions = lazy(() => {
 })
 
 const cidsOptions = lazy(() =>
-  consistencyOptions().extend({ cids: commaList(parseCid).meta({ description: 'the CIDs, with commas between them' }) })
+  consistencyOptions().extend({ cids: commaList(parseCid).meta({ description: 'the CIDs, comma-separated' }) })
 )
 
 const errors = { 404: 'the pin has no such request', 409: 'the pin has changed since `version`' } as const
@@ -57,7 +57,7 @@ export const requestRoutes: readonly RestRoute[] = [
     answers: requestJson,
     isStream: true,
     answer: ({ api, options: { cids }, consistency, signal }, reply) => {
-      if (cids === undefined) throw invalid('parameter cids is missing: expected CIDs with commas between them')
+      if (cids === undefined) throw invalid('parameter cids is missing: expected comma-separated CIDs')
       return sendLines(reply, requestsFor(api, cids, { consistency, signal }), requestJson.write)
     }
   }),

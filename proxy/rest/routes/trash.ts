@@ -33,8 +33,8 @@ const filterLimit = {
 
 const trashOptions = lazy(() =>
   consistencyOptions().extend({
-    cids: list(parseCid).meta({ description: 'only requests for these CIDs, with commas between them' }),
-    entries: list(entry => entry).meta({ description: 'only these entries, with commas between them' }),
+    cids: list(parseCid).meta({ description: 'only requests for these CIDs, comma-separated' }),
+    entries: list(entry => entry).meta({ description: 'only these entries, comma-separated' }),
     'name-prefix': text().meta({ description: 'only requests whose names begin with this' }),
     owner: text().meta({ description: 'only requests under the prefix of this token' }),
     'removed-by': text().meta({

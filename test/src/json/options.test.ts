@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { pinFilter, pinFilterOf, statusOptions } from '../../../proxy/rest/options/filters.ts'
+import { pinQuery } from '../../../proxy/rest/options/pin-query.ts'
 import { readOptions } from '../../../proxy/rest/options/read-options.ts'
 import { isFault } from '../../../src/errors.ts'
 import { pinTypeFilter, type Query, statusFilter, writePinFilter, writePinOptions } from '../../../src/json/options.ts'
@@ -167,3 +168,10 @@ function pinOptions(): fc.Arbitrary<PinOptions> {
     { requiredKeys: [], noNullPrototype: true }
   )
 }
+
+test('the lists of pins also take "since" and "until", as the CLI and the trash do', () => {
+  for (const schema of [pinFilter(), pinQuery()]) {
+    const { after, before } = readOptions(schema, { since: '1970-01-01T00:00:01Z', until: '1970-01-01T00:00:02Z' })
+    assert.deepEqual([after, before], [1_000, 2_000])
+  }
+})
