@@ -6,7 +6,7 @@ import { FlotillaClient } from '../../src/client.ts'
 import { bin } from '../support/command.ts'
 import { type CommandOptions, flotilla, Kubo, Service, type Variables } from './programs.ts'
 import { offsets, type Proxies } from './proxies.ts'
-import { type Run, waitFor } from './run.ts'
+import { hangMs, type Run, waitFor } from './run.ts'
 
 export interface Machine {
   readonly peer: Service
@@ -97,10 +97,12 @@ export class Cluster implements AsyncDisposable {
   async drainAndBalance({ peer: { name }, client }: Machine): Promise<void> {
     this.#run.say(`${name} is drained`)
     await this.insist('peers', 'drain', name)
-    const emptied = waitFor(`${name} is empty`, async () => {
+    const copiesLeft = async () => {
       const { pinned } = (await client.overview()).peers.find(peer => peer.name === name) ?? {}
       return pinned !== 0 && `it has ${pinned} copies`
-    })
+    }
+    // A copy may leave only while both other machines confirm theirs, so any fault holds up the drain.
+    const emptied = waitFor(`${name} is empty`, copiesLeft, hangMs, () => this.#run.isInFault)
     await this.#run.check(emptied.then(() => this.#run.count('drains')))
     // Together, so that new pins do not fill the peer first, and no fault keeps it out of the balance.
     await this.#run.fault(async () => {

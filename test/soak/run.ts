@@ -97,7 +97,7 @@ export class Run {
     }
     const healed = this.#lastFault.then(async () => {
       await work(begin).finally(() => {
-        if (this.#calmFromMs === Number.POSITIVE_INFINITY) this.#calmFromMs = performance.now() + graceMs
+        if (this.isInFault) this.#calmFromMs = performance.now() + graceMs
       })
     })
     this.#lastFault = healed.catch(() => {}) // the caller gets the error
@@ -108,6 +108,10 @@ export class Run {
   async calm(): Promise<void> {
     await this.#lastFault
     await sleep(Math.max(0, this.#calmFromMs + 1 - performance.now()))
+  }
+
+  get isInFault(): boolean {
+    return this.#calmFromMs === Number.POSITIVE_INFINITY
   }
 
   isCalmSince(timeMs: number): boolean {
@@ -141,11 +145,22 @@ export class Run {
   }
 }
 
-/** Waits until `obstacle` returns nothing, and neither throws. @throws Error with the last obstacle */
-export async function waitFor(what: string, obstacle: () => Promise<string | false | undefined>, limitMs = hangMs): Promise<void> {
-  for (const endMs = performance.now() + limitMs; ; await sleep(500)) {
+/**
+ * Waits until `obstacle` returns nothing, and neither throws.
+ * @param isExcused time in which this is true does not count for the limit
+ * @throws Error with the last obstacle
+ */
+export async function waitFor(
+  what: string,
+  obstacle: () => Promise<string | false | undefined>,
+  limitMs = hangMs,
+  isExcused = () => false
+): Promise<void> {
+  for (let [lastMs, waitedMs] = [performance.now(), 0]; ; await sleep(500)) {
     const reason = await obstacle().catch(messageOf)
     if (!reason) return
-    if (performance.now() > endMs) throw new Error(`waited ${limitMs / 1_000} s in vain until ${what}: ${reason}`)
+    if (!isExcused()) waitedMs += performance.now() - lastMs
+    lastMs = performance.now()
+    if (waitedMs > limitMs) throw new Error(`waited ${limitMs / 1_000} s in vain until ${what}: ${reason}`)
   }
 }

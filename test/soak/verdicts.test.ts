@@ -1,9 +1,10 @@
-/** The two verdicts of the soak that a passing run never shows: a ledger that differs, and resources that grow. */
+/** The verdicts of the soak that a passing run never shows: a ledger that differs, resources that grow, and a wait in vain. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testCid } from '../support/cids.ts'
 import { Ledger } from './ledger.ts'
 import { judge, type Sample } from './resources.ts'
+import { waitFor } from './run.ts'
 
 test('an unknown outcome may go either way, and nothing else may', () => {
   const ledger = new Ledger()
@@ -44,4 +45,13 @@ test('growth is judged in the process that lived longest, after it has warmed up
     [false, false, true, true]
   )
   assert.match(judge(life(1, 40, minute => ({ openFiles: minute })))[0]?.text ?? '', /NOT JUDGED/)
+})
+
+test('a wait fails at its limit, not counting the time that is excused', async () => {
+  let polls = 0
+  const obstacle = async () => `poll ${++polls}`
+  await assert.rejects(
+    waitFor('the end', obstacle, 400, () => polls <= 3),
+    /in vain until the end: poll 4$/
+  )
 })
