@@ -43,7 +43,7 @@ test('the page of imports works as it stands', async () => {
       )
     }
     assert.deepEqual([...cluster.pins.values()].map(({ name }) => name).sort(), ['', '', 'of a Kubo', 'of a service', 'of another cluster'])
-    assert.equal((await readFile(join(folder, 'backup.json'), 'utf8')).trim().split('\n').length, 5)
+    assert.equal((await readFile(join(folder, 'pins.ndjson'), 'utf8')).trim().split('\n').length, 5)
   } finally {
     await rm(folder, { recursive: true })
   }
