@@ -176,7 +176,7 @@ export class Records {
       changes.map(({ cid, after }): WriteOp => {
         return after === null ? { type: 'delete', key: recordKey(cid) } : { type: 'put', key: recordKey(cid), value: encode(after) }
       }),
-      // Reads see only such a write at once. An operation that begins in this turn would otherwise write the old record back.
+      // Without `canWait`, reads see a write only once it has ended: an operation that begins before would write the old record back.
       { sync: false, canWait: true }
     )
     if (isHurried) this.hurry()
