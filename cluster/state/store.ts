@@ -45,7 +45,7 @@ export interface Store extends Rows, AsyncDisposable {
   /**
    * Applies `ops` in order, all or nothing, after all earlier writes. Writes that wait for the running one are merged into one batch.
    * `sync`: resolves once they are on disk, not only in the operating system. `canWait`: they may wait some milliseconds for the batch of
-   * another write, if such batches come often; reads see them at once all the same.
+   * another write, if such batches come often, and reads see them at once. Without it, reads are sure to see them only after the write ends.
    *
    * @throws ClusterError `storage_failed`, and then for every later write too: the owner stops the peer
    */

@@ -101,7 +101,7 @@ export class Cluster implements AsyncDisposable {
       const { pinned } = (await client.overview()).peers.find(peer => peer.name === name) ?? {}
       return pinned !== 0 && `it has ${pinned} copies`
     }
-    // A copy may leave only while both other machines confirm theirs, so any fault holds up the drain.
+    // A copy may leave only while both other machines confirm theirs, so most faults hold up the drain.
     const emptied = waitFor(`${name} is empty`, copiesLeft, hangMs, () => this.#run.isInFault)
     await this.#run.check(emptied.then(() => this.#run.count('drains')))
     // Together, so that new pins do not fill the peer first, and no fault keeps it out of the balance.
