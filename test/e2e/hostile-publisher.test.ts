@@ -109,8 +109,8 @@ test('a follower keeps its pins, whatever the publisher says', { timeout: 180_00
   await says(/older than the present one/)
   assert.equal((await follower.command('tidy', 'books')).code, 0)
   await until('they are removed', async () => (await follower.status())?.pins === 0, 60_000)
-  const left = await follower.pins()
-  assert.ok(small.every(cid => !left.has(cid)))
+  // The status counts the chosen pins. The tracker unpins the others afterwards.
+  await until('they have left Kubo', async () => (await follower.pins()).keys().every(cid => !pins.has(cid as Cid)))
 })
 
 test('many pins that are each a little larger than the list says take no more than the space that was given', async () => {
