@@ -268,14 +268,15 @@ async function whenReady(
   }
 }
 
-/** The peer whose overview this is, once it knows a leader and has the reports of all `peers`, and its Kubo answers. */
+/** The peer whose overview this is, once it knows a leader, has caught up, has the reports of all `peers`, and its Kubo answers. */
 export function readyPeer(overview: Overview, { id, peers }: { id: PeerId; peers: number }): Overview['peers'][number] | undefined {
   const own = overview.peers.find(peer => peer.id === id)
   // Peers that agree by etcd have no votes.
   const isWhole = overview.voters === 0 ? overview.peers.length >= peers : own?.isVoter && overview.voters >= peers
   // Tokens and the trash need the version of every member, which comes with its first report.
   const haveReported = overview.peers.every(({ role, appliedIndex }) => role !== 'unreachable' && appliedIndex !== null)
-  return overview.leader !== null && isWhole && haveReported && own?.kuboError === '' ? own : undefined
+  const hasCaughtUp = !overview.problemDetails?.some(({ code }) => code === 'not-ready')
+  return overview.leader !== null && hasCaughtUp && isWhole && haveReported && own?.kuboError === '' ? own : undefined
 }
 
 function pageOf([first]: readonly Ready[]): string {
