@@ -30,6 +30,13 @@ async function votersSeenBy(host: TestHost): Promise<number> {
   return (await client.overview()).peers.filter(({ isVoter }) => isVoter).length
 }
 
+/** Whether it reaches `count` of three voters. */
+async function reaches(host: TestHost, count: number): Promise<boolean> {
+  await using client = host.client()
+  const { voters, votersReached } = await client.overview()
+  return voters === 3 && votersReached === count
+}
+
 /** Health, reads and changes say so alike, with the day and the way back. */
 async function saysThatItWasRemoved(client: FlotillaClient, id: PeerId): Promise<void> {
   const sentence = new RegExp(`his peer was removed from the cluster on ${new Date().getFullYear()}-.*flotilla peers add --peer ${id}`)
@@ -84,13 +91,14 @@ test('a peer that would leave no majority behind stays, and runs on; the last on
   const [a, b, c] = world.hosts as [TestHost, TestHost, TestHost]
   await b.kill()
   await using client = a.client()
-  await until('its silence is noticed', async () => (await client.overview()).votersReached === 2)
+  // The peer that leaves decides by its own links.
+  await until('its silence is noticed', () => reaches(c, 2))
   const refused = await c.run('flotilla leave')
   assert.equal(refused.code, 1)
   assert.match(refused.err, /only 1 of the 2 voters that would be left can be reached, 2 are needed/)
   await client.pin(inline('still a member'))
   await b.start()
-  await until('it is back', async () => (await client.overview()).votersReached === 3)
+  await until('it is back', async () => (await reaches(a, 3)) && (await reaches(b, 3)))
   for (const host of [b, c]) {
     assert.equal((await host.run('flotilla leave')).code, 0)
     assert.equal(await host.ended(), 0)

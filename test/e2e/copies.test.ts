@@ -37,8 +37,9 @@ describe('copies', () => {
 
     await world.kill(3)
     await until('others have its pins', async () => leastCopies(world, cids, 3) === 2, 60_000)
-    assert.ok((await world.placements(0)).every(line => !line.includes(lost)))
-    assert.match(await health(), /peer-3 does not answer.*to other peers now: \d+ so far/)
+    // Unless the first peer leads, it may learn of the moves after the Kubos have made them.
+    await until('it holds no pin', async () => (await world.placements(0)).every(line => !line.includes(lost)))
+    await until('health says so', async () => /peer-3 does not answer.*to other peers now: \d+ so far/.test(await health()))
 
     await world.start(3)
     let least = Number.POSITIVE_INFINITY

@@ -69,6 +69,14 @@ describe('five Kubos', { timeout: 900_000 }, () => {
     const agreed = new Map<Cid, readonly string[]>()
     for await (const { cid, allocations } of world.peer(3).client.allocations()) agreed.set(cid, allocations)
     assert.ok([...agreed.values()].every(({ length }) => length === 2))
+    // A pin whose new holder is still fetching also has two copies, and the next test expects that none moves.
+    const ids = await Promise.all([0, 1, 2, 3, 4].map(number => world.idOf(number)))
+    const isSettled = async (cid: Cid) => {
+      const { allocations } = await world.peer(0).client.allocation(cid)
+      const holders = (await world.holders(cid)).map(number => ids[number])
+      return holders.toSorted().join() === allocations.toSorted().join()
+    }
+    await until('the copies are where they belong', async () => (await Promise.all(cids.map(isSettled))).every(Boolean), slowMs)
   })
 
   test('a Kubo is frozen: a status still arrives, and its copies stay when it resumes', {

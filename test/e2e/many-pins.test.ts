@@ -16,10 +16,12 @@ test('a page has size and copies; a call that ends with its peer is repeated thr
     name: 'Harbour wall'
   })
   assert.ok(file)
-  const page = await until('all copies are pinned', async () => {
+  // A page waits only briefly for a size that is still being measured.
+  const page = await until('all copies are pinned, and the size is known', async () => {
     const page = await client.findPins({ search: 'harbour W' })
     const copies = [...(page.pins[0]?.copies.values() ?? [])]
-    return copies.length === 3 && copies.every(({ status }) => status === 'pinned') ? page : undefined
+    const arePinned = copies.length === 3 && copies.every(({ status }) => status === 'pinned')
+    return arePinned && page.pins[0]?.size != null ? page : undefined
   })
   assert.deepEqual([page.total, page.isTotalExact, page.next], [1, true, null])
   assert.ok(Math.abs((page.pins[0]?.size ?? 0) - 600_000) < 1_000, `${page.pins[0]?.size}`)

@@ -101,7 +101,8 @@ describe('ipfs pin remote', () => {
     }
     assert.equal(new Set(seen).size, 3)
     const roots: string[] = []
-    for await (const pin of client.allocations({ name })) roots.push(pin.cid)
+    // The old root is removed by a later log entry, which this peer may not have applied yet.
+    for await (const pin of client.allocations({ name, consistency: 'linearizable' })) roots.push(pin.cid)
     assert.equal(roots.length, 1)
   })
 })

@@ -44,6 +44,8 @@ test('a peer that reaches nobody moves no pin, even on request; the same call mo
   assert.deepEqual(await world.placements(0), before)
   await world.start(1)
   await world.reaches(0, 2)
+  // It may have been killed before the last pin reached its log.
+  await until('peer 1 has all pins', async () => (await world.placements(1)).length === pins)
   for (const number of [0, 1]) assert.deepEqual(await world.placements(number), before)
   await client.removePeer(third)
   assert.ok((await world.placements(0)).every(line => !line.includes(third)))

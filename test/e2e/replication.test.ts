@@ -145,7 +145,9 @@ describe('a cluster of three', () => {
       return problems.find(problem => /peer-1.*Kubo does not answer/.test(problem))
     })
     assert.match(reason, /pins wait/)
-    assert.match(cluster.complaint(), /kubo of peer-1 ended by signal SIGKILL.*:\n {2}\S.*\n {2}\S/, 'its last lines, each on its own')
+    await until('up reports its last lines, each on its own', () =>
+      /kubo of peer-1 ended by signal SIGKILL.*:\n {2}\S.*\n {2}\S/.test(cluster.complaint())
+    )
     const [, , ip, , port] = cluster.peer(1).door.split('/')
     const answer = await fetch(`http://${ip}:${port}/api/v0/id`, { method: 'POST' })
     assert.equal(answer.status, 502)

@@ -38,8 +38,8 @@ test('all copies arrive, and Kubos that lost each other are connected again', as
   await arrive()
   assert.deepEqual((await client.overview()).problems, [])
 
-  await second.call(`swarm/disconnect?arg=/p2p/${first.id}`)
-  assert.equal(await isConnected(), false)
+  // A peer may connect them again before the next call, so only this answer proves the disconnection.
+  assert.match((await second.call(`swarm/disconnect?arg=/p2p/${first.id}`)).text, /disconnect \w+ success/)
   await timed('reconnecting', 15_000, () => until('they are connected again', isConnected))
 
   await second.kill()

@@ -184,7 +184,8 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
 
     await kubo.call(`pin/rm?arg=${root}`)
     await untilStates(child, ['peer-0 removed', 'peer-1 removed', 'peer-2 removed'])
-    assert.equal((await kubo.call(`pin/ls?arg=${root}&type=direct`)).status, 200)
+    // The state of the rule does not wait for the tracker.
+    await until('the pin is direct', async () => (await kubo.call(`pin/ls?arg=${root}&type=direct`)).status === 200)
     await operator().unpin(root)
   })
 

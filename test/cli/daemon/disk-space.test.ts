@@ -32,9 +32,9 @@ test('a peer whose files may not grow steps aside, says why, and comes back with
     )
   }
   assert.match(daemon.log, /File too large/)
-  const server = await until('the REST port is open again', () =>
-    daemon.log.split('\n').findLast(line => line.includes('startup REST API open'))
-  )
+  // A slow start logs the same line, with another port.
+  const linesSince = () => daemon.log.slice(daemon.log.indexOf('this peer steps aside')).split('\n')
+  const server = await until('the REST port is open again', () => linesSince().findLast(line => line.includes('startup REST API open')))
   const answer = await fetch(`http://127.0.0.1:${portOf(server)}/health`)
   assert.equal(answer.status, 503)
   assert.match(await answer.text(), /the disk of .* is full, or a quota is used up/)

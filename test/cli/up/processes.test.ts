@@ -11,7 +11,7 @@ import { until } from '../../support/until.ts'
 test('a child runs with a log and holds its folder, and lets go of it when it is stopped', async () => {
   await using folder = await temporaryFolder()
   const exits: UnexpectedExit[] = []
-  const child = await startScript(folder.path, 'echo up; trap "echo bye; exit 0" TERM; while :; do sleep 0.05; done', exits)
+  const child = await startScript(folder.path, 'trap "echo bye; exit 0" TERM; echo up; while :; do sleep 0.05; done', exits)
   await until('it has started', async () => (await logOf(folder.path)).includes('up'))
   assert.equal(await lockOwnerOf(folder.path), child.pid)
   assert.equal(await readFile(join(folder.path, 'pid'), 'utf8'), `${child.pid}\n`)

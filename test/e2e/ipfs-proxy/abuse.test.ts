@@ -177,8 +177,8 @@ describe('clients that would do harm', { skip: isLinux ? false : 'needs /proc to
     await serves()
     crowd.leave()
     await isAsBefore()
-    const { answers } = await ask('POST /api/v0/pin/ls?type=recursive')
-    assert.equal(answers[0]?.body.toString(), '{}\n')
+    // The pins are rolled back in the background, and Kubo is also idle between two fetches.
+    await until('no pin is left', async () => (await ask('POST /api/v0/pin/ls?type=recursive')).answers[0]?.body.toString() === '{}\n')
   })
 
   test('connections that come and go at once leave nothing', async () => {

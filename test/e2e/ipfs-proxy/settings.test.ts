@@ -73,10 +73,10 @@ test('strict mode, secrets, what Kubo wants to see, sums and metrics come from t
   // Of one Kubo, as it says it.
   assert.equal(JSON.parse((await call(proxy, 'repo/stat?api-auth=hunter2', ann)).text).NumObjects, 3)
 
-  const unknown = await until('the commands are learnt', async () => {
-    const answer = await call(proxy, 'pin/future?arg=x', ann)
-    return answer.status === 501 ? answer : undefined
-  })
+  // Until then the call is refused too, but without the name of its command.
+  await until('the commands are learnt', () => daemon.log.includes('kubo has commands that pin on one node only'))
+  const unknown = await call(proxy, 'pin/future?arg=x', ann)
+  assert.equal(unknown.status, 501)
   assert.match(unknown.text, /^pin\/future would pin on one node only/)
   const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
   assert.match(metrics, /^flotilla_unreplicated_pinning_calls_total\{command="pin\/future",fate="refused"\} 1$/m)
