@@ -181,8 +181,6 @@ describe('the ipfs program cannot tell the proxy from Kubo', () => {
       const states = eitherDeadline(`${stdout}${stderr}`)
         .split(/[\r\n]+/)
         .map(line => line.trim())
-        // Either side draws this if its first line is due before the fetch has reported.
-        .filter(line => !/Processed 0 nodes/.test(line))
       return { code, states: [...new Set(states)] }
     }
     const direct = await drawn(twins.plain.address)
