@@ -75,30 +75,43 @@ export function hashText(hash: bigint): string {
 /** Changes that are remembered: more than a busy cluster makes between a report and its arrival. */
 const historyMax = 8_192
 
-/** Hashes of the state at recent indexes, to compare with peers that lag behind. */
+/** Hashes of the state at recent indexes, to compare with peers that lag behind. A ring buffer, so its memory does not grow. */
 export class HashHistory {
-  /** Ascending by index. */
-  #entries: Pick<Summary, 'index' | 'hash'>[] = []
+  readonly #indexes = new Float64Array(historyMax)
+  /** The high and the low half of each hash. */
+  readonly #hashes = new BigUint64Array(2 * historyMax)
+  /** Entries since the reset, which ascend by index. Entry `n` is in slot `n % historyMax`. */
+  #count = 0
 
   /** Restarts from a loaded state. Earlier indexes are unknown. */
   reset(summary: Pick<Summary, 'index' | 'hash'>): void {
-    this.#entries = [summary]
+    this.#count = 0
+    this.add(summary)
   }
 
-  add(summary: Pick<Summary, 'index' | 'hash'>): void {
-    if (this.#entries.at(-1)?.index === summary.index) this.#entries.pop()
-    this.#entries.push(summary)
-    if (this.#entries.length > 2 * historyMax) this.#entries.splice(0, historyMax)
+  add({ index, hash }: Pick<Summary, 'index' | 'hash'>): void {
+    if (this.#count === 0 || this.#indexOf(this.#count - 1) !== index) this.#count++
+    const slot = (this.#count - 1) % historyMax
+    this.#indexes[slot] = index
+    this.#hashes[2 * slot] = hash >> 64n
+    this.#hashes[2 * slot + 1] = hash
   }
 
   /** The hash after everything up to `index` was applied; `undefined` if that is too long ago. This peer must have applied `index`. */
   at(index: number): bigint | undefined {
-    let [low, high] = [0, this.#entries.length]
+    const oldest = Math.max(0, this.#count - historyMax)
+    let [low, high] = [oldest, this.#count]
     while (low < high) {
-      const middle = (low + high) >> 1
-      if ((this.#entries[middle]?.index ?? 0) <= index) low = middle + 1
+      const middle = Math.floor((low + high) / 2)
+      if (this.#indexOf(middle) <= index) low = middle + 1
       else high = middle
     }
-    return this.#entries[low - 1]?.hash
+    if (low === oldest) return undefined
+    const slot = (low - 1) % historyMax
+    return ((this.#hashes[2 * slot] ?? 0n) << 64n) | (this.#hashes[2 * slot + 1] ?? 0n)
+  }
+
+  #indexOf(entry: number): number {
+    return this.#indexes[entry % historyMax] ?? 0
   }
 }
