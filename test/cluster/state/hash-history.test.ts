@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { HashHistory } from '../../../cluster/state/summary.ts'
 
 /** Uses all 128 bits. */
-const hashFor = index => BigInt.asUintN(128, BigInt(index + 1) * 0xf39cc0605cedc8341082276bf3a27251n)
+const hashFor = (index: number) => BigInt.asUintN(128, BigInt(index + 1) * 0xf39cc0605cedc8341082276bf3a27251n)
 
 test('the hashes of the last 8,192 changes are known, also between two changes, and no older ones', () => {
   const history = new HashHistory()
