@@ -10,7 +10,7 @@ export interface Entry<Key, Value> {
 }
 
 /** The log is compacted at this multiple of its maximum. At a few changes a second, a larger one makes memory grow for hours. */
-const compactionFactor = 1.25
+const compactionFactor = 1.125
 
 export class ChangeLog<Key, Value> {
   readonly #max: number
@@ -94,10 +94,11 @@ export class ChangeLog<Key, Value> {
   #compact(): void {
     const live = this.#entries.filter(entry => this.#latest.get(entry.key) === entry)
     const dropped = live.length - this.#max
-    if (dropped > 0) {
-      for (const { key } of live.slice(0, dropped)) this.#latest.delete(key)
-      this.#from = Math.max(this.#from, live[dropped - 1]?.at ?? 0)
-    }
     this.#entries = dropped > 0 ? live.slice(dropped) : live
+    if (dropped <= 0) return
+    this.#from = Math.max(this.#from, live[dropped - 1]?.at ?? 0)
+    // V8 counts deleted keys as used, and would double the table of the old map.
+    this.#latest = new Map()
+    for (const entry of this.#entries) this.#latest.set(entry.key, entry)
   }
 }

@@ -17,8 +17,9 @@ const batchMax = 500
 /** For the Kubos to work through all of them, with the faults. */
 const limitMs = 1_200_000
 
+/** As long as CIDs with SHA-256: otherwise the logs grow for hours, while the customers' CIDs replace these. */
 export function bulkCids(count: number): readonly Cid[] {
-  return Array.from({ length: count }, (_, number) => inline(`bulk ${number}`))
+  return Array.from({ length: count }, (_, number) => inline(`bulk ${number}`.padEnd(32)))
 }
 
 export async function changeInBulk(run: Run, { client, proxies, machines }: Cluster, cids: readonly Cid[]): Promise<void> {
