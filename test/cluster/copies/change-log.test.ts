@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { ChangeLog } from '../../../cluster/copies/change-log.ts'
 
 test('each key appears once, at the position of its last change', () => {
@@ -30,4 +32,22 @@ test('its memory is bounded, and it knows from where on nothing is missing', () 
   const { from } = log
   for (let at = 1_001; at <= 2_000; at++) log.add(at, 0, null)
   assert.ok(log.from - from <= 100, `${log.from}`)
+})
+
+test('once it is full, its heap stays within a tenth of that size', () => {
+  setFlagsFromString('--expose-gc')
+  const gc: () => void = runInNewContext('gc')
+  const heap = () => {
+    gc()
+    return process.memoryUsage().heapUsed
+  }
+  const [max, before] = [32_768, heap()]
+  const log = new ChangeLog<string, null>({ from: 0, max })
+  const sizes = []
+  for (let at = 1; at <= 4 * max; at++) {
+    // Without repeated keys, every compaction would fall on a power of two.
+    log.add(at, `key ${at % 20 === 0 ? at - 1 : at}`, null)
+    if (log.from > 0 && at % 5_000 === 0) sizes.push(heap() - before)
+  }
+  assert.ok(sizes.length > 10 && Math.max(...sizes) < 1.1 * Math.min(...sizes), String(sizes))
 })
