@@ -53,8 +53,6 @@ describe('processes that are killed', () => {
     checkDuration('stopping', { tookMs: await first.stop(), limitMs: 5_000 })
     assert.deepEqual(pids.filter(isRunning), [])
     await using again = await LocalCluster.start({ dir: first.dir, basePort: first.basePort })
-    // A peer that knows the leader may still be catching up.
-    for (const number of [0, 1, 2])
-      await until(`peer ${number} has the pin`, async () => (await again.agreed(number).catch(() => undefined))?.has(cid))
+    for (const number of [0, 1, 2]) assert.ok((await again.agreed(number)).has(cid))
   })
 })
