@@ -1,6 +1,11 @@
 /** Peers that leave their cluster: real daemons, without Kubo. */
 import assert from 'node:assert/strict'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
+import { refuseOtherPeer } from '../../cli/commands/peers/leave.ts'
+import { initFolder } from '../../cli/folder/peer-folder.ts'
 import type { FlotillaClient } from '../../src/client.ts'
 import { isFault } from '../../src/errors.ts'
 import type { PeerId } from '../../src/types.ts'
@@ -144,4 +149,15 @@ test('a peer that was removed while it was away says so, since when, and how it 
   const missed = /1 of 2 voters are reached, 2 are needed, not reached: a\. Start them/
   await until('health says whom it misses', async () => missed.test((await alone.overview()).problems[0] ?? ''))
   await assert.rejects(alone.pin(inline('any')), error => isFault(error, 'no_leader') && missed.test(error.message))
+})
+
+test('the peer at the default port does not leave in place of the one whose folder is named', async t => {
+  const root = await mkdtemp(join(tmpdir(), 'flotilla-leave-'))
+  t.after(() => rm(root, { recursive: true }))
+  const idIn = async (name: string) => (await initFolder(join(root, name), {}, { force: false, variables: {} })).identity.id
+  const [answering, FLOTILLA_PATH] = [await idIn('a'), join(root, 'b')]
+  await refuseOtherPeer(answering, { FLOTILLA_PATH })
+  await refuseOtherPeer(await idIn('b'), { FLOTILLA_PATH })
+  await assert.rejects(refuseOtherPeer(answering, { FLOTILLA_PATH }), /not the one of .* with --host/)
+  await refuseOtherPeer(answering, { FLOTILLA_PATH, FLOTILLA_HOST: '127.0.0.1:9094' })
 })

@@ -1,6 +1,11 @@
 /** `flotilla leave`: removes the answering peer from the cluster, like `peers rm`, and ends its process. */
+import { refused } from '../../../src/errors.ts'
+import type { PeerId } from '../../../src/types.ts'
 import { command } from '../../command.ts'
+import { environment, textIn, type Variables } from '../../config/environment.ts'
+import { peerFolder } from '../../config/file.ts'
 import { connect } from '../../connection.ts'
+import { identityOf } from '../../folder/peer-folder.ts'
 import { printJson, printLine } from '../../output.ts'
 
 export const leaveCommand = command({
@@ -13,8 +18,25 @@ export const leaveCommand = command({
   async handler({ host, json, force }) {
     await using client = connect({ host })
     const { id } = await client.id()
+    if (host === undefined) await refuseOtherPeer(id, environment())
     await client.leave({ force })
     if (json) printJson({ left: id })
     else printLine(`peer ${id} has left the cluster and stops`)
   }
 })
+
+/**
+ * With several peers on one machine, FLOTILLA_PATH looks as if it chose one, but the call goes to the default port.
+ * @throws ClusterError `refused` if the variables name no address, and the folder of another peer than `answering`
+ */
+export async function refuseOtherPeer(answering: PeerId, variables: Variables): Promise<void> {
+  const isSet = (name: string) => textIn(variables, name) !== undefined
+  if (isSet('FLOTILLA_HOST') || !(isSet('FLOTILLA_PATH') || isSet('IPFS_CLUSTER_PATH'))) return
+  const folder = peerFolder(variables)
+  // The folder may belong to another user.
+  const meant = await identityOf(folder, variables).catch(() => undefined)
+  if (meant === undefined || meant.id === answering) return
+  throw refused(
+    `the peer at port 9094 is ${answering}, not the one of ${folder}: give the REST address of the peer that is to leave with --host`
+  )
+}
