@@ -21,9 +21,10 @@ const run = promisify(execFile)
 
 /**
  * Runs the commands of the unit with only its variables, and its folders below `root`. Rejects with the first one that fails.
+ * @returns what they have printed
  * @see https://www.freedesktop.org/software/systemd/man/latest/systemd.service.html#Command%20lines
  */
-async function runUnit(root: string): Promise<void> {
+async function runUnit(root: string): Promise<string> {
   const files = await Promise.all(valuesOf('EnvironmentFile').map(path => readFile(join(root, path), 'utf8')))
   const credentials = await mkdtemp(join(root, 'credentials-'))
   for (const [name = '', path = ''] of valuesOf('LoadCredential').map(value => value.split(':')))
@@ -33,13 +34,15 @@ async function runUnit(root: string): Promise<void> {
     CREDENTIALS_DIRECTORY: credentials,
     ...parseEnv([...valuesOf('Environment').map(line => line.replace('=/', `=${root}/`)), ...files].join('\n'))
   }
+  let printed = ''
   for (const line of [...valuesOf('ExecStart'), ...valuesOf('ExecStartPost')]) {
     assert.doesNotMatch(line.replaceAll('%%', ''), /[%\\]/, 'specifiers and escapes are not known here')
     const [program = '', ...words] = [...line.matchAll(/'([^']*)'|"([^"]*)"|(\S+)/g)].map(([, single, double, plain]) =>
       (single ?? double ?? plain ?? '').replaceAll('%%', '%').replace(/\$\$|\$\{(\w+)\}/g, (_, name) => (name ? (env[name] ?? '') : '$'))
     )
-    await run(program, words, { env })
+    printed += (await run(program, words, { env })).stdout
   }
+  return printed
 }
 
 test('the unit writes a backup that restores into an empty cluster; an incomplete one fails, and health says so', async () => {
@@ -72,7 +75,7 @@ test('the unit writes a backup that restores into an empty cluster; an incomplet
   const snapshots = async () =>
     [...(await start(['backup', 'ls', target, '--json'], cache)).out.matchAll(/"state": ?"(\w+)"/g)].map(([, state]) => state)
   await runUnit(root)
-  await runUnit(root)
+  assert.match(await runUnit(root), /^Checked 1 snapshot/m)
   assert.deepEqual(await snapshots(), ['complete'], 'one snapshot of each day is kept')
   assert.match((await start(['health'], variables)).err, /The last complete backup is \d+. old/)
 
