@@ -200,8 +200,9 @@ function lazy<Usage extends string>(command: Usage, describe: string, load: () =
 
 function report(error: unknown, { isJson, isUsageError }: { isJson: boolean; isUsageError: boolean }): void {
   const isLoginMissing = isFault(error, 'unauthorized') && !error.fault.isKnown
-  const login = isLoginMissing ? ': set FLOTILLA_BASIC_AUTH=user:password to log in, or FLOTILLA_TOKEN' : ''
-  const message = `${messageOf(error)}${login}`
+  const hasToken = Boolean(process.env.FLOTILLA_TOKEN || process.env.FLOTILLA_TOKEN_FILE)
+  const login = hasToken ? 'ask the operator for a current token' : 'set FLOTILLA_BASIC_AUTH=user:password to log in, or FLOTILLA_TOKEN'
+  const message = `${messageOf(error)}${isLoginMissing ? `: ${login}` : ''}`
   if (isJson) {
     const code = error instanceof ClusterError ? error.code : isUsageError ? 'invalid' : 'failed'
     return printJson({ error: { code, message } })

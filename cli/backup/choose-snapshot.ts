@@ -108,7 +108,8 @@ async function withCids(
     return narrower
   }
   const [cid] = unseen.values()
-  throw refused(cid === undefined ? 'no snapshot has all these CIDs: restore them one by one' : `no snapshot has a pin of ${cid}`)
+  if (cid === undefined) throw refused('no snapshot has all these CIDs: restore them one by one')
+  throw refused(`no snapshot has a pin of ${cid}: for a file inside a folder, give the CID of the folder's pin`)
 }
 
 function fail(message: string): never {

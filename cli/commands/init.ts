@@ -97,7 +97,10 @@ export const initCommand = command({
       printLine(
         'CLUSTER_SECRET is empty, so anybody who reaches this peer can join the cluster: unset it and run "flotilla init --force" to get a secret'
       )
-    if (invitation !== undefined) return printLine(`"flotilla daemon" joins cluster ${invitation.clusterId}`)
+    if (invitation !== undefined) {
+      printLine('an invitation has no settings: copy the replication factors and logins of the other peers into this configuration')
+      return printLine(`"flotilla daemon" joins cluster ${invitation.clusterId}`)
+    }
     if (!hasSecret) {
       printLine('')
       printLine('The other peers of this cluster need the same secret. Start this peer, run "flotilla peers add" here, and pass the')

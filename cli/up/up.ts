@@ -19,7 +19,7 @@ import type { CommonOptions } from '../connection.ts'
 import { makePrivateFolder } from '../files.ts'
 import { lockFolder } from '../folder/lock.ts'
 import { exists, identityOf, initFolder } from '../folder/peer-folder.ts'
-import { counted, noteLine, printJson, printLine, printLines, roleOf, tableOf } from '../output.ts'
+import { counted, noteLine, printJson, printLine, printLines, roleOf, shellWord, tableOf } from '../output.ts'
 import { openInBrowser } from './browser.ts'
 import { type Consensus, consensusOf, endpointOf, startEtcd } from './etcd.ts'
 import { kuboIsUp } from './local-kubo.ts'
@@ -161,9 +161,12 @@ async function start(
   say(`starting ${counted(layouts.length, 'peer')} in ${options.dir} …`)
   const identities = await prepare(layouts, consensus)
   const onExit = ({ name, folder, how, lastLines }: UnexpectedExit) => {
-    const again = folder.startsWith(join(resolve(options.dir), 'peer-'))
-      ? ` Start it again with: FLOTILLA_PATH=${folder} flotilla daemon.`
-      : ''
+    const command = folder.startsWith(join(resolve(options.dir), 'peer-'))
+      ? `FLOTILLA_PATH=${shellWord(folder)} flotilla daemon`
+      : kubo !== null &&
+        layouts.some(({ kuboFolder }) => kuboFolder === folder) &&
+        `IPFS_PATH=${shellWord(folder)} ${shellWord(kubo)} daemon`
+    const again = command ? ` Start it again with: ${command}.` : ''
     say(`${name} ended ${how}; it is not restarted.${again} The end of ${join(folder, 'log')}:`)
     for (const line of lastLines.split('\n')) say(`  ${line}`)
   }

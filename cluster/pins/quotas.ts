@@ -135,5 +135,6 @@ function refusalOf({ pins, bytes }: Pick<Use, 'pins' | 'bytes'>, scope: TokenSco
     return refused(`the token ${name} allows ${pinsMax} pins, and there are ${pins}: remove some first`)
   if (bytesMax === null || (bytes < bytesMax && bytes + (size ?? 0) <= bytesMax)) return undefined
   const more = size === null ? '' : `, and this one has ${size}`
-  return refused(`the token ${name} allows ${bytesMax} bytes, and its pins have ${bytes}${more}: remove some first`)
+  const way = (size ?? 0) > bytesMax ? 'ask for a higher limit' : 'remove some first'
+  return refused(`the token ${name} allows ${bytesMax} bytes, and its pins have ${bytes}${more}: ${way}`)
 }

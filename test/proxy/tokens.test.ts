@@ -266,7 +266,9 @@ suite('two token owners who pin the same CID', () => {
     await assert.rejects(api.pin(testCid(13)), /allows 2 pins, and there are 2/)
     await api.unpin(testCid(11))
     cluster.known.size = 1_600
-    await assert.rejects(api.pin(testCid(13)), /allows 2500 bytes, and its pins have 1000, and this one has 1600/)
+    await assert.rejects(api.pin(testCid(13)), /allows 2500 bytes, and its pins have 1000, and this one has 1600: remove some/)
+    cluster.known.size = 2_501
+    await assert.rejects(api.pin(testCid(13)), /this one has 2501: ask for a higher limit/)
     const [listed] = (await cluster.tokens()).filter(({ name }) => name === 'small')
     assert.deepEqual([listed?.pins, listed?.bytes], [1, 1_000])
   })

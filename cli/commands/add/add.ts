@@ -46,7 +46,6 @@ export const addCommand = command({
   async handler(options) {
     const wanted = pinOptionsOf(options)
     const form = await UploadForm.of(options.paths, options)
-    if (form.hiddenLeftOut > 0) noteLine(`${counted(form.hiddenLeftOut, 'hidden name')} left out: --hidden adds them`)
     await using client = connect(options)
     const asked = { ...wanted, ...(await allocationsOf(client, options)) }
     const { wrapWithDirectory, cidVersion, wait } = options
@@ -73,6 +72,8 @@ export const addCommand = command({
       clearInterval(timer)
       line.clear()
     }
+    // After the list of files, which would scroll it out of sight.
+    if (form.hiddenLeftOut > 0) noteLine(`${counted(form.hiddenLeftOut, 'hidden name')} left out: --hidden adds them`)
     for (const cid of wait ? pinned : []) {
       const copies = await waitForCopies(client, { cid }, { waitFor: wait ?? 'min', isQuiet })
       if (!isQuiet) printLine(`${cid}  pinned by ${counted(copies.pinned, 'peer')}`)

@@ -12,7 +12,7 @@ export const expectCommand = command({
       .positional('within', {
         type: 'string',
         demandOption: true,
-        describe: 'A duration, such as 8d for weekly backups, or never (initially 2d)',
+        describe: 'A duration, such as 8d for weekly backups, or never. Until it is set: 2d, from the first backup on',
         coerce: (text: string) => ({ ms: text === 'never' ? null : parseDurationOption(text) })
       })
       .example('$0 backup expect never', 'after you have stopped making backups'),

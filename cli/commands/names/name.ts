@@ -63,7 +63,7 @@ const rollbackCommand = command({
   builder: parser =>
     parser
       .positional('name', nameArgument)
-      .positional('number', { type: 'string', describe: 'The version, from "name history" [default: the one before the current]' }),
+      .positional('number', { type: 'string', describe: 'The version, from "name history" [default: the next lower number]' }),
   async handler({ name: given, number, ...options }) {
     if (number !== undefined && !/^v?\d{1,15}$/.test(number))
       throw invalid(`"${number}" is not the number of a version: "flotilla name history" lists them`)

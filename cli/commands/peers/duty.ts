@@ -6,7 +6,7 @@ import { type Command, command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
-import { counted, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { counted, momentOf, printJson, printLine, printLines, tableOf } from '../../output.ts'
 
 interface DutyOptions extends CommonOptions {
   readonly peer: string
@@ -25,7 +25,7 @@ const duties: readonly { readonly name: string; readonly duty: MachineDuty; read
     duty: 'drained',
     describe: 'Move all pins of a peer to others; each copy stays until the new ones are complete',
     confirmation:
-      'is being drained: "flotilla status" shows how many pins are left on it. Pins that no other peer can take stay: "flotilla peers plan" counts them'
+      'is being drained: it is empty when "flotilla status" shows 0 under PINNED. Pins that no other peer can take stay: "flotilla peers plan" counts them'
   },
   {
     name: 'maintenance',
@@ -58,7 +58,7 @@ export const dutyCommands: readonly Command[] = duties.map(({ name, duty, descri
       const id = await memberNamed(client, peer)
       await client.setDuty(id, duty, { forMs })
       if (options.json) printJson({ peer: id, duty })
-      else printLine(`${peer} ${confirmation}`)
+      else printLine(`${peer} ${confirmation}${forMs === undefined ? '' : `, until ${momentOf(Date.now() + forMs)}`}`)
     }
   })
 )

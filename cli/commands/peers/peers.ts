@@ -1,8 +1,9 @@
 /** `flotilla peers`: lists members, makes invitations, and removes members. */
 
+import { existsSync } from 'node:fs'
 import type { InviteOptions } from '../../../src/api.ts'
 import type { FlotillaClient } from '../../../src/client.ts'
-import { isFault } from '../../../src/errors.ts'
+import { invalid, isFault } from '../../../src/errors.ts'
 import { formatInvitation, reachable } from '../../../src/json/invitation-line.ts'
 import { invitationJson } from '../../../src/json/invitations.ts'
 import { peerInfoJson } from '../../../src/json/peers.ts'
@@ -71,7 +72,9 @@ const addCommand = command({
       ...(time !== undefined && { forMs: parseValidity('--for', time) }),
       ...(peer !== undefined && { peer: parsePeerId(peer) })
     }
-    const { config } = await loadConfig(configFileOf(peerFolder()))
+    const file = configFileOf(peerFolder())
+    if (!existsSync(file)) throw invalid(`${file} does not exist: run this on a member of the cluster, with its folder in FLOTILLA_PATH`)
+    const { config } = await loadConfig(file)
     await using client = connect(options)
     const made = await inviteOrWarn(client, asked, { isNeeded: config.flotilla.admission === 'invitation' })
     const [info, { clusterId }] = [await client.id(), await client.overview()]

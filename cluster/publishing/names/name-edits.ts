@@ -70,7 +70,7 @@ export function withSettings(
   if (domains.length > domainsMax) throw refused(`a name has at most ${domainsMax} domains`)
   for (const domain of added) {
     const other = names.byDomain(domain)
-    if (other) throw refused(`the domain ${domain} belongs to the name ${other.label}: remove it there first`)
+    if (other) throw refused(`the domain ${domain} belongs to the name ${other.label}: use that name, or remove the domain there first`)
   }
   const { keep = name.keep, replicationMin = name.replicationMin, replicationMax = name.replicationMax } = edit
   const ttlMs = edit.ttlMs === undefined ? name.ttlMs : Math.round(edit.ttlMs)
