@@ -9,6 +9,7 @@ import { ClusterError, invalid, isFault, messageOf } from '../src/errors.ts'
 import { withoutLogin } from '../src/secret.ts'
 import { endOfOptions, escapeArguments, optionsIn, unescapeText, unescapeValues, withWaitValue, withWholeSizes } from './arguments.ts'
 import type { Command } from './command.ts'
+import { environment } from './config/environment.ts'
 import type { CommonOptions } from './connection.ts'
 import { namesOf } from './declarations.ts'
 import { Failed, noteLine, printJson } from './output.ts'
@@ -200,7 +201,7 @@ function lazy<Usage extends string>(command: Usage, describe: string, load: () =
 
 function report(error: unknown, { isJson, isUsageError }: { isJson: boolean; isUsageError: boolean }): void {
   const isLoginMissing = isFault(error, 'unauthorized') && !error.fault.isKnown
-  const hasToken = Boolean(process.env.FLOTILLA_TOKEN || process.env.FLOTILLA_TOKEN_FILE)
+  const hasToken = ['FLOTILLA_TOKEN', 'FLOTILLA_TOKEN_FILE'].some(name => environment()[name])
   const login = hasToken ? 'ask the operator for a current token' : 'set FLOTILLA_BASIC_AUTH=user:password to log in, or FLOTILLA_TOKEN'
   const message = `${messageOf(error)}${isLoginMissing ? `: ${login}` : ''}`
   if (isJson) {
