@@ -191,7 +191,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   tasks.supervise('balance', stop => upkeep.balancer.run(stop), clock)
   tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.episodes.worker, pins.changes.worker, ...publishing.workers)
   if (notices) tasks.supervise('notices', stop => notices.run(stop), clock)
-  tasks.spawn(clock, upkeep.expiry, pins.trash.worker, tracked.worker, ...takedown.workers)
+  tasks.spawn(clock, upkeep.expiry, copies.failover.worker, pins.trash.worker, tracked.worker, ...takedown.workers)
 
   const owned = opened.move()
   const lists = new ListLimiter({ clock, log })

@@ -23,6 +23,8 @@ export const problemTitles: Readonly<Record<ProblemCode, string>> = {
   'peers-not-connected': 'Peers cannot reach each other',
   'peers-relayed': 'Peers are connected only through a relay',
   'kubo-unreachable': 'A Kubo does not answer',
+  'kubo-blocked': 'A garbage collection keeps a Kubo from pinning',
+  'kubo-cannot-pin': 'A Kubo fails to store pins',
   'kubo-full': 'A Kubo is full',
   'kubo-nearly-full': 'A Kubo is nearly full',
   'kubo-shared': 'Peers share a Kubo, so their copies count as one',

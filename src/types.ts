@@ -200,6 +200,8 @@ export const problemCodes = [
   'peers-not-connected',
   'peers-relayed',
   'kubo-unreachable',
+  'kubo-blocked',
+  'kubo-cannot-pin',
   'kubo-full',
   'kubo-nearly-full',
   'kubo-shared',

@@ -1,7 +1,9 @@
 /** Decides whether a pin has enough copies. Every pin needs at least one, and members that share a Kubo count as one copy. */
 import type { WaitLevel } from '../../src/api.ts'
 import { ClusterError } from '../../src/errors.ts'
-import type { PeerId, Pin, PinProgress } from '../../src/types.ts'
+import type { CopyProgress, PeerId, Pin, PinProgress } from '../../src/types.ts'
+import { reasons, type Unavailability } from '../health/availability.ts'
+import { isFaultOfKubo } from '../kubo/kubo-faults.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Copy } from './copy.ts'
 
@@ -12,45 +14,96 @@ export interface KnownPeer {
   readonly ipfsId: string | null
   readonly ipfsAddresses: readonly string[]
   readonly isAlive: boolean
+  /** Why it cannot take a copy now. Absent if it can. */
+  readonly unavailable?: Unavailability | undefined
+}
+
+export interface CopyCount {
+  readonly progress: PinProgress
+  /** The holders that cannot get their copies now, each with its {@link faultOf}. */
+  readonly faults: ReadonlyMap<PeerId, string>
+  /** Whether the wanted copies cannot be made without those holders. */
+  readonly isStuck: boolean
+  /** The only wanted copy is held up by a garbage collection. If no other member can take it, the call waits, as it would at a single Kubo. */
+  readonly awaitsCollection: boolean
 }
 
 /**
- * Counts the copies of a pin. A pin on every peer needs a copy on each reachable peer, and at least one: a peer that is down gets its copy
- * when it is back. If the caller itself has asked for fewer copies, these are enough.
+ * Counts the copies of a pin. Beyond the minimum that was asked for, only those of available members are wanted: the others catch up later.
  *
- * @throws ClusterError `pin_failed` if too few peers are left that could still pin it
+ * @param copies may also have those of former holders, which do not count
+ * @throws ClusterError `pin_failed` if too many holders have failed for a reason that lies in the content
  */
-export function progressOf(pin: Pin, holders: readonly KnownPeer[], copies: ReadonlyMap<PeerId, Copy>, waitFor: WaitLevel): PinProgress {
+export function countCopies(pin: Pin, holders: readonly KnownPeer[], copies: ReadonlyMap<PeerId, Copy>, waitFor: WaitLevel): CopyCount {
   const isEverywhere = pin.allocations.length === 0
-  const reachable = holders.filter(({ id, isAlive }) => isAlive && copies.get(id)?.status !== 'cluster_error')
-  const required = isEverywhere
-    ? Math.min(countKubos(reachable), waitFor === 'min' && pin.replicationMin > 0 ? pin.replicationMin : Number.POSITIVE_INFINITY)
-    : waitFor === 'all'
-      ? Math.max(pin.replicationMin, countKubos(holders))
-      : pin.replicationMin
-  const wanted = Math.max(1, required)
-  // Count only the current holders. `copies` may also have former ones.
-  const held = holders.flatMap(peer => {
-    const copy = copies.get(peer.id)
-    return copy ? [{ peer, copy }] : []
-  })
-  const pinned = countKubos(held.filter(({ copy }) => copy.status === 'pinned').map(({ peer }) => peer))
-  const failed = held.filter(({ copy }) => copy.status === 'pin_error')
-  if (failed.length > 0 && pinned < wanted) {
-    const isFailed = new Set(failed.map(({ peer }) => peer.id))
-    const left = countKubos(reachable.filter(({ id }) => !isFailed.has(id)))
-    if (left < wanted) throw new ClusterError({ code: 'pin_failed', peers: [...isFailed] }, failed[0]?.copy.error ?? 'pin failed')
+  const statusOf = ({ id }: KnownPeer) => copies.get(id)?.status
+  const faults = new Map<PeerId, string>()
+  for (const peer of holders) {
+    const fault = faultOf(peer, copies.get(peer.id))
+    if (fault !== undefined) faults.set(peer.id, fault)
   }
-  const fetched = held.flatMap(({ copy: { progress } }) => (progress ? [progress] : []))
+  const working = holders.filter(({ id }) => !faults.has(id))
+  const awaited = working.filter(peer => statusOf(peer) === 'pinned' || isAwaited(peer, statusOf(peer), { isEverywhere }))
+  const minimum = Math.max(1, isEverywhere ? Math.min(pin.replicationMin, countKubos(holders)) : pin.replicationMin)
+  const wanted = waitFor === 'all' || (isEverywhere && pin.replicationMin < 1) ? Math.max(minimum, countKubos(awaited)) : minimum
+  const pinned = countKubos(holders.filter(peer => statusOf(peer) === 'pinned'))
+
+  const failed = working.filter(peer => statusOf(peer) === 'pin_error')
+  const [firstFailed] = failed
+  const isShort = countKubos(working.filter(peer => !failed.includes(peer))) < wanted
+  if (isShort && firstFailed !== undefined)
+    throw new ClusterError({ code: 'pin_failed', peers: failed.map(({ id }) => id) }, copies.get(firstFailed.id)?.error ?? 'pin failed')
+  const awaitsCollection = wanted === 1 && holders.some(({ unavailable }) => unavailable === reasons.kuboBlocked)
+  return {
+    progress: { ...fetchesOf(holders, copies), pinned, wanted, done: pinned >= wanted },
+    faults,
+    isStuck: isShort && faults.size > 0,
+    awaitsCollection
+  }
+}
+
+/** Why a holder cannot get its copy now, as a clause that names it. `undefined` if it has the copy, or may still get it. */
+export function faultOf({ id, name, unavailable }: KnownPeer, copy: Copy | undefined): string | undefined {
+  if (copy?.status === 'pinned') return undefined
+  if (copy?.status === 'pin_error' && isFaultOfKubo(copy.error)) return `${name || id} cannot store it (${copy.error})`
+  if (!unavailable?.isSick) return undefined
+  // A blocked Kubo still confirms a pin that it has, and a collection waits for the pins that have begun.
+  if (unavailable === reasons.kuboBlocked && (copy === undefined || copy.progress?.nodes)) return undefined
+  return `${name || id} ${unavailable.text}`
+}
+
+/** Whether a call waits for a copy that its minimum does not need. */
+function isAwaited({ unavailable }: KnownPeer, status: Copy['status'] | undefined, { isEverywhere }: { isEverywhere: boolean }): boolean {
+  if (isEverywhere && status === 'cluster_error') return false
+  // A member that has just started has not reported its space yet, which is no sign of a fault.
+  return unavailable === undefined || unavailable === reasons.spaceUnknown
+}
+
+function fetchesOf(holders: readonly KnownPeer[], copies: ReadonlyMap<PeerId, Copy>): Pick<PinProgress, 'nodes' | 'bytes' | 'copies'> {
+  const shown = holders.flatMap((peer): CopyProgress[] => {
+    const { id, name, unavailable } = peer
+    const copy = copies.get(id)
+    const reason = unavailable === undefined || copy?.status === 'pinned' ? '' : `it ${unavailable.text}`
+    if (copy) return [{ peer: id, peerName: name, status: copy.status, error: copy.error || reason, progress: copy.progress }]
+    // A call that does not wait for a member may end before that has answered, and must still say why.
+    return unavailable?.isSick ? [{ peer: id, peerName: name, status: 'cluster_error', error: reason, progress: null }] : []
+  })
+  const fetched = shown.flatMap(({ progress }) => progress ?? [])
   return {
     // Peers fetch the same nodes, so the highest number is the progress of the pin.
     nodes: Math.max(0, ...fetched.map(({ nodes }) => nodes)),
     bytes: fetched.reduce<number | null>((most, { bytes }) => (bytes === null ? most : Math.max(most ?? 0, bytes)), null),
-    pinned,
-    wanted,
-    done: pinned >= wanted,
-    copies: held.map(({ peer: { id, name }, copy: { status, error, progress } }) => ({ peer: id, peerName: name, status, error, progress }))
+    copies: shown
   }
+}
+
+/** The error for a pin that is {@link CopyCount.isStuck}. */
+export function holdersAreSick({ cid }: Pin, { progress: { wanted }, faults }: CopyCount): ClusterError {
+  const need = `${cid} needs ${wanted} ${wanted === 1 ? 'copy' : 'copies'}`
+  return new ClusterError(
+    { code: 'pin_failed', peers: [...faults.keys()] },
+    `${need}, but ${[...faults.values()].join(', and ')}: "flotilla health" says what to do`
+  )
 }
 
 function countKubos(peers: readonly KnownPeer[]): number {

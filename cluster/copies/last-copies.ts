@@ -17,8 +17,8 @@ export interface LastCopiesParts {
   readonly verifier: Pick<CopyVerifier, 'find'>
   /** The members that stay. */
   readonly others: () => readonly PeerId[]
-  /** Whether `peer`, which does not answer, had no copy of the pin when it last reported. */
-  readonly wasWithout: (peer: PeerId, cid: Cid) => boolean
+  /** Whether `peer`, which does not answer, may have a copy of the pin. */
+  readonly mayHave: (peer: PeerId, pin: Pin) => boolean
 }
 
 export interface LastCopies {
@@ -51,7 +51,7 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
     const findings = await parts.verifier.find(peer, atRisk, { signal: options.signal })
     isKnown &&= findings !== undefined
     // The peer need not be a holder: it may still have a copy that the new holders have not fetched yet.
-    const last = atRisk.filter((pin, at) => (findings ? findings[at] !== 'no' : holds(peer, pin) && !parts.wasWithout(peer, pin.cid)))
+    const last = atRisk.filter((pin, at) => (findings ? findings[at] !== 'no' : parts.mayHave(peer, pin)))
     count += last.length
     named.push(...last.slice(0, namedMax - named.length).map(({ cid }) => cid))
   }

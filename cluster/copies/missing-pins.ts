@@ -4,8 +4,9 @@
  */
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Recent } from '../../src/runtime/recent.ts'
-import type { Cid, PeerId } from '../../src/types.ts'
+import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { LastReport } from '../health/monitor.ts'
+import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 
@@ -20,6 +21,8 @@ export interface MissingPinsParts {
 }
 
 const intervalMs = 3_000
+/** A missing pin is in the report after two checks, whose timers may be late. */
+export const reportedWithinMs = 2 * intervalMs + 1_000
 /** Pins in a report. Those that no peer has are the oldest, and come first. */
 const reportedMax = 100
 /** Operations that are checked for a report. Many may be for pins that Kubo already has. */
@@ -32,6 +35,8 @@ export class MissingPins {
   readonly #parts: MissingPinsParts
   /** When each recent pin was added, on the monotonic clock. */
   readonly #added = new Recent<Cid, number>(addedMax)
+  /** The peers that have recently stopped being holders of each pin. */
+  readonly #replaced = new Recent<Cid, readonly PeerId[]>(addedMax)
   #own: readonly Cid[] = []
 
   constructor(parts: MissingPinsParts) {
@@ -47,7 +52,10 @@ export class MissingPins {
     const { pinset, clock } = this.#parts
     using _added = pinset.onChange(changes => {
       const nowMs = clock.monotonicMs()
-      for (const { cid, before, after } of changes) if (before === undefined && after) this.#added.set(cid, nowMs)
+      for (const { cid, before, after } of changes) {
+        if (before === undefined && after) this.#added.set(cid, nowMs)
+        if (before && after) this.#rememberReplaced(before, after)
+      }
     })
     for (let last: readonly Cid[] = []; ; ) {
       // Report a pin only if it was missing at two checks. Most new pins are fetched before that.
@@ -64,6 +72,17 @@ export class MissingPins {
     if (last === undefined) return false
     const reportedMs = this.#parts.clock.monotonicMs() - last.ageMs
     return last.report.missing?.includes(cid) === true || (this.#added.get(cid) ?? 0) > reportedMs + reportGapMs
+  }
+
+  /** Whether `peer`, which does not answer, may have a copy. It may have been replaced as a holder right after it had received an upload. */
+  mayHave(peer: PeerId, pin: Pin): boolean {
+    const wasHolder = holds(peer, pin) || this.#replaced.get(pin.cid)?.includes(peer) === true
+    return wasHolder && !this.wasWithout(peer, pin.cid)
+  }
+
+  #rememberReplaced({ cid, allocations }: Pin, after: Pin): void {
+    const replaced = allocations.filter(peer => !holds(peer, after))
+    if (replaced.length > 0) this.#replaced.set(cid, [...new Set([...(this.#replaced.get(cid) ?? []), ...replaced])])
   }
 
   async #check(): Promise<readonly Cid[]> {

@@ -9,8 +9,8 @@ import { Wakeup } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin, PinProgress } from '../../src/types.ts'
 import { holds, isUnderReplicated } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { type Copy, fingerprint, notStarted } from './copy.ts'
-import { type KnownPeer, kubosOf, progressOf, tooFewHolders } from './enough-copies.ts'
+import { type Copy, fingerprint, notStarted, operationStatuses } from './copy.ts'
+import { type CopyCount, countCopies, holdersAreSick, type KnownPeer, kubosOf, tooFewHolders } from './enough-copies.ts'
 import type { CopiesView } from './view.ts'
 
 export interface WaitParts {
@@ -23,6 +23,11 @@ export interface WaitParts {
   readonly requireState: () => void
   /** Resolves when this peer has applied all that any peer has acknowledged. */
   readonly readBarrier: (options: Abortable) => Promise<void>
+  /** See `upkeep/failover.ts`. */
+  readonly failover: {
+    hasJustChanged(cid: Cid): boolean
+    replace(pin: Pin, faults: ReadonlyMap<PeerId, string>, options: Abortable): Promise<boolean>
+  }
 }
 
 export interface WaitOptions extends FollowOptions {
@@ -36,14 +41,18 @@ const progressMs = 500
 const quietPollMs = 2_000
 /** The wait fails if the pin has had too few holders for this long. If other members can take it, they get it within seconds. */
 const underReplicatedMs = 10_000
+/** The wait fails if sick holders have kept it from its minimum for this long. A broken connection is restored sooner. */
+const stuckMs = 3_000
 const ended = new Error('the wait has ended')
 
 export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOptions = {}): AsyncIterable<PinProgress> {
-  const { pinset, view, clock, members, requireState } = parts
+  const { pinset, view, clock, members, requireState, failover } = parts
   const { until = 'min', isBlind: ignoresProgress = false, signal } = options
   requireState()
   using limit = new Limit([signal])
   const copies = new Map<PeerId, Copy>()
+  /** The holders that were seen without their copies. */
+  const unfinished = new Set<PeerId>()
   const changed = new Wakeup()
   const wake = () => changed.wake()
   /** Resolves when the caller has consumed the latest progress. */
@@ -59,7 +68,8 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
       const isChanged = fingerprint(copy) !== known
       known = fingerprint(copy)
       // The fingerprint of a stalled fetch stays the same, but its error says for how long.
-      if (isChanged || !ignoresProgress) copies.set(peer, copy)
+      copies.set(peer, copy)
+      if (operationStatuses.has(copy.status)) unfinished.add(peer)
       if (isChanged) {
         wake()
         // If this was the last change that the caller needs, no other call is made.
@@ -72,11 +82,25 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
   // A poll fails only when it is aborted: the view turns every other error into a status.
   const startPoll = (peer: PeerId, pin: Pin) => poll(peer, pin).catch(() => {})
 
+  let isRequested = false
+  /** The holders that this wait has replaced. The pin does not return to them. */
+  let replaced: CopyCount['faults'] = new Map()
+  const replaceSickHolders = async (pin: Pin, { faults }: CopyCount): Promise<boolean> => {
+    // Merely watching an older pin must not move the copy of a member that is down for a moment.
+    const movable = [...faults].filter(([peer]) => isRequested || unfinished.has(peer))
+    if (movable.length === 0 || pin.allocations.length === 0 || options.isOneEnough) return false
+    const unfit = new Map([...replaced, ...movable])
+    const isMoved = await failover.replace(pin, unfit, { signal })
+    if (isMoved) replaced = unfit
+    return isMoved
+  }
+
   using _agreed = pinset.watch(cid, wake)
   using _timer = clock.every(progressMs, wake)
   signal?.addEventListener('abort', wake)
   const polls = new Map<PeerId, Promise<void>>()
   let underReplicatedSinceMs: number | undefined
+  let stuckSinceMs: number | undefined
   let mayLag = true
   try {
     for (;;) {
@@ -99,9 +123,13 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
       underReplicatedSinceMs = isUnderReplicated(pin, kubosOf(all)) ? (underReplicatedSinceMs ?? nowMs) : undefined
       if (nowMs - (underReplicatedSinceMs ?? nowMs) >= underReplicatedMs) throw tooFewHolders(pin, all)
       for (const { id } of holders) if (!polls.has(id)) polls.set(id, startPoll(id, pin))
-      const progress = progressOf(options.isOneEnough ? { ...pin, replicationMin: 1 } : pin, holders, copies, until)
-      yield progress
-      if (progress.done) return
+      isRequested ||= failover.hasJustChanged(cid)
+      const count = countCopies(options.isOneEnough ? { ...pin, replicationMin: 1 } : pin, holders, copies, until)
+      if ((count.isStuck || until === 'all') && (await replaceSickHolders(pin, count))) continue
+      stuckSinceMs = count.isStuck && !count.awaitsCollection ? (stuckSinceMs ?? nowMs) : undefined
+      if (nowMs - (stuckSinceMs ?? nowMs) >= stuckMs) throw holdersAreSick(pin, count)
+      yield count.progress
+      if (count.progress.done) return
       consumed.resolve()
       consumed = Promise.withResolvers()
       await woken

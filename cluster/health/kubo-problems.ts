@@ -2,8 +2,11 @@
 import { kuboShortcoming } from '../../src/kubo/versions.ts'
 import { isLoopback } from '../../src/text/address.ts'
 import type { PeerHealth, PeerId } from '../../src/types.ts'
+import { isLoginRefusal } from '../kubo/kubo-faults.ts'
+import { reasons, type Unavailability } from './availability.ts'
 import { namedPeersMax, namesOf } from './names.ts'
 import { type DetectedProblem, detected, ofPeer, type PeerCheck, type ReportOf } from './problem.ts'
+import { kuboStateOf, type Report } from './report.ts'
 
 type Peers = readonly Pick<PeerHealth, 'id' | 'name' | 'kuboError'>[]
 
@@ -20,6 +23,32 @@ export function unfitKubo({ isAlone }: { readonly isAlone: boolean }): PeerCheck
     }
     return problems
   }
+}
+
+export const failingKubo: PeerCheck = ({ id, name, kuboError }, report) => {
+  // A Kubo that is down or full has a problem of its own.
+  if (!isReported(reasons.kuboFailing, report) || kuboError !== '' || isReported(reasons.full, report)) return []
+  const { kuboPinError: error = '' } = report
+  const remedy = isLoginRefusal(error)
+    ? 'Allow /api/v0/pin for the secret of this peer (API.Authorizations)'
+    : 'Check its disk, and then restart that Kubo: after one failed write, its database refuses all others until then'
+  return detected('kubo-cannot-pin', ofPeer(id, 'act'), `${name} ${reasons.kuboFailing.text}: ${error.replace(/\.$/, '')}`, remedy)
+}
+
+export const blockedKubo: PeerCheck = ({ id, name }, report) => {
+  if (!isReported(reasons.kuboBlocked, report)) return []
+  return detected(
+    'kubo-blocked',
+    ofPeer(id, 'mending'),
+    `${name} ${reasons.kuboBlocked.text}, so it makes no new copies`,
+    'It catches up afterwards',
+    'If this lasts, "ipfs diag cmds" on that Kubo shows the commands that hold up the collection'
+  )
+}
+
+/** Whether a report shows this reason why its peer takes no new copies. */
+export function isReported(reason: Unavailability, report: Report | undefined): boolean {
+  return reason.applies({ isAlive: true, ...kuboStateOf(report) })
 }
 
 /** Copies with blocks that Kubo has but cannot read. It does not fetch such blocks again, so the operator has to act. */

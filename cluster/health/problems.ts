@@ -5,13 +5,14 @@ import { formatDuration } from '../../src/text/codec.ts'
 import { formatSize } from '../../src/text/size.ts'
 import type { BackupStatus, BalanceStatus, MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
+import { reasons } from './availability.ts'
 import { backupProblems } from './backup-problems.ts'
 import { stuckIndex } from './block-index.ts'
 import { connectivityProblems } from './connectivity-problems.ts'
 import { etcdProblems } from './etcd-problems.ts'
 import { unfindableKubo } from './findability-problems.ts'
 import { adviceForHeld } from './held-space.ts'
-import { refusedScrub, unconnectedKubos, unfitKubo, unreadablePins } from './kubo-problems.ts'
+import { blockedKubo, failingKubo, isReported, refusedScrub, unconnectedKubos, unfitKubo, unreadablePins } from './kubo-problems.ts'
 import type { LastReport } from './monitor.ts'
 import { namedPeersMax, namesOf } from './names.ts'
 import { type DetectedProblem, detected, detectedIn, ofPeer, type PeerCheck, type ReportOf, upperFirst } from './problem.ts'
@@ -81,6 +82,8 @@ export function problemsOf(observed: Observed, peers: Peers): readonly DetectedP
     ...etcdProblems(answering, reportOf),
     ...unreachablePeers(peers, observed, leader?.restoring),
     ...unreachableKubos(peers, observed, leader?.restoring),
+    ...each(answering, failingKubo),
+    ...each(answering, blockedKubo),
     ...each(answering, unreadablePins),
     ...each(answering, unfinishedTakedown),
     ...each(peers, failedPins),
@@ -191,10 +194,12 @@ function unreachablePeers(peers: Peers, observed: Observed, restoring: Report['r
 }
 
 function unreachableKubos(peers: Peers, observed: Observed, restoring: Report['restoring']): DetectedProblem[] {
-  const remedy = 'Start it, or correct ipfs_connector.ipfshttp.node_multiaddress in service.json'
   return peers.flatMap(({ id, name, kuboError }) => {
     if (kuboError === '') return []
     const { urgency, figures, advice } = repinningOf(id, observed, restoring)
+    const remedy = isReported(reasons.loginRefused, observed.known(id)?.report)
+      ? 'Set flotilla.kubo_authorization in service.json to a secret from API.Authorizations of that Kubo'
+      : 'Start it, or correct ipfs_connector.ipfshttp.node_multiaddress in service.json'
     // A Kubo does not start by itself, and there may be no other peer that can take its pins.
     const attributes = ofPeer(id, urgency === 'mending' ? 'act' : urgency, figures)
     return [detected('kubo-unreachable', attributes, `${name}: pins wait, because ${lowerFirst(kuboError)}`, remedy, ...advice)]
@@ -226,14 +231,14 @@ function repinningOf(peer: PeerId, { dutyOf, awayMs }: Observed, restoring: Repo
 }
 
 /** Pins that Kubo could not fetch, and whether it is full. Also for unreachable peers, as of their last report. */
-const failedPins: PeerCheck = ({ id, name, failed, freeBytes }, report) => {
+const failedPins: PeerCheck = ({ id, name, failed, role }, report) => {
   const problems: DetectedProblem[] = []
   if (failed > 0) {
     const what = `${name}: ${failed} ${failed === 1 ? 'pin' : 'pins'} failed and will be tried again`
     const advice = ['"flotilla status --filter error" says which and why', '"flotilla pin recover <cid>" retries now']
     problems.push(detected('pins-failed', ofPeer(id, 'mending', { pins: failed }), what, ...advice))
   }
-  if (freeBytes === 0) problems.push(fullKubo({ id, name }, report))
+  if (role !== 'unreachable' && isReported(reasons.full, report)) problems.push(fullKubo({ id, name }, report))
   return problems
 }
 

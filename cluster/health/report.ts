@@ -6,6 +6,7 @@ import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { keeperKinds } from '../../src/content/deny.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
+import type { MemberState } from './availability.ts'
 import { sentRows } from './sent-notifications.ts'
 
 /** See `mass-removals.ts`, whose file has the same format. */
@@ -139,6 +140,10 @@ const shape = z.object({
   tags: z.record(z.string(), z.string()).optional(),
   /** Milliseconds since its Kubo stopped answering. Absent if it answers. */
   kuboGoneMs: z.number().optional(),
+  /** Its Kubo answers, but has been unable to begin a pin for seconds. */
+  isKuboBlocked: z.boolean().optional(),
+  /** See `Tracker.kuboPinError`. */
+  kuboPinError: z.string().optional(),
   /** For each member that it cannot reach: the id, for how many milliseconds, and whether it has had a report from it since starting. */
   away: z.array(z.tuple([z.string(), z.number(), z.boolean()])).optional(),
   /** Members that it reaches only through a relay, each with that relay. */
@@ -205,6 +210,19 @@ const shape = z.object({
 })
 
 export type Report = z.infer<typeof shape>
+
+/** What a report says about whether the Kubo of its peer can take a copy. */
+export function kuboStateOf(
+  report: Pick<Report, 'freeBytes' | 'kuboError' | 'kuboGoneMs' | 'isKuboBlocked' | 'kuboPinError'> | undefined
+): Pick<MemberState, 'freeBytes' | 'kuboOutage' | 'isKuboBlocked' | 'kuboPinError'> {
+  return {
+    freeBytes: report?.freeBytes ?? null,
+    // Without `kuboGoneMs` the error is that of the poll for free space, and pins may still work.
+    kuboOutage: report?.kuboGoneMs === undefined ? undefined : report.kuboError,
+    isKuboBlocked: report?.isKuboBlocked,
+    kuboPinError: report?.kuboPinError
+  }
+}
 
 export function encodeReport(report: Report): Uint8Array {
   return encode(report)

@@ -86,6 +86,8 @@ const quietly = '&fast-provide-root=false'
 const emptyCid = 'bafkqaaa'
 /** While the pin lock is free, Kubo answers the probe within milliseconds. */
 const lockProbeMs = 1_000
+/** A Kubo that needs longer to name its id counts as frozen. Calls on other members wait for it until then. */
+const heartbeatTimeoutMs = 4_000
 /** Created once: capturing a stack takes longer than the rest of the list. */
 const listTooLong = new Error('the list is too long')
 
@@ -376,7 +378,7 @@ export class Kubo implements AsyncDisposable {
 
   /** @throws ClusterError `kubo_unreachable`, `kubo_error` */
   async id({ signal }: Abortable = {}): Promise<KuboIdentity> {
-    const { ID, Addresses } = await this.#transport.json('id', schemas.id, { ms: 5_000, signal })
+    const { ID, Addresses } = await this.#transport.json('id', schemas.id, { ms: heartbeatTimeoutMs, signal })
     return { id: ID, addresses: Addresses ?? [], error: '' }
   }
 

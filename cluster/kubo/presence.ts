@@ -1,12 +1,13 @@
 /**
  * The failure detector for this peer's Kubo: notices if it stops answering, answers again, or was replaced by another one. Kubo is probed
- * every few seconds, and more often while it is down.
+ * every few seconds, and more often while it is down or a pin makes no progress.
  */
 
 import { messageOf } from '../../src/errors.ts'
-import type { Clock } from '../../src/runtime/clock.ts'
+import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import type { Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { Wakeup } from '../../src/runtime/worker.ts'
 import type { Kubo } from './kubo.ts'
 
 export interface PresenceParts {
@@ -19,13 +20,15 @@ export interface PresenceParts {
   readonly onBack: (options: { readonly wasAway: boolean }) => void
 }
 
-/** Time between two checks while Kubo does not answer. */
+/** Time between two checks while Kubo does not answer, or is suspected. */
 const probeMs = 1_000
 /** Time between two checks while it answers. */
 const heartbeatMs = 5_000
 
 export class Presence {
   readonly #parts: PresenceParts
+  readonly #suspicion = new Wakeup()
+  #checkedMs = 0
   #error = ''
   #goneSinceMs = 0
   /** Kubo's peer id, once it is known. */
@@ -57,8 +60,14 @@ export class Presence {
         stop.throwIfAborted()
         this.lost(messageOf(error))
       }
-      await clock.sleep(heartbeatMs, { signal: stop })
+      this.#checkedMs = clock.monotonicMs()
+      await sleepUnlessWoken(clock, heartbeatMs, { woken: this.#suspicion.reset(), signal: stop })
     }
+  }
+
+  /** Call it repeatedly while a call to Kubo makes no progress. A frozen Kubo keeps its connections open, so only a heartbeat detects it. */
+  suspect(): void {
+    if (this.#parts.clock.monotonicMs() - this.#checkedMs >= probeMs) this.#suspicion.wake()
   }
 
   /** Call it if Kubo has not answered a call. */

@@ -14,23 +14,25 @@ import { type WaitOptions, waitForCopies } from '../copies/wait.ts'
 import { Feed } from '../feed/feed.ts'
 import type { Events } from '../health/events.ts'
 import type { Owners } from '../pins/owners.ts'
+import type { Pins } from '../pins/pins.ts'
 import { holds } from '../placement/allocator.ts'
 import { GarbageCollector } from '../repositories/garbage-collector.ts'
 import { GcSessions } from '../repositories/gc-sessions.ts'
 import { Repositories } from '../repositories/repositories.ts'
 import { PinFinder } from '../state/pin-finder.ts'
 import { SearchIndex } from '../state/search-index.ts'
+import { Failover } from '../upkeep/failover.ts'
 import type { Core } from './core.ts'
 import type { PeersParts } from './peers.ts'
 
 export type CopiesParts = ReturnType<typeof buildCopies>
 
 export function buildCopies(
-  { self, clock, opened, network: rpc, state, pinset, agreed, ipfs, tasks, later }: Core,
-  { roster }: PeersParts,
-  { owners }: { readonly owners: Pick<Owners, 'ownersOf'> }
+  { self, clock, opened, network: rpc, state, pinset, agreed, ipfs, tasks, later, monitor, emit, log }: Core,
+  { roster, candidates }: PeersParts,
+  { owners, pins }: { readonly owners: Pick<Owners, 'ownersOf'>; readonly pins: Pick<Pins, 'setHolders'> }
 ) {
-  const { consensus, members, requireState } = agreed
+  const { consensus, members, requireState, isLeader } = agreed
   const { kubo, tracker, desired, records, verifier, isLost } = ipfs
   const view = new CopiesView({ rpc, clock })
   const reader = { self, pinset, view, clock, members: () => roster.peers, requireState }
@@ -39,7 +41,8 @@ export function buildCopies(
   const index = new SearchIndex({ pinset })
   const finder = new PinFinder({ state, pinset, index })
   const readBarrier = (options: Abortable) => consensus.readBarrier(options)
-  const waitParts = { ...reader, readBarrier }
+  const failover = new Failover({ ...reader, pins, candidates, lastReport: peer => monitor.of(peer), isLeader, emit, log })
+  const waitParts = { ...reader, readBarrier, failover }
   const collection = new GarbageCollector({ kubo, tracker, pinset, statuses, isLost, isOurs: pin => holds(self, pin), readBarrier })
   const repositories = new Repositories({ rpc, kubo, collection, runs: new GcSessions({ collection, clock, tasks }), members })
   return {
@@ -48,6 +51,7 @@ export function buildCopies(
     view,
     statuses,
     recovery,
+    failover,
     table: new PinTable({
       ...reader,
       finder,
@@ -71,6 +75,7 @@ export function buildCopies(
       ipfs.restored.start()
       recovery.start()
       repositories.start()
+      ipfs.subscriptions.use(failover.start())
       ipfs.subscriptions.use(index.start())
       ipfs.subscriptions.use(finder.start())
     }

@@ -58,7 +58,7 @@ export function ownReport(
   const removals = massRemovals.reportSection
   const blockIndex = blocks.index.reportSection
   const stray = strayError()
-  const { kuboGoneMs, fetching } = tracker
+  const { fetching } = tracker
   const counted = agreed.isLeader() ? shortPins.own : undefined
   const restoring = repinner.reportSection
   const { pinning, queued, failed, unpinning, pinned, held } = tracker.counts()
@@ -68,9 +68,7 @@ export function ownReport(
     features: [...features],
     ...(marks.since !== undefined && { marksSince: marks.since }),
     wallMs: clock.wallMs(),
-    kuboError: tracker.kuboError || informer.identity.error,
     ...(invitesOnly && { invitesOnly }),
-    ...(kuboGoneMs !== null && { kuboGoneMs }),
     away: absences.own,
     ...(network.relayed.length > 0 && { relayed: network.relayed.map(([peer, relay]) => [peer, relay]) }),
     ...(restoring && { restoring }),

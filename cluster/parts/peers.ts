@@ -30,6 +30,7 @@ export function buildPeers(core: Core, { neighbours, onLeft }: { neighbours: Nei
       isConnected,
       monitor,
       informer,
+      tracker,
       leavingHere: () => removal.leaving,
       absences,
       dutyOf: peer => duties.of(peer),
@@ -77,7 +78,7 @@ export function buildPeers(core: Core, { neighbours, onLeft }: { neighbours: Nei
       const gone = roster.leaving
       // An unreachable peer is not fetching anything.
       const others = () => members().filter(id => id !== peer && !gone.has(id) && (options.copies !== 'minimum' || roster.isAlive(id)))
-      return lastCopiesOf(peer, { pinset, verifier, others, wasWithout: (gone, cid) => missing.wasWithout(gone, cid) }, options)
+      return lastCopiesOf(peer, { pinset, verifier, others, mayHave: (gone, pin) => missing.mayHave(gone, pin) }, options)
     },
     isConnected,
     onLeavingChange: () => later.parts.reporter.schedule(),

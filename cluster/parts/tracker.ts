@@ -63,6 +63,7 @@ export function buildTracker(
         emit,
         // Otherwise the others would show the last pins as unfinished until the next report.
         onIdle: onChange,
+        onKuboChange: onChange,
         clock,
         log
       },

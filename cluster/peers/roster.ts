@@ -4,10 +4,12 @@ import type { MachineDuty, PeerId } from '../../src/types.ts'
 import type { ClusterMember } from '../consensus/consensus.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import type { Absences } from '../health/absences.ts'
+import { type MemberState, unavailabilityOf } from '../health/availability.ts'
 import type { Informer } from '../health/informer.ts'
 import type { Monitor } from '../health/monitor.ts'
-import type { Report } from '../health/report.ts'
+import { kuboStateOf, type Report } from '../health/report.ts'
 import type { Candidate } from '../placement/allocator.ts'
+import type { Tracker } from '../tracker/tracker-api.ts'
 
 export interface RosterParts {
   readonly self: PeerId
@@ -18,6 +20,7 @@ export interface RosterParts {
   readonly isConnected: (peer: PeerId) => boolean
   readonly monitor: Pick<Monitor, 'of'>
   readonly informer: Pick<Informer, 'identity' | 'freeBytes'>
+  readonly tracker: Pick<Tracker, 'kuboError' | 'kuboGoneMs' | 'isKuboBlocked' | 'kuboPinError'>
   /** Peers that this one is removing from the cluster. */
   readonly leavingHere: () => readonly PeerId[]
   readonly absences: Pick<Absences, 'of'>
@@ -38,7 +41,10 @@ export interface RosterSettings {
 const defaultTags: Readonly<Record<string, string>> = { group: 'default' }
 
 /** The part of a report that is needed for each pin. The whole report would cost more. */
-type Summary = Pick<Report, 'name' | 'ipfsId' | 'ipfsAddresses' | 'freeBytes' | 'tags'>
+type Summary = Pick<
+  Report,
+  'name' | 'ipfsId' | 'ipfsAddresses' | 'freeBytes' | 'tags' | 'kuboError' | 'kuboGoneMs' | 'isKuboBlocked' | 'kuboPinError'
+>
 
 export class Roster {
   readonly #parts: RosterParts
@@ -55,17 +61,23 @@ export class Roster {
 
   get ownSummary(): Summary {
     const { name, informer } = this.#parts
+    const { kuboError, kuboGoneMs, isKuboBlocked, kuboPinError } = this.#parts.tracker
     return {
       name,
       ipfsId: informer.identity.id,
       ipfsAddresses: [...informer.identity.addresses],
       freeBytes: informer.freeBytes,
-      tags: this.#settings.tags
+      tags: this.#settings.tags,
+      kuboError: kuboError || informer.identity.error,
+      ...(kuboGoneMs !== null && { kuboGoneMs }),
+      ...(isKuboBlocked && { isKuboBlocked }),
+      ...(kuboPinError && { kuboPinError })
     }
   }
 
   /** The members, as statuses show them. */
   get peers(): readonly KnownPeer[] {
+    const leaving = this.leaving
     return this.#parts.members().map(({ id, name }) => {
       const summary = this.#summaryOf(id)
       return {
@@ -73,7 +85,8 @@ export class Roster {
         name: name || (summary?.name ?? ''),
         ipfsId: summary?.ipfsId ?? null,
         ipfsAddresses: summary?.ipfsAddresses ?? [],
-        isAlive: this.isAlive(id)
+        isAlive: this.isAlive(id),
+        unavailable: unavailabilityOf(this.#stateOf(id, summary, leaving))
       }
     })
   }
@@ -82,20 +95,16 @@ export class Roster {
   get candidates(): readonly Candidate[] {
     const leaving = this.leaving
     const { spreadOver, lostAfterMs } = this.#settings
-    return this.ids.map(id => {
+    return this.#parts.members().map(({ id, name }) => {
       const summary = this.#summaryOf(id)
       const tags = summary?.tags ?? defaultTags
-      const duty = this.#parts.dutyOf(id)
       return {
         id,
-        isAlive: this.isAlive(id),
-        freeBytes: summary?.freeBytes ?? null,
+        name,
+        ...this.#stateOf(id, summary, leaving),
         kuboId: summary?.ipfsId ?? null,
-        isLeaving: leaving.has(id),
-        isCordoned: duty !== 'full',
-        isDraining: duty === 'drained',
-        isLost: duty !== 'maintenance' && this.#parts.absences.of(id) > lostAfterMs,
-        location: spreadOver.map(name => tags[name] ?? null)
+        isLost: this.#parts.dutyOf(id) !== 'maintenance' && this.#parts.absences.of(id) > lostAfterMs,
+        location: spreadOver.map(tag => tags[tag] ?? null)
       }
     })
   }
@@ -115,6 +124,21 @@ export class Roster {
   /** The cluster time: the latest time that a majority of the time sources has reached. `null` if it is unknown. */
   agreedTimeMs(): number | null {
     return timeOfMajority(this.#parts.timeSources().map(id => this.#timeAt(id)))
+  }
+
+  #stateOf(peer: PeerId, summary: Summary | undefined, leaving: ReadonlySet<string>): MemberState {
+    const duty = this.#parts.dutyOf(peer)
+    const { freeBytes, kuboOutage, isKuboBlocked, kuboPinError } = kuboStateOf(summary)
+    return {
+      isAlive: this.isAlive(peer),
+      freeBytes,
+      kuboOutage,
+      isKuboBlocked,
+      kuboPinError,
+      isLeaving: leaving.has(peer),
+      isCordoned: duty !== 'full',
+      isDraining: duty === 'drained'
+    }
   }
 
   #summaryOf(peer: PeerId): Summary | undefined {

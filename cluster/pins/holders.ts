@@ -48,8 +48,12 @@ function chosen(
     current,
     isUnchanged: false,
     preferred: current,
-    // Also use peers whose free space is still unknown, so that a cluster can be filled right after its start.
-    candidates: candidates.map(candidate => ({ ...candidate, freeBytes: candidate.freeBytes ?? 1 }))
+    // Also use peers whose free space is unknown or whose Kubo is down, so that a cluster can be filled right after its start. With one
+    // byte they rank behind all that can take the pin now.
+    candidates: candidates.map(({ kuboOutage, ...candidate }) => ({
+      ...candidate,
+      freeBytes: kuboOutage === undefined ? (candidate.freeBytes ?? 1) : 1
+    }))
   })
   if (holders.length > 0) return holders
   throw new ClusterError(

@@ -15,21 +15,14 @@
 import { hash } from 'node:crypto'
 import { ClusterError } from '../../src/errors.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
+import { type MemberState, unavailabilityOf } from '../health/availability.ts'
 
-export interface Candidate {
+export interface Candidate extends MemberState {
   readonly id: PeerId
-  /** This peer is connected to it. */
-  readonly isAlive: boolean
-  /** Bytes that its Kubo may still take. `null` if its Kubo did not say: then it keeps its pins and gets no new ones. */
-  readonly freeBytes: number | null
+  /** For messages. A member without a name is shown by its id. */
+  readonly name?: string
   /** Peer id of its Kubo. Members with the same Kubo count as one copy. If it is unknown, the member counts as having its own Kubo. */
   readonly kuboId?: string | null
-  /** It is being removed from the cluster: its pins go to other peers, and it gets no new ones. */
-  readonly isLeaving?: boolean
-  /** It keeps its pins and gets no new ones. */
-  readonly isCordoned?: boolean
-  /** Its pins go to other peers as far as these have free space, and it gets no new ones. */
-  readonly isDraining?: boolean
   /** It has been away for too long, so its copies no longer count. */
   readonly isLost?: boolean
   /**
@@ -64,9 +57,10 @@ export function allocate(placement: Placement): PeerId[] {
   // Keep the current holders, except those that are no longer members.
   if (placement.isUnchanged && distinct(running, byId).length >= min) return placement.current.filter(id => byId.has(id))
   const order = ranking(placement, byId)
-  const free = [...byId.values()].filter(hasSpace).map(({ id }) => id)
-  const others = free.filter(id => !running.includes(id)).toSorted(order)
-  const chosen = spread([running.toSorted(order), ...preferenceGroups(others, placement)], { count: max, byId })
+  const others = [...byId.keys()].filter(id => !running.includes(id)).toSorted(order)
+  const available = others.filter(id => canTake(byId.get(id)))
+  const lastResort = others.filter(id => isLastResort(byId.get(id)))
+  const chosen = spread([running.toSorted(order), ...preferenceGroups(available, placement), lastResort], { count: max, byId })
   if (chosen.length < min) {
     throw new ClusterError(
       { code: 'not_enough_peers', wanted: min, available: chosen.length },
@@ -88,7 +82,7 @@ export function moveTo(
   { replicationMax, candidates }: Pick<Placement, 'replicationMax' | 'candidates'>
 ): readonly PeerId[] {
   const byId = remainingById(candidates)
-  const available = wanted.filter(id => holders.includes(id) || hasSpace(byId.get(id)))
+  const available = wanted.filter(id => holders.includes(id) || canTake(byId.get(id)))
   // Holders that are reachable are kept in preference to those that are down.
   const isReachable = (id: PeerId) => isEligible(byId.get(id)) && byId.get(id)?.isAlive === true
   const others = holders.filter(id => !available.includes(id)).toSorted((a, b) => Number(isReachable(b)) - Number(isReachable(a)))
@@ -121,7 +115,7 @@ export function relocate(placement: Omit<Placement, 'isUnchanged'>, { isFilling 
   const kept = distinct(eligible, byId).length >= min ? members.filter(id => !byId.get(id)?.isDraining) : eligible
   if (kept.length === current.length && distinct(kept, byId).length >= (isFilling ? wanted : min)) return current
   const others = [...byId.keys()].filter(id => !members.includes(id)).toSorted(ranking(placement, byId))
-  const available = others.filter(id => hasSpace(byId.get(id)))
+  const available = others.filter(id => canTake(byId.get(id)))
   const copies = spread([kept, ...preferenceGroups(available, placement)], { count: Math.max(wanted, kept.length), byId })
   const holders = [...copies, ...kept.filter(id => !copies.includes(id))].slice(0, Math.max(wanted, kept.length))
   // If no other peer can replace them now, the current holders stay.
@@ -129,6 +123,29 @@ export function relocate(placement: Omit<Placement, 'isUnchanged'>, { isFilling 
   // A pin needs at least one holder, even if that one is full or down: it takes the pin once it can.
   if (holders.length === 0) holders.push(...[...others.filter(id => byId.get(id)?.isAlive), ...others].slice(0, 1))
   return isSame(holders, current) ? current : holders.toSorted()
+}
+
+/**
+ * Replaces the holders among `unfit` by members that can take the pin now. Those for which there is no replacement stay.
+ *
+ * @returns the holders, sorted, or `undefined` if nothing changes
+ */
+export function replaceHolders(
+  { cid, allocations, replicationMax }: Pick<Pin, 'cid' | 'allocations' | 'replicationMax'>,
+  unfit: readonly PeerId[],
+  candidates: readonly Candidate[]
+): readonly PeerId[] | undefined {
+  // A pin with a holder too many is being moved by a balance, which undoes its own failed moves.
+  if (allocations.length > replicationMax) return undefined
+  const byId = remainingById(candidates)
+  const kept = allocations.filter(id => !unfit.includes(id))
+  const replaced = allocations.filter(id => unfit.includes(id))
+  const usedKubos = new Set([...allocations, ...unfit].map(id => byId.get(id)?.kuboId ?? id))
+  const available = candidates.filter(candidate => canTake(candidate) && !usedKubos.has(candidate.kuboId ?? candidate.id))
+  const ranked = available.map(({ id }) => id).toSorted(ranking({ cid, preferred: [] }, byId))
+  const chosen = spread([kept, ranked], { count: allocations.length, byId })
+  const added = chosen.filter(id => !kept.includes(id)).slice(0, replaced.length)
+  return added.length === 0 ? undefined : [...kept, ...added, ...replaced.slice(added.length)].toSorted()
 }
 
 /** Whether `peer` is a holder of `pin`. A meta-pin has no content, and so no holders. */
@@ -168,18 +185,24 @@ export function asPresent(candidate: Candidate): Candidate {
   return isLost || isDraining ? { ...candidate, isLost: false, isDraining: false, isCordoned: true } : candidate
 }
 
-/** Whether the peer may get new pins, if it has free space. */
-export function canTake(candidate: Candidate): boolean {
+/** Whether the peer may get new pins now. */
+export function canTake(candidate: Candidate | undefined): boolean {
+  return candidate !== undefined && !candidate.isLost && unavailabilityOf(candidate) === undefined
+}
+
+/** Whether operators let the peer have new pins, and it answers. Its Kubo may be full or sick. */
+export function isInService(candidate: Candidate): boolean {
   return candidate.isAlive && !candidate.isLeaving && !candidate.isCordoned && isEligible(candidate)
+}
+
+/** A garbage collection ends by itself, and a failed write may not recur. Neither is a reason to refuse a pin, or to give it fewer holders. */
+function isLastResort(candidate: Candidate | undefined): boolean {
+  return candidate !== undefined && !canTake(candidate) && canTake({ ...candidate, isKuboBlocked: false, kuboPinError: undefined })
 }
 
 /** Whether the copies of this peer count. */
 function isEligible(candidate: Candidate | undefined): boolean {
   return candidate !== undefined && !candidate.isDraining && !candidate.isLost
-}
-
-function hasSpace(candidate: Candidate | undefined): boolean {
-  return candidate !== undefined && canTake(candidate) && (candidate.freeBytes ?? 0) > 0
 }
 
 /**
@@ -279,22 +302,16 @@ function score(cid: Cid, peer: PeerId, freeBytes: number | null): number {
 function exclusions({ candidates }: Placement): string {
   const lines = candidates.flatMap(candidate => {
     const reason = exclusionOf(candidate, candidates)
-    return reason === undefined ? [] : [`${candidate.id} ${reason}`]
+    return reason === undefined ? [] : [`${candidate.name || candidate.id} ${reason}`]
   })
   return lines.length === 0 ? `The cluster has ${candidates.length} peers.` : `Left out: ${lines.join(', ')}.`
 }
 
 /** Why a peer gets no new pins, or `undefined` if it may get some. */
-export function exclusionOf(
-  { id, isAlive, freeBytes, kuboId, isLeaving, isDraining, isCordoned }: Candidate,
-  all: readonly Candidate[]
-): string | undefined {
-  if (isLeaving) return 'is leaving'
-  if (isDraining) return 'is being drained'
-  if (isCordoned) return 'is cordoned'
-  if (!isAlive) return 'does not answer'
-  if (freeBytes === null) return 'does not know the free space of its Kubo'
-  if (freeBytes <= 0) return 'is full'
+export function exclusionOf(candidate: Candidate, all: readonly Candidate[]): string | undefined {
+  const { id, kuboId } = candidate
+  const unavailable = unavailabilityOf(candidate)
+  if (unavailable !== undefined) return unavailable.text
   const sharing = kuboId == null ? undefined : all.find(other => other.id < id && other.kuboId === kuboId)
   return sharing && `has the same Kubo as ${sharing.id}`
 }

@@ -8,7 +8,7 @@
 import { isPlacedByHand, requestsOf } from '../../src/pin-requests.ts'
 import type { PeerId, Pin, UnmovedPins } from '../../src/types.ts'
 import type { Disk, Move } from '../state/balance.ts'
-import { type Candidate, canTake, keepsSpread } from './allocator.ts'
+import { type Candidate, isInService, keepsSpread } from './allocator.ts'
 
 export interface BalanceRules {
   readonly candidates: readonly Candidate[]
@@ -131,7 +131,7 @@ export class Leveller {
 
   #mayReplace({ allocations }: Pin, { from, to }: Pick<Move, 'from' | 'to'>): boolean {
     const taker = this.#byId.get(to)
-    if (taker === undefined || !canTake(taker) || allocations.some(id => sharesKubo(this.#byId.get(id), taker))) return false
+    if (taker === undefined || !isInService(taker) || allocations.some(id => sharesKubo(this.#byId.get(id), taker))) return false
     return keepsSpread(allocations, { from, to }, this.#byId)
   }
 }

@@ -9,6 +9,7 @@ import { deadline } from '../../src/runtime/lifetime.ts'
 import { formatSize } from '../../src/text/size.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
+import { diskFullPrefix } from '../kubo/kubo-faults.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import type { Attempt } from './executor.ts'
 import { isRunning, type Operation } from './operation.ts'
@@ -22,6 +23,10 @@ export interface FetchMonitorParts {
   readonly onNoSpace?: (cid: Cid, bytes: number) => Promise<boolean>
   /** Called four times a second while pins run. */
   readonly onTick?: () => void
+  /** Called at each tick for each pin that has made no progress for a second. */
+  readonly onSilence?: () => void
+  /** Called if Kubo has become unable to pin, or able again. */
+  readonly onKuboChange?: () => void
   readonly clock: Clock
 }
 
@@ -50,6 +55,9 @@ const timeSliceMs = 10_000
 /** Concurrent provider lookups. Each queries dozens of nodes. */
 const lookupsMax = 2
 const lookupTimeoutMs = 20_000
+const silenceMs = 1_000
+/** Probes in a row that must find the pin lock taken before other peers are told. A single one may only have met a slow disk. */
+const blockedProbesMin = 2
 
 export class FetchMonitor {
   readonly #parts: FetchMonitorParts
@@ -59,13 +67,18 @@ export class FetchMonitor {
   readonly #offered = new WeakSet<Attempt>()
   #ticker: Disposable | null = null
   #lookups = 0
-  /** Whether a garbage collection blocked all pins when Kubo was last probed. */
-  #isBlocked = false
+  /** How many probes in a row have found that a garbage collection blocks all pins. */
+  #blockedProbes = 0
   #probedMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: FetchMonitorParts, queue: Queue) {
     this.#parts = parts
     this.#queue = queue
+  }
+
+  /** See `Tracker.isKuboBlocked`. */
+  get isKuboBlocked(): boolean {
+    return this.#blockedProbes >= blockedProbesMin
   }
 
   /** Bytes that running pins still have to fetch, as far as their size is known. */
@@ -87,10 +100,7 @@ export class FetchMonitor {
     return {
       [Symbol.dispose]: () => {
         this.#attempts.delete(attempt)
-        if (this.#attempts.size > 0) return
-        this.#ticker?.[Symbol.dispose]()
-        this.#ticker = null
-        this.#isBlocked = false
+        this.#stopTickerIfIdle()
       }
     }
   }
@@ -122,20 +132,30 @@ export class FetchMonitor {
     attempt.signal.throwIfAborted()
   }
 
+  /** A blocked Kubo is probed also after its pins have gone to other peers, because it gets no new ones until a probe succeeds. */
+  #stopTickerIfIdle(): void {
+    if (this.#attempts.size > 0 || this.isKuboBlocked) return
+    this.#ticker?.[Symbol.dispose]()
+    this.#ticker = null
+    this.#blockedProbes = 0
+  }
+
   #tick(): void {
     const queue = this.#queue
     const nowMs = this.#parts.clock.monotonicMs()
+    if (this.#blockedProbes > 0 && nowMs > this.#probedMs) void this.#probeForCollection()
     // Searching for a slot takes as long as this loop, so it is not repeated once it has failed.
     let mayFindSlot = true
     for (const attempt of this.#attempts) {
       const { cid, state, progress, size, isLarge, providersAfterMs } = attempt.operation()
       if (!isRunning(state)) continue
       // A pin that has read a node may be what the garbage collection waits for.
-      const isBlocked = this.#isBlocked && !progress?.nodes
+      const isBlocked = this.#blockedProbes > 0 && !progress?.nodes
       if (isBlocked || state.isBlocked) attempt.report({ type: 'blocked', isBlocked })
       const idleMs = isBlocked ? 0 : nowMs - state.progressMs
       const ageMs = nowMs - state.startedMs
-      if ((this.#isBlocked || idleMs >= pauseMs) && nowMs - this.#probedMs >= pauseMs) void this.#probeForCollection()
+      if (idleMs >= silenceMs) this.#parts.onSilence?.()
+      if (idleMs >= pauseMs && nowMs - this.#probedMs >= pauseMs) void this.#probeForCollection()
       const lane = queue.laneOf(cid)
       if (lane === undefined || lane === 'quick') continue
       const isStalled = idleMs >= (progress?.nodes ? pauseMs : firstBlockMs)
@@ -162,8 +182,12 @@ export class FetchMonitor {
 
   async #probeForCollection(): Promise<void> {
     this.#probedMs = Number.POSITIVE_INFINITY
-    this.#isBlocked = await this.#parts.kubo.isHoldingPins()
+    const isLocked = await this.#parts.kubo.isHoldingPins()
+    const wasBlocked = this.isKuboBlocked
+    this.#blockedProbes = isLocked ? this.#blockedProbes + 1 : 0
     this.#probedMs = this.#parts.clock.monotonicMs()
+    if (this.isKuboBlocked !== wasBlocked) this.#parts.onKuboChange?.()
+    this.#stopTickerIfIdle()
   }
 
   /** Aborts the pin that has been stalled longest, if it has used up its time slice. @returns whether there was one */
@@ -205,7 +229,7 @@ export class FetchMonitor {
     const isTaken = await this.#parts.onNoSpace?.(attempt.operation().cid, missing ?? 0).catch(() => false)
     if (isTaken || diskBytes === null) return
     const need = missing === undefined ? '' : `, and this pin needs ${formatSize(missing)} more`
-    const reason = `the disk of its Kubo has ${formatSize(diskBytes)} left${need}: make room there, or add a peer`
+    const reason = `${diskFullPrefix}${formatSize(diskBytes)} left${need}: make room there, or add a peer`
     attempt.abort(new ClusterError({ code: 'refused' }, reason))
   }
 

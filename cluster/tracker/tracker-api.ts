@@ -134,4 +134,8 @@ export interface Tracker extends AsyncDisposable {
   readonly kuboError: string
   /** Milliseconds since Kubo stopped answering. `null` if it answers. */
   readonly kuboGoneMs: number | null
+  /** Whether Kubo answers, but has been unable to begin a pin for seconds, because a garbage collection has its pin lock or waits for it. */
+  readonly isKuboBlocked: boolean
+  /** A recent error that would fail any pin, such as a failed write, unless Kubo has made a pin or was restarted since. */
+  readonly kuboPinError: string | undefined
 }

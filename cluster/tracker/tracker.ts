@@ -8,6 +8,7 @@ import { type Abortable, Limit, logFailures, Tasks } from '../../src/runtime/lif
 import type { Log } from '../../src/runtime/log.ts'
 import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
+import { failsEveryPin } from '../kubo/kubo-faults.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import { PinNames } from '../kubo/pin-names.ts'
 import { Presence } from '../kubo/presence.ts'
@@ -58,6 +59,8 @@ const confirmMs = 3_000
 const renewalMs = 30_000
 /** Time for running pins to end before a suspension preempts them. */
 const graceMs = 1_000
+/** A Kubo whose failed pins have gone to other peers gets new ones again after this time, because only a pin shows that it has recovered. */
+const pinErrorMs = 60_000
 const noHolds: NonNullable<TrackerParts['holds']> = { async *held() {}, isHeld: async () => false }
 
 export class KuboTracker implements Tracker {
@@ -74,6 +77,8 @@ export class KuboTracker implements Tracker {
   readonly #scheduler: Scheduler
   readonly #ownership: Ownership
   #isStarted = false
+  /** The last failure for {@link kuboPinError}, with the value of {@link arrived} at that time. */
+  #pinFailure: { readonly cid: Cid; readonly reason: string; readonly atMs: number; readonly arrived: number } | undefined
   /** When Kubo last came back from an outage, on the monotonic clock. It may have lost pins meanwhile. */
   #kuboBackMs = Number.NEGATIVE_INFINITY
 
@@ -92,7 +97,10 @@ export class KuboTracker implements Tracker {
     this.#presence = new Presence({
       ...parts,
       tasks,
-      onGone: () => queue.pause(),
+      onGone: () => {
+        queue.pause()
+        parts.onKuboChange?.()
+      },
       onBack: ({ wasAway }) => this.#onKuboBack(queue, wasAway)
     })
 
@@ -121,7 +129,8 @@ export class KuboTracker implements Tracker {
     // The scheduler has the executor perform the operations.
     const names = new PinNames({ ...parts, isUnpinning: cid => this.#scheduler.operations.get(cid)?.pin === null })
     const isSpare = async (cid: Cid, options: Abortable) => (await parts.isSpare(cid, options)) && !this.#ownership.isProtected(cid)
-    const monitor = new FetchMonitor({ ...parts, onTick: () => this.#prefetcher?.lookAhead() }, queue)
+    const onSilence = () => this.#presence.suspect()
+    const monitor = new FetchMonitor({ ...parts, onSilence, onTick: () => this.#prefetcher?.lookAhead() }, queue)
     const prefetcher =
       parts.prefetchSources &&
       new Prefetcher({
@@ -142,12 +151,28 @@ export class KuboTracker implements Tracker {
     this.#prefetcher = prefetcher
     this.#executor = executor
     this.#monitor = monitor
-    this.#scheduler = new Scheduler({ ...parts, queue, executor, monitor, backlog: reconciler, tasks, onUnreachable }, settings)
+    const onPinFailed = (cid: Cid, reason: string) => this.#onPinFailed(cid, reason)
+    this.#scheduler = new Scheduler(
+      { ...parts, onPinFailed, queue, executor, monitor, backlog: reconciler, tasks, onUnreachable },
+      settings
+    )
     this.#ownership = new Ownership({ scheduler: this.#scheduler, executor, reconciler, records, names, signal: tasks.signal })
   }
 
   get kuboError(): string {
     return this.#presence.error
+  }
+
+  get isKuboBlocked(): boolean {
+    return this.#monitor.isKuboBlocked
+  }
+
+  get kuboPinError(): string | undefined {
+    if (this.#pinFailure === undefined) return undefined
+    const { cid, reason, atMs, arrived } = this.#pinFailure
+    if (this.arrived > arrived || this.#kuboBackMs > atMs) return undefined
+    const isStillFailed = this.#scheduler.operations.get(cid)?.error === reason
+    return isStillFailed || this.#parts.clock.monotonicMs() - atMs < pinErrorMs ? reason : undefined
   }
 
   get kuboGoneMs(): number | null {
@@ -385,8 +410,15 @@ export class KuboTracker implements Tracker {
     return this.#scheduler.operations.has(cid)
   }
 
+  #onPinFailed(cid: Cid, reason: string): void {
+    if (!failsEveryPin(reason)) return
+    this.#pinFailure = { cid, reason, atMs: this.#parts.clock.monotonicMs(), arrived: this.arrived }
+    this.#parts.onKuboChange?.()
+  }
+
   #onKuboBack(queue: Queue, wasAway: boolean): void {
     queue.resume()
+    this.#parts.onKuboChange?.()
     if (!wasAway) return
     this.#kuboBackMs = this.#parts.clock.monotonicMs()
     this.#reconciler.requestSweep()

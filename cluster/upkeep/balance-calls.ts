@@ -7,7 +7,7 @@ import type { BalancePlan, BalanceStatus, Cid, Collected, PeerId, Pin, Repositor
 import type { CopiesView } from '../copies/view.ts'
 import type { EmitEvent } from '../health/events.ts'
 import type { Report } from '../health/report.ts'
-import { type Candidate, canTake } from '../placement/allocator.ts'
+import { type Candidate, isInService } from '../placement/allocator.ts'
 import { type BalanceRules, forecast, garbageOn, Leveller, sharesKubo, surplusOf } from '../placement/balance.ts'
 import type { Disk } from '../state/balance.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -201,7 +201,7 @@ function exclusionOf(
 ): string | undefined {
   if (!candidate.isAlive) return 'does not answer'
   if (candidate.freeBytes === null) return 'does not reach its Kubo'
-  if (!canTake(candidate)) return 'is cordoned, drained, in maintenance or leaving'
-  const other = candidates.find(one => one !== candidate && sharesKubo(one, candidate) && (one.id < candidate.id || !canTake(one)))
+  if (!isInService(candidate)) return 'is cordoned, drained, in maintenance or leaving'
+  const other = candidates.find(one => one !== candidate && sharesKubo(one, candidate) && (one.id < candidate.id || !isInService(one)))
   return other && `has the same Kubo as ${nameOf(other.id)}`
 }

@@ -5,12 +5,14 @@
  * A move adds the new holder, and takes the old one off the pin only when the new copy is whole. If that fails, it takes the new one off.
  * The old holder then removes its copy as after a drain (`desired.ts`). Moves share the limits of repairs and drains, and wait for these.
  */
+
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { isPlacedByHand } from '../../src/pin-requests.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import type { BalanceState, Cid, PeerId, Pin } from '../../src/types.ts'
 import { fingerprint, notStarted } from '../copies/copy.ts'
 import type { CopiesView } from '../copies/view.ts'
+import { unavailabilityOf } from '../health/availability.ts'
 import type { Pins } from '../pins/pins.ts'
 import { isSettled, Leveller, withMoves } from '../placement/balance.ts'
 import { type AgreedBalance, type Move, movesMax } from '../state/balance.ts'
@@ -157,7 +159,9 @@ export class Balancer {
       if (member === undefined || member.isLeaving) return { reason: `${nameOf(peer)} has left the cluster`, ends: true }
       if (member.isLost) return { reason: `${nameOf(peer)} has been away for too long`, ends: true }
       if (member.isDraining) return { reason: `${nameOf(peer)} is being drained`, ends: true }
+      const unavailable = unavailabilityOf(member)
       if (!isSettled(member)) reason = `${nameOf(peer)} or its Kubo does not answer`
+      else if (unavailable?.isSick) reason = `${nameOf(peer)} ${unavailable.text}`
       else if (member.isCordoned) reason = `${nameOf(peer)} is cordoned or in maintenance`
     }
     return { reason, ends: false }

@@ -219,7 +219,7 @@ export class Repinner {
   #mayFill({ allocations, replicationMax, type }: Pin): boolean {
     if (type !== 'pin' || allocations.length >= replicationMax || (this.#stage !== 'filling' && this.#stage !== 'all') || !this.#isStable)
       return false
-    return this.#candidates.some(candidate => canTake(candidate) && !!candidate.freeBytes && !allocations.includes(candidate.id))
+    return this.#candidates.some(candidate => canTake(candidate) && !allocations.includes(candidate.id))
   }
 
   /** @returns whether all pins were dealt with */
@@ -337,6 +337,7 @@ export class Repinner {
 }
 
 /** The properties of a member that decide which pins it gets. If one changes, all pins are checked again. */
-function keyOf({ id, isLost, isDraining, isCordoned, isLeaving, freeBytes, kuboId }: Candidate): string {
-  return [id, kuboId, ...[isLost, isDraining, isCordoned, isLeaving, !!freeBytes].map(Number)].join(' ')
+function keyOf(candidate: Candidate): string {
+  const { id, isLost, isDraining, isLeaving, kuboId } = candidate
+  return [id, kuboId, ...[isLost, isDraining, isLeaving, canTake(candidate)].map(Number)].join(' ')
 }

@@ -14,7 +14,7 @@ import type { EmitEvent } from '../health/events.ts'
 import { namesOf } from '../health/names.ts'
 import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
 import type { Pins } from '../pins/pins.ts'
-import { asPresent, type Candidate, isUnderReplicated, relocate } from '../placement/allocator.ts'
+import { asPresent, type Candidate, canTake, isUnderReplicated, relocate } from '../placement/allocator.ts'
 
 export interface UpkeepParts {
   readonly pinset: PinSearchParts['pinset']
@@ -149,7 +149,7 @@ function membersKeyOf(candidates: readonly Candidate[]): string {
   return candidates.map(({ id, kuboId }) => `${id} ${candidates.findIndex(other => kuboId != null && other.kuboId === kuboId)}`).join()
 }
 
-/** A fingerprint of which members have free space for new pins. */
+/** A fingerprint of which members can take new pins. */
 function spaceKeyOf(candidates: readonly Candidate[]): string {
-  return candidates.map(({ isAlive, freeBytes }) => isAlive && !!freeBytes).join()
+  return candidates.map(canTake).join()
 }

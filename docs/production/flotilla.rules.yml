@@ -63,6 +63,16 @@ groups:
         annotations:
           summary: 'A Kubo does not answer{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKuboBlocked
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-blocked"}) > 120
+        annotations:
+          summary: 'A garbage collection keeps a Kubo from pinning{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKuboCannotPin
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-cannot-pin"}) > 120
+        annotations:
+          summary: 'A Kubo fails to store pins{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKuboFull
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-full"}) > 120
         annotations:
@@ -254,7 +264,7 @@ groups:
           summary: 'Notifications cannot be delivered{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaProblem
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|not-ready|no-leader|state-differs|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|peer-unreachable|peers-not-connected|peers-relayed|kubo-unreachable|kubo-full|kubo-nearly-full|kubo-shared|kubo-outdated|kubo-serves-no-blocks|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable|kubos-not-connected|kubos-relayed|disk-nearly-full|mass-removal|denied-content-kept|takedown-pending|name-expiring|name-taken-over|name-unresolved|name-without-content|name-behind-source|pins-failed|pins-lost|pins-unreadable|pins-lost-everywhere|pins-cannot-move|pins-not-imported|pin-checks-refused|too-few-peers-for-pins|ipfs-proxy-broken|gateway-broken|block-index-stuck|backups-stopped|backup-incomplete|unexpected-error|no-secret|two-secrets|other-cluster|tokens-unknown|notices-undelivered"}) > 120
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|not-ready|no-leader|state-differs|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|peer-unreachable|peers-not-connected|peers-relayed|kubo-unreachable|kubo-blocked|kubo-cannot-pin|kubo-full|kubo-nearly-full|kubo-shared|kubo-outdated|kubo-serves-no-blocks|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable|kubos-not-connected|kubos-relayed|disk-nearly-full|mass-removal|denied-content-kept|takedown-pending|name-expiring|name-taken-over|name-unresolved|name-without-content|name-behind-source|pins-failed|pins-lost|pins-unreadable|pins-lost-everywhere|pins-cannot-move|pins-not-imported|pin-checks-refused|too-few-peers-for-pins|ipfs-proxy-broken|gateway-broken|block-index-stuck|backups-stopped|backup-incomplete|unexpected-error|no-secret|two-secrets|other-cluster|tokens-unknown|notices-undelivered"}) > 120
         annotations:
           summary: 'There is a problem: {{ $labels.code }}{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'

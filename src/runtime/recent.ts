@@ -27,6 +27,11 @@ export class Recent<K, V extends NonNullable<unknown> | null> {
     this.#young.set(key, value)
   }
 
+  *values(): Iterable<V> {
+    for (const [key, value] of this.#old) if (!this.#young.has(key)) yield value
+    yield* this.#young.values()
+  }
+
   delete(key: K): void {
     this.#young.delete(key)
     this.#old.delete(key)

@@ -45,7 +45,10 @@ export const prefetched = {
   backlog: Array.from({ length: 60 }, (_, number) => file(`queued-${number}`, [raw(`queued-leaf-${number}`)]))
 } as const
 
-export const contents: readonly Block[] = [...files, ...smallFiles, ...Object.values(prefetched).flat()]
+/** Files that are first pinned while a member is sick. */
+export const lateFiles: readonly Block[] = Array.from({ length: 18 }, (_, number) => file(`late-${number}`, [raw(`late-leaf-${number}`)]))
+
+export const contents: readonly Block[] = [...files, ...smallFiles, ...lateFiles, ...Object.values(prefetched).flat()]
 const dags = new Map<Block, readonly Block[]>()
 export const blocksByCid: ReadonlyMap<string, Block> = new Map(contents.flatMap(blocksOf).map(block => [block.cid, block]))
 /** By {@link keyOf}. */

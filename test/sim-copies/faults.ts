@@ -163,7 +163,7 @@ const ofPeers: readonly Fault[] = ['kill peer', 'kill peer in a call', 'stop pee
 const ofContent: readonly Fault[] = ['lose block', 'move file', 'pin by hand', 'unpin by hand']
 
 /** @returns what sets the property back */
-function set<Target, Name extends keyof Target>(target: Target, name: Name, value: Target[Name]): () => void {
+export function set<Target, Name extends keyof Target>(target: Target, name: Name, value: Target[Name]): () => void {
   const before = target[name]
   target[name] = value
   return () => {

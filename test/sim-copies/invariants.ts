@@ -29,6 +29,7 @@ export type Invariant =
   | 'after the hold ends, the copies go'
   | 'a restore tells the truth about content'
   | 'every pin reaches its copies'
+  | 'a pin completes if enough members are healthy'
   | 'no unexpected error'
 
 /** A read barrier, and some calls. */

@@ -32,6 +32,8 @@ export class KuboServer {
   latencyMs = 2
   /** Share of the calls that fail: before the command, after it, or in the middle of its answer. */
   errorRate = 0
+  /** As with `API.Authorizations` that lacks the secret of the peer. */
+  refusesLogin = false
   readonly #parts: KuboServerParts
 
   constructor(parts: KuboServerParts) {
@@ -60,6 +62,10 @@ export class KuboServer {
     using _killed = whenAborted(life, onKilled)
     using _closed = connection.whenClosed(onClosed)
     await kubo.clock.sleep(random.between(1, this.latencyMs))
+    if (this.refusesLogin) {
+      connection.send(Buffer.from('Kubo RPC Access Denied'), 403)
+      return connection.end(null)
+    }
     const fault = random.chance(this.errorRate) ? random.pick(['before', 'during', 'after', 'reset']) : null
     const unknownError = () => new CommandError(random.pick(unknownErrors))
     const lines: unknown[] = []

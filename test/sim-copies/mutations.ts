@@ -381,6 +381,30 @@ export const mutations: readonly Mutation[] = [
     file: 'upkeep/balancer',
     line: "(await view.copy(move.to, pin, { signal })).status === 'pinned'",
     wrong: 'true'
+  },
+  {
+    name: 'waits-for-a-member-whose-kubo-is-down',
+    file: 'health/report',
+    line: 'report?.kuboGoneMs === undefined',
+    wrong: 'true'
+  },
+  {
+    name: 'waits-for-a-member-that-collects-garbage',
+    file: 'tracker/fetch-monitor',
+    line: 'this.#blockedProbes >= blockedProbesMin',
+    wrong: 'false'
+  },
+  {
+    name: 'fails-a-pin-for-one-full-disk',
+    file: 'copies/enough-copies',
+    line: 'isFaultOfKubo(copy.error)',
+    wrong: 'false'
+  },
+  {
+    name: 'leaves-a-new-pin-with-a-sick-holder',
+    file: 'upkeep/failover',
+    line: 'this.#sickBefore.has(id)',
+    wrong: 'false'
   }
 ]
 

@@ -6,6 +6,7 @@ import { type Run, runSeeds } from '../sim/runs.ts'
 import { loadWorld } from './load.ts'
 import { mutationNames } from './mutations.ts'
 import { calls, faults, trashCalls } from './plan.ts'
+import { sicknesses } from './sick-members.ts'
 
 const cleanSeeds = 30
 const seedsMax = 500
@@ -38,7 +39,7 @@ test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every k
     'balances that ended even'
   ]
   assert.deepEqual(
-    [...calls, ...trashCalls, ...faults, ...checks].filter(what => !happened.has(what)),
+    [...calls, ...trashCalls, ...faults, ...Object.keys(sicknesses), ...checks].filter(what => !happened.has(what)),
     []
   )
 })

@@ -21,6 +21,7 @@ import { replace, takeOverPlatform } from './platform.ts'
 import { runPrefetches } from './prefetches.ts'
 import { hostOf, hosts } from './replaced.ts'
 import { holdScripts, runScript } from './scripts.ts'
+import { runSickMembers } from './sick-members.ts'
 
 export interface Outcome extends Run {
   readonly failure: { readonly invariant: Invariant; readonly message: string } | null
@@ -241,6 +242,7 @@ export class World {
     const run = { clients, faults, converge: () => this.#converge(clients, faults) }
     if (plan.ending === 'prefetches') await runPrefetches(this, steps.fork(), run)
     if (plan.ending === 'balance') await runBalance(this, steps.fork(), run)
+    if (plan.ending === 'sick members') await runSickMembers(this, steps.fork(), run)
     if (plan.unpinDelayMs === 0) return
     await runScript(this, steps.fork(), holdScripts)
     await this.#converge(clients, faults)

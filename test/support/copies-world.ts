@@ -30,6 +30,9 @@ export function copy(status: LocalStatus['status'], error = ''): LocalStatus {
   return { ...plainCopy(status, 1, error), priorityPin: false }
 }
 
+/** For waits whose holders no other member can replace. */
+export const noFailover = { hasJustChanged: () => false, replace: async () => false }
+
 export class CopiesWorld {
   readonly clock = new ManualClock()
   readonly network = new MemoryNetwork()
@@ -161,7 +164,7 @@ export class CopiesPeer {
     const requireState = () => {
       if (!world.isReady) throw new ClusterError({ code: 'not_ready' }, 'joining')
     }
-    this.parts = { self, pinset, view: this.view, clock, members: () => world.members, requireState }
+    this.parts = { self, pinset, view: this.view, clock, members: () => world.members, requireState, failover: noFailover }
     this.statuses = new PinStatuses(this.parts)
   }
 

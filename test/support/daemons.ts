@@ -14,6 +14,8 @@ export interface Daemon {
   readonly client: FlotillaClient
   /** Multiaddress of the REST API. */
   readonly rest: string
+  /** URL of the IPFS proxy. */
+  readonly proxy: string
   /** URL of the pinning service. */
   readonly pinning: string
   /** Host and port of the metrics, if the test turns them on. */
@@ -76,6 +78,7 @@ export class Daemons implements AsyncDisposable {
       process: new DaemonProcess([...command, ...words], { env: { ...process.env, ...variables } }),
       client: new FlotillaClient({ address: at(number, 0) }),
       rest: at(number, 0),
+      proxy: `http://127.0.0.1:${this.#port + 10 * number + 1}`,
       pinning: `http://127.0.0.1:${this.#port + 10 * number + 3}`,
       gateway: `127.0.0.1:${this.#port + 10 * number + 4}`,
       metrics: `127.0.0.1:${this.#port + 10 * number + 8}`

@@ -12,6 +12,9 @@ export const runsFactor = wholeNumberIn('TEST_RUNS_FACTOR') ?? 1
 /** The number of pins that `test/e2e/unpin-delay.test.ts` removes and restores. */
 export const givenPins = wholeNumberIn('TEST_PINS')
 
+/** Whether durations are asserted, and tables are run whole. */
+export const isLongRun = process.env.TEST_TIMED === '1'
+
 let isSeedPrinted = false
 
 /** The seed for a random test. It is printed, so that a failure can be repeated. */
@@ -32,8 +35,8 @@ export function seededRandom(): () => number {
 /** Asserts a duration that the docs promise, but only in the long run, which has the machine to itself. The gate prints it. */
 export function checkDuration(what: string, { tookMs, limitMs }: { readonly tookMs: number; readonly limitMs: number }): void {
   const message = `${what} took ${Math.round(tookMs)} ms; the long run allows ${limitMs} ms`
-  if (process.env.TEST_TIMED === '1') assert.ok(tookMs < limitMs, message)
-  else console.log(message)
+  console.log(message)
+  if (isLongRun) assert.ok(tookMs < limitMs, message)
 }
 
 /** Runs `work`, and gives its duration to {@link checkDuration}. */

@@ -9,7 +9,7 @@ import { CopyVerifier } from '../../cluster/copies/verify.ts'
 import { PeerRemoval } from '../../cluster/peers/removal.ts'
 import { ExportImport } from '../../cluster/pins/export-import.ts'
 import { Pins } from '../../cluster/pins/pins.ts'
-import type { Candidate } from '../../cluster/placement/allocator.ts'
+import { type Candidate, holds } from '../../cluster/placement/allocator.ts'
 import { Upkeep } from '../../cluster/upkeep/upkeep.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
@@ -132,7 +132,11 @@ export class Members implements AsyncDisposable {
       pinset,
       lastCopies: (member, options) => {
         const others = () => members().filter(other => other !== member)
-        return lastCopiesOf(member, { pinset, verifier, others, wasWithout: (_peer, cid) => this.without.has(cid) }, options)
+        return lastCopiesOf(
+          member,
+          { pinset, verifier, others, mayHave: (peer, pin) => holds(peer, pin) && !this.without.has(pin.cid) },
+          options
+        )
       },
       isConnected: member => rpc.isConnected(member),
       onLeavingChange: () => {},

@@ -250,6 +250,9 @@ export class PlacementWorld implements Disposable {
         isConnected,
         monitor,
         informer,
+        get tracker() {
+          return tracker
+        },
         leavingHere: () => [],
         absences,
         dutyOf: peer => duties.of(peer),

@@ -8,11 +8,11 @@ import { promisify } from 'node:util'
 
 const run = promisify(execFile)
 
-/** A file system in memory of 150 MiB, until the test ends; `undefined`, with the test skipped, if this machine lets nobody make one. */
-export async function smallDisk(context: TestContext): Promise<string | undefined> {
+/** A file system in memory, until the test ends; `undefined`, with the test skipped, if this machine lets nobody make one. */
+export async function smallDisk(context: TestContext, { mebibytes = 150 } = {}): Promise<string | undefined> {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-small-disk-'))
   try {
-    await run('mount', ['-t', 'tmpfs', '-o', 'size=150m', 'tmpfs', folder])
+    await run('mount', ['-t', 'tmpfs', '-o', `size=${mebibytes}m`, 'tmpfs', folder])
     context.after(async () => {
       await run('umount', [folder])
       await rmdir(folder)

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Copy } from '../../../cluster/copies/copy.ts'
-import { type KnownPeer, progressOf } from '../../../cluster/copies/enough-copies.ts'
+import { countCopies, type KnownPeer } from '../../../cluster/copies/enough-copies.ts'
 import { waitForCopies } from '../../../cluster/copies/wait.ts'
+import { unavailabilityOf } from '../../../cluster/health/availability.ts'
 import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
 import type { FollowOptions, WaitLevel } from '../../../src/api.ts'
 import { isFault } from '../../../src/errors.ts'
@@ -15,7 +16,15 @@ import { until } from '../../support/until.ts'
 
 const cid = inline('status')
 const [self, second, third] = ['peer-1', 'peer-2', 'peer-3'] as [PeerId, PeerId, PeerId]
-const known = (id: PeerId, isAlive = true): KnownPeer => ({ id, name: id, ipfsId: null, ipfsAddresses: [], isAlive })
+const known = (id: PeerId, isAlive = true): KnownPeer => ({
+  id,
+  name: id,
+  ipfsId: null,
+  ipfsAddresses: [],
+  isAlive,
+  unavailable: unavailabilityOf({ isAlive, freeBytes: 1 })
+})
+const progressOf = (...args: Parameters<typeof countCopies>) => countCopies(...args).progress
 const agreed = (changes: Partial<Pin> = {}): Pin => {
   return {
     ...examplePin,

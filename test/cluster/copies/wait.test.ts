@@ -8,6 +8,7 @@ import { notPinned } from '../../../cluster/pins/request-edits.ts'
 import type { ClusterApi } from '../../../src/api.ts'
 import { requestsOf, withRequests } from '../../../src/pin-requests.ts'
 import type { PeerId, Pin } from '../../../src/types.ts'
+import { noFailover } from '../../support/copies-world.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { peerId } from '../../support/newcomer.ts'
 import { examplePin } from '../../support/pins.ts'
@@ -31,6 +32,7 @@ test('a wait ends even if a peer answers at the moment of its end', { timeout: 5
     clock: new ManualClock(),
     members: () => [first, second].map(id => ({ id, name: id, ipfsId: id, ipfsAddresses: [], isAlive: true })),
     requireState: () => {},
+    failover: noFailover,
     readBarrier: async () => {}
   }
   const seen: number[] = []
@@ -58,6 +60,7 @@ test('a caller waits for the copies of its own request, not for those that anoth
       clock: new ManualClock(),
       members: () => [first, second].map(id => ({ id, name: id, ipfsId: id, ipfsAddresses: [], isAlive: true })),
       requireState: () => {},
+      failover: noFailover,
       readBarrier: async () => {}
     }
     const wantedBy = async (prefix?: string) => {
@@ -82,6 +85,7 @@ test('a wait finds a pin that another peer has just acknowledged, as behind a lo
     clock: new ManualClock(),
     members: () => [{ id: first, name: first, ipfsId: first, ipfsAddresses: [], isAlive: true }],
     requireState: () => {},
+    failover: noFailover,
     readBarrier: async () => {
       barriers++
       applied = pin

@@ -1,0 +1,56 @@
+/** The one rule for whether a member can take a copy now. Placement, calls that wait for copies, and `health` all use it. */
+import { isLoginRefusal } from '../kubo/kubo-faults.ts'
+
+/** What the rule needs to know of a member. */
+export interface MemberState {
+  /** This peer is connected to it. */
+  readonly isAlive: boolean
+  /** Bytes that its Kubo may still take. `null` if its Kubo did not say: then it keeps its pins and gets no new ones. */
+  readonly freeBytes: number | null
+  /** Why its Kubo fails the heartbeat. Absent while Kubo answers. */
+  readonly kuboOutage?: string | undefined
+  /** Its Kubo answers, but has been unable to begin a pin for seconds, as during a garbage collection. */
+  readonly isKuboBlocked?: boolean | undefined
+  /** See `Tracker.kuboPinError`. */
+  readonly kuboPinError?: string | undefined
+  /** It is being removed from the cluster: its pins go to other peers, and it gets no new ones. */
+  readonly isLeaving?: boolean
+  /** It keeps its pins and gets no new ones. A member in maintenance is cordoned too. */
+  readonly isCordoned?: boolean
+  /** Its pins go to other peers as far as these have free space, and it gets no new ones. */
+  readonly isDraining?: boolean
+}
+
+/** A reason why a member takes no new copies. */
+export interface Unavailability {
+  /** Follows the name of the member in a sentence. Customers read it too, so it contains no address. */
+  readonly text: string
+  /** A sick member cannot begin the copies that it was given either. The others still try to fetch theirs. */
+  readonly isSick: boolean
+  applies(member: MemberState): boolean
+}
+
+/** The first reason that applies counts, so those of sick members come first. */
+export const reasons = {
+  unreachable: { text: 'does not answer', isSick: true, applies: ({ isAlive }) => !isAlive },
+  loginRefused: {
+    text: 'cannot log in to its Kubo',
+    isSick: true,
+    applies: ({ kuboOutage }) => kuboOutage !== undefined && isLoginRefusal(kuboOutage)
+  },
+  kuboDown: { text: 'gets no answer from its Kubo', isSick: true, applies: ({ kuboOutage }) => kuboOutage !== undefined },
+  kuboBlocked: { text: 'waits for a garbage collection in its Kubo', isSick: true, applies: ({ isKuboBlocked }) => isKuboBlocked === true },
+  leaving: { text: 'is leaving', isSick: false, applies: ({ isLeaving }) => isLeaving === true },
+  drained: { text: 'is being drained', isSick: false, applies: ({ isDraining }) => isDraining === true },
+  cordoned: { text: 'is cordoned', isSick: false, applies: ({ isCordoned }) => isCordoned === true },
+  full: { text: 'is full', isSick: false, applies: ({ freeBytes }) => freeBytes !== null && freeBytes <= 0 },
+  kuboFailing: { text: 'has a Kubo that fails to store pins', isSick: false, applies: ({ kuboPinError }) => kuboPinError !== undefined },
+  spaceUnknown: { text: 'does not know the free space of its Kubo', isSick: false, applies: ({ freeBytes }) => freeBytes === null }
+} as const satisfies Record<string, Unavailability>
+
+const orderedReasons: readonly Unavailability[] = Object.values(reasons)
+
+/** Why a member cannot take a copy now, or `undefined` if it can. */
+export function unavailabilityOf(member: MemberState): Unavailability | undefined {
+  return orderedReasons.find(reason => reason.applies(member))
+}
