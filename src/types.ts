@@ -119,6 +119,10 @@ export interface PeerStatus {
   readonly progress: FetchProgress | null
   /** Time of the next attempt for a failed pin or unpin, if known. It may be in the past while an attempt waits or runs. */
   readonly nextAttempt?: number
+  /** The peer takes no new copies now, so no call waits for this one beyond its minimum. The REST API does not send this. */
+  readonly isUnavailable?: boolean
+  /** Why the peer cannot get this copy now, although another one could. The REST API does not send this. */
+  readonly fault?: string
 }
 
 export interface FetchProgress {

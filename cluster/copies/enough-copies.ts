@@ -43,7 +43,8 @@ export function countCopies(pin: Pin, holders: readonly KnownPeer[], copies: Rea
     if (fault !== undefined) faults.set(peer.id, fault)
   }
   const working = holders.filter(({ id }) => !faults.has(id))
-  const awaited = working.filter(peer => statusOf(peer) === 'pinned' || isAwaited(peer, statusOf(peer), { isEverywhere }))
+  const isSilent = (peer: KnownPeer) => isEverywhere && statusOf(peer) === 'cluster_error'
+  const awaited = working.filter(peer => statusOf(peer) === 'pinned' || (isAwaited(peer) && !isSilent(peer)))
   const minimum = Math.max(1, isEverywhere ? Math.min(pin.replicationMin, countKubos(holders)) : pin.replicationMin)
   const wanted = waitFor === 'all' || (isEverywhere && pin.replicationMin < 1) ? Math.max(minimum, countKubos(awaited)) : minimum
   const pinned = countKubos(holders.filter(peer => statusOf(peer) === 'pinned'))
@@ -72,9 +73,8 @@ export function faultOf({ id, name, unavailable }: KnownPeer, copy: Copy | undef
   return `${name || id} ${unavailable.text}`
 }
 
-/** Whether a call waits for a copy that its minimum does not need. */
-function isAwaited({ unavailable }: KnownPeer, status: Copy['status'] | undefined, { isEverywhere }: { isEverywhere: boolean }): boolean {
-  if (isEverywhere && status === 'cluster_error') return false
+/** Whether a call waits for the copy of this member even if its minimum does not need it. */
+export function isAwaited({ unavailable }: KnownPeer): boolean {
   // A member that has just started has not reported its space yet, which is no sign of a fault.
   return unavailable === undefined || unavailable === reasons.spaceUnknown
 }

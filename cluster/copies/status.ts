@@ -8,9 +8,9 @@ import type { Cid, PeerId, PeerStatus, Pin, PinStatus, Status } from '../../src/
 import { holds, isUnderReplicated } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { pinsOf } from './cid-pages.ts'
-import { type Copy, plainCopy } from './copy.ts'
+import { type Copy, operationStatuses, plainCopy } from './copy.ts'
 import { queryPinsMax } from './endpoints.ts'
-import { type KnownPeer, kubosOf, tooFewHolders } from './enough-copies.ts'
+import { faultOf, isAwaited, type KnownPeer, kubosOf, tooFewHolders } from './enough-copies.ts'
 import { FormerHolders } from './former-holders.ts'
 import { type CopiesView, exceptionalCids } from './view.ts'
 
@@ -127,11 +127,12 @@ export class PinStatuses {
     const { name, allocations, origins, metadata } = pin ?? noPin
     const warning = pin !== undefined && isUnderReplicated(pin, kubos) ? tooFewHolders(pin, all).message : ''
     let peers = new Map<PeerId, PeerStatus>()
-    for (const [index, { id, name: peerName, ipfsId, ipfsAddresses }] of members.entries()) {
+    for (const [index, member] of members.entries()) {
+      const { id, name: peerName, ipfsId, ipfsAddresses } = member
       const copy = copies[index]
       if (copy === undefined || (filter && !filter.has(copy.status))) continue
       const error = warning !== '' && copy.error === '' && allocations.includes(id) ? warning : copy.error
-      peers.set(id, { peerName, ipfsId, ipfsAddresses, ...copy, error })
+      peers.set(id, { peerName, ipfsId, ipfsAddresses, ...copy, error, ...availabilityOf(member, copy) })
     }
     // Without these rows, a pin that only former members hold would have no status at all.
     if (members === all && (filter?.has('cluster_error') ?? true) && allocations.some(id => !kubos.has(id))) {
@@ -141,6 +142,13 @@ export class PinStatuses {
     }
     return { cid, name, allocations, origins, metadata, created: pin?.timestamp ?? clock.wallMs(), peers }
   }
+}
+
+function availabilityOf(member: KnownPeer, copy: Copy): Pick<PeerStatus, 'isUnavailable' | 'fault'> | undefined {
+  if (!operationStatuses.has(copy.status)) return undefined
+  const fault = faultOf(member, copy)
+  if (fault !== undefined) return { isUnavailable: true, fault }
+  return isAwaited(member) ? undefined : { isUnavailable: true }
 }
 
 function idsOf({ members }: Scope): readonly PeerId[] {

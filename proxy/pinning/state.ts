@@ -8,22 +8,33 @@ interface StateWithDetails {
   readonly details: string
 }
 
+/** A holder that stops answering within this time after a request may never have got its copy. */
+const newPinMs = 60_000
+
 /**
- * A pin is `pinned` if at least `replicationMin` peers have it. Peers that do not answer are left out of the count, so that a restart of a peer does not
- * make all its pins `queued`.
+ * A pin is `pinned` if at least `replicationMin` peers have it, or with -1 all that are available. For older pins, peers that do not answer
+ * are left out of the count, so that a restart of a peer does not make all its pins `queued`.
  */
-export function stateOf({ replicationMin }: Pick<Pin, 'replicationMin'>, { peers }: Pick<PinStatus, 'peers'>): StateWithDetails {
+export function stateOf(
+  { replicationMin, timestamp }: Pick<Pin, 'replicationMin' | 'timestamp'>,
+  { peers }: Pick<PinStatus, 'peers'>
+): StateWithDetails {
   const holders = [...peers].filter(([, { status }]) => status !== 'remote')
   const answering = holders.filter(([, { status }]) => status !== 'cluster_error')
-  const withStatus = (wanted: PeerStatus['status']) => answering.filter(([, { status }]) => status === wanted)
-  const present = copiesAt(answering)
-  const wanted = Math.max(1, replicationMin === -1 ? present : Math.min(replicationMin, present))
+  // A copy with a fault has not failed: it goes to another peer, or is made when its own has recovered.
+  const working = answering.filter(([, { fault }]) => fault === undefined)
+  const withStatus = (wanted: PeerStatus['status']) => working.filter(([, { status }]) => status === wanted)
+  const available = answering.filter(([, { isUnavailable }]) => !isUnavailable)
+  const counted = Date.now() - timestamp < newPinMs ? holders : answering
+  const wanted = Math.max(1, replicationMin === -1 ? copiesAt(available) : Math.min(replicationMin, copiesAt(counted)))
   if (copiesAt(withStatus('pinned')) >= wanted) return { state: 'pinned', details: '' }
   const failed = withStatus('pin_error')
-  if (failed.length > 0 && present - copiesAt(failed) < wanted) return { state: 'failed', details: failed.map(describePeer).join('; ') }
+  if (failed.length > 0 && copiesAt(working) - copiesAt(failed) < wanted)
+    return { state: 'failed', details: failed.map(describePeer).join('; ') }
   const fetching = withStatus('pinning')
   if (fetching.length > 0) return { state: 'pinning', details: fetching.map(describePeer).join('; ') }
-  return { state: 'queued', details: answering.length === 0 ? holders.map(describePeer).join('; ') : '' }
+  const sick = copiesAt(working) < wanted ? holders.filter(holder => !working.includes(holder)) : []
+  return { state: 'queued', details: sick.map(describePeer).join('; ') }
 }
 
 type Entry = readonly [id: string, status: PeerStatus]
@@ -33,7 +44,8 @@ function copiesAt(peers: readonly Entry[]): number {
   return new Set(peers.map(([id, { ipfsId }]) => ipfsId ?? id)).size
 }
 
-function describePeer([id, { peerName, error, progress }]: Entry): string {
+function describePeer([id, { peerName, error, progress, fault }]: Entry): string {
+  if (fault !== undefined) return fault
   const bytes = progress?.bytes ? `, ${progress.bytes} bytes` : ''
   return `${peerName || id}: ${error || (progress ? `${progress.nodes} blocks${bytes} fetched` : 'fetching')}`
 }

@@ -96,7 +96,10 @@ export class Cluster implements AsyncDisposable {
   /** Empties a peer, and then balances the disks. Faults go on meanwhile. */
   async drainAndBalance({ peer: { name }, client }: Machine): Promise<void> {
     this.#run.say(`${name} is drained`)
-    await this.insist('peers', 'drain', name)
+    await this.#run.fault(async () => {
+      this.#run.isDraining = true
+      await this.insist('peers', 'drain', name)
+    })
     const copiesLeft = async () => {
       const { pinned } = (await client.overview()).peers.find(peer => peer.name === name) ?? {}
       return pinned !== 0 && `it has ${pinned} copies`
@@ -107,6 +110,7 @@ export class Cluster implements AsyncDisposable {
     // Together, so that new pins do not fill the peer first, and no fault keeps it out of the balance.
     await this.#run.fault(async () => {
       await this.insist('peers', 'uncordon', name)
+      this.#run.isDraining = false
       await this.insist('peers', 'balance', '--yes', '--include-older', '--no-wait')
     })
     await waitFor('the balance ends', async () => {
@@ -123,7 +127,7 @@ export class Cluster implements AsyncDisposable {
       const [lost, member] = [this.machines[place], this.machines[(place + 1) % this.machines.length]] as [Machine, Machine]
       await this.#run.withoutWrites(async () => {
         await this.hasAllCopies()
-        begin(`${lost.peer.name} is lost with its disks, and replaced`)
+        begin(`${lost.peer.name} is lost with its disks, and replaced`, [place])
         await destroy(lost)
       })
       await this.insist('peers', 'rm', '--force', lost.peer.name)

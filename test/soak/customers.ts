@@ -10,7 +10,7 @@ import type { Random } from '../sim/random.ts'
 import { type Cluster, copies } from './cluster.ts'
 import { bytesOf, type Content, type Entry, Ledger } from './ledger.ts'
 import type { Kubo } from './programs.ts'
-import type { Run } from './run.ts'
+import { places, type Run, routed } from './run.ts'
 
 export const owners = ['ann', 'bob', 'cem'] as const
 /** The bound of the live set. */
@@ -27,6 +27,10 @@ interface Customer {
   readonly name: string
   readonly token: string
   readonly client: FlotillaClient
+  /** The machine that `client` calls; `undefined` for the reverse proxy. */
+  readonly place: number | undefined
+  /** The same customer at another address. */
+  at(place: number | undefined): Customer
 }
 
 type Call = (customer: Customer, entry: Entry, signal: AbortSignal) => Promise<unknown>
@@ -51,7 +55,10 @@ export class Customers {
       const limits = { prefix: `${name}/`, pinsMax: 10 * requestsOfOwner, bytesMax: 1e10 }
       const token = (await this.#cluster.client.addToken(name, limits)).token.reveal()
       this.#run.secrets.add(token)
-      this.#customers.push({ name, token, client: new FlotillaClient({ address: this.#cluster.proxies.url('rest'), token }) })
+      const clientAt = (place?: number) => new FlotillaClient({ address: this.#cluster.proxies.url('rest', place), token })
+      const [balanced, direct] = [clientAt(), places.map(clientAt)]
+      const at = (place?: number): Customer => ({ name, token, place, at, client: direct[place ?? -1] ?? balanced })
+      this.#customers.push(at())
     }
     for (const customer of [...this.#customers, ...this.#customers])
       this.#run.every(800, random => this.#run.write(() => this.#step(customer, random)))
@@ -103,7 +110,8 @@ export class Customers {
     const isUpload = random.chance(0.7)
     const added = await this.#origin.call(`add?cid-version=1&only-hash=${isUpload}`, formOf({ number, size }))
     const content = { number, size, cid: parseCid(JSON.parse(String(added)).Hash) }
-    const isPinned = await this.#add(customer, content, random.pick(isUpload ? this.#uploads : this.#pins), { waits: !isUpload })
+    // Until it has its second copy, content is rightly unreadable while one machine is down.
+    const isPinned = await this.#add(customer, content, random.pick(isUpload ? this.#uploads : this.#pins), { waits: true })
     // The customer deletes the original once the cluster says that it has the copies.
     if (isPinned && !isUpload) await this.#origin.call(`pin/rm?arg=${content.cid}`)
   }
@@ -115,7 +123,11 @@ export class Customers {
     const isUpload = this.#uploads.some(([upload]) => upload === what)
     // COMPAT(0.2.0): such a peer may take the pin of an upload for a manual one.
     if (isUpload && !this.#run.counts.has('upgrades')) this.ledger.mayStay.add(content.cid)
-    const result = await this.#run.attempt(`${what} of ${content.cid} by ${customer.name}`, signal => call(customer, entry, signal))
+    const result = await this.#run.attempt(
+      `${what} of ${content.cid} by ${customer.name}`,
+      (signal, place) => call(customer.at(place), entry, signal),
+      routed
+    )
     if ('error' in result) {
       if (!isRefusal(result.error) && isUpload) this.ledger.mayStay.add(content.cid)
       this.ledger.close(entry, isRefusal(result.error) ? 'absent' : 'unknown')
@@ -123,11 +135,11 @@ export class Customers {
     }
     this.#run.note(`${what} of ${content.cid} by ${customer.name}`)
     this.#run.count(what)
-    const wait = (signal: AbortSignal) => Array.fromAsync(customer.client.follow(content.cid, { signal }))
+    const wait = (signal: AbortSignal, place?: number) => Array.fromAsync(customer.at(place).client.follow(content.cid, { signal }))
     try {
       // COMPAT(0.2.0): such a peer refuses to wait for a pin that another has acknowledged, until it has applied that itself.
       if (waits && !this.#run.counts.has('upgrades')) await sleep(1_000)
-      if (waits) await this.#run.insist(`waiting for ${content.cid}`, wait)
+      if (waits) await this.#run.insist(`waiting for ${content.cid}`, wait, routed)
     } finally {
       this.ledger.close(entry, 'pinned')
     }
@@ -142,11 +154,14 @@ export class Customers {
     const other = content.size > 20 && random.chance(0.15) && random.any(this.#customers.filter(other => other !== customer))
     const upload = other && this.#add(other, content, random.pick(this.#uploads))
     const [what, call] = state === 'unknown' ? this.#unpins[0] : entry.requestId ? this.#deletion : random.pick(this.#unpins)
-    const result = await this.#run.attempt(`${what} of ${content.cid} by ${customer.name}`, signal =>
-      call(customer, entry, signal).catch(error => {
-        if (!isFault(error, 'not_pinned')) throw error
-        if (state === 'pinned') this.#run.fail(`the acknowledged pin ${content.cid} of ${customer.name} is gone`)
-      })
+    const result = await this.#run.attempt(
+      `${what} of ${content.cid} by ${customer.name}`,
+      (signal, place) =>
+        call(customer.at(place), entry, signal).catch(error => {
+          if (!isFault(error, 'not_pinned')) throw error
+          if (state === 'pinned') this.#run.fail(`the acknowledged pin ${content.cid} of ${customer.name} is gone`)
+        }),
+      routed
     )
     if ('value' in result) this.#run.note(`${what} of ${content.cid} by ${customer.name}`)
     if ('value' in result) this.#run.count(what)
@@ -156,7 +171,11 @@ export class Customers {
 
   async #read(content: Content): Promise<void> {
     const { cid } = content
-    const found = await this.#run.insist(`reading ${cid}`, signal => this.#cluster.proxies.read(`/ipfs/${cid}`, { signal }))
+    const found = await this.#run.insist(
+      `reading ${cid}`,
+      (signal, place) => this.#cluster.proxies.read(`/ipfs/${cid}`, { place, signal }),
+      routed
+    )
     if (!found.equals(bytesOf(content))) this.#run.fail(`the gateway gives ${found.length} wrong bytes for ${cid}`)
     this.#run.count('reads')
   }
@@ -199,9 +218,9 @@ export class Customers {
   }
 
   /** @returns the last line of the answer */
-  async #send({ token }: Customer, port: 'ipfs' | 'pinning', path: string, request: RequestInit): Promise<Record<string, unknown>> {
+  async #send({ token, place }: Customer, port: 'ipfs' | 'pinning', path: string, request: RequestInit): Promise<Record<string, unknown>> {
     const headers = { authorization: `Bearer ${token}` }
-    const answer = await fetch(`${this.#cluster.proxies.url(port)}${path}`, { method: 'POST', headers, ...request })
+    const answer = await fetch(`${this.#cluster.proxies.url(port, place)}${path}`, { method: 'POST', headers, ...request })
     const text = (await answer.text()).trim()
     if (!answer.ok) throw new Error(`status ${answer.status}: ${text.replace(/\s+/g, ' ').slice(0, 300)}`)
     return JSON.parse(text.split('\n').at(-1) || '{}')

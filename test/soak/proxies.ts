@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
-import type { IncomingMessage } from 'node:http'
+import { get as getPlain, type IncomingMessage } from 'node:http'
 import { get } from 'node:https'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
@@ -15,11 +15,15 @@ import { freeBase } from '../support/ports.ts'
 export const offsets = { rest: 0, ipfs: 1, pinning: 2, gateway: 3, peers: 4 } as const
 
 export interface Proxies extends AsyncDisposable {
-  url(port: 'rest' | 'ipfs' | 'pinning' | 'gateway'): string
+  /** @param place one machine, past the reverse proxies */
+  url(port: 'rest' | 'ipfs' | 'pinning' | 'gateway', place?: number): string
   /** The certificates that clients have to trust. This process does. */
   readonly authorityFile: string
   /** Reads from the gateway. @throws Error unless the status is 200 and the body is complete */
-  read(path: string, options: { readonly domain?: string; readonly signal: AbortSignal }): Promise<Buffer>
+  read(
+    path: string,
+    options: { readonly domain?: string; readonly place?: number | undefined; readonly signal: AbortSignal }
+  ): Promise<Buffer>
 }
 
 /** @param peerPorts the first port of each peer */
@@ -63,12 +67,16 @@ export async function startProxies(folder: string, peerPorts: readonly number[])
   setDefaultCACertificates(authorities)
 
   const owned = opened.move()
-  const url: Proxies['url'] = port => `https://127.0.0.1:${base + offsets[port]}`
+  const url: Proxies['url'] = (port, place) =>
+    place === undefined ? `https://127.0.0.1:${base + offsets[port]}` : `http://${peersAt(offsets[port])[place]}`
   return {
     url,
     authorityFile,
-    async read(path, { domain, signal }) {
-      const asked = get(`${url('gateway')}${path}`, { signal, ...(domain && { servername: domain, headers: { host: domain } }) })
+    async read(path, { domain, place, signal }) {
+      const asked = (place === undefined ? get : getPlain)(`${url('gateway', place)}${path}`, {
+        signal,
+        ...(domain && { servername: domain, headers: { host: domain } })
+      })
       const [answer] = (await once(asked, 'response')) as [IncomingMessage]
       const body = await buffer(answer)
       if (answer.statusCode !== 200) throw new Error(`status ${answer.statusCode}: ${String(body).trim().slice(0, 300)}`)

@@ -10,6 +10,19 @@ const graceMs = 10_000
 /** No fault lasts nearly as long, so whatever waits longer hangs. */
 export const hangMs = 150_000
 
+/** The numbers of the three machines. */
+export const places = [0, 1, 2] as const
+
+/** @param place the machine to call; `undefined` for the reverse proxies, which may choose any */
+type Call<T> = (signal: AbortSignal, place: number | undefined) => Promise<T>
+
+interface CallOptions {
+  /** The call obeys its `place`. During a fault it always gets one, so that only a fault of that machine excuses its failure. */
+  readonly isRouted?: boolean
+}
+
+export const routed: CallOptions = { isRouted: true }
+
 export class Run {
   readonly folder: string
   readonly random: Random
@@ -23,7 +36,11 @@ export class Run {
   readonly #writes = new Set<Promise<void>>()
   #pause: Promise<void> | undefined
   #lastFault: Promise<unknown> = Promise.resolve()
-  #calmFromMs = 0
+  /** For each machine, from when on no fault excuses a call through it. */
+  #calmFromMs: number[] = places.map(() => 0)
+  #isInFault = false
+  /** A drained machine takes no copies, so a fault of another one leaves too few. */
+  isDraining = false
 
   constructor(folder: string, seed: number) {
     this.folder = folder
@@ -89,15 +106,22 @@ export class Run {
     })
   }
 
-  /** Runs one fault at a time. Calls may fail from `begin` on, until shortly after `work` has healed the fault. */
-  fault(work: (begin: (what: string) => void) => Promise<void>): Promise<void> {
-    const begin = (what: string) => {
-      this.#calmFromMs = Number.POSITIVE_INFINITY
+  /**
+   * Runs one fault at a time. Calls through the machines that are given to `begin` may fail, until shortly after `work` has healed the fault.
+   * By default these are all.
+   */
+  fault(work: (begin: (what: string, faulty?: readonly number[]) => void) => Promise<void>): Promise<void> {
+    const begin = (what: string, faulty: readonly number[] = places) => {
+      // COMPAT(0.2.0): such a peer waits for sick members.
+      const isTolerated = faulty.length + Number(this.isDraining) <= 1 && this.counts.has('upgrades')
+      for (const place of isTolerated ? faulty : places) this.#calmFromMs[place] = Number.POSITIVE_INFINITY
+      this.#isInFault = true
       this.say(what)
     }
     const healed = this.#lastFault.then(async () => {
       await work(begin).finally(() => {
-        if (this.isInFault) this.#calmFromMs = performance.now() + graceMs
+        this.#isInFault = false
+        this.#calmFromMs = this.#calmFromMs.map(ms => Math.min(ms, performance.now() + graceMs))
       })
     })
     this.#lastFault = healed.catch(() => {}) // the caller gets the error
@@ -107,40 +131,48 @@ export class Run {
   /** Waits until the last fault excuses nothing any more. */
   async calm(): Promise<void> {
     await this.#lastFault
-    await sleep(Math.max(0, this.#calmFromMs + 1 - performance.now()))
+    await sleep(Math.max(0, Math.max(...this.#calmFromMs) + 1 - performance.now()))
   }
 
   get isInFault(): boolean {
-    return this.#calmFromMs === Number.POSITIVE_INFINITY
+    return this.#isInFault
   }
 
-  isCalmSince(timeMs: number): boolean {
-    return this.#calmFromMs <= timeMs
+  /** Whether the machine, or else every machine, has been without a fault. */
+  isCalmSince(timeMs: number, place?: number): boolean {
+    return this.#calmFromMs.every((ms, at) => ms <= timeMs || (place !== undefined && at !== place))
   }
 
-  /** Makes a call. Its failure is a finding if there was no fault meanwhile, or if it hangs. */
-  async attempt<T>(what: string, call: (signal: AbortSignal) => Promise<T>): Promise<{ value: T } | { error: unknown }> {
+  /** Makes a call. Its failure is a finding if the machine that it went through had no fault meanwhile, or if it hangs. */
+  async attempt<T>(
+    what: string,
+    call: Call<T>,
+    { isRouted }: CallOptions = {}
+  ): Promise<{ value: T } | { error: unknown; isExcused: boolean }> {
     const [beganMs, signal] = [performance.now(), AbortSignal.timeout(hangMs)]
+    // Some calls are routed without a fault too, to be under way when one begins.
+    const place = isRouted && (!this.isCalmSince(beganMs) || this.random.chance(0.5)) ? this.random.pick(places) : undefined
     try {
-      const value = await call(signal)
-      this.count(this.isCalmSince(beganMs) ? 'calls without a fault' : 'calls during a fault')
+      const value = await call(signal, place)
+      if (this.isCalmSince(beganMs)) this.count('calls without a fault')
+      else this.count(this.isCalmSince(beganMs, place) ? 'calls beside a faulty member' : 'calls during a fault')
       return { value }
     } catch (error) {
+      const isExcused = !this.isCalmSince(beganMs, place)
       if (signal.aborted) this.fail(`${what} hangs`)
-      else if (this.isCalmSince(beganMs)) this.fail(`${what} failed without a fault: ${messageOf(error)}`)
-      else this.note(`${what} failed: ${messageOf(error)}`)
+      else if (isExcused) this.note(`${what} failed: ${messageOf(error)}`)
+      else this.fail(`${what} failed through a machine without a fault: ${messageOf(error)}`)
       this.count('failed calls')
-      return { error }
+      return { error, isExcused }
     }
   }
 
   /** Repeats an {@link attempt} while a fault explains its failure. @throws Error if it does not succeed */
-  async insist<T>(what: string, call: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  async insist<T>(what: string, call: Call<T>, options: CallOptions = {}): Promise<T> {
     for (const endMs = performance.now() + hangMs; ; await sleep(1_000)) {
-      const beganMs = performance.now()
-      const result = await this.attempt(what, call)
+      const result = await this.attempt(what, call, options)
       if ('value' in result) return result.value
-      if (this.isCalmSince(beganMs) || performance.now() > endMs) throw new Error(`${what} was given up: ${messageOf(result.error)}`)
+      if (!result.isExcused || performance.now() > endMs) throw new Error(`${what} was given up: ${messageOf(result.error)}`)
     }
   }
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import type { Random } from '../sim/random.ts'
 import { type Cluster, copies } from './cluster.ts'
 import { bytesOf } from './ledger.ts'
-import type { Run } from './run.ts'
+import { type Run, routed } from './run.ts'
 
 const [label, domain] = ['books', 'books.example']
 
@@ -32,9 +32,11 @@ export class Site {
   async start(): Promise<void> {
     await this.#run.insist('the first deploy', signal => this.#deploy({ signal }))
     this.#run.every(20_000, killer =>
-      this.#run.write(async () => void (await this.#run.attempt('deploy', signal => this.#deploy({ killer, signal }))))
+      this.#run.write(
+        async () => void (await this.#run.attempt('deploy', (signal, place) => this.#deploy({ killer, signal }, place), routed))
+      )
     )
-    this.#run.every(700, () => this.#run.attempt('reading the site', signal => this.#read(signal)))
+    this.#run.every(700, () => this.#run.attempt('reading the site', (signal, place) => this.#read(signal, place), routed))
   }
 
   /** Reads the site under its domain, and every kept version from the disks of the Kubos. */
@@ -50,20 +52,21 @@ export class Site {
     this.#run.say(`${where}: read ${versions.length} versions of the site`)
   }
 
-  async #deploy(options: { readonly killer?: Random; readonly signal: AbortSignal }): Promise<void> {
+  async #deploy(options: { readonly killer?: Random; readonly signal: AbortSignal }, place?: number): Promise<void> {
     const edition = ++this.#attempted
     const folder = join(this.#run.folder, 'data/site')
     await mkdir(folder, { recursive: true })
     for (const [file, bytes] of Object.entries(filesOf(edition))) await writeFile(join(folder, file), bytes)
     const words = ['deploy', folder, '--name', label, '--domain', domain, '--message', String(edition)]
-    if ((await this.#cluster.command(words, options)) === undefined) return
+    const variables = { FLOTILLA_HOST: this.#cluster.proxies.url('rest', place) }
+    if ((await this.#cluster.command(words, { ...options, variables })) === undefined) return
     this.#acknowledged = edition
     this.#run.count('deploys')
   }
 
-  async #read(signal: AbortSignal): Promise<void> {
+  async #read(signal: AbortSignal, place?: number): Promise<void> {
     const oldest = this.#acknowledged
-    const page = String(await this.#cluster.proxies.read('/', { domain, signal }))
+    const page = String(await this.#cluster.proxies.read('/', { domain, place, signal }))
     const edition = Number(/^<h1>edition (\d+)<\/h1>$/.exec(page)?.[1])
     if (!(edition <= this.#attempted)) this.#run.fail(`the site shows what was never deployed: ${page.slice(0, 100)}`)
     // Only a peer that catches up after a fault may be behind.

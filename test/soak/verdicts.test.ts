@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { testCid } from '../support/cids.ts'
 import { Ledger } from './ledger.ts'
 import { judge, type Sample } from './resources.ts'
-import { waitFor } from './run.ts'
+import { Run, routed, waitFor } from './run.ts'
 
 test('an unknown outcome may go either way, and nothing else may', () => {
   const ledger = new Ledger()
@@ -54,4 +54,14 @@ test('a wait fails at its limit, not counting the time that is excused', async (
     waitFor('the end', obstacle, 400, () => polls <= 3),
     /in vain until the end: poll 4$/
   )
+})
+
+test('the fault of one machine excuses only the calls through that machine', async () => {
+  const run = Object.assign(new Run('', 1), { say() {}, note() {} })
+  run.count('upgrades')
+  await run.fault(async begin => {
+    begin('a kill', [1])
+    for (let calls = 0; calls < 20; calls++) await run.attempt('a pin', (_, place) => Promise.reject(new Error(`${place}`)), routed)
+  })
+  assert.deepEqual(new Set(run.findings.map(finding => finding.at(-1))), new Set(['0', '2']))
 })

@@ -44,7 +44,9 @@ export class KuboWorld implements AsyncDisposable {
       for (let number = 0; number < peers; number++) await world.start(number)
       await until('every peer reports its free space', async () => {
         const overview = await world.peer(0).client.overview()
-        return overview.votersReached === peers && overview.peers.every(({ freeBytes }) => freeBytes !== null)
+        // With etcd no peer votes.
+        const joined = options.variables?.CLUSTER_ETCD_ENDPOINTS ? overview.peers.length : overview.votersReached
+        return joined === peers && overview.peers.every(({ freeBytes }) => freeBytes !== null)
       })
       return world
     } catch (error) {

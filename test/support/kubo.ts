@@ -99,7 +99,7 @@ export class TestKubo implements AsyncDisposable {
     return this.#process?.pid ?? 0
   }
 
-  async run(): Promise<void> {
+  async run(headers = this.#headers): Promise<void> {
     let complaint = ''
     const child = killOnExit(
       spawn(this.#binary, ['daemon', ...this.#flags], {
@@ -111,7 +111,7 @@ export class TestKubo implements AsyncDisposable {
     child.stderr?.on('data', chunk => (complaint = `${complaint}${chunk}`.slice(-2_000)))
     const failed = new AbortController()
     child.once('exit', code => failed.abort(new Error(`Kubo ended with ${code}: ${complaint}`)))
-    this.id = await kuboIsUp(this.rpc, AbortSignal.any([failed.signal, AbortSignal.timeout(60_000)]), this.#headers)
+    this.id = await kuboIsUp(this.rpc, AbortSignal.any([failed.signal, AbortSignal.timeout(60_000)]), headers)
   }
 
   freeze(): void {

@@ -6,6 +6,7 @@ import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
+import { examplePin } from '../../support/pins.ts'
 
 const [waiting, renewed, goes, old, fresh] = ['waiting', 'renewed', 'goes', 'old', 'fresh'].map(inline) as [Cid, Cid, Cid, Cid, Cid]
 const gone = 'gone' as PeerId
@@ -47,6 +48,10 @@ test('a peer reports what its Kubo lacks; when it is gone, the others know that 
     'it may have got what came just before it fell silent'
   )
   assert.equal(missing.wasWithout('never heard of' as PeerId, fresh), false)
+  const moved = { ...examplePin, cid: old, allocations: ['other' as PeerId] }
+  assert.equal(missing.mayHave(gone, moved), false)
+  change([{ cid: old, before: { ...moved, allocations: [gone] }, after: moved } as unknown as PinChange])
+  assert.equal(missing.mayHave(gone, moved), true, 'a holder that was replaced may have the only copy')
   stop.abort()
   await running
 })

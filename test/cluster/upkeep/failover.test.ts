@@ -1,0 +1,145 @@
+/** Which copies leave a sick holder, by the leader and by a call that waits, and what such a call waits for. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { waitForCopies } from '../../../cluster/copies/wait.ts'
+import { type MemberState, unavailabilityOf } from '../../../cluster/health/availability.ts'
+import type { Report } from '../../../cluster/health/report.ts'
+import type { PinChange } from '../../../cluster/state/draft.ts'
+import { Failover } from '../../../cluster/upkeep/failover.ts'
+import { openLog } from '../../../src/runtime/log.ts'
+import type { PeerId, Pin } from '../../../src/types.ts'
+import { inline } from '../../support/cids.ts'
+import { CopiesWorld, copy } from '../../support/copies-world.ts'
+
+const [a, b, c] = ['a', 'b', 'c'] as [PeerId, PeerId, PeerId]
+const cid = inline('failover')
+const down = { kuboOutage: 'refused' }
+
+/** A pin with two copies is on `a` and `b`, unless a test says otherwise. `a` leads. */
+function cluster(first: Partial<Pin> = {}) {
+  const world = new CopiesWorld([a, b, c])
+  const states = new Map<PeerId, Partial<MemberState>>()
+  const report = { applied: 1, counts: { queued: 0, pinning: 0 } } as Report
+  const candidates = () => world.members.map(member => ({ ...member, freeBytes: 1, ...states.get(member.id) }))
+  const members = () => candidates().map(member => ({ ...member, unavailable: unavailabilityOf(member) }))
+  const parts = { ...world.peer(a).parts, members, readBarrier: async () => {} }
+  let onChange = (_changes: readonly PinChange[]) => {}
+  const change = (fields: Partial<Pin>) => {
+    const before = world.pins.get(cid)
+    const version = (before?.version ?? 0) + 1
+    onChange([{ cid, before, after: world.add(cid, { ...before, ...fields, version }) } as PinChange])
+  }
+  const failover = new Failover({
+    ...parts,
+    pinset: {
+      onChange(listener) {
+        onChange = listener
+        return new DisposableStack()
+      }
+    },
+    pins: {
+      async setHolders(_cid, holdersOf) {
+        const allocations = holdersOf(world.pins.get(cid) as Pin)
+        if (allocations) change({ allocations })
+        return allocations !== undefined
+      }
+    },
+    candidates,
+    lastReport: () => ({ report, ageMs: 0 }),
+    isLeader: () => true,
+    emit() {},
+    log: openLog({ level: 'silent', name: a })
+  })
+  failover.start()
+  change({ replicationMin: 2, replicationMax: 2, allocations: [a, b], ...first })
+  const holders = () => world.pins.get(cid)?.allocations.join()
+  const lead = async () => {
+    for (const _ of ['notices', 'acts']) await failover.worker.work(new AbortController().signal)
+    return holders()
+  }
+  const wait = async () => {
+    const stop = new AbortController()
+    const outcome = Array.fromAsync(waitForCopies({ ...parts, failover }, cid, stop)).then(
+      steps => `${steps.at(-1)?.pinned} copies`,
+      error => error.message
+    )
+    for (let step = 0; step < 20; step++) await world.clock.advance(500)
+    stop.abort(new Error('still waiting'))
+    return outcome
+  }
+  return { world, states, report, change, holders, lead, wait }
+}
+
+test('the leader moves a copy that a sick holder lacks, but not one that it has, is receiving, or was told not to fetch', async () => {
+  const receiving = { ...copy('pinning'), progress: { nodes: 3, bytes: 9 } }
+  for (const [state, status, holders] of [
+    [down, copy('pin_queued'), 'a,c'],
+    [down, undefined, 'a,b'],
+    [down, copy('pin_error', 'cancelled'), 'a,b'],
+    [{ isKuboBlocked: true }, copy('pinning'), 'a,c'],
+    [{ isKuboBlocked: true }, receiving, 'a,b'],
+    [{ kuboPinError: 'full' }, copy('pin_error', 'write 3.log: no space left on device'), 'a,c'],
+    [{ isCordoned: true }, copy('pinning'), 'a,b'],
+    [{}, copy('pinning'), 'a,b']
+  ] as const) {
+    const { world, states, lead } = cluster()
+    states.set(b, state)
+    if (status) world.peer(b).lack(cid)
+    if (status) world.peer(b).operations.set(cid, status)
+    assert.equal(await lead(), holders, JSON.stringify([state, status]))
+  }
+})
+
+test('an unreachable holder keeps a pin that it had at its last report, even if the pin was renamed since', async () => {
+  const { states, report, change, lead } = cluster()
+  states.set(b, { isAlive: false })
+  change({ name: 'renamed', timestamp: 2 })
+  assert.equal(await lead(), 'a,b')
+  report.missing = [cid]
+  assert.equal(await lead(), 'a,c')
+})
+
+test('a pin that makes each of its holders sick stops moving', async () => {
+  const { world, states, lead } = cluster()
+  const seen = []
+  for (const sick of [b, c, b, c]) {
+    states.clear()
+    states.set(sick, down)
+    world.peer(sick).lack(cid)
+    seen.push(await lead())
+  }
+  assert.deepEqual(seen, ['a,c', 'a,b', 'a,c', 'a,c'])
+})
+
+test('a call moves the pin that it has just made, but watching an older pin moves nothing', async () => {
+  for (const [ageMs, outcome, expected] of [
+    [0, /^2 copies/, 'a,c'],
+    [60_000, /needs 2 copies, but b gets no answer from its Kubo/, 'a,b']
+  ] as const) {
+    const { world, states, holders, wait } = cluster()
+    world.clock.jump(ageMs)
+    states.set(b, down)
+    world.peer(b).kuboError = 'refused'
+    assert.match(await wait(), outcome)
+    assert.equal(holders(), expected)
+  }
+})
+
+test('a pin on every peer waits for a slow or starting member, but not for an unavailable one, unless its minimum needs that', async () => {
+  for (const [state, replicationMin, outcome] of [
+    [{}, -1, /still waiting/],
+    [{ freeBytes: null }, -1, /still waiting/],
+    [{ freeBytes: 0 }, -1, /^2 copies/],
+    [{ isCordoned: true }, -1, /^2 copies/],
+    [{ isKuboBlocked: true }, -1, /^2 copies/],
+    [down, -1, /^2 copies/],
+    [{ isCordoned: true }, 3, /still waiting/],
+    [{ isKuboBlocked: true }, 3, /needs 3 copies, but b waits for a garbage collection/],
+    [down, 3, /needs 3 copies, but b gets no answer/]
+  ] as const) {
+    const { world, states, wait } = cluster({ allocations: [], replicationMin, replicationMax: -1 })
+    states.set(b, state)
+    world.peer(b).lack(cid)
+    assert.match(await wait(), outcome, JSON.stringify(state))
+  }
+})
