@@ -91,7 +91,7 @@ export const fetchProgressJson = object<FetchProgress>({
 })
 
 export const peerStatusJson = {
-  ...object<PeerStatus>({
+  ...object<Omit<PeerStatus, 'isUnavailable' | 'fault'>>({
     peerName: field('peername', text),
     ipfsId: omitNull('ipfs_peer_id', text),
     ipfsAddresses: omitEmpty('ipfs_peer_addresses', texts),

@@ -105,7 +105,7 @@ async function untilHealthy(world: KuboWorld): Promise<void> {
     problems = overview.problems
     return problems.length === 0 && overview.peers.every(({ freeBytes, queued, pinning }) => freeBytes && queued + pinning === 0)
   }
-  for (const member of members)
+  for (const member of world.daemons.keys())
     await until('all is well', () => isHealthy(member), 120_000).catch(error => assert.fail(`${error} ${problems}`))
 }
 
