@@ -184,7 +184,7 @@ export class Machine implements Disposable {
   }
 
   async prune(target: Target, options: PruneOptions) {
-    await using repository = await this.open(target, 'prune')
+    await using repository = await Repository.open(target, { ...this.#options, purpose: 'prune', remove: options.remove })
     await using blocks = await repository.openBlocks()
     const plan = await planPrune(repository, blocks, options)
     await plan.run()

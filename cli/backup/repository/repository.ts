@@ -12,11 +12,14 @@ import { LocalIndex } from './local-index.ts'
 import { Lock, type LockKind, staleMs } from './lock.ts'
 import { type Root, readPart, readRoots } from './parts.ts'
 import { StoredBlocks } from './stored-blocks.ts'
+import { strictTarget } from './strict-target.ts'
 import type { Target } from './target.ts'
 
 export interface RepositoryOptions extends Abortable {
   /** `create` makes the backup if the target is empty. `list` takes no lock, and writes nothing. */
   readonly purpose: LockKind | 'list'
+  /** Only for a prune and its dry run, which stop at a read error: the ids of the snapshots that go even if they cannot be read. */
+  readonly remove?: readonly string[] | undefined
   /** For a line that is overwritten. */
   readonly onProgress?: (text: string) => void
   /** For a line that stays. */
@@ -46,14 +49,15 @@ export class Repository implements AsyncDisposable {
   }
 
   /**
-   * @param target is disposed of with the repository, or at once if this fails
+   * @param storage is disposed of with the repository, or at once if this fails
    * @throws ClusterError `refused` if the target is no backup of this version, or is locked; `storage_failed`
    */
-  static async open(target: Target, given: RepositoryOptions): Promise<Repository> {
-    const { purpose, signal, clock = systemClock, onProgress = () => {}, onNote = () => {} } = given
+  static async open(storage: Target, given: RepositoryOptions): Promise<Repository> {
+    const { purpose, remove, signal, clock = systemClock, onProgress = () => {}, onNote = () => {} } = given
     await using stack = new AsyncDisposableStack()
-    stack.use(target)
-    await requireBackup(target, { mayCreate: purpose === 'create', signal })
+    stack.use(storage)
+    await requireBackup(storage, { mayCreate: purpose === 'create', signal })
+    const target = purpose === 'prune' || remove !== undefined ? strictTarget(storage, remove ?? []) : storage
     const lock = purpose === 'list' ? undefined : stack.use(new Lock({ target, clock }, purpose))
     await lock?.take({ signal, onNote })
     onProgress(`listing ${target.location}`)

@@ -45,8 +45,10 @@ export function countsAsComplete({ isComplete, state }: Dated): boolean {
 }
 
 /**
- * Applies the policy to each series twice: to its complete snapshots, so that failed runs never push those out, and to all, so that the
- * latest work stays although one pin is lost for good. Every rule keeps the last one. Private keys stay while later runs leave them out.
+ * Applies the policy to each series three times: to its complete snapshots, so that failed runs never push those out; to those that were
+ * complete when made, because a check records a passing read error as damage; and to all, so that the latest work stays although one pin is
+ * lost for good. Every rule keeps the last one. Private keys stay while later runs leave them out. An unreadable snapshot always stays,
+ * because nothing says what it holds.
  *
  * @param snapshots the oldest first
  * @returns the rules that keep each, by id
@@ -55,7 +57,7 @@ export function keptBy(policy: Policy, snapshots: readonly Dated[]): ReadonlyMap
   const kept = new Map<string, Set<string>>()
   const keep = ({ id }: Dated, rule: string) => kept.set(id, (kept.get(id) ?? new Set()).add(rule))
   for (const series of Map.groupBy(snapshots.toReversed(), seriesOf).values()) {
-    for (const candidates of [series.filter(countsAsComplete), series])
+    for (const candidates of [series.filter(countsAsComplete), series.filter(({ isComplete }) => isComplete), series])
       for (const [name, periodOf] of Object.entries(periods)) {
         const lastOfEach = Map.groupBy(candidates, (snapshot): string | number => periodOf(snapshot)).values()
         for (const [last] of lastOfEach.take(policy[name as Period] ?? 0)) if (last) keep(last, name)
@@ -63,5 +65,6 @@ export function keptBy(policy: Policy, snapshots: readonly Dated[]): ReadonlyMap
     const keyed = series.find(({ keys, state }) => keys !== 'left_out' && state !== 'unreadable')
     if (keyed?.keys === 'saved' && !kept.has(keyed.id)) keep(keyed, 'keys')
   }
+  for (const snapshot of snapshots) if (snapshot.state === 'unreadable') keep(snapshot, 'unreadable')
   return kept
 }

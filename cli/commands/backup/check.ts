@@ -94,7 +94,7 @@ function* summaryOf(result: CheckResult, snapshots: readonly { readonly isComple
   if (damagedPacks.length > linesMax) yield `and ${counted(damagedPacks.length - linesMax, 'more pack')}`
   for (const [id, verdict] of bad)
     yield verdict === 'unreadable'
-      ? `snapshot ${id} cannot be read: remove it with flotilla backup prune --remove ${id}`
+      ? `snapshot ${id} cannot be read: if the storage works and another check says the same, remove it with flotilla backup prune --remove ${id}`
       : `snapshot ${id} has ${counted(verdict, 'damaged pin')}`
   if (rebuiltIndexes > 0) yield `The index of ${counted(rebuiltIndexes, 'pack')} was lost or damaged, and was made again from the data.`
   const data = read.packs === 0 ? 'No data was read; --read-data does that' : `Read ${counted(read.packs, 'pack')}, ${sizeOf(read.bytes)}`

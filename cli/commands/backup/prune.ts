@@ -38,7 +38,7 @@ export const pruneCommand = command({
       throw invalid('what should stay? Add --keep, such as --keep 7 or --keep daily=7,monthly=12')
     const policy = keep && parsePolicy(keep)
     if (!yes && !dryRun && !canAsk()) throw invalid('this cannot be undone: add --yes to do it, or --dry-run to see what it removes')
-    await using session = await openRepository(target, dryRun ? 'list' : 'prune')
+    await using session = await openRepository(target, dryRun ? 'list' : 'prune', { remove })
     const { repository, progress } = session
     const { planPrune } = await import('../../backup/repository/prune.ts')
     await using blocks = await repository.openBlocks()

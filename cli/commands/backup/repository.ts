@@ -34,7 +34,11 @@ const progressMs = 100
 /** Between two lines in a log, which has no progress line. */
 const loggedProgressMs = 300_000
 
-export async function openRepository(target: string, purpose: RepositoryOptions['purpose']): Promise<Session> {
+export async function openRepository(
+  target: string,
+  purpose: RepositoryOptions['purpose'],
+  { remove }: Pick<RepositoryOptions, 'remove'> = {}
+): Promise<Session> {
   const [{ openTarget }, { Repository }] = await Promise.all([
     import('../../backup/repository/open-target.ts'),
     import('../../backup/repository/repository.ts')
@@ -66,7 +70,7 @@ export async function openRepository(target: string, purpose: RepositoryOptions[
     process.once(name, onSignal)
     stack.defer(() => void process.off(name, onSignal))
   }
-  const repository = stack.use(await Repository.open(openTarget(target), { purpose, signal: stop.signal, onProgress, onNote }))
+  const repository = stack.use(await Repository.open(openTarget(target), { purpose, remove, signal: stop.signal, onProgress, onNote }))
   const owned = stack.move()
   return { repository, progress, [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }

@@ -363,3 +363,59 @@ test('a snapshot from a machine whose clock is years ahead does not push out lat
     [id]
   )
 })
+
+const failingReads = (pattern: RegExp) => refusing('unreadable', ({ verb, name }) => verb === 'get' && pattern.test(name))
+
+for (const pattern of [/\.(car|idx)$/, /\.idx$/, /snapshot\.json$/, /\.gz$/])
+  test(`prune deletes nothing while ${pattern} cannot be read, also after a check has taken that for damage`, async () => {
+    using w = await world()
+    const failing = w.target.through(failingReads(pattern))
+    await w.machine.check(failing)
+    const files = w.target.names('')
+
+    await assert.rejects(w.machine.prune(failing, keepLast), /stopped at a read error/)
+
+    assert.deepEqual(w.target.names(''), files)
+  })
+
+test('prune stops at a record that it cannot read', async () => {
+  using w = await world()
+  await w.machine.prune(w.target, keepLast)
+
+  await assert.rejects(w.machine.prune(w.target.through(failingReads(/^records/)), keepLast), /stopped at a read error/)
+})
+
+test('a snapshot whose manifest is listed but not found is not taken for an interrupted run', async () => {
+  using w = await world()
+  const files = w.target.names('')
+  const failing = w.target.through(() => {})
+  failing.get = async (name, options) => (name.endsWith('snapshot.json') ? undefined : w.target.get(name, options))
+
+  await assert.rejects(w.machine.prune(failing, { isCompact: true }), /snapshot.json is not found/)
+
+  assert.deepEqual(w.target.names(''), files)
+})
+
+test('a snapshot with a read error goes only by --remove', async () => {
+  using w = await world()
+  const { id } = (await w.machine.list(w.target))[0]!
+  const failing = w.target.through(failingReads(new RegExp(`^snapshots/${id}/`)))
+  await assert.rejects(w.machine.prune(failing, keepLast), new RegExp(`add --remove ${id}`))
+
+  await w.machine.prune(failing, { remove: [id] })
+
+  assert.deepEqual(await w.machine.states(w.target), ['complete'])
+})
+
+for (const pattern of [/\.car$/, /\.gz$/])
+  test(`the last complete snapshot stays after an outage in which a check could not read ${pattern}`, async () => {
+    using w = await world()
+    const lost = w.content.leaf('lost')
+    w.content.blocks.delete(lost)
+    await w.machine.create(w.target, w.content, [lost])
+    await w.machine.check(w.target.through(failingReads(pattern)))
+
+    await w.machine.prune(w.target, keepLast)
+
+    await assertWhole(w.target, w.content, [w.last.id])
+  })
