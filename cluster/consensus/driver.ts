@@ -22,6 +22,7 @@ import { type Acceptance, Delivery } from './proposals/delivery.ts'
 import { Proposals } from './proposals/proposals.ts'
 import { Sessions, unstamp } from './proposals/sessions.ts'
 import { Reads } from './reads.ts'
+import { RollbackGuard } from './rollback-guard.ts'
 import { createRaft, type DriverParts, type DriverSettings } from './settings.ts'
 import { Snapshots } from './snapshots/snapshots.ts'
 import { Ticker } from './ticker.ts'
@@ -56,6 +57,7 @@ export class Driver implements AsyncDisposable {
   readonly members: MembersView
   readonly #disk: DiskStallDetector
   readonly #idleHeartbeat: IdleHeartbeat
+  readonly #rollbackGuard: RollbackGuard
   /** Whether the entries that were in the log at the start are applied. */
   readonly catchUp = new CatchUp()
   #raft: Raft | undefined
@@ -92,6 +94,7 @@ export class Driver implements AsyncDisposable {
     })
     this.#idleHeartbeat = new IdleHeartbeat({ rpc: parts.rpc, members: () => this.members.all }, settings.timing)
     this.#snapshots = new Snapshots({ ...parts, ...hooks, sessions: this.#sessions, writeLater }, settings.snapshots)
+    this.#rollbackGuard = new RollbackGuard({ ...parts, ...hooks, step: message => this.#receive(message) }, settings)
     this.#delivery = new Delivery({
       ...parts,
       proposals: this.#proposals,
@@ -111,7 +114,7 @@ export class Driver implements AsyncDisposable {
   }
 
   /** @param onStatus called when anything in the status but the indexes changed */
-  async start(onStatus: () => void): Promise<void> {
+  async start(onStatus: () => void, { isRestart }: { readonly isRestart: boolean }): Promise<void> {
     const { store, storage, state, rpc, machine, clock } = this.#parts
     const restored = await storage.load(state)
     await orCannotStart(async () => this.members.load(store, (await folderIdentity(store))?.clusterId ?? ''))
@@ -127,7 +130,9 @@ export class Driver implements AsyncDisposable {
     // A crash may have lost signatures, and earlier versions did not sign.
     this.members.sign(restored.configurations)
     this.members.syncWithLog()
-    this.#transport.receive(message => this.#receive(message))
+    this.#rollbackGuard.start({ isRestart })
+    this.#announceRestart()
+    this.#transport.receive(message => this.#rollbackGuard.receive(message))
     this.#delivery.serve()
     this.#reads.serve()
     this.#subscriptions.use(rpc.onConnection((peer, isUp) => this.#onConnection(peer, isUp)))
@@ -136,7 +141,7 @@ export class Driver implements AsyncDisposable {
     const idleMs = () => (raft.role === 'leader' ? this.#idleHeartbeat.heartbeatMs : timing.electionMs / 2)
     this.#ticker = this.#subscriptions.use(new Ticker({ clock, core: raft, onTick: () => this.#tick(), idleMs }, timing))
     // The only voter needs no election timeout: there is no other leader to wait for.
-    if (this.members.hasOneVoter) raft.campaign()
+    if (this.members.hasOneVoter && !this.#rollbackGuard.isWaiting) raft.campaign()
     this.#wake()
   }
 
@@ -206,6 +211,7 @@ export class Driver implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop(new ClusterError({ code: 'not_ready' }, 'this peer is stopping: ask another one'))
     await this.#snapshots[Symbol.asyncDispose]()
+    await this.#rollbackGuard[Symbol.asyncDispose]()
     await this.#currentWrite
   }
 
@@ -233,7 +239,8 @@ export class Driver implements AsyncDisposable {
     if (isTick) {
       this.#isTickDue = false
       this.#ticker?.beforeTick()
-      raft.tick({ mayCampaign: this.members.removedAt === null })
+      this.#rollbackGuard.tick()
+      raft.tick({ mayCampaign: this.members.removedAt === null && !this.#rollbackGuard.isWaiting })
       this.#watchDisk()
       if (this.#ticker?.isSlow || ++this.#ticks % housekeepingTicks === 0) this.#doHousekeeping()
     }
@@ -263,9 +270,14 @@ export class Driver implements AsyncDisposable {
   /** Fails proposals and reads that waited too long, and compacts the log if it is too long. */
   #doHousekeeping(): void {
     this.#snapshots.tick()
+    this.#announceRestart()
     const { reach } = this.members
     this.#proposals.expire(reach.proposalTimeoutMs(this.#core.leader, this.#settings.proposals.timeoutMs), () => reach.noLeader())
     if (reach.isCutOff(this.#parts.clock.monotonicMs()) && this.#core.leader === null) this.#reads.fail(reach.noLeader())
+  }
+
+  #announceRestart(): void {
+    if (this.members.removedAt === null) for (const { id } of this.members.all) this.#rollbackGuard.ask(id)
   }
 
   #watchDisk(): void {
@@ -338,7 +350,15 @@ export class Driver implements AsyncDisposable {
     this.#reads.applied(index)
     committed()
     for (const { index, cause } of skipped) this.#parts.log.error({ index, cause }, 'entry skipped')
+    this.#requireUnusedStamp()
     for (const { stamp, outcome } of outcomes) this.#proposals.answer(stamp, outcome)
+  }
+
+  /** A process that was reverted with its memory uses sequence numbers again, and would answer new proposals with the results of old ones. */
+  #requireUnusedStamp(): void {
+    if (!this.#sessions.isUsed(this.#proposals.nextStamp)) return
+    const message = 'this peer was reverted to an earlier state of its memory, as by a snapshot of a running machine: start it again'
+    throw new ClusterError({ code: 'not_ready' }, message)
   }
 
   /** Replaces the state by the snapshot that came in. */
@@ -348,6 +368,7 @@ export class Driver implements AsyncDisposable {
       this.#reads.applied(index)
     })
     if (!isInstalled || this.#stopError) return
+    this.#requireUnusedStamp()
     this.#proposals.answerFrom(stamp => this.#sessions.outcome(stamp))
     this.members.sign([this.members.committed])
     this.members.syncWithLog()
@@ -415,8 +436,7 @@ export class Driver implements AsyncDisposable {
 
   #onConnection(peer: PeerId, isUp: boolean): void {
     const { leader, role } = this.#core
-    // Leave idle mode, so that a peer that is back soon learns who leads.
-    if (isUp) this.#ticker?.adjust({ isIdle: false, isTick: false })
+    if (isUp) this.#onConnected(peer)
     if (this.#stopError || isUp || leader !== peer || role === 'leader' || this.members.removedAt !== null) return
     this.#core.forgetLeader()
     this.#watchLeader()
@@ -426,6 +446,14 @@ export class Driver implements AsyncDisposable {
     }
     const options = { forMs: this.#settings.timing.electionMs, signal: this.#stopping.signal }
     void campaignEarly({ ...this.#parts, core: () => this.#core, campaign }, peer, options)
+  }
+
+  #onConnected(peer: PeerId): void {
+    // Leave idle mode, so that a peer that is back soon learns who leads.
+    this.#ticker?.adjust({ isIdle: false, isTick: false })
+    // It may be back with an older disk and not say so: a machine that was reverted with its memory, or a peer of 0.3.0.
+    this.#core.forgetMatch(peer)
+    this.#rollbackGuard.ask(peer)
   }
 
   // ---- stopping and failures ----

@@ -76,7 +76,7 @@ export class RaftConsensus implements Consensus {
     const known = await clusterIdOf(store, rpc.self, 'raft')
     this.#clusterId = known ?? (await this.#begin(bootstrap, { signal }))
     await this.#ownMembership.load()
-    await this.#driver.start(() => this.#changed())
+    await this.#driver.start(() => this.#changed(), { isRestart: known !== undefined })
     this.#changes.serve()
     this.#subscriptions.use(this.#introductions.start())
     this.#isStarted = true

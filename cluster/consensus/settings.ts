@@ -34,6 +34,8 @@ export interface DriverSettings {
   readonly timing: RaftTiming
   readonly proposals: ProposalLimits
   readonly snapshots: SnapshotLimits
+  /** Longest wait for the other voters after a restart (`rollback-guard.ts`). Default: the election timeout. */
+  readonly restartWaitMs?: number | undefined
 }
 
 export interface SnapshotLimits {

@@ -6,7 +6,7 @@ import { assert } from './assert.ts'
 import { type Node, randomElectionTimeout, send, sendAfterPersist } from './node.ts'
 import { Progress } from './progress.ts'
 import { majority, tally, voters } from './quorum.ts'
-import type { MessageOf, NodeId } from './types.ts'
+import type { MessageOf, NodeId, VoteFloor } from './types.ts'
 
 export function becomeFollower(node: Node, term: number, leader: NodeId | null): void {
   enterTerm(node, term)
@@ -16,7 +16,7 @@ export function becomeFollower(node: Node, term: number, leader: NodeId | null):
 
 /** Starts a pre-vote: it asks whether an election could be won, and changes nobody's term. */
 export function campaign(node: Node): void {
-  if (node.role === 'leader' || !node.membership.mayCampaign(node.settings.id)) return
+  if (node.role === 'leader' || !isEligible(node)) return
   enterTerm(node, node.term)
   node.role = 'pre_candidate'
   node.leader = null
@@ -70,7 +70,7 @@ export function syncFollowers(node: Node): void {
 export function tickElection(node: Node, mayCampaign: boolean): void {
   node.electionElapsed++
   if (node.electionElapsed < electionLimit(node)) return
-  if (mayCampaign && node.membership.mayCampaign(node.settings.id)) campaign(node)
+  if (mayCampaign && isEligible(node)) campaign(node)
   // A learner cannot campaign, but it must forget a leader that is gone or has removed it.
   else node.leader = null
 }
@@ -111,7 +111,8 @@ export function answerVote(node: Node, message: MessageOf<'vote'>): void {
   const isFree = node.vote === message.from || (node.vote === null && node.leader === null)
   const mayGrant = message.isPreVote ? message.term > node.term || isFree : isFree
   const { from: to, isPreVote } = message
-  if (!mayGrant || !node.log.isUpToDate(message.lastIndex, message.lastTerm)) {
+  const isAboveFloor = (message.term > node.voteFloor.term || node.vote === to) && reachesFloor(node, message)
+  if (!mayGrant || !isAboveFloor || !node.log.isUpToDate(message.lastIndex, message.lastTerm)) {
     // A refusal carries this node's term, so that a candidate that is behind learns it.
     send(node, { type: 'vote_reply', to, term: node.term, isPreVote, rejected: true })
     return
@@ -123,6 +124,27 @@ export function answerVote(node: Node, message: MessageOf<'vote'>): void {
   node.vote = to
   node.electionElapsed = 0
   sendAfterPersist(node, { type: 'vote_reply', to, term: node.term, isPreVote, rejected: false })
+}
+
+/** See `Raft.raiseVoteFloor`. */
+export function raiseVoteFloor(node: Node, { term, committed }: VoteFloor): void {
+  const before = node.voteFloor
+  // A later index of an earlier term is from a history that the group has lost. No candidate could reach it.
+  const knownTerm = Math.max(before.committed.term, node.log.termAt(node.commit) ?? 0)
+  const isLater = committed.term > knownTerm || (committed.term === knownTerm && committed.index > before.committed.index)
+  node.voteFloor = { term: Math.max(term, before.term), committed: isLater ? committed : before.committed }
+  const isCampaigning = node.role === 'pre_candidate' || node.role === 'candidate'
+  if (term > node.term || (isCampaigning && !isEligible(node))) becomeFollower(node, Math.max(term, node.term), null)
+}
+
+/** Whether a log with this end can have the entry that others know to be committed. */
+export function reachesFloor(node: Node, { lastIndex, lastTerm }: { readonly lastIndex: number; readonly lastTerm: number }): boolean {
+  const { committed } = node.voteFloor
+  return lastTerm >= committed.term && lastIndex >= committed.index
+}
+
+function isEligible(node: Node): boolean {
+  return node.membership.mayCampaign(node.settings.id) && reachesFloor(node, node.log)
 }
 
 export function countVote(node: Node, message: MessageOf<'vote_reply'>): void {

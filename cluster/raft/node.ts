@@ -2,7 +2,7 @@
 import type { RaftLog } from './log.ts'
 import type { Membership } from './membership.ts'
 import type { Progress } from './progress.ts'
-import type { Fetch, Message, NodeId, RaftRole, RaftSettings, ReadState } from './types.ts'
+import type { Fetch, Message, NodeId, RaftRole, RaftSettings, ReadState, VoteFloor } from './types.ts'
 
 /** A leadership transfer in progress. It ends at the latest when the role or the term changes. */
 export interface Transfer {
@@ -19,6 +19,8 @@ export interface Node {
   readonly membership: Membership
   term: number
   vote: NodeId | null
+  /** Not stored: the driver asks the others again at every start. */
+  voteFloor: VoteFloor
   role: RaftRole
   leader: NodeId | null
   commit: number

@@ -10,6 +10,8 @@ export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 export class Progress {
   readonly id: NodeId
   match = 0
+  /** Unlike `match`, it never falls. */
+  highestMatch = 0
   next: number
   state: ProgressState = 'probe'
   /** It has responded since the last quorum check. */
@@ -57,6 +59,7 @@ export class Progress {
   acknowledge(index: number): boolean {
     const isNew = index > this.match
     if (isNew) this.match = index
+    this.highestMatch = Math.max(this.highestMatch, index)
     this.next = Math.max(this.next, index + 1)
     this.isWaiting = false
     if (this.state !== 'replicate' && index >= this.match) this.#become('replicate', this.match + 1)
@@ -72,6 +75,8 @@ export class Progress {
       return true
     }
     if (this.next - 1 !== refused) return false
+    // It lacks an entry that it has acknowledged, so its disk was rolled back. If the reply is only late, this costs a probe.
+    if (refused <= this.match) this.forgetMatch()
     this.next = Math.max(Math.min(refused, hint + 1), this.match + 1)
     this.isWaiting = false
     return true
@@ -80,6 +85,12 @@ export class Progress {
   /** Messages may be lost: restarts after the last acknowledged entry. */
   probe(): void {
     this.#become('probe', this.match + 1)
+  }
+
+  /** The follower may have lost entries. A lower `match` is always safe: every new leader begins with 0. */
+  forgetMatch(): void {
+    if (this.state === 'replicate') this.probe()
+    this.match = 0
   }
 
   /** The follower needs a snapshot: it gets nothing until it acknowledges one. */

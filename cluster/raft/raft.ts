@@ -15,6 +15,7 @@ import {
   idleGraceOf,
   isVoteIgnored,
   ownVotePersisted,
+  raiseVoteFloor,
   tickElection
 } from './election.ts'
 import { RaftLog } from './log.ts'
@@ -52,7 +53,8 @@ import type {
   Ready,
   Refusal,
   Restored,
-  Snapshot
+  Snapshot,
+  VoteFloor
 } from './types.ts'
 
 export class Raft {
@@ -78,6 +80,7 @@ export class Raft {
       membership: new Membership(restored),
       term,
       vote,
+      voteFloor: { term: 0, committed: { index: 0, term: 0 } },
       role: 'follower',
       leader: null,
       commit,
@@ -341,6 +344,19 @@ export class Raft {
     if (follower?.state === 'replicate') follower.probe()
   }
 
+  /** `follower` may have restarted from an older disk: its acknowledgements no longer count, and the leader finds out what it has. */
+  forgetMatch(follower: NodeId): void {
+    this.#node.followers.get(follower)?.forgetMatch()
+  }
+
+  /**
+   * Makes up for votes and acknowledgements that this node may have forgotten. It moves to `floor.term` and casts no new vote in it. It
+   * votes for no node that lacks `floor.committed`, itself included, which excludes no candidate that could rightly win.
+   */
+  raiseVoteFloor(floor: VoteFloor): void {
+    this.#nonReentrant(() => raiseVoteFloor(this.#node, floor))
+  }
+
   /**
    * Replaces log and state by a snapshot, which the driver stores next. No write may be in progress.
    * @returns the hard state to store with it; `null` if the snapshot is too old
@@ -428,9 +444,10 @@ export class Raft {
       configurationIndex: node.membership.index,
       hasCommittedInTerm: hasCommittedInTerm(this.#node),
       transferTo: this.transferTo,
-      followers: [...node.followers.values()].map(({ id, match, next, state, isActive }) => ({
+      followers: [...node.followers.values()].map(({ id, match, highestMatch, next, state, isActive }) => ({
         id,
         match,
+        highestMatch,
         next,
         state,
         isActive,

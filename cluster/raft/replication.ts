@@ -164,12 +164,20 @@ function appendFrom(node: Node, entries: readonly Entry[]): void {
 }
 
 export function handleCommit(node: Node, { commit }: MessageOf<'commit'>): void {
-  commitTo(node, Math.min(commit, node.log.lastIndex))
+  commitWithoutAppend(node, commit)
 }
 
 export function handleHeartbeat(node: Node, { from: to, commit, token }: MessageOf<'heartbeat'>): void {
-  commitTo(node, Math.min(commit, node.log.lastIndex))
+  commitWithoutAppend(node, commit)
   send(node, { type: 'heartbeat_reply', to, term: node.term, token })
+}
+
+/**
+ * The leader relies on what this node has acknowledged, but a rolled-back disk may have other entries at those indexes. Only a log that
+ * ends in the leader's term is certain to match. Any other one still gets appends, which carry the commit index too.
+ */
+function commitWithoutAppend(node: Node, commit: number): void {
+  if (node.log.lastTerm === node.term) commitTo(node, Math.min(commit, node.log.lastIndex))
 }
 
 function commitTo(node: Node, commit: number): void {

@@ -2,7 +2,7 @@
  * Transfers leadership (Raft thesis, 3.10). The leader takes no new entries, waits until one voter has its whole log, and tells it to
  * campaign at once. That is an ordinary election, so it is always safe. If it fails, the leader goes on.
  */
-import { startElection } from './election.ts'
+import { reachesFloor, startElection } from './election.ts'
 import { type Node, send } from './node.ts'
 import type { Message, NodeId, Refusal } from './types.ts'
 
@@ -35,5 +35,6 @@ export function tickTransfer(node: Node): void {
 
 /** Campaigns at once, unless this node has lost its vote, or part of the log that made it the successor. */
 export function handleTimeoutNow(node: Node, { index }: Extract<Message, { type: 'timeout_now' }>): void {
+  if (!reachesFloor(node, node.log)) return
   if (node.membership.isVoter(node.settings.id) && node.log.lastIndex >= index) startElection(node, { isTransfer: true })
 }

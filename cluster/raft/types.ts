@@ -43,6 +43,14 @@ export interface HardState {
   readonly commit: number
 }
 
+/** What other nodes have said of the group. It bounds the votes of a node whose own disk may be an older copy. */
+export interface VoteFloor {
+  /** The node may have voted in any term up to this one. */
+  readonly term: number
+  /** A committed entry, which every later leader must have. */
+  readonly committed: Position
+}
+
 interface Envelope {
   readonly from: NodeId
   readonly to: NodeId
@@ -177,6 +185,8 @@ export interface FollowerProgress {
   readonly isVoter: boolean
   /** Highest entry that the follower is known to have on disk. */
   readonly match: number
+  /** Highest entry that it has acknowledged to this leader, even if it may have lost it since. */
+  readonly highestMatch: number
   readonly next: number
   readonly state: 'probe' | 'replicate' | 'snapshot'
   /** It has responded within the last election timeout. */

@@ -47,10 +47,10 @@ export class Disk {
   /** Written, or being written, but not certain to survive. */
   #pending: Batch[] = []
   /** Terms of the durable entries, also of those that were cut away since; the one with index i is at i - 1. */
-  readonly #terms: number[] = []
+  #terms: number[] = []
   #hardState: HardState = { term: 0, vote: null, commit: 0 }
   /** In each of the two spaces. */
-  readonly #applied = [0, 0]
+  #applied = [0, 0]
   #space = 0
   #truncated = 0
   delayMax: number
@@ -148,6 +148,24 @@ export class Disk {
     this.#keep(this.#random.between(0, this.#pending.length))
     this.#pending = []
     this.#visible = this.#durable.copy()
+  }
+
+  /** A copy of what is certain to survive a crash. */
+  image(): Disk {
+    const image = new Disk(this.#random, this.delayMax)
+    image.restore(this)
+    return image
+  }
+
+  /** Replaces everything by what is durable in `image`. No process may run on this disk. */
+  restore(image: Disk): void {
+    this.#durable = image.#durable.copy()
+    this.#visible = image.#durable.copy()
+    this.#terms = [...image.#terms]
+    this.#hardState = image.#hardState
+    this.#applied = [...image.#applied]
+    this.#space = image.#space
+    this.#truncated = image.#truncated
   }
 
   /** Makes the first `count` pending batches certain. */

@@ -23,6 +23,8 @@ export class Invariants {
   readonly #committed: Committed[] = []
   readonly #rounds = new ReadRounds()
   readonly transfers = new LeadershipTransfers()
+  /** The disks of each peer as they were before rollbacks. What it acknowledged from them was true then, and may arrive late. */
+  readonly #formerDisks = new Map<NodeId, readonly Pick<Watched, 'disk'>[]>()
   #dropsCount = 0
 
   constructor(founding: Configuration) {
@@ -92,6 +94,11 @@ export class Invariants {
     this.#rounds.started(peer.id)
     this.#records.set(peer.id, record)
     this.observe(peer)
+  }
+
+  /** The disk of the peer is about to be replaced by an older image. */
+  rolledBack({ id, disk }: Watched): void {
+    this.#formerDisks.set(id, [...(this.#formerDisks.get(id) ?? []), { disk: disk.image() }])
   }
 
   /** After every event of a peer. */
@@ -308,7 +315,7 @@ export class Invariants {
 
   #hasDurably(id: NodeId, index: number, term: number): boolean {
     const peer = this.#watched.get(id)
-    return peer !== undefined && this.#durableTermAt(peer, index) === term
+    return peer !== undefined && [peer, ...(this.#formerDisks.get(id) ?? [])].some(one => this.#durableTermAt(one, index) === term)
   }
 
   /** A message leaves the peer. */

@@ -234,8 +234,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'looks-for-votes-though-it-was-removed',
     file: 'consensus/driver',
-    line: 'raft.tick({ mayCampaign: this.members.removedAt === null })',
-    wrong: 'raft.tick()'
+    line: 'mayCampaign: this.members.removedAt === null &&',
+    wrong: 'mayCampaign:'
   },
   // ---- transfer of leadership ----
   {
@@ -343,6 +343,14 @@ export const mutations: readonly Mutation[] = [
     line: 'const { visible, written } = this.#deferred.write(',
     wrong:
       'const visible = undefined, written = Promise.resolve(), late = rows => void this.#parts.clock.sleep(100).then(() => this.#deferred.write(rows)); late('
+  },
+  // ---- rolled-back disks ----
+  { name: 'trusts-acknowledgements-from-before-a-rollback', file: 'raft/progress', line: 'this.match = 0', wrong: '' },
+  {
+    name: 'votes-as-if-it-had-forgotten-nothing',
+    file: 'raft/election',
+    line: 'return lastTerm >= committed.term && lastIndex >= committed.index',
+    wrong: 'return true'
   },
   // ---- liveness ----
   {

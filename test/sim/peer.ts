@@ -190,6 +190,7 @@ export class SimPeer implements Endpoint {
     this.#machine = machine
     await machine.load(state, this.disk.durable.applied)
     const random = this.#random.fork()
+    const mustHearOthers = () => this.#world.rollbacks.isRecovering(this) && !this.#world.hasHealedLinks
     const consensus = new RaftConsensus(
       {
         store,
@@ -211,6 +212,10 @@ export class SimPeer implements Endpoint {
         timing: { tickMs, electionMs, heartbeatMs: plan.heartbeatMs },
         proposals: { timeoutMs: 5_000, countMax: plan.proposalsMax, bytesMax: 1 << 20 },
         snapshots: plan.snapshots,
+        // A rollback is only promised to be safe if the others answer in time, so here the wait outlasts the faults of the network.
+        get restartWaitMs() {
+          return mustHearOthers() ? Number.POSITIVE_INFINITY : undefined
+        },
         self: this.#self
       }
     )

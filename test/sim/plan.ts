@@ -20,6 +20,7 @@ export const troubles = [
   'pause',
   'slow_disk',
   'broken_disk',
+  'roll_back',
   'elect_now',
   'transfer',
   'stop',
@@ -38,7 +39,8 @@ export const profiles: Readonly<Record<string, readonly Trouble[]>> = {
   calm: [],
   network: ['partition', 'isolate', 'usurp', 'one_way', 'bridge', 'flap', 'unreachable'],
   process: ['crash', 'crash_all', 'pause', 'elect_now', 'transfer', 'stop', 'forget_leader'],
-  disk: ['slow_disk', 'broken_disk', 'crash', 'crash_all'],
+  disk: ['slow_disk', 'broken_disk', 'roll_back', 'crash', 'crash_all'],
+  rollback: ['roll_back', 'usurp', 'isolate', 'crash', 'elect_now'],
   membership: ['change_members', 'remove', 'renew', 'lie', 'crash', 'isolate', 'elect_now', 'transfer']
 }
 

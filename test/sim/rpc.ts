@@ -84,7 +84,7 @@ export class SimRpc implements Rpc {
       this.#world.arrived(from, this.self, method, payload)
       const served = this.#methods.get(method)
       if (served === undefined || (!served.isOpen && !this.#members.has(from))) {
-        const code = served === undefined ? 'not_ready' : 'not_a_member'
+        const code = this.#members.has(from) ? 'not_ready' : 'not_a_member'
         return answered(new ClusterError({ code }, `${method} is not served`))
       }
       void this.#answer(served.handler, from, payload).then(answer => {

@@ -42,6 +42,8 @@ test(`nothing goes wrong in ${seeds} seeds from ${first} on, and everything heal
     'renewed',
     'state installed',
     'log cut',
+    'entries rolled back',
+    'rolled back before a fault',
     'lied to'
   ]
   const wanted = [...troubles, ...effects].filter(event => event !== 'overloaded')
@@ -82,6 +84,7 @@ const samples = [
   'installs-a-snapshot-before-it-is-complete',
   'two-configurations-at-once',
   'reads-without-asking',
+  'trusts-acknowledgements-from-before-a-rollback',
   'never-asks-for-its-vote'
 ]
 for (const mutation of samples) {

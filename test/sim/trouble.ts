@@ -54,6 +54,9 @@ export function makeTrouble(trouble: Trouble, world: World): void {
     case 'broken_disk':
       if (peer.isUp) peer.disk.isBroken = true
       break
+    case 'roll_back':
+      rollBack(world, peer)
+      break
     case 'elect_now':
       peer.poke(core => core.campaign())
       break
@@ -123,6 +126,19 @@ function outage(world: World, peer: SimPeer): void {
   if (!peer.isUp) return
   peer.crash()
   later(world, world.random.pick([1, 200, 2_000, 6_000]), () => peer.start())
+}
+
+/** An image is taken, the peer goes on for a while, and after a crash it starts from the image. */
+function rollBack(world: World, peer: SimPeer): void {
+  if (peer.consensus === undefined) return
+  const restore = world.rollbacks.takeImage(peer)
+  later(world, world.random.between(100, 5_000), () => {
+    peer.crash()
+    later(world, world.random.pick([1, 200, 2_000]), () => {
+      restore()
+      peer.start()
+    })
+  })
 }
 
 function flap(world: World, id: PeerId, times: number): void {

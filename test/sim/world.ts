@@ -5,6 +5,7 @@
 import { crc32 } from 'node:zlib'
 import { toMember } from '../../cluster/consensus/members/member-codec.ts'
 import type { Bootstrap } from '../../cluster/consensus/raft-consensus.ts'
+import { majority } from '../../cluster/raft/quorum.ts'
 import type { TraceSink } from '../../cluster/raft/types.ts'
 import type { PeerId } from '../../src/types.ts'
 import { newcomer } from '../support/newcomer.ts'
@@ -17,6 +18,7 @@ import { fairWeather, Network } from './network.ts'
 import { SimPeer } from './peer.ts'
 import { drawPlan, electionMs, type Plan, tickMs } from './plan.ts'
 import { Random } from './random.ts'
+import { Rollbacks } from './rollback.ts'
 import type { RpcWorld, SimRpc } from './rpc.ts'
 import { leaderOf, makeTrouble } from './trouble.ts'
 import { type Invariant, Violation } from './violation.ts'
@@ -54,6 +56,10 @@ const dialMs = 1_000
 const handOverMs = 400
 /** For so long, by the slowest clock, it must then stay so, without another election; longer than any question may stay open. */
 const steadyMs = 6_000
+/** With a minority down and a sound network, the others answer in this time, which allows for several elections. */
+const duringFaultMs = 30_000
+/** Calls and messages that were under way at the healing have ended, and have been repeated, in this time. */
+const lateCallsMs = 15_000
 /** Messages a peer may cause in a tick while nobody asks for anything: heartbeats, their answers, and a little. */
 const idleMessagesMax = 3
 
@@ -74,6 +80,7 @@ export class World implements RpcWorld {
   readonly invariants: Invariants
   readonly clients: Clients
   readonly peers = new Map<PeerId, SimPeer>()
+  readonly rollbacks = new Rollbacks(this)
   isCalm = false
   /** Everything is healed and agreed: every removed peer knows it. */
   isSteady = false
@@ -110,6 +117,11 @@ export class World implements RpcWorld {
     return this.agenda.now
   }
 
+  /** Whether peers that are up reach each other without delay again. */
+  get hasHealedLinks(): boolean {
+    return this.isCalm && this.now > this.#healedMs + lateCallsMs
+  }
+
   async run(): Promise<Outcome> {
     let healedMs = 0
     try {
@@ -122,6 +134,7 @@ export class World implements RpcWorld {
       while (!(await this.#handOver())) await this.#settle()
       await this.#stay()
       this.clients.requireAnswered()
+      if (this.plan.troubles.includes('roll_back')) await this.#serveDuringFault()
       this.clients.requireTruth()
     } catch (error) {
       this.fail(error)
@@ -350,6 +363,45 @@ export class World implements RpcWorld {
     const perTick = (this.#messages - before.messages) / (lengthMs / tickMs) / this.peers.size
     if (perTick > idleMessagesMax * this.plan.clockSkew)
       throw new Violation('liveness', `${perTick} messages a tick and peer with nothing to say: ${this.#describe()}`)
+  }
+
+  /**
+   * Liveness during a fault. One member is rolled back, and then as many others fail as the cluster can bear, so that the restored one is
+   * needed for every majority. Those that fail stay down, and all others must answer.
+   */
+  async #serveDuringFault(): Promise<void> {
+    this.isSteady = false
+    await this.#settle()
+    const leader = leaderOf(this.peers)
+    const members = leader === undefined ? [] : this.#members(leader)
+    const restored = this.random.any(members)
+    if (restored === undefined || members.length < 2) return
+    const restore = this.rollbacks.takeImage(restored)
+    await this.#requireService(members)
+    restored.crash()
+    // Another write makes the others store their commit index.
+    if (members.length > 2) await this.#requireService(members.filter(peer => peer !== restored))
+    if (restore()) this.count('rolled back before a fault')
+    restored.start()
+    await this.#until(this.now + dialMs + electionMs)
+    const others = members.filter(peer => peer !== restored)
+    while (others.length >= majority(members.length)) {
+      const [failing] = others.splice(this.random.below(others.length), 1)
+      if (this.random.chance(0.5)) failing?.crash()
+      else failing?.pause()
+    }
+    await this.#requireService([restored, ...others])
+  }
+
+  /** Each of these peers must answer a write and a read. */
+  async #requireService(peers: readonly SimPeer[]): Promise<void> {
+    const served = new Set<string>()
+    const limit = this.now + duringFaultMs
+    for (let turn = 0; served.size < 2 * peers.length; turn++) {
+      if (this.now >= limit) throw new Violation('liveness', `a healthy majority has answered only [${[...served]}]: ${this.#describe()}`)
+      if (turn % 10 === 0) for (const peer of peers) this.#serve(peer, served)
+      await this.#until(this.now + tickMs)
+    }
   }
 
   /** Those of the leader's configuration. */

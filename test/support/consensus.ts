@@ -79,7 +79,12 @@ export class TestPeers implements AsyncDisposable {
   async start(
     number: number,
     bootstrap: Bootstrap,
-    { store, signal, snapshots = {} }: { store?: Store; signal?: AbortSignal; snapshots?: Partial<SnapshotLimits> } = {}
+    {
+      store,
+      signal,
+      snapshots = {},
+      origin = randomBytes(8).toString('hex')
+    }: { origin?: string; store?: Store; signal?: AbortSignal; snapshots?: Partial<SnapshotLimits> } = {}
   ): Promise<TestPeer> {
     const id = peerId(number)
     const opened = store ?? (await openStore(this.folderOf(number), { engine: 'leveldb' }))
@@ -111,7 +116,7 @@ export class TestPeers implements AsyncDisposable {
         clock: systemClock,
         log: openLog({ level: 'silent', name: 'test' }),
         random: below => Math.floor(nextRandom() * below),
-        origin: randomBytes(8).toString('hex'),
+        origin,
         admissions: invitations,
         onFatal: error => this.fatal.push(error)
       },

@@ -226,7 +226,7 @@ export class MemberChanges {
    * old name it could help to elect a leader without them (Raft thesis, 11.7.2).
    */
   #requireNew(present: Configuration, id: PeerId): void {
-    if (!hasVoter(present, id) && (this.#progress(id)?.match ?? 0) === 0) return
+    if (!hasVoter(present, id) && (this.#progress(id)?.highestMatch ?? 0) === 0) return
     const advice = 'restore its data folder, or give it a new identity and let it join as a new peer'
     throw cannotStart(`peer ${id} is a member already, but comes with an empty data folder: ${advice}`)
   }

@@ -72,6 +72,11 @@ export class Proposals {
     return promise
   }
 
+  /** Identifies the proposal that is added next. */
+  get nextStamp(): Pick<Stamp, 'origin' | 'sequence'> {
+    return { origin: this.#origin, sequence: this.#waiting.next }
+  }
+
   get isEmpty(): boolean {
     return this.#waiting.size === 0
   }

@@ -104,6 +104,12 @@ export class Sessions {
     return outcome === 'running' ? undefined : outcome
   }
 
+  /** Whether an operation with this stamp would be taken for a duplicate. */
+  isUsed({ origin, sequence }: Pick<Stamp, 'origin' | 'sequence'>): boolean {
+    const session = this.#sessions.get(origin)
+    return session !== undefined && (sequence < session.answeredBelow || session.outcomes.get(sequence) !== undefined)
+  }
+
   /** Stores the outcome of an admitted operation. */
   record({ origin, sequence }: Stamp, outcome: Outcome): void {
     // A later entry of the same batch may have said that the outcome is not needed.

@@ -83,7 +83,7 @@ test('a leader whose disk takes no writes gives leadership away: the others go o
 
 test('one that needs the whole state is asked last', async () => {
   const asked: string[] = []
-  const follower = { next: 1, isVoter: true }
+  const follower = { next: 1, highestMatch: 3, isVoter: true }
   const followers: FollowerProgress[] = [
     { ...follower, id: 'behind', match: 3, state: 'snapshot', isActive: true },
     { ...follower, id: 'quiet', match: 9, state: 'replicate', isActive: false },

@@ -1,0 +1,165 @@
+/**
+ * Makes a start from an older disk image safe. Such a peer has forgotten votes and acknowledgements, and nothing on its disk shows that. So
+ * after every restart a peer asks the others for their term and their last committed entry, before it takes part in Raft. These become the
+ * floor of its votes (`Raft.raiseVoteFloor`), and a leader that is asked forgets what this peer has acknowledged.
+ *
+ * The peer waits until the voters that have answered overlap every majority, but only for a limited time: with one of three voters down,
+ * an ordinary restart must not stop the cluster. The README says what is then not covered.
+ */
+import { isFault, messageOf } from '../../src/errors.ts'
+import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
+import type { PeerId } from '../../src/types.ts'
+import { type Decoded, empty, endpoint, tuple, uint } from '../net/endpoint.ts'
+import { majority, voters } from '../raft/quorum.ts'
+import type { Raft } from '../raft/raft.ts'
+import type { Message, NodeId, Position } from '../raft/types.ts'
+import type { DriverParts, DriverSettings } from './settings.ts'
+
+export interface RollbackGuardParts extends Pick<DriverParts, 'rpc' | 'log'> {
+  readonly core: () => Raft
+  /** Passes a message on to the core. */
+  readonly step: (message: Message) => void
+  /** Call it after changing the core. */
+  readonly wake: () => void
+}
+
+/** `acknowledged`: from a leader, the last entry that the caller has acknowledged in this term; otherwise 0. */
+const response = tuple({ term: uint, commit: uint, commitTerm: uint, acknowledged: uint })
+const restarted = endpoint('consensus/restarted', { request: empty, response, timeoutMs: 3_000 })
+
+/** Messages that are held during the wait. Older ones are dropped, which Raft tolerates. */
+const heldMax = 32
+
+export class RollbackGuard implements AsyncDisposable {
+  readonly #parts: RollbackGuardParts
+  readonly #settings: DriverSettings
+  readonly #tasks: Tasks
+  /** A folder that was created at this start has nothing to forget. */
+  #isRestart = false
+  /** Messages for the core. `null` once the wait is over. */
+  #held: Message[] | null = null
+  /** Not milliseconds, so that a pause of this process does not use up the wait. */
+  #waitedTicks = 0
+  readonly #asking = new Set<NodeId>()
+  readonly #answered = new Set<NodeId>()
+  /** COMPAT(0.3.0): peers that lack the endpoint. */
+  readonly #older = new Set<NodeId>()
+  /** The last heartbeat of an older leader. */
+  #heartbeat = { term: 0, commit: 0 }
+
+  constructor(parts: RollbackGuardParts, settings: DriverSettings) {
+    this.#parts = parts
+    this.#settings = settings
+    this.#tasks = new Tasks(logFailures(parts.log))
+  }
+
+  start({ isRestart }: { readonly isRestart: boolean }): void {
+    restarted.serve(this.#parts.rpc, (_, { from }) => this.#answer(from))
+    this.#isRestart = isRestart
+    if (isRestart && !this.#hasEnoughAnswers()) this.#held = []
+  }
+
+  /** While this is true, the peer must not campaign. */
+  get isWaiting(): boolean {
+    return this.#held !== null
+  }
+
+  tick(): void {
+    if (!this.isWaiting) return
+    const { timing, restartWaitMs = timing.electionMs } = this.#settings
+    if (++this.#waitedTicks * timing.tickMs >= restartWaitMs) this.#endWait()
+  }
+
+  /** Asks `peer` unless it has answered. Call it regularly for every member, also after the wait, because a late answer still helps. */
+  ask(peer: PeerId): void {
+    const { rpc, log } = this.#parts
+    if (!this.#isRestart || peer === rpc.self || this.#answered.has(peer) || this.#asking.has(peer) || !rpc.isConnected(peer)) return
+    this.#asking.add(peer)
+    this.#tasks.run('rollback guard', async signal => {
+      try {
+        this.#learn(peer, await restarted.call(rpc, peer, null, { signal }))
+      } catch (error) {
+        // A peer that is still starting knows no members yet, and so answers `not_a_member`.
+        if (!isFault(error, 'not_ready')) return log.debug({ peer, reason: messageOf(error) }, 'restart not announced yet')
+        this.#older.add(peer)
+      } finally {
+        this.#asking.delete(peer)
+      }
+      this.#answered.add(peer)
+      if (this.#hasEnoughAnswers()) this.#endWait()
+    })
+  }
+
+  /** Passes a message of another peer on to the core, now or when the wait is over. */
+  receive(message: Message): void {
+    if (this.#held !== null) {
+      if (this.#held.push(message) > heldMax) this.#held.shift()
+      return
+    }
+    this.#parts.step(message)
+    if (this.#older.has(message.from)) this.#deposeIfStuck(message)
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#tasks[Symbol.asyncDispose]()
+  }
+
+  #answer(peer: PeerId): Decoded<typeof response> {
+    const core = this.#parts.core()
+    const { term, commit, followers } = core.status()
+    const acknowledged = followers.find(({ id }) => id === peer)?.highestMatch ?? 0
+    core.forgetMatch(peer)
+    this.#parts.wake()
+    return { term, commit, commitTerm: core.termAt(commit) ?? 0, acknowledged }
+  }
+
+  #learn(peer: PeerId, { term, commit, commitTerm, acknowledged }: Decoded<typeof response>): void {
+    const core = this.#parts.core()
+    if (term >= core.term && acknowledged > core.status().lastIndex) this.#warn(peer, acknowledged)
+    core.raiseVoteFloor({ term, committed: { index: commit, term: commitTerm } })
+    this.#parts.wake()
+  }
+
+  #hasEnoughAnswers(): boolean {
+    const ids = voters(this.#parts.core().configuration)
+    const silent = ids.filter(id => !this.#answered.has(id))
+    // This peer is among the silent ones, because it cannot vouch for itself.
+    return silent.length < majority(ids.length) || silent.every(id => id === this.#parts.rpc.self)
+  }
+
+  #endWait(): void {
+    const held = this.#held ?? []
+    this.#held = null
+    for (const message of held) this.receive(message)
+  }
+
+  /** COMPAT(0.3.0): such a leader never resends entries that were acknowledged in its term. So this peer ends the term. */
+  #deposeIfStuck(message: Message): void {
+    const core = this.#parts.core()
+    if (message.term !== core.term) return
+    if (message.type === 'heartbeat') this.#heartbeat = message
+    const lost = this.#lostEntry(message)
+    if (lost === undefined) return
+    this.#warn(message.from, lost.index)
+    core.raiseVoteFloor({ term: message.term + 1, committed: lost })
+    this.#parts.wake()
+  }
+
+  /**
+   * A committed entry that this peer has acknowledged and lacks, with a lower bound of its term. The commit index of a heartbeat is the
+   * proof, because it is never beyond what the receiver has acknowledged.
+   */
+  #lostEntry(message: Message): Position | undefined {
+    const core = this.#parts.core()
+    const { term, commit } = this.#heartbeat
+    if (term !== core.term || commit <= core.commit) return undefined
+    if (core.termAt(commit) === undefined) return { index: commit, term: core.termAt(core.commit) ?? 0 }
+    const isReplaced = message.type === 'append' && message.previousIndex === commit && core.termAt(commit) !== message.previousTerm
+    return isReplaced ? { index: commit, term: message.previousTerm } : undefined
+  }
+
+  #warn(leader: NodeId, acknowledged: number): void {
+    const { lastIndex } = this.#parts.core().status()
+    this.#parts.log.warn({ leader, acknowledged, lastIndex }, 'the data folder was rolled back: this peer catches up from the others')
+  }
+}
