@@ -21,6 +21,7 @@ export const problemTitles: Readonly<Record<ProblemCode, string>> = {
   'etcd-unsupported': 'The version of etcd is not supported',
   'peer-unreachable': 'A peer does not answer',
   'peers-not-connected': 'Peers cannot reach each other',
+  'peer-lagging': 'A peer stays behind the agreed changes',
   'peers-relayed': 'Peers are connected only through a relay',
   'kubo-unreachable': 'A Kubo does not answer',
   'kubo-full': 'A Kubo is full',

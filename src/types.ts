@@ -199,6 +199,7 @@ export const problemCodes = [
   'peer-unreachable',
   'peers-not-connected',
   'peers-relayed',
+  'peer-lagging',
   'kubo-unreachable',
   'kubo-full',
   'kubo-nearly-full',

@@ -52,6 +52,7 @@ export interface Observed {
   readonly backup?: { readonly status: BackupStatus; readonly nowMs: number }
   /** The balance that is running. */
   readonly balance?: BalanceStatus | null
+  readonly lagging?: readonly DetectedProblem[]
   readonly emptiedNames?: readonly DetectedProblem[]
   readonly massRemovals?: readonly DetectedProblem[]
 }
@@ -84,6 +85,7 @@ export function problemsOf(observed: Observed, peers: Peers): readonly DetectedP
     ...each(answering, unreadablePins),
     ...each(answering, unfinishedTakedown),
     ...each(peers, failedPins),
+    ...(observed.lagging ?? []),
     ...connectivityProblems(peers, reportOf),
     ...recordProblems(answering, reportOf, self),
     ...(observed.emptiedNames ?? []),

@@ -9,6 +9,7 @@ import { backupStatus } from '../health/backup-problems.ts'
 import { DiskSpace } from '../health/disk-space.ts'
 import { EmptiedNames } from '../health/emptied-names.ts'
 import { Episodes, emitAlerts, type Membership } from '../health/episodes.ts'
+import { LagDetector } from '../health/lag.ts'
 import { MassRemovals } from '../health/mass-removals.ts'
 import { Notices } from '../health/notices.ts'
 import { overview, problems } from '../health/overview.ts'
@@ -117,8 +118,10 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
     new ReportSender({ rpc: network, monitor, clock, log, onReport, report, members }, { intervalMs: settings.reportIntervalMs })
   )
   const emptiedNames = new EmptiedNames(core)
+  const lag = new LagDetector({ clock })
   const observed = (): Observed => {
     const own = { report: report(), ageMs: 0 }
+    const ofConnected = (peer: PeerId) => (network.isConnected(peer) ? monitor.of(peer) : undefined)
     return {
       self,
       status,
@@ -136,6 +139,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
       awayMs: peer => absences.of(peer),
       dutyOf: peer => duties.of(peer),
       backup: { status: backupStatus(pinset.backups, nowMs()), nowMs: nowMs() },
+      lagging: lag.problems({ ...status(), known: peer => (peer === self ? own : ofConnected(peer)) }),
       emptiedNames: emptiedNames.problems,
       balance: pinset.balance?.endedAt === null ? upkeep.balance.status : null,
       massRemovals: massRemovals.problems,

@@ -58,6 +58,11 @@ groups:
         annotations:
           summary: 'Peers are connected only through a relay{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaPeerLagging
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peer-lagging"}) > 120
+        annotations:
+          summary: 'A peer stays behind the agreed changes{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKuboUnreachable
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-unreachable"}) > 120
         annotations:
@@ -254,7 +259,7 @@ groups:
           summary: 'Notifications cannot be delivered{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaProblem
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|not-ready|no-leader|state-differs|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|peer-unreachable|peers-not-connected|peers-relayed|kubo-unreachable|kubo-full|kubo-nearly-full|kubo-shared|kubo-outdated|kubo-serves-no-blocks|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable|kubos-not-connected|kubos-relayed|disk-nearly-full|mass-removal|denied-content-kept|takedown-pending|name-expiring|name-taken-over|name-unresolved|name-without-content|name-behind-source|pins-failed|pins-lost|pins-unreadable|pins-lost-everywhere|pins-cannot-move|pins-not-imported|pin-checks-refused|too-few-peers-for-pins|ipfs-proxy-broken|gateway-broken|block-index-stuck|backups-stopped|backup-incomplete|unexpected-error|no-secret|two-secrets|other-cluster|tokens-unknown|notices-undelivered"}) > 120
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|not-ready|no-leader|state-differs|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|peer-unreachable|peers-not-connected|peers-relayed|peer-lagging|kubo-unreachable|kubo-full|kubo-nearly-full|kubo-shared|kubo-outdated|kubo-serves-no-blocks|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable|kubos-not-connected|kubos-relayed|disk-nearly-full|mass-removal|denied-content-kept|takedown-pending|name-expiring|name-taken-over|name-unresolved|name-without-content|name-behind-source|pins-failed|pins-lost|pins-unreadable|pins-lost-everywhere|pins-cannot-move|pins-not-imported|pin-checks-refused|too-few-peers-for-pins|ipfs-proxy-broken|gateway-broken|block-index-stuck|backups-stopped|backup-incomplete|unexpected-error|no-secret|two-secrets|other-cluster|tokens-unknown|notices-undelivered"}) > 120
         annotations:
           summary: 'There is a problem: {{ $labels.code }}{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
