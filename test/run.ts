@@ -1,12 +1,15 @@
 /**
- * `npm test`: types, lint, import rules, unit tests, and a smoke test on real Kubos. `npm run test:all`: all tests. With glob patterns as
- * arguments: only those files. `--build` first builds the optional programs, whose tests are otherwise skipped unless they are cached.
+ * `npm test`: types, lint, import rules, unit tests, and a smoke test, on real Kubos if there are any. `npm run test:all`: all tests. With
+ * glob patterns as arguments: only those files. `--build` first builds the optional programs, whose tests are otherwise skipped unless they
+ * are cached.
  */
 import { spawnSync } from 'node:child_process'
 import { chmodSync, globSync, mkdtempSync, readFileSync, statfsSync } from 'node:fs'
 import { matchesGlob, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { ensureKubo } from '../cli/up/kubo-binary.ts'
+import { downloadKubo } from '../cli/up/kubo/download.ts'
+import { ensureKubo, findKubo, kuboVersion } from '../cli/up/kubo-binary.ts'
+import { messageOf } from '../src/errors.ts'
 import { type Check, root, runChecks, testFile } from './support/checks.ts'
 
 if (Number.parseInt(process.versions.node, 10) < 24) {
@@ -86,12 +89,35 @@ if (files.length === 0) throw new Error(`no test file matches ${patterns.join(' 
 
 // Daemons and commands start in half the time from the bundle. If this fails, they run from the sources.
 spawnSync(process.execPath, ['cli/bundle.js'], { cwd: root, stdio: 'inherit' })
-const kubo = await ensureKubo({ say: line => console.log(line) })
+const downloadMs = 180_000
+const kuboAdvice = 'put "ipfs" on PATH, name it by KUBO_BIN, or install Go and run "npm run test:all", which compiles it'
+const kubo = await getKubo().catch(error => exitWith(messageOf(error)))
+const needsKubo = files.find(file => file.startsWith('test/e2e/') && file !== smokeTest)
+if (kubo === undefined && needsKubo !== undefined) exitWith(`${needsKubo} needs Kubo: ${kuboAdvice}`)
 const tests = files.map(file => {
   const source = readFileSync(resolve(root, file), 'utf8')
   const after = programs.filter(({ usedBy }) => usedBy.test(source)).map(({ name }) => `build of ${name}`)
-  return { ...testFile(file, file.startsWith('test/e2e/') ? { KUBO_BIN: kubo } : {}), after }
+  return { ...testFile(file, kubo !== undefined && file.startsWith('test/e2e/') ? { KUBO_BIN: kubo } : {}), after }
 })
+
+/** The Kubo of this machine, or else a download, as for `npm start`. A run of all tests compiles one instead, and fails without one. */
+async function getKubo(): Promise<string | undefined> {
+  if (flags.all) return ensureKubo({ say: line => console.log(line) })
+  const found = await findKubo()
+  if (found !== undefined) return found
+  console.log(`There is no Kubo on this machine. Fetching version ${kuboVersion} …`)
+  try {
+    return await downloadKubo({ signal: AbortSignal.timeout(downloadMs) })
+  } catch (error) {
+    console.log(`It cannot be fetched: ${messageOf(error)}`)
+    return undefined
+  }
+}
+
+function exitWith(message: string): never {
+  console.error(message)
+  process.exit(1)
+}
 
 /**
  * Moves the temporary files of all tests into memory, if there is enough. Stores and Kubos sync every write, which on a disk costs a sixth of
@@ -115,8 +141,12 @@ function useMemoryForTemporaryFiles(): void {
 
 useMemoryForTemporaryFiles()
 const others = patterns.length > 0 ? [] : flags.all ? staticChecks : [...staticChecks, fewSeeds]
+const untested = [
+  ...(flags.all ? ['the Docker image is not built, and no container is started: the tests use no container engine'] : []),
+  ...(kubo === undefined && files.includes(smokeTest) ? [`the smoke test ran on the built-in node. To test on Kubo, ${kuboAdvice}`] : [])
+]
 const hasPassed = await runChecks([...(flags.build ? builds : []), ...others, ...tests], {
   limitMs: 4_200_000,
-  untested: flags.all ? ['the Docker image is not built, and no container is started: the tests use no container engine'] : []
+  untested
 })
 process.exit(hasPassed ? 0 : 1)

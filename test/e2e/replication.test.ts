@@ -1,14 +1,19 @@
-/** From the unchanged `ipfs` program to copies on three real Kubos. */
+/** From the unchanged `ipfs` program to copies on three real Kubos. Without Kubo, the tests that need no `ipfs` run on built-in nodes. */
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { create } from 'kubo-rpc-client'
+import { findKubo } from '../../cli/up/kubo-binary.ts'
+import { builtIn } from '../../cli/up/nodes/choice.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { until } from '../support/until.ts'
+
+const program = await findKubo()
+const skip = program === undefined && 'there is no Kubo'
 
 const everywhere = async (cluster: LocalCluster, cid: string, isPinned: boolean) =>
   until(`${cid} ${isPinned ? 'on' : 'off'} all Kubos`, async () =>
@@ -18,14 +23,14 @@ const everywhere = async (cluster: LocalCluster, cid: string, isPinned: boolean)
 describe('a cluster of three', () => {
   let cluster: LocalCluster
   before(async () => {
-    cluster = await LocalCluster.start()
+    cluster = await LocalCluster.start({ ipfs: program ?? builtIn })
   })
   after(async () => {
     await cluster[Symbol.asyncDispose]()
   })
 
   for (const number of [0, 1, 2]) {
-    test(`ipfs add, pin ls and pin rm through proxy ${number} reach every Kubo`, async () => {
+    test(`ipfs add, pin ls and pin rm through proxy ${number} reach every Kubo`, { skip }, async () => {
       const file = join(cluster.dir, `file-${number}`)
       await writeFile(file, `content of proxy ${number}`)
       const cid = (await cluster.ipfs(number, 'add', '-Q', file)).trim()
@@ -35,7 +40,7 @@ describe('a cluster of three', () => {
       await everywhere(cluster, cid, false)
     })
 
-    test(`ipfs pin add of a CIDv0, a CIDv1 and a path through proxy ${number} reaches every Kubo`, async () => {
+    test(`ipfs pin add of a CIDv0, a CIDv1 and a path through proxy ${number} reaches every Kubo`, { skip }, async () => {
       const file = join(cluster.dir, `pin-${number}`)
       await writeFile(file, `to be pinned at ${number}`)
       const old = (await cluster.ipfs(number, 'add', '-Q', '--pin=false', file)).trim()
@@ -54,7 +59,7 @@ describe('a cluster of three', () => {
     })
   }
 
-  test('what does not pin passes through: cat, dag get, files ls, id, swarm peers', async () => {
+  test('what does not pin passes through: cat, dag get, files ls, id, swarm peers', { skip }, async () => {
     const file = join(cluster.dir, 'passed')
     await writeFile(file, 'passed through')
     const cid = (await cluster.ipfs(0, 'add', '-Q', file)).trim()
@@ -79,7 +84,7 @@ describe('a cluster of three', () => {
     await assert.rejects(kubo.pin.rm(cid), /not pinned or pinned indirectly/)
   })
 
-  test('bad input through the proxy is answered with the messages of Kubo', async () => {
+  test('bad input through the proxy is answered with the messages of Kubo', { skip }, async () => {
     await assert.rejects(cluster.ipfs(0, 'pin', 'add', 'nonsense'), /invalid path/)
     await assert.rejects(cluster.ipfs(0, 'pin', 'ls', 'QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG'), /is not pinned/)
     await assert.rejects(cluster.ipfs(0, 'pin', 'rm', 'QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG'), /not pinned or pinned indirectly/)
@@ -133,7 +138,7 @@ describe('a cluster of three', () => {
     }
   })
 
-  test('a Kubo that dies: pins are accepted and wait, status says why, pass-through answers 502', async () => {
+  test('a Kubo that dies: pins are accepted and wait, status says why, pass-through answers 502', { skip }, async () => {
     const pid = Number(await (await import('node:fs/promises')).readFile(join(cluster.peer(1).kuboDir, 'pid'), 'utf8'))
     await using client = cluster.client(1)
     const cid = parseCid('bafkqablimvwgy3y')

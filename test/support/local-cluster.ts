@@ -52,19 +52,22 @@ export class LocalCluster implements AsyncDisposable {
     dir,
     basePort,
     program = bin,
+    ipfs,
     choosesNode = false
   }: {
     peers?: number
     dir?: string
     basePort?: number
     program?: string
+    /** The value of `--ipfs`, in place of the Kubo of the tests. */
+    ipfs?: string
     /** Lets `up` choose between a Kubo and the built-in node. Otherwise it gets the Kubo of the tests. */
     choosesNode?: boolean
   } = {}): Promise<LocalCluster> {
     const folder = dir ?? (await mkdtemp(join(tmpdir(), 'flotilla-e2e-')))
     const port = basePort ?? (await freeBase(peers))
     const words = ['up', '--json', '--peers', String(peers), '--dir', folder, '--base-port', String(port)]
-    if (!choosesNode) words.push('--ipfs', await kuboProgram())
+    if (!choosesNode) words.push('--ipfs', ipfs ?? (await kuboProgram()))
     const up = killOnExit(spawn(process.execPath, [program, ...words], { stdio: ['ignore', 'pipe', 'pipe'] }))
     let output = ''
     let complaint = ''

@@ -1,6 +1,6 @@
 /** Events of removals and the problem of a mass removal, on a real pinset with a manual clock. */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { MassRemovals, massRemovalMs } from '../../../cluster/health/mass-removals.ts'
 import { idOf } from '../../../cluster/health/problem.ts'
@@ -236,7 +236,9 @@ test('a mass removal that the trash could not take says so, and ends after an ho
   assert.deepEqual(world.texts, [])
 })
 
-test('a shell passes any name in the command as it is', () => {
+const withoutBash = spawnSync('bash', ['-c', ':']).status !== 0 && 'bash is not installed'
+
+test('a shell passes any name in the command as it is', { skip: withoutBash }, () => {
   for (const by of ['', 'a b', "it's", '"$(id)" `id` \\', 'a@b.org', '<!channel>', '-x', 'Zoë\n\u202e', '*', '~']) {
     const { command = '' } = massRemovalProblem({ by, key: 0, since: 0, requests: 10, held: 0 }).help[0] ?? {}
     assert.doesNotMatch(command, /[@<>\p{C}]/u)
