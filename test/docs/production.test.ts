@@ -25,7 +25,7 @@ test('systemd accepts the units', { skip: !hasProgram('systemd-analyze') && 'sys
 })
 
 test('the firewall loads, also twice, leaves the rules of other programs, and has the ports that other machines need', {
-  skip: !hasProgram('nft') && 'nftables is not installed'
+  skip: !['nft', 'unshare'].every(hasProgram) && 'nftables or unshare is not installed'
 }, t => {
   const withOptional = text('firewall.nft').replace(/# (.* accept)$/gm, '$1')
   const script = 'nft add table ip docker && nft --file "$1" && nft --file - && nft list ruleset'

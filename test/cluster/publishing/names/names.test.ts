@@ -14,6 +14,7 @@ import { ModelCluster, peerNumbers } from '../../../model/cluster.ts'
 import { cidOf, fileOf } from '../../../model/node.ts'
 import { broken, type File } from '../../../model/reference.ts'
 import { inline } from '../../../support/cids.ts'
+import { withoutEtcd } from '../../../support/etcd.ts'
 import { until } from '../../../support/until.ts'
 
 async function set(api: ClusterApi, label: string, file: File, options?: Parameters<ClusterApi['setName']>[2]): Promise<Name> {
@@ -34,7 +35,7 @@ function history(name: Name | null): string {
 const keyFile = (key: SigningKey) => new Secret(key.export('protobuf'))
 
 for (const engine of ['raft', 'etcd'] as const)
-  describe(`on ${engine}`, () => {
+  describe(`on ${engine}`, { skip: engine === 'etcd' && withoutEtcd }, () => {
     let cluster: ModelCluster
     const peer = (number = 0) => cluster.peer(number)
     /** Every request, such as `A books version`. */
