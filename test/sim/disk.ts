@@ -150,6 +150,11 @@ export class Disk {
     this.#visible = this.#durable.copy()
   }
 
+  /** The system writes back what was not synced, as it does after a while. */
+  flush(): void {
+    this.#keep(this.#pending.length)
+  }
+
   /** A copy of what is certain to survive a crash. */
   image(): Disk {
     const image = new Disk(this.#random, this.delayMax)

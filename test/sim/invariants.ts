@@ -325,6 +325,11 @@ export class Invariants {
     this.#rounds.sent(message)
     if (message.type === 'vote_reply' && !message.isPreVote && !message.rejected) this.#granted(peer, term, message.to)
     if (message.type === 'vote' && !message.isPreVote) this.#granted(peer, term, peer.id)
+    if (message.type === 'heartbeat' && message.commit > 0) {
+      // COMPAT(0.3.0): such a follower commits whatever it has at that index.
+      const hasEntry = this.#hasDurably(message.to, message.commit, this.#termAt(peer, message.commit) ?? 0)
+      check(hasEntry, 'I5 committed is for ever', `${peer.name} tells ${message.to} to commit ${message.commit}, which it never had`)
+    }
     if (message.type === 'timeout_now') {
       const hasEntry = this.#hasDurably(message.to, message.index, this.#termAt(peer, message.index) ?? 0)
       this.transfers.sent(peer, message, { term: this.#watched.get(message.to)?.disk.durable.hardState.term ?? 0, hasEntry })

@@ -84,6 +84,7 @@ const samples = [
   'installs-a-snapshot-before-it-is-complete',
   'two-configurations-at-once',
   'reads-without-asking',
+  'votes-as-if-it-had-forgotten-nothing',
   'trusts-acknowledgements-from-before-a-rollback',
   'never-asks-for-its-vote'
 ]

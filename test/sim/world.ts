@@ -376,21 +376,31 @@ export class World implements RpcWorld {
     const members = leader === undefined ? [] : this.#members(leader)
     const restored = this.random.any(members)
     if (restored === undefined || members.length < 2) return
-    const restore = this.rollbacks.takeImage(restored)
-    await this.#requireService(members)
-    restored.crash()
-    // Another write makes the others store their commit index.
-    if (members.length > 2) await this.#requireService(members.filter(peer => peer !== restored))
-    if (restore()) this.count('rolled back before a fault')
-    restored.start()
-    await this.#until(this.now + dialMs + electionMs)
     const others = members.filter(peer => peer !== restored)
+    const away = this.random.chance(0.5) ? others.slice(majority(members.length) - 1) : []
+    await this.#rollBack(restored, { members, away })
     while (others.length >= majority(members.length)) {
       const [failing] = others.splice(this.random.below(others.length), 1)
       if (this.random.chance(0.5)) failing?.crash()
       else failing?.pause()
     }
     await this.#requireService([restored, ...others])
+  }
+
+  /** `restored` forgets some writes. Those `away` miss them, so that together they could elect a leader that lacks them. */
+  async #rollBack(restored: SimPeer, { members, away }: Record<'members' | 'away', readonly SimPeer[]>): Promise<void> {
+    const restore = this.rollbacks.takeImage(restored)
+    for (const peer of away) peer.crash()
+    await this.#requireService(members.filter(({ isUp }) => isUp))
+    await this.#until(this.now + electionMs)
+    for (const { disk } of members) disk.flush()
+    restored.crash()
+    // The leader loses its majority, and steps down.
+    if (away.length > 0) await this.#until(this.now + 4 * electionMs)
+    if (restore()) this.count('rolled back before a fault')
+    for (const peer of [restored, ...away]) peer.start()
+    if (away.length > 0) await this.#requireService(members)
+    else await this.#until(this.now + dialMs + electionMs)
   }
 
   /** Each of these peers must answer a write and a read. */

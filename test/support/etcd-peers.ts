@@ -46,6 +46,11 @@ export class EtcdPeers implements AsyncDisposable {
     return new EtcdPeers(await EtcdServers.start(options), await mkdtemp(join(tmpdir(), 'flotilla-etcd-peers-')))
   }
 
+  /** Folder of the store of a peer. */
+  folderOf(number: number): string {
+    return join(this.#folder, String(number))
+  }
+
   async start(
     number: number,
     {
@@ -66,7 +71,7 @@ export class EtcdPeers implements AsyncDisposable {
     } = {}
   ): Promise<EtcdPeer> {
     const id = peerId(number)
-    const store = await openStore(join(this.#folder, String(number)), { engine: 'leveldb' })
+    const store = await openStore(this.folderOf(number), { engine: 'leveldb' })
     const state = await Spaces.open(store)
     const pinset = new Pinset({ state })
     await pinset.start()

@@ -1,5 +1,6 @@
 /** Mirrors that were offline, and etcds that have lost their history or their keys, or are full. */
 import assert from 'node:assert/strict'
+import { cp, rename, rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import { newName } from '../../../../cluster/publishing/names/name-edits.ts'
 import { decodeResult, encodeOperation, type PinOperation } from '../../../../cluster/state/operations.ts'
@@ -237,4 +238,23 @@ test('while etcd is full, pins are removed but not made, all peers see it, and n
   for (const peer of [first, second]) await until('there is room', () => pin(peer, `room again for ${peer.id}`).catch(() => undefined))
   assert.equal(first.consensus.status().limitation, undefined)
   await until('one state', equal(peers))
+})
+
+test('a peer that is restored from an older disk catches up, and puts back no pin that was removed since', { skip }, async () => {
+  await using peers = await EtcdPeers.open()
+  const [first, second] = [await peers.start(1), await peers.start(2)]
+  const folder = peers.folderOf(2)
+  const index = await pin(second, 'removed')
+  await cp(folder, `${folder}-image`, { recursive: true })
+  await propose(second, { type: 'unpin', cid: inline('removed'), basedOn: index })
+  await pin(second, 'forgotten')
+  await second.kill()
+  await rm(folder, { recursive: true })
+  await rename(`${folder}-image`, folder)
+
+  const restored = await peers.start(2)
+  await pin(restored, 'new')
+
+  await first.consensus.readBarrier()
+  assert.deepEqual([restored.pinset.count, restored.pinset.hash], [2, first.pinset.hash])
 })
