@@ -203,6 +203,7 @@ export const problemCodes = [
   'peer-unreachable',
   'peers-not-connected',
   'peers-relayed',
+  'peer-lagging',
   'kubo-unreachable',
   'kubo-blocked',
   'kubo-cannot-pin',

@@ -5,6 +5,8 @@ import { isLoginRefusal } from '../kubo/kubo-faults.ts'
 export interface MemberState {
   /** This peer is connected to it. */
   readonly isAlive: boolean
+  /** It answers, but applies no changes, and so does not learn of new pins. */
+  readonly isStalled?: boolean
   /** Bytes that its Kubo may still take. `null` if its Kubo did not say: then it keeps its pins and gets no new ones. */
   readonly freeBytes: number | null
   /** Why its Kubo fails the heartbeat. Absent while Kubo answers. */
@@ -33,6 +35,7 @@ export interface Unavailability {
 /** The first reason that applies counts, so those of sick members come first. */
 export const reasons = {
   unreachable: { text: 'does not answer', isSick: true, applies: ({ isAlive }) => !isAlive },
+  stalled: { text: 'is behind the agreed changes', isSick: true, applies: ({ isStalled }) => isStalled === true },
   loginRefused: {
     text: 'cannot log in to its Kubo',
     isSick: true,

@@ -26,7 +26,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
   const { self, clock, log, settings, opened, network, pinset, monitor, emit } = core
   const { consensus, members, whyNot, isLeader } = core.agreed
   const { tracker, informer, missing } = core.ipfs
-  const { roster, absences, duties, secrets, features, nowMs } = sources.peers
+  const { roster, absences, lag, duties, secrets, features, nowMs } = sources.peers
   const { lost, view } = sources.copies
   const { upkeep, entrance, notify } = sources
   const status = () => consensus.status()
@@ -119,6 +119,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
   const emptiedNames = new EmptiedNames(core)
   const observed = (): Observed => {
     const own = { report: report(), ageMs: 0 }
+    const ofConnected = (peer: PeerId) => (network.isConnected(peer) ? monitor.of(peer) : undefined)
     return {
       self,
       status,
@@ -136,6 +137,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
       awayMs: peer => absences.of(peer),
       dutyOf: peer => duties.of(peer),
       backup: { status: backupStatus(pinset.backups, nowMs()), nowMs: nowMs() },
+      lagging: lag.problems({ ...status(), known: peer => (peer === self ? own : ofConnected(peer)) }),
       emptiedNames: emptiedNames.problems,
       balance: pinset.balance?.endedAt === null ? upkeep.balance.status : null,
       massRemovals: massRemovals.problems,

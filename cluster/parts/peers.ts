@@ -2,6 +2,7 @@
 import type { PeerId, PeerServices } from '../../src/types.ts'
 import { lastCopiesOf } from '../copies/last-copies.ts'
 import { Absences } from '../health/absences.ts'
+import { LagDetector } from '../health/lag.ts'
 import type { Neighbours } from '../kubo/neighbours.ts'
 import { MachineDuties } from '../peers/duties.ts'
 import { Features } from '../peers/features.ts'
@@ -20,6 +21,7 @@ export function buildPeers(core: Core, { neighbours, onLeft }: { neighbours: Nei
   const { tracker, informer, verifier, missing } = ipfs
   const isConnected = (peer: PeerId) => network.isConnected(peer)
   const absences = new Absences({ self, members, isConnected, monitor, kuboGoneMs: () => tracker.kuboGoneMs, clock })
+  const lag = new LagDetector({ clock })
   // The roster needs the duties and the removals, which need the roster.
   const roster: Roster = new Roster(
     {
@@ -33,6 +35,7 @@ export function buildPeers(core: Core, { neighbours, onLeft }: { neighbours: Nei
       tracker,
       leavingHere: () => removal.leaving,
       absences,
+      lag,
       dutyOf: peer => duties.of(peer),
       clock
     },
@@ -108,6 +111,7 @@ export function buildPeers(core: Core, { neighbours, onLeft }: { neighbours: Nei
     agreedTimeMs,
     nowMs,
     absences,
+    lag,
     features,
     duties,
     invitations,

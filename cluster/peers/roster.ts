@@ -6,6 +6,7 @@ import type { KnownPeer } from '../copies/enough-copies.ts'
 import type { Absences } from '../health/absences.ts'
 import { type MemberState, unavailabilityOf } from '../health/availability.ts'
 import type { Informer } from '../health/informer.ts'
+import type { LagDetector } from '../health/lag.ts'
 import type { Monitor } from '../health/monitor.ts'
 import { kuboStateOf, type Report } from '../health/report.ts'
 import type { Candidate } from '../placement/allocator.ts'
@@ -24,6 +25,7 @@ export interface RosterParts {
   /** Peers that this one is removing from the cluster. */
   readonly leavingHere: () => readonly PeerId[]
   readonly absences: Pick<Absences, 'of'>
+  readonly lag: Pick<LagDetector, 'isStalled'>
   readonly dutyOf: (peer: PeerId) => MachineDuty
   readonly clock: Clock
 }
@@ -131,6 +133,7 @@ export class Roster {
     const { freeBytes, kuboOutage, isKuboBlocked, kuboPinError } = kuboStateOf(summary)
     return {
       isAlive: this.isAlive(peer),
+      isStalled: this.#parts.lag.isStalled(peer, this.#parts.monitor.of(peer)?.report.applied),
       freeBytes,
       kuboOutage,
       isKuboBlocked,

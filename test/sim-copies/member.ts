@@ -42,7 +42,7 @@ export class Member {
   /** Called when its Kubo has run a `pin/add` or `pin/rm` for it. */
   onPinChanged: (() => void) | undefined
   readonly #world: World
-  readonly #disk = new MemoryDisk()
+  #disk = new MemoryDisk()
   #life: AbortController | null = null
   #rpc: MemoryRpc | undefined
   #carrier: ModelCarrier | undefined
@@ -99,6 +99,15 @@ export class Member {
     this.peer = null
     this.#world.network.close(this.id)
     this.#world.linksChanged()
+  }
+
+  /** Takes an image of its disk. @returns what kills its process and restores the image */
+  saveDisk(): () => void {
+    const image = this.#disk.copy()
+    return () => {
+      this.kill()
+      this.#disk = image
+    }
   }
 
   /** As SIGTERM. */

@@ -58,6 +58,7 @@ export async function runSickMembers(
   const all = Object.entries(sicknesses)
   const first = random.below(all.length)
   for (const kubo of world.kubos) kubo.blockMs = 20
+  const rollBack = saveMachine(members, random.any(members) as Member)
   for (const [name, begin] of [...all, ...all].slice(first, first + rounds)) {
     await clock.sleep(reportsMs + random.below(5_000))
     const sick = random.any(random.pick([members, members.filter(({ id }) => id === log.leader)])) as Member
@@ -77,6 +78,26 @@ export async function runSickMembers(
     await Promise.all(pins)
     await end()
     await converge()
+  }
+  world.note('a machine is restored from an image')
+  world.count('rolled-back machines')
+  // The lost copies must come from the other members.
+  world.provider.blocks.clear()
+  await rollBack()
+  await converge()
+}
+
+/** Takes an image of a Kubo and of the peers that use it. @returns what starts them from that image */
+function saveMachine(members: readonly Member[], { kubo }: Member): () => Promise<unknown> {
+  const peers = members.filter(member => member.kubo === kubo)
+  const disks = peers.map(member => member.saveDisk())
+  const image = { pins: new Map(kubo.pins), blocks: new Map(kubo.blocks) }
+  return () => {
+    for (const restore of disks) restore()
+    kubo.kill()
+    kubo.change(() => Object.assign(kubo, image))
+    kubo.start()
+    return Promise.all(peers.map(member => member.start()))
   }
 }
 

@@ -28,6 +28,7 @@ test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every k
     'pinned by kubo',
     'pinned by blocks',
     'ended holds',
+    'rolled-back machines',
     'restored as present',
     'prefetched rounds',
     'imports of blocks',

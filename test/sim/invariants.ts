@@ -23,6 +23,8 @@ export class Invariants {
   readonly #committed: Committed[] = []
   readonly #rounds = new ReadRounds()
   readonly transfers = new LeadershipTransfers()
+  /** The disks of each peer as they were before rollbacks. What it acknowledged from them was true then, and may arrive late. */
+  readonly #formerDisks = new Map<NodeId, readonly Pick<Watched, 'disk'>[]>()
   #dropsCount = 0
 
   constructor(founding: Configuration) {
@@ -92,6 +94,11 @@ export class Invariants {
     this.#rounds.started(peer.id)
     this.#records.set(peer.id, record)
     this.observe(peer)
+  }
+
+  /** The disk of the peer is about to be replaced by an older image. */
+  rolledBack({ id, disk }: Watched): void {
+    this.#formerDisks.set(id, [...(this.#formerDisks.get(id) ?? []), { disk: disk.image() }])
   }
 
   /** After every event of a peer. */
@@ -308,7 +315,7 @@ export class Invariants {
 
   #hasDurably(id: NodeId, index: number, term: number): boolean {
     const peer = this.#watched.get(id)
-    return peer !== undefined && this.#durableTermAt(peer, index) === term
+    return peer !== undefined && [peer, ...(this.#formerDisks.get(id) ?? [])].some(one => this.#durableTermAt(one, index) === term)
   }
 
   /** A message leaves the peer. */
@@ -318,6 +325,11 @@ export class Invariants {
     this.#rounds.sent(message)
     if (message.type === 'vote_reply' && !message.isPreVote && !message.rejected) this.#granted(peer, term, message.to)
     if (message.type === 'vote' && !message.isPreVote) this.#granted(peer, term, peer.id)
+    if (message.type === 'heartbeat' && message.commit > 0) {
+      // COMPAT(0.3.0): such a follower commits whatever it has at that index.
+      const hasEntry = this.#hasDurably(message.to, message.commit, this.#termAt(peer, message.commit) ?? 0)
+      check(hasEntry, 'I5 committed is for ever', `${peer.name} tells ${message.to} to commit ${message.commit}, which it never had`)
+    }
     if (message.type === 'timeout_now') {
       const hasEntry = this.#hasDurably(message.to, message.index, this.#termAt(peer, message.index) ?? 0)
       this.transfers.sent(peer, message, { term: this.#watched.get(message.to)?.disk.durable.hardState.term ?? 0, hasEntry })

@@ -5,6 +5,14 @@ import { Table } from '../sim/table.ts'
 export class MemoryDisk {
   readonly #rows = new Table()
 
+  copy(): MemoryDisk {
+    const disk = new MemoryDisk()
+    disk.#rows.apply(
+      this.#rows.range({ gte: Uint8Array.of(), lt: Uint8Array.of(255, 255) }).map(([key, value]) => ({ type: 'put', key, value }))
+    )
+    return disk
+  }
+
   /** @param life after its end, nothing more is written, because the process is dead */
   open(life: { readonly isOver: boolean }): Store {
     const rows = this.#rows

@@ -253,6 +253,7 @@ export class PlacementWorld implements Disposable {
         get tracker() {
           return tracker
         },
+        lag: { isStalled: () => false },
         leavingHere: () => [],
         absences,
         dutyOf: peer => duties.of(peer),

@@ -132,6 +132,7 @@ test('a pin on every peer waits for a slow or starting member, but not for an un
     [{ freeBytes: 0 }, -1, /^2 copies/],
     [{ isCordoned: true }, -1, /^2 copies/],
     [{ isKuboBlocked: true }, -1, /^2 copies/],
+    [{ isStalled: true }, -1, /^2 copies/],
     [down, -1, /^2 copies/],
     [{ isCordoned: true }, 3, /still waiting/],
     [{ isKuboBlocked: true }, 3, /needs 3 copies, but b waits for a garbage collection/],

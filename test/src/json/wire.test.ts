@@ -179,7 +179,10 @@ suite('a status', () => {
   })
 
   test('its fast writers give the same text as its tables', () => {
-    const [statusTable, copyTable] = [object<PinStatus>(pinStatusJson.fields), object<PeerStatus>(peerStatusJson.fields)]
+    const [statusTable, copyTable] = [
+      object<PinStatus>(pinStatusJson.fields),
+      object<Omit<PeerStatus, 'isUnavailable' | 'fault'>>(peerStatusJson.fields)
+    ]
     fc.assert(
       fc.property(pinStatuses(), status => {
         // Only the fast writer sorts metadata.
