@@ -23,6 +23,8 @@ const ignored: Readonly<Record<string, readonly string[]>> = {
   'block/get': ['path', 'local-resolve'],
   'block/put': ['version'],
   'dag/resolve': ['path'],
+  // From go-ipfs-api.
+  get: ['create'],
   id: ['peer-id'],
   // `format` and `input-enc` come from py-ipfs-http-client.
   'dag/put': ['version', 'format', 'input-enc'],
