@@ -45,6 +45,10 @@ export interface CommandContext extends CallContext {
 type Query = Readonly<Record<string, string>> | Iterable<[string, string]>
 
 const nameBytesMax = 255
+/** Interval between two checks of a pin that Kubo should remove. */
+const checkMs = 10
+/** After this many checks the call answers, and Kubo removes the pin later. */
+const checksMax = 500
 
 /** Calls Kubo with the secret of the client. */
 export class KuboForClient {
@@ -127,6 +131,17 @@ export async function waitForPeers(
 ): Promise<void> {
   if (waitFor === 'committed') return
   for await (const progress of api.follow(cid, { until: waitFor, isBlind: onProgress === undefined, signal })) onProgress?.(progress)
+}
+
+/** Waits until Kubo has removed its pin, so that a garbage collection after the answer frees the space. */
+export async function waitUntilRemoved({ api, signal }: Pick<CommandContext, 'api' | 'signal'>, cid: Cid): Promise<void> {
+  for (let checks = 0; checks < checksMax; checks++) {
+    const { peers } = await api.status(cid, { local: true, signal })
+    const [own] = peers.values()
+    if (own?.status !== 'unpinning' && own?.status !== 'unpin_queued') return
+    await new Promise(resolve => setTimeout(resolve, checkMs))
+    signal.throwIfAborted()
+  }
 }
 
 /** Adds the prefix of Kubo's pin errors, which some tools look for. */

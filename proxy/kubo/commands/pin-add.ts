@@ -7,7 +7,7 @@ import type { Cid, FetchProgress, Pin } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
 import { cidText } from './cid-text.ts'
 import { goJson, xmlText } from './command-answer.ts'
-import { type CommandContext, nameOf, pinError, pinOf, resolve, waitForPeers } from './context.ts'
+import { type CommandContext, nameOf, pinError, pinOf, resolve, waitForPeers, waitUntilRemoved } from './context.ts'
 import { ProgressLines } from './pin-progress.ts'
 
 /** In XML Go also writes fields that are zero. */
@@ -152,12 +152,14 @@ function announceOption({ call }: CommandContext): Pick<PinCall, 'isQuiet'> {
 }
 
 /** Removes the request whose options an update has copied, unless it has been changed since. The requests of other owners stay. */
-async function unpinUnchanged({ api, author, signal }: CommandContext, pin: Pin): Promise<void> {
+async function unpinUnchanged(context: CommandContext, pin: Pin): Promise<void> {
+  const { api, author, signal } = context
   const request = primaryRequest(pin)
   // The name is published after the update, and keeps its old versions itself.
   if (isVersion(request)) return
   try {
     await api.unpin(pin.cid, { request: requestId(request), version: pin.version, seenCreated: request.created, author, signal })
+    await waitUntilRemoved(context, pin.cid)
   } catch (error) {
     if (!isFault(error, 'conflict') && !isFault(error, 'not_pinned')) throw error
   }

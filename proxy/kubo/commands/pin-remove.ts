@@ -3,13 +3,8 @@ import { isFault } from '../../../src/errors.ts'
 import type { Cid } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
 import { cidText } from './cid-text.ts'
-import { type CommandContext, resolve } from './context.ts'
+import { type CommandContext, resolve, waitUntilRemoved } from './context.ts'
 import { pinsText } from './pin-add.ts'
-
-/** Interval between two checks of Kubo's pin. */
-const checkMs = 10
-/** After this many checks the call answers, and Kubo removes the pin later. */
-const checksMax = 500
 
 export async function pinRemove(context: CommandContext): Promise<void> {
   const { api, author, call, answer, kubo, signal, args } = context
@@ -39,15 +34,4 @@ export async function pinRemove(context: CommandContext): Promise<void> {
   }
   await answer.write(pinsText(context, 'PinOutput', removed, cid => `unpinned ${cid}\n`))
   answer.end()
-}
-
-/** Waits until Kubo has removed its pin, so that a garbage collection after the answer frees the space. */
-async function waitUntilRemoved({ api, signal }: CommandContext, cid: Cid): Promise<void> {
-  for (let checks = 0; checks < checksMax; checks++) {
-    const { peers } = await api.status(cid, { local: true, signal })
-    const [own] = peers.values()
-    if (own?.status !== 'unpinning' && own?.status !== 'unpin_queued') return
-    await new Promise(resolve => setTimeout(resolve, checkMs))
-    signal.throwIfAborted()
-  }
 }

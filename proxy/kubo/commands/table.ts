@@ -105,7 +105,7 @@ export const table: Readonly<Record<string, Command>> = {
   'pin/update': {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: 'Pins the new root with the options of the old one and on the same peers. Removes the old pin when enough peers have the new one.',
+    does: 'Pins the new root with the options of the old one and on the same peers. Removes the old pin when enough peers have the new one, and returns as `pin/rm` does.',
     options: { unpin: ['flag'], ...fastProvide },
     arguments: 'two paths',
     run: pinUpdate
