@@ -61,6 +61,7 @@ export function serverSettings(config: Config, folder: string): DoorSettings {
       nodeAuthorization: flotilla.kuboAuthorization?.reveal() ?? null,
       waitFor: flotilla.pinWait,
       keepsTrying: flotilla.keepTrying,
+      pinTimeoutMs: ipfshttp.pinTimeoutMs,
       isStrict: flotilla.strictPinning,
       sums: flotilla.repositorySums,
       hostNames,

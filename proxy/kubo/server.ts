@@ -18,6 +18,7 @@ import { drain, listen, type OpenServer, opened } from '../http/server.ts'
 import type { Ports } from './admission/origins.ts'
 import { accessDenied, ProxySecrets } from './admission/proxy-secrets.ts'
 import { readable, tokenRefusal } from './admission/token-rights.ts'
+import { defaultPinTimeoutMs } from './archives/missing-block.ts'
 import { isComplete } from './commands/arguments.ts'
 import { sendFailure, sendText } from './commands/command-answer.ts'
 import { CommandRunner } from './commands/command-runner.ts'
@@ -46,6 +47,8 @@ export interface IpfsProxySettings {
   readonly nodeAuthorization?: string | null
   /** Whether a new pin stays if its client leaves, or its `timeout` ends, before enough peers have it. Default: it does not, as with Kubo. */
   readonly keepsTrying?: boolean
+  /** How long an archive may wait for a block that it lacks; the setting `ipfs_connector.ipfshttp.pin_timeout`. */
+  readonly pinTimeoutMs?: number
   /** Whether `repo/stat`, `stats/repo` and `repo/gc` cover the Kubos of all peers, or only the Kubo behind the proxy. Default: all. */
   readonly sums?: 'all' | 'local'
   /** Refuses commands that pin and that the proxy cannot replicate. Default: they pass, with a warning in the log. */
@@ -126,11 +129,11 @@ class IpfsProxy implements OpenServer {
     this.#missingSecrets = new RateLimitedLine(log)
     this.#refusedSecrets = new RefusedSecrets({ log, metrics }, 'kubo')
     this.#tasks = new Tasks(logFailures(log))
-    const { waitFor, keepsTrying = false } = settings
+    const { waitFor, keepsTrying = false, pinTimeoutMs = defaultPinTimeoutMs } = settings
     this.#names = new OwnNames(content)
     const parts = { api, log, clock, names: this.#names, tasks: this.#tasks, upstream: this.#upstream }
-    this.#runner = new CommandRunner(parts, { waitFor, keepsTrying, hasOwnSecrets: this.#secrets.isOn })
-    this.#tokenRunner = new CommandRunner(parts, { waitFor, keepsTrying, hasOwnSecrets: true })
+    this.#runner = new CommandRunner(parts, { waitFor, keepsTrying, pinTimeoutMs, hasOwnSecrets: this.#secrets.isOn })
+    this.#tokenRunner = new CommandRunner(parts, { waitFor, keepsTrying, pinTimeoutMs, hasOwnSecrets: true })
   }
 
   async start(): Promise<void> {

@@ -6,6 +6,7 @@ import type { Json } from '../../src/json/fields.ts'
 import type { Callers } from '../http/callers.ts'
 import { addPath, withRawBodies } from '../http/paths.ts'
 import { asksForList, sendJson, sendLines } from '../http/reply.ts'
+import { defaultPinTimeoutMs } from '../kubo/archives/missing-block.ts'
 import { Upstream } from '../kubo/http/upstream.ts'
 import { type AddOptions, readAddOptions } from './add-options.ts'
 import { requireRight } from './routes.ts'
@@ -21,7 +22,6 @@ export interface KuboSettings {
   readonly pinTimeoutMs?: number
 }
 
-const defaultPinTimeoutMs = 120_000
 /** Some 20 MB. */
 const heldLinesMax = 100_000
 

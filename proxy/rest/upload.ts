@@ -12,12 +12,13 @@ import { tryCid } from '../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { FirstPart } from '../http/first-part.ts'
 import { UploadMeter } from '../http/upload-meter.ts'
+import { ArchiveForm } from '../kubo/archives/archive-form.ts'
+import { archiveRoots } from '../kubo/archives/archive-roots.ts'
+import { canFinish, findMissingBlock, restorePins } from '../kubo/archives/missing-block.ts'
 import { formOf } from '../kubo/commands/arguments.ts'
 import { type KuboUpload, kuboError, type Upstream } from '../kubo/http/upstream.ts'
 import type { AddOptions } from './add-options.ts'
-import { archiveRoots } from './archive-roots.ts'
 import { detectHungKubo } from './hung-kubo.ts'
-import { findMissingBlock } from './missing-block.ts'
 
 /** A line of the response: a file, a folder, or the progress of a file. */
 export interface Added {
@@ -117,10 +118,13 @@ class KuboStorage implements Disposable {
   readonly #sniff = (bytes: Buffer) => this.#firstPart.read(bytes)
   // Once Kubo has the whole body, let it finish: to pin a root again it first removes the old pin, which an abort would lose.
   readonly #onDisconnect = () => {
-    this.#endBody(this.#call.signal.reason)
+    this.#giveUp(this.#call.signal.reason)
   }
   readonly #pinnedSeparately = Promise.withResolvers<KuboUpload>()
   readonly #meter: UploadMeter | undefined
+  /** Only for an import that pins. */
+  readonly #archives: ArchiveForm | undefined
+  #isGivenUp = false
   #kubo: KuboUpload | undefined
   #lines: AsyncGenerator<UploadStep, void, undefined> | undefined
 
@@ -128,9 +132,10 @@ class KuboStorage implements Disposable {
     this.#parts = parts
     this.#call = call
     const { limit, options, type } = call
-    if (limit === undefined) return
     const form = formOf(['Content-Type', type])
     const boundary = typeof form === 'string' ? undefined : form.boundary
+    if (options.command === 'dag/import' && options.pin !== null && boundary !== undefined) this.#archives = new ArchiveForm(boundary)
+    if (limit === undefined) return
     this.#meter = new UploadMeter(limit, { command: options.command, chunkers: options.kubo.getAll('chunker'), boundary })
   }
 
@@ -152,13 +157,14 @@ class KuboStorage implements Disposable {
       error => this.#stop.abort(error),
       () => {} // the upload has ended
     )
-    if (options.command === 'dag/import' && options.pin !== null) body.once('end', () => void this.#endIfIncomplete(ends).catch(() => {}))
-    const admits = this.#meter?.read.bind(this.#meter)
+    const archives = this.#archives
+    if (archives) body.once('end', () => void this.#endIfIncomplete(archives, ends).catch(() => {}))
     const uploaded = this.#parts.kubo.upload(options.command, body, {
       query: options.kubo,
       type,
       signal: ends,
-      admits,
+      admits: this.#meter && (bytes => this.#admits(bytes)),
+      archives,
       cutOff: this.#cutOff.signal
     })
     uploaded.catch(() => {}) // it is aborted if `#pinSeparately` wins the race
@@ -167,22 +173,44 @@ class KuboStorage implements Disposable {
     return options.command === 'add' ? fileLines(values, options, this.#firstPart) : archiveLines(values, options, this.#firstPart)
   }
 
+  #admits(bytes: Buffer): boolean {
+    if (this.#meter?.read(bytes)) return true
+    this.#endUnlessFinishing(this.#meter?.refusal)
+    return false
+  }
+
   /** Ends a body that Kubo does not have whole. Of a metered one, Kubo's answer is still read, so that no pin escapes the quota. */
-  #endBody(reason: unknown): void {
+  #giveUp(reason: unknown): void {
     if (!this.#call.body.readableEnded) (this.#meter ? this.#cutOff : this.#stop).abort(reason)
+    this.#endUnlessFinishing(reason)
+  }
+
+  /** Aborts an import that is no longer wanted, unless Kubo has all its blocks. */
+  #endUnlessFinishing(reason: unknown): void {
+    const archives = this.#archives
+    if (archives === undefined || this.#isGivenUp) return
+    this.#isGivenUp = true
+    void canFinish(this.#parts.kubo, archives, this.#stop.signal).then(
+      isFinishing => (isFinishing ? undefined : this.#abortImport(archives, reason)),
+      () => {} // the upload has ended
+    )
+  }
+
+  async #abortImport(archives: ArchiveForm, reason: unknown): Promise<void> {
+    this.#stop.abort(reason)
+    await restorePins(this.#parts.api, archives)
   }
 
   /** Aborts the import of an archive that lacks a block which no node provides. */
-  async #endIfIncomplete(signal: AbortSignal): Promise<void> {
-    const { api, kubo, pinTimeoutMs } = this.#parts
-    const roots = archiveRoots(this.#firstPart.content) ?? []
+  async #endIfIncomplete(archives: ArchiveForm, signal: AbortSignal): Promise<void> {
+    const { kubo, pinTimeoutMs } = this.#parts
+    // The last bytes may still wait for Kubo, and so may not have passed `archives` yet.
+    const roots = [...new Set([...(archiveRoots(this.#firstPart.content) ?? []), ...archives.roots])]
     if (roots.length === 0) return
     const block = await findMissingBlock(kubo, roots, { timeoutMs: pinTimeoutMs, signal })
     if (block === null) return await this.#pinSeparately(roots, signal)
     const message = `the archive lacks block ${block}, and no reachable node has it: nothing was pinned. If the archive comes in parts, send all but the last with no-pin=true`
-    this.#stop.abort(kuboError(message))
-    // If a root was pinned before, the import has cost Kubo that pin. A status check makes the peer notice, and pin it again.
-    for (const root of roots) await api.status(root, { local: true }).catch(() => {})
+    await this.#abortImport(archives, kuboError(message))
   }
 
   /**
@@ -220,7 +248,7 @@ class KuboStorage implements Disposable {
    */
   async abandon(): Promise<readonly Root[]> {
     const roots: Root[] = []
-    this.#endBody(new Error('the upload was given up'))
+    this.#giveUp(new Error('the upload was given up'))
     const timer = setTimeout(() => this.#stop.abort(new Error('kubo did not finish')), finishTimeoutMs)
     try {
       for await (const step of this.#lines ?? []) if ('root' in step) roots.push(step.root)

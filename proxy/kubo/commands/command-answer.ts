@@ -98,6 +98,18 @@ export class CommandAnswer {
     else response.end([['X-Stream-Error', headerText(message)]])
   }
 
+  /**
+   * Ends the answer with an error that every client notices. Many read no trailers, and would take the last value for the result. So
+   * after the head, the error is the last value, which the `ipfs` program prints, and the response breaks off.
+   */
+  breakOff(error: unknown): void {
+    if (!this.hasBegun) return void this.fail(error)
+    const { message, kuboCode } = failureOf(error)
+    this.#pending += failureText(message, { format: this.#settings.format, kuboCode })
+    this.#flush()
+    this.#response.abort()
+  }
+
   #flush(): void {
     if (this.#pending !== '') this.#response.write(this.#pending)
     this.#pending = ''

@@ -9,6 +9,7 @@ import { UploadMeter } from '../../http/upload-meter.ts'
 import { Gate } from '../admission/gate.ts'
 import { HeadTranslator } from '../admission/head-translator.ts'
 import type { Ports } from '../admission/origins.ts'
+import { ArchiveForm } from '../archives/archive-form.ts'
 import type { Decision, Exchange } from '../http/connection.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
 import type { Header } from '../http/response-writer.ts'
@@ -43,6 +44,7 @@ interface Client {
 interface CommandRunnerSettings {
   readonly waitFor: ProxyWaitLevel
   readonly keepsTrying: boolean
+  readonly pinTimeoutMs: number
   /** Clients authenticate to the proxy, so their secrets are not for Kubo. */
   readonly hasOwnSecrets: boolean
 }
@@ -151,12 +153,15 @@ export class CommandRunner {
 
   async #forward(
     exchange: Exchange,
-    { upload, isForCluster }: UploadCommand,
+    command: UploadCommand,
     context: CallContext,
     { ports, caller }: { readonly ports: Ports; readonly caller: Caller | undefined }
   ): Promise<void> {
     const { head } = exchange
     const { call } = context
+    const upload = command.isForCluster?.(call) === false ? withoutPins(command.upload) : command.upload
+    const form = formOf(head.headers)
+    const archives = upload.takesArchives && typeof form !== 'string' ? new ArchiveForm(form.boundary) : undefined
     let meter: UploadMeter | undefined
     try {
       if (caller?.beginUpload) meter = meterOf(await caller.beginUpload(context), call, head)
@@ -168,19 +173,22 @@ export class CommandRunner {
     const secret = this.#settings.hasOwnSecrets ? ['api-auth'] : []
     const query = changedQuery(call.query, ['silent', 'encoding', 'enc', 'flotilla-wait', 'timeout', ...secret], [['encoding', 'json']])
     const [, ...given] = this.#heads.request(head, ports).split(/(?<=\n)/)
-    const fields = meter
-      ? ['Transfer-Encoding: chunked\r\n', ...given.filter(line => !/^(content-length|transfer-encoding):/i.test(line))]
-      : given
+    const fields =
+      meter || archives
+        ? ['Transfer-Encoding: chunked\r\n', ...given.filter(line => !/^(content-length|transfer-encoding):/i.test(line))]
+        : given
     const hasHost = headerOf(head.headers, 'host') !== undefined
-    return forwardUpload(isForCluster?.(call) === false ? withoutPins(upload) : upload, {
+    return forwardUpload(upload, {
       ...context,
       meter,
+      archives,
+      pinTimeoutMs: this.#settings.pinTimeoutMs,
       isCustomer: caller !== undefined && caller.prefix !== '',
       exchange,
       upstream: this.#parts.upstream.connect(),
       head: `POST ${call.path}?${query} HTTP/1.1\r\n${hasHost ? '' : 'Host: kubo\r\n'}${fields.join('')}`,
       toClient: this.#heads.response(head, ports) ?? (text => text),
-      unreachable: error => this.#parts.upstream.unreachable(error),
+      node: this.#parts.upstream,
       abandoned: this.#abandoned
     })
   }

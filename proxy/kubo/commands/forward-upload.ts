@@ -1,20 +1,24 @@
 /**
  * Sends an upload to Kubo byte for byte, so that every option of every Kubo version works, and pins the roots of its response in the cluster.
- * A root's line is held back until the cluster has the pin, so that clients that read no trailers also notice a failure. Until then Kubo's
- * own pin protects the content.
+ * A root's line is held back until the cluster has the pin, and until then Kubo's own pin protects the content. A failure is never
+ * left to a trailer, which many clients do not read.
  *
  * The upload of a token with a quota of bytes is metered on its way, also if it pins nothing, and is cut off when it passes the limit.
  */
 import type { Socket } from 'node:net'
-import { type ClusterError, isFault, messageOf } from '../../../src/errors.ts'
+import { isFault, messageOf } from '../../../src/errors.ts'
+import { aborted, Limit } from '../../../src/runtime/lifetime.ts'
 import type { Cid } from '../../../src/types.ts'
 import { FirstPart } from '../../http/first-part.ts'
 import type { UploadMeter } from '../../http/upload-meter.ts'
+import type { ArchiveForm } from '../archives/archive-form.ts'
+import { canFinish, findMissingBlock, restorePins } from '../archives/missing-block.ts'
+import { brokenChunk, lastChunk } from '../http/body.ts'
 import type { Exchange } from '../http/connection.ts'
 import { trimmed } from '../http/head.ts'
 import type { ResponseHead } from '../http/response-parser.ts'
 import { type Header, headerText } from '../http/response-writer.ts'
-import { brokenChunk, kuboError, kuboFailure } from '../http/upstream.ts'
+import { kuboError, kuboFailure, type Upstream } from '../http/upstream.ts'
 import { CommandAnswer, sendFailure } from './command-answer.ts'
 import { type CallContext, pinError } from './context.ts'
 import { type AbandonedUploads, UploadAnswer } from './upload-answer.ts'
@@ -28,18 +32,23 @@ interface ForwardParts extends CallContext {
   readonly head: string
   /** Translates Kubo's response head for the client. */
   readonly toClient: (responseHead: string) => string
-  readonly unreachable: (error: unknown) => ClusterError
+  /** Kubo with the rights of this peer. */
+  readonly node: Pick<Upstream, 'text' | 'unreachable'>
   readonly abandoned: AbandonedUploads
-  /** With it, `head` must announce a chunked body. */
+  /** With one of these two, `head` must announce a chunked body. */
   readonly meter: UploadMeter | undefined
+  readonly archives: ArchiveForm | undefined
+  /** How long Kubo may wait for a block that an archive lacks. */
+  readonly pinTimeoutMs: number
   /** Whether the caller has a prefix. It cannot remove pins that only Kubo has, and no quota counts them. */
   readonly isCustomer: boolean
 }
 
 export async function forwardUpload(upload: Upload, parts: ForwardParts): Promise<void> {
   const uploadBegan = Date.now()
-  const sent = parts.meter ? sendMeteredBody(parts, parts.meter) : sendBody(parts)
-  const { upstream, exchange, signal, abandoned, call, isCustomer } = parts
+  const { upstream, exchange, signal, abandoned, call, isCustomer, meter, archives } = parts
+  const watchImport = () => archives && parts.tasks.run('watch an import', () => endIfIncomplete(parts, archives))
+  const sent = meter || archives ? sendInChunks(parts, watchImport) : sendBody(parts)
   /** Roots that Kubo pins for a customer, and that the cluster has not taken over. */
   const roots = new Set<Cid>()
   const onLine = (line: string) => {
@@ -60,6 +69,31 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
   }
 }
 
+/**
+ * Ends an import that waits for a block, because it holds up garbage collections and the pins behind them: after `pinTimeoutMs`, or as soon
+ * as the call is over. Call it when Kubo has been sent the whole body.
+ */
+async function endIfIncomplete(parts: ForwardParts, archives: ArchiveForm): Promise<void> {
+  const { api, node, upstream, pinTimeoutMs } = parts
+  if (upstream.destroyed) return
+  const closed = new AbortController()
+  upstream.once('close', () => closed.abort())
+  using wanted = new Limit([parts.signal, parts.exchange.signal, closed.signal])
+  const { signal } = wanted
+  // If Kubo cannot tell, it is up to the client how long to wait.
+  const block = await findMissingBlock(node, archives.roots, { timeoutMs: pinTimeoutMs, signal }).catch(() => null)
+  if (block === null) {
+    await aborted(signal)
+    // It throws if the import has ended meanwhile.
+    if (await canFinish(node, archives, closed.signal).catch(() => true)) return
+    upstream.destroy()
+  } else {
+    const message = `the archive lacks block ${block}, and no reachable node has it: if it comes in parts, import all but the last with pin-roots=false`
+    upstream.destroy(kuboError(message))
+  }
+  await restorePins(api, archives)
+}
+
 /** Has this peer remove Kubo's pins of these roots, unless the cluster wants them. */
 async function release({ api, log, call, uploadBegan }: UploadContext, roots: ReadonlySet<Cid>): Promise<void> {
   // By this name the peer recognises a pin of its own that the upload has renamed.
@@ -75,7 +109,7 @@ async function release({ api, log, call, uploadBegan }: UploadContext, roots: Re
 interface SentBody {
   readonly firstPart: FirstPart
   readonly isWhole: boolean
-  /** Has Kubo fail instead of storing the rest. Only a metered body can be cut off. */
+  /** Has Kubo fail instead of storing the rest. Only a body in the proxy's own chunks can be cut off. */
   readonly cutOff?: () => void
 }
 
@@ -98,28 +132,33 @@ function sendBody({ exchange, upstream, head }: ForwardParts): SentBody {
   return sent
 }
 
-/** As {@link sendBody}, in chunks of its own, so that it can end the body with a broken one. */
-function sendMeteredBody({ exchange, upstream, head }: ForwardParts, meter: UploadMeter): SentBody {
+/** As {@link sendBody}, in chunks of its own, so that it decides where and how the body ends. */
+function sendInChunks({ exchange, upstream, head, meter, archives }: ForwardParts, onEnd: () => void): SentBody {
   let hasEnded = false
-  const end = (last: string) => {
-    if (!hasEnded && !upstream.destroyed) upstream.write(last)
+  const end = (isWhole: boolean) => {
+    if (hasEnded) return
     hasEnded = true
+    // Kubo notices by itself that an archive is cut off, and after a broken chunk it would not notice a disconnect.
+    if (!upstream.destroyed) upstream.write(isWhole || archives ? lastChunk : brokenChunk)
+    onEnd()
   }
-  const sent = { firstPart: new FirstPart(), isWhole: false, cutOff: () => end(brokenChunk) }
+  const sent = { firstPart: new FirstPart(), isWhole: false, cutOff: () => end(false) }
   upstream.write(head, 'latin1')
   upstream.on('drain', () => exchange.resumeBody())
   upstream.on('close', () => exchange.resumeBody())
   exchange.consumeBody({
-    content: bytes => {
-      if (hasEnded || upstream.destroyed || bytes.length === 0) return
-      if (!meter.read(bytes)) return sent.cutOff()
+    content: received => {
+      if (hasEnded || upstream.destroyed) return
+      if (meter?.read(received) === false) return sent.cutOff()
+      const bytes = archives?.read(received) ?? received
+      if (bytes.length === 0) return
       sent.firstPart.read(bytes)
       upstream.write(Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, Buffer.from('\r\n')]))
     },
     raw: () => hasEnded || !upstream.writableNeedDrain,
     end: isWhole => {
       sent.isWhole = isWhole && !hasEnded
-      end(isWhole ? '0\r\n\r\n' : brokenChunk)
+      end(isWhole)
     }
   })
   return sent
@@ -128,6 +167,7 @@ function sendMeteredBody({ exchange, upstream, head }: ForwardParts, meter: Uplo
 async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, answer: UploadAnswer, sent: SentBody): Promise<void> {
   const { exchange, signal, meter } = parts
   const { format } = parts.call
+  const brokenOff = () => parts.node.unreachable(answer.error ?? new Error('it closed the connection'))
   const head = await answer.head()
   if (meter?.refusal && head?.status !== 200) {
     const headers = head === null ? [] : ownHeaders(headersOf(parts.toClient(head.text)))
@@ -135,27 +175,26 @@ async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, a
   }
   if (head === null) {
     // After a `timeout` the client is still there, and gets the reason.
-    const error = signal.aborted ? signal.reason : parts.unreachable(answer.error ?? new Error('it closed the connection'))
+    const error = signal.aborted ? signal.reason : brokenOff()
     sendFailure(exchange.response, error)
     return
   }
   const headers = headersOf(parts.toClient(head.text))
   if (head.status !== 200) return sendRefusal(parts, answer, head, headers)
   const output = new CommandAnswer(exchange.response, { format, isStream: false, headers: ownHeaders(headers) })
-  // Like Kubo, send the head before the first line. But a quota may refuse that line, and few clients show an error in a trailer.
-  if (!parts.isCustomer) output.begin()
+  // The head leaves with the first line, so that a failure before it gets a status.
   try {
     for await (const line of upload.lines(parts, answer, sent.firstPart)) await output.write(uploadLine(upload, format, line))
     if (meter?.refusal) throw meter.refusal
     const trailerError = answer.streamError()
     if (trailerError !== undefined) throw kuboError(trailerError)
     signal.throwIfAborted()
-    if (!answer.isWhole) exchange.response.abort()
-    else output.end()
+    if (!answer.isWhole) throw brokenOff()
+    output.end()
   } catch (error) {
     // A body that cannot be cut off must reach its end, or Kubo would not name all roots that it pins.
     if (parts.isCustomer && sent.cutOff === undefined) for await (const _ of answer.lines());
-    output.fail(pinError(error))
+    output.breakOff(pinError(error))
   }
 }
 

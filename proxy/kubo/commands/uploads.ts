@@ -18,6 +18,8 @@ export interface Upload {
   lines(context: UploadContext, answer: UploadAnswer, firstPart: FirstPart): AsyncGenerator<string, void, undefined>
   /** The root that a line names, which Kubo pins unless the call says otherwise. */
   rootOf(line: Line, call: Call, firstPart: FirstPart): Cid | undefined
+  /** The files are CAR archives. To pin their roots, Kubo fetches the blocks that they lack. */
+  readonly takesArchives?: boolean
   /** A line as Kubo prints it with `encoding=text`, and with `encoding=xml`. */
   text(line: Line): string
   xml(line: Line): string
@@ -60,6 +62,7 @@ export function uploadLine(upload: Upload, format: Format, line: string): string
 export function withoutPins(upload: Upload): Upload {
   return {
     ...upload,
+    takesArchives: false,
     async *lines({ call }, answer) {
       for await (const line of answer.lines()) if (!call.flag('silent', false)) yield line
     },
@@ -131,6 +134,7 @@ export const dagPut: Upload = {
 }
 
 export const dagImport: Upload = {
+  takesArchives: true,
   async *lines(context, answer) {
     for await (const line of answer.lines()) {
       const { Root } = JSON.parse(line) as Line

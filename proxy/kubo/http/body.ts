@@ -17,6 +17,14 @@ function digitOf(byte: number | undefined): number {
   return byte === undefined ? 255 : (digits[byte] ?? 255)
 }
 
+/** Ends a chunked body. */
+export const lastChunk = '0\r\n\r\n'
+/**
+ * Ends a chunked body so that its reader fails. If the connection just ended, Kubo could take the part of a file for the whole, and pin it.
+ * So would Node's `fetch` with a response that has `Connection: close`. Kubo still answers with the roots that it has pinned before.
+ */
+export const brokenChunk = 'x\r\n'
+
 /** Receives the content of a body, without chunk framing. */
 export type Content = (bytes: Buffer) => void
 

@@ -7,6 +7,7 @@ import type { Socket } from 'node:net'
 import type { Reader } from '../../../src/api.ts'
 import { resetLater } from '../../http/closing.ts'
 import { SocketReader, waitForDrain } from '../../http/reader.ts'
+import { brokenChunk } from './body.ts'
 
 export type Header = readonly [name: string, value: string]
 
@@ -121,6 +122,7 @@ export class ResponseWriter {
     if (this.#state === 'over') return
     const { client } = this.#parts
     const looksFinished = this.#state !== 'chunked'
+    if (!looksFinished && !this.isOver) client.write(brokenChunk)
     this.#state = 'over'
     this.#onOver?.()
     const end = () => this.#parts.onEnd(true)

@@ -2,21 +2,16 @@
 import { type Agent, type IncomingMessage, request as openHttp } from 'node:http'
 import { request as openHttps, Agent as TlsAgent } from 'node:https'
 import type { OnReadOpts, Socket } from 'node:net'
-import { type Readable, Transform } from 'node:stream'
+import { type Readable, Transform, type TransformCallback } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { kuboAddress } from '../../../src/text/address.ts'
+import { brokenChunk } from './body.ts'
 import { KuboAgent, KuboSocket, type KuboTarget } from './kubo-socket.ts'
 import { linesOf } from './lines.ts'
 
 /** Maximum of a response that is read as a whole. */
 const replyBytesMax = 64 << 20
-
-/**
- * Ends a chunked body so that Kubo fails, and still answers with the roots that it has pinned before. If the connection just ended, Kubo
- * could take the part of a file for the whole, and pin it.
- */
-export const brokenChunk = 'x\r\n'
 
 export interface KuboResponse {
   readonly status: number
@@ -42,6 +37,8 @@ interface KuboUploadCall {
   readonly admits?: ((bytes: Buffer) => boolean) | undefined
   /** With `admits`: ends the body in the same way. */
   readonly cutOff?: AbortSignal
+  /** For `dag/import`: returns the bytes to send. A body that is cut off then ends regularly, or Kubo would not notice a disconnect. */
+  readonly archives?: { read(bytes: Buffer): Buffer } | undefined
 }
 
 /** Dispose of it when the answer has been read or is not needed. That ends the call. */
@@ -128,7 +125,7 @@ export class Upstream implements Disposable {
    * Runs a command with a body, which is read no faster than Kubo takes it. The answer may begin before the body has ended.
    * @throws ClusterError `kubo_unreachable`; the reason of `signal`, which ends the call at any time
    */
-  async upload(command: string, body: Readable, { query, type, signal, admits, cutOff }: KuboUploadCall): Promise<KuboUpload> {
+  async upload(command: string, body: Readable, { query, type, signal, admits, cutOff, archives }: KuboUploadCall): Promise<KuboUpload> {
     signal.throwIfAborted()
     const authorization = this.authorization === null ? [] : ['Authorization', this.authorization]
     const request = (this.#tlsName === null ? openHttp : openHttps)({
@@ -144,10 +141,15 @@ export class Upstream implements Disposable {
       // Before the request has its connection, Kubo has got nothing.
       if (request.socket === null) return void stop()
       if (!request.socket.writable) return
+      if (archives) return void request.end()
       request.flushHeaders()
       request.socket.write(brokenChunk)
     }
-    const filter = admits && new Transform({ transform: (bytes: Buffer, _, next) => (admits(bytes) ? next(null, bytes) : breakBody()) })
+    const transform = (bytes: Buffer, _: unknown, next: TransformCallback) => {
+      if (admits?.(bytes) === false) breakBody()
+      else next(null, archives?.read(bytes) ?? bytes)
+    }
+    const filter = (admits || archives) && new Transform({ transform })
     if (filter) cutOff?.addEventListener('abort', breakBody, { once: true })
     signal.addEventListener('abort', stop, { once: true })
     request.on('close', () => {

@@ -4,8 +4,8 @@
  * @see https://ipld.io/specs/transport/car/
  */
 import { decodeFirst } from 'cborg'
-import { cidFromBytes } from '../../src/text/codec.ts'
-import type { Cid } from '../../src/types.ts'
+import { cidFromBytes } from '../../../src/text/codec.ts'
+import type { Cid } from '../../../src/types.ts'
 
 /** A file of version 2 begins with these 11 bytes. 16 bytes of flags follow, then the offset of the version 1 data. */
 const v2Pragma = Buffer.from('0aa16776657273696f6e02', 'hex')
