@@ -324,6 +324,7 @@ suite('the IPFS proxy', () => {
       ['add', 'ignore=a&ignore=b&ignore-rules-path=%2Frules&dereference-symlinks=true&repo-dir=%2Frepo'],
       ['add', 'preload=false&headers=%5Bobject+Object%5D&file-import-concurrency=5'],
       ['dag/put', 'format=cbor&input-enc=json'],
+      ['get', 'arg=x&create=true'],
       ['ls', 'arg=x&long=true&human=true&sort-size=true&resolve-size=true'],
       ['dag/export', 'arg=x&local-only=true']
     ] as const

@@ -20,6 +20,11 @@ export const allowed: readonly Allowed[] = [
     reason: 'the line that names a root is sent only when the cluster has it; Kubo names roots that it then does not pin'
   },
   {
+    cases: /^(a failure in the middle of (a pinned upload|dag put)|add of a body whose end is missing|dag\/put\?pin=true of 2 +\(2\))/,
+    field: /^status$/,
+    reason: 'a pinned upload that fails before its first line gets an error status, because many clients read no trailers'
+  },
+  {
     cases: /^option progress=T? of pin\/add$/,
     field: /^body$/,
     reason: 'to pin again what is pinned, Kubo takes the pin away and walks all blocks, which it counts; the cluster leaves the pin alone'

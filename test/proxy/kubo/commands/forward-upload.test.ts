@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { create } from 'kubo-rpc-client'
 import { ClusterError } from '../../../../src/errors.ts'
 import { testCid } from '../../../support/cids.ts'
 import { exchange } from '../../../support/http-bytes.ts'
@@ -70,7 +71,7 @@ const upload = (path: string) => {
   return `POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Type: multipart/form-data; boundary=B\r\nContent-Length: ${body.length}\r\n\r\n${body}`
 }
 
-test('a root that the cluster does not take is not named, and the trailer says why', async () => {
+test('a root that the cluster does not take is not named, and the client gets an error status', async () => {
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
@@ -78,8 +79,22 @@ test('a root that the cluster does not take is not named, and the trailer says w
     throw new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'nobody leads')
   }
   const { answers } = await exchange(proxy.port, { steps: [upload('/api/v0/add')], isLeft: true })
-  assert.equal(answers[0]?.body.toString(), '')
-  assert.deepEqual(answers[0]?.trailers, [['X-Stream-Error', 'nobody leads']])
+  assert.equal(answers[0]?.statusLine, 'HTTP/1.1 503 Service Unavailable')
+  assert.equal(answers[0]?.body.toString(), '{"Message":"nobody leads","Code":0,"Type":"error"}\n')
+})
+
+test('a folder that is refused after the lines of its files fails in a client that reads no trailers', async () => {
+  const cluster = new MemoryCluster()
+  await using kubo = await ScriptedKubo.start({ add: says({ Name: 'dir/x', Hash: a, Size: '1' }, { Name: 'dir', Hash: b, Size: '1' }) })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  cluster.pin = async () => {
+    throw new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'nobody leads')
+  }
+  await assert.rejects(create({ url: proxy.url }).add({ path: 'dir/x', content: 'x' }))
+  await assert.rejects(call(proxy, 'add', { body: form('x'), headers: { connection: 'close' } }))
+  const [answer] = (await exchange(proxy.port, { steps: [upload('/api/v0/add')], isLeft: true })).answers
+  assert.equal(answer?.isComplete, false)
+  assert.match(String(answer?.body), /^\{"Name":"dir\/x".*\n\{"Message":"nobody leads","Code":0,"Type":"error"\}\n$/)
 })
 
 test('an import reports a root that the cluster refuses in its line, and goes on', async () => {
@@ -96,7 +111,7 @@ test('an import reports a root that the cluster refuses in its line, and goes on
   assert.match(text, new RegExp(`^\\{"Root":\\{"Cid":\\{"/":"${a}"\\},"PinErrorMsg":"nobody leads"\\}\\}\\n.*"${b}"\\},"PinErrorMsg":""`))
 })
 
-test('if Kubo aborts, the response is aborted and does not look complete', async () => {
+test('if Kubo aborts, the upload fails and its root is not pinned', async () => {
   const breaks: Scripted = async (request, response) => {
     for await (const _ of request);
     response.writeHead(200, { 'content-type': 'application/json' })
@@ -105,7 +120,7 @@ test('if Kubo aborts, the response is aborted and does not look complete', async
   const cluster = new MemoryCluster()
   await using kubo = await ScriptedKubo.start({ add: breaks })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  await assert.rejects(call(proxy, 'add', { body: form('x') }))
+  assert.equal((await call(proxy, 'add', { body: form('x') })).status, 502)
   assert.equal(cluster.pins.size, 0)
 })
 

@@ -50,7 +50,11 @@ test('a recursive pin is not ended as a direct one', async () => {
   assert.ok(cluster.pins.has(a))
 })
 
-test('the answer waits until the Kubo behind the proxy has dropped it', async () => {
+test('the answer waits until the Kubo behind the proxy has dropped it', () => assertWaitsForKubo(`pin/rm?arg=${a}`))
+
+test('pin/update waits until the Kubo behind the proxy has dropped the old pin', () => assertWaitsForKubo(`pin/update?arg=${a}&arg=${b}`))
+
+async function assertWaitsForKubo(path: string): Promise<void> {
   const cluster = new MemoryCluster()
   await cluster.pin(a)
   await using kubo = await ScriptedKubo.start()
@@ -63,6 +67,6 @@ test('the answer waits until the Kubo behind the proxy has dropped it', async ()
     const [[peer, one] = []] = seen.peers
     return peer && one ? { ...seen, peers: new Map([[peer, { ...one, status: 'unpinning' as const }]]) } : seen
   }
-  assert.equal((await call(proxy, `pin/rm?arg=${a}`)).status, 200)
+  assert.equal((await call(proxy, path)).status, 200)
   assert.equal(polls, 4)
-})
+}

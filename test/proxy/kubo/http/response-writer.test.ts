@@ -76,7 +76,7 @@ test('a broken answer never looks finished', async () => {
     response.write('x')
     response.abort()
   })
-  assert.ok(begun.got.endsWith('\r\n1\r\nx\r\n'), 'without the last chunk')
+  assert.ok(begun.got.endsWith('\r\n1\r\nx\r\nx\r\n'), 'with a broken chunk in place of the last one')
   const old = await replyTo(
     async response => {
       response.begin(200, [])
