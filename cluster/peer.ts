@@ -2,6 +2,7 @@
 import type { Duplex } from 'node:stream'
 import type { Access, ClusterApi } from '../src/api.ts'
 import type { ContentApi } from '../src/content/api.ts'
+import type { FailoverApi } from '../src/content/failover.ts'
 import { isFault, messageOf } from '../src/errors.ts'
 import { diskFaultOf } from '../src/runtime/disk-fault.ts'
 import { type Abortable, logFailures, Tasks } from '../src/runtime/lifetime.ts'
@@ -43,6 +44,8 @@ export interface Peer extends ClusterApi, AsyncDisposable {
   readonly access: Access
   /** For the gateway. */
   readonly content: ContentApi
+  /** For the IPFS proxy. */
+  readonly failover: FailoverApi
   /** How many pins this peer has requested from its Kubo, and how many requests failed. */
   pinRequests(): PinRequests
   /** Number of removals in the trash. */
@@ -217,6 +220,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
     ...api,
     access: tokens.accessTo(api, copies, health),
     content: content.api,
+    failover: content.failover,
     peerId: self,
     clusterId: consensus.status().clusterId,
     trashSize: () => pinset.trashCounts.rows,

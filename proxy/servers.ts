@@ -1,6 +1,7 @@
 /** Opens the servers of a peer: REST API, IPFS proxy, pinning service, gateway and metrics. If one fails, none stays open. */
 import type { Access, ClusterApi } from '../src/api.ts'
 import type { ContentApi } from '../src/content/api.ts'
+import type { FailoverApi } from '../src/content/failover.ts'
 import { messageOf } from '../src/errors.ts'
 import type { Log } from '../src/runtime/log.ts'
 import { parseMultiaddr } from '../src/text/codec.ts'
@@ -43,12 +44,13 @@ interface ServersParts extends Pick<RestParts, 'serveHttp'>, Pick<MetricsParts, 
   /** Authorizes callers. Without it, every authenticated caller may do everything. */
   readonly access?: Access | undefined
   readonly content: ContentApi
+  readonly failover?: FailoverApi | undefined
   readonly log: Log
 }
 
 /** @throws ClusterError `cannot_start` if one cannot listen. Nothing is left open then. */
 export async function openServers(
-  { api, access, content, log, serveHttp, pinRequests, trashSize }: ServersParts,
+  { api, access, content, failover, log, serveHttp, pinRequests, trashSize }: ServersParts,
   settings: ServersSettings
 ): Promise<Servers> {
   await using opened = new AsyncDisposableStack()
@@ -59,7 +61,7 @@ export async function openServers(
     settings.metrics && metrics ? await openMetricsServer({ metrics, log }, settings.metrics) : null
   )
   const rest: OpenServer | null = opened.use(settings.rest && (await openRestServer({ ...served, serveHttp }, settings.rest)))
-  const kubo: OpenServer | null = opened.use(settings.kubo && (await openIpfsProxy(served, settings.kubo)))
+  const kubo: OpenServer | null = opened.use(settings.kubo && (await openIpfsProxy({ ...served, failover }, settings.kubo)))
   const gateway: OpenServer | null = opened.use(
     settings.gateway && (await openGatewayServer({ ...served, gatewayMetrics: metrics?.ofGateway() }, settings.gateway))
   )

@@ -197,6 +197,7 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
         api: peer,
         access: peer.access,
         content: peer.content,
+        failover: peer.failover,
         log,
         trashSize: () => peer.trashSize(),
         pinRequests: () => peer.pinRequests(),

@@ -62,6 +62,7 @@ export function serverSettings(config: Config, folder: string): DoorSettings {
       waitFor: flotilla.pinWait,
       keepsTrying: flotilla.keepTrying,
       pinTimeoutMs: ipfshttp.pinTimeoutMs,
+      profileFile: resolve(folder, 'data', 'kubo-profile.json'),
       isStrict: flotilla.strictPinning,
       sums: flotilla.repositorySums,
       hostNames,

@@ -6,6 +6,7 @@ import { GatewayConfigCache } from '../content/gateway-config.ts'
 import { GatewayService } from '../content/gateway-service.ts'
 import { NameResolver } from '../content/name-resolver.ts'
 import { OwnNames } from '../content/own-names.ts'
+import { type OtherMember, ProxyService } from '../content/proxy-service.ts'
 import { BlockTransfer } from '../content/transfer/block-transfer.ts'
 import { KuboBlocks } from '../content/transfer/kubo-blocks.ts'
 import { Owners } from '../pins/owners.ts'
@@ -80,5 +81,27 @@ export function buildContent(core: Core, { roster }: PeersParts, { locator, hold
     },
     farHolder: (block, options) => blocks.farHolder(block, options)
   }
-  return { blocks, memberBlocks, api }
+  return { blocks, memberBlocks, api, failover: buildProxyService(core, roster, api) }
+}
+
+function buildProxyService(
+  { self, network, monitor, agreed, ipfs, clock }: Core,
+  roster: PeersParts['roster'],
+  { locate }: ContentApi
+): ProxyService {
+  const others = (): readonly OtherMember[] =>
+    roster.peers.flatMap(({ id, isAlive }) => {
+      const report = monitor.of(id)?.report
+      if (id === self || !isAlive) return []
+      return { id, isKuboUp: !report?.kuboError, canTakeCopy: !report?.kuboError, freeBytes: report?.freeBytes ?? 0 }
+    })
+  return new ProxyService({
+    carrier: network.carrier,
+    rpc: network,
+    others,
+    locate,
+    isKuboSuspected: () => (ipfs.proxyKubo?.error ?? ipfs.tracker.kuboError) !== '',
+    readBarrier: options => agreed.consensus.readBarrier(options),
+    clock
+  })
 }

@@ -1,10 +1,13 @@
 /**
  * The IPFS proxy: Kubo's RPC API on a port of this peer. Calls that pin become pins of the cluster. All other requests pass to Kubo unchanged.
+ * While Kubo is down, the proxies of other members take reads and uploads.
  *
  * @see https://docs.ipfs.tech/reference/kubo/rpc/
  */
 import { createServer, type Server, type Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import type { Access, Caller, ClusterApi } from '../../src/api.ts'
+import type { FailoverApi } from '../../src/content/failover.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
@@ -26,7 +29,13 @@ import type { ProxyWaitLevel } from './commands/context.ts'
 import { type NameDirectory, OwnNames } from './commands/own-names.ts'
 import { type CommandCall, commandIn, readCall, readNameCall, readUpload, unreadableCall } from './commands/read-call.ts'
 import { UnreplicatedCommands } from './commands/unreplicated.ts'
-import { Connection, type Decision, type Exchange } from './http/connection.ts'
+import { Failover } from './failover/failover.ts'
+import { readImportSettings } from './failover/import-settings.ts'
+import { KuboProfile } from './failover/kubo-profile.ts'
+import { watchOutages } from './failover/outages.ts'
+import { layoutCondition, otherLayoutStatus, type Relay, relayableCall, relayOf } from './failover/relayed-request.ts'
+import { ReplayableExchange } from './failover/replayable-exchange.ts'
+import { Connection, type ConnectionParts, type Decision, type Exchange } from './http/connection.ts'
 import { headerOf, headerPairs, type RequestHead } from './http/head.ts'
 import { pathOf } from './http/target.ts'
 import { Upstream } from './http/upstream.ts'
@@ -49,6 +58,8 @@ export interface IpfsProxySettings {
   readonly keepsTrying?: boolean
   /** How long an archive may wait for a block that it lacks; the setting `ipfs_connector.ipfshttp.pin_timeout`. */
   readonly pinTimeoutMs?: number
+  /** Where the settings of Kubo are kept for its outages. Default: only in memory. */
+  readonly profileFile?: string
   /** Whether `repo/stat`, `stats/repo` and `repo/gc` cover the Kubos of all peers, or only the Kubo behind the proxy. Default: all. */
   readonly sums?: 'all' | 'local'
   /** Refuses commands that pin and that the proxy cannot replicate. Default: they pass, with a warning in the log. */
@@ -71,6 +82,8 @@ interface IpfsProxyParts {
   readonly access?: Access | undefined
   /** Without it, every call about names and keys is left to Kubo. */
   readonly content?: NameDirectory | undefined
+  /** Without it, calls that need Kubo fail or wait while it is down. */
+  readonly failover?: FailoverApi | undefined
   readonly log: Log
   readonly metrics?: IpfsProxyMetrics | undefined
 }
@@ -82,6 +95,10 @@ interface Client {
   /** The owner of a token. */
   readonly caller: Caller | undefined
   readonly address: string
+  /** The call comes from another member, which has authorized its client. */
+  readonly relay?: Relay
+  /** Kubo has just failed to answer this request. */
+  readonly outage?: ClusterError | undefined
 }
 
 const secretMissing =
@@ -102,7 +119,7 @@ class IpfsProxy implements OpenServer {
   readonly #tokens: Access | undefined
   /** For clients without a token. */
   readonly #runner: CommandRunner
-  /** For clients with a token, whose calls reach Kubo with the secret of this peer. */
+  /** For clients with a token and for other members, whose calls reach Kubo with the secret of this peer. */
   readonly #tokenRunner: CommandRunner
   readonly #unreplicated: UnreplicatedCommands
   readonly #names: OwnNames
@@ -111,10 +128,14 @@ class IpfsProxy implements OpenServer {
   readonly #missingSecrets: RateLimitedLine
   readonly #refusedSecrets: RefusedSecrets
   readonly #tasks: Tasks
+  readonly #cluster: FailoverApi | undefined
+  readonly #profile: KuboProfile
+  readonly #failover: Failover | undefined
+  readonly #subscriptions = new DisposableStack()
   readonly #servers: Server[] = []
   readonly #connections = new Set<Connection>()
 
-  constructor({ api, access, content, log, metrics }: IpfsProxyParts, settings: IpfsProxySettings) {
+  constructor({ api, access, content, failover: cluster, log, metrics }: IpfsProxyParts, settings: IpfsProxySettings) {
     const clock = systemClock
     this.#log = log
     this.#metrics = metrics
@@ -134,9 +155,13 @@ class IpfsProxy implements OpenServer {
     const parts = { api, log, clock, names: this.#names, tasks: this.#tasks, upstream: this.#upstream }
     this.#runner = new CommandRunner(parts, { waitFor, keepsTrying, pinTimeoutMs, hasOwnSecrets: this.#secrets.isOn })
     this.#tokenRunner = new CommandRunner(parts, { waitFor, keepsTrying, pinTimeoutMs, hasOwnSecrets: true })
+    this.#cluster = cluster
+    this.#profile = new KuboProfile({ ...parts, gate: this.#runner.gate }, { node: settings.node, file: settings.profileFile })
+    this.#failover = cluster && new Failover({ cluster, profile: this.#profile, log }, { waitFor })
   }
 
   async start(): Promise<void> {
+    if (this.#cluster) await this.#startFailover(this.#cluster)
     for (const address of this.#settings.listen) {
       // With `allowHalfOpen`, a client that has closed its sending side still gets its answer.
       const server = createServer({ allowHalfOpen: true, noDelay: true }, client => this.#accept(client))
@@ -147,8 +172,23 @@ class IpfsProxy implements OpenServer {
     this.#tasks.supervise('watch the authorization of kubo', signal => this.#runner.gate.watch(signal), systemClock)
   }
 
+  async #startFailover(cluster: FailoverApi): Promise<void> {
+    await this.#profile.load()
+    this.#tasks.spawn(systemClock, this.#profile.worker)
+    const watched = { cluster, upstream: this.#upstream, clock: systemClock, onBack: () => this.#profile.wakeup.wake() }
+    this.#tasks.supervise('watch for outages of kubo', signal => watchOutages(watched, signal), systemClock)
+    const giveUp = (outage: ClusterError) => {
+      for (const connection of this.#connections) connection.giveUpOnKubo(outage)
+    }
+    this.#subscriptions.use(this.#upstream.onOutage(giveUp))
+    this.#subscriptions.use(cluster.serve(stream => this.#acceptMember(stream)))
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#subscriptions.dispose()
     const closed = this.#servers.filter(({ listening }) => listening).map(server => new Promise(resolve => server.close(resolve)))
+    // No server waits for the connections of members.
+    for (const connection of this.#connections) closed.push(connection.closed())
     const closeIdle = () => {
       for (const connection of this.#connections) connection.closeWhenIdle()
     }
@@ -163,9 +203,25 @@ class IpfsProxy implements OpenServer {
 
   #accept(client: Socket): void {
     const ports: Ports = { proxy: client.localPort ?? null, kubo: this.#upstream.port }
+    const decide = (head: RequestHead, outage?: ClusterError) => this.#decide(head, { ports, address: client.remoteAddress ?? '', outage })
+    const retry = (head: RequestHead, error: Error) => {
+      const decision = this.#failover && relayableCall(head) && decide(head, this.#upstream.unreachable(error))
+      return decision?.kind === 'serve' ? decision.serve : undefined
+    }
+    this.#open({ client, decide, retry })
+  }
+
+  #acceptMember(stream: Duplex): void {
+    // A connection needs only these parts of a socket. The member closes the stream when it has the response.
+    const client = Object.assign(stream, { bytesWritten: 0, setNoDelay: () => stream, destroySoon: () => {} }) as Socket
+    this.#open({ client, decide: head => this.#decideForMember(head) })
+  }
+
+  #open({ client, decide, retry }: Pick<ConnectionParts, 'client' | 'decide' | 'retry'>): void {
     const connection = new Connection({
       client,
-      decide: head => this.#decide(head, { ports, address: client.remoteAddress ?? '' }),
+      decide,
+      retry,
       connect: onread => this.#upstream.connect(onread),
       unreachable: (response, error) => sendFailure(response, this.#upstream.unreachable(error)),
       onFailure: error => this.#log.error({ err: error, reason: messageOf(error) }, 'kubo call failed')
@@ -174,7 +230,7 @@ class IpfsProxy implements OpenServer {
     client.once('close', () => this.#connections.delete(connection))
   }
 
-  #decide(head: RequestHead, { ports, address }: { readonly ports: Ports; readonly address: string }): Decision {
+  #decide(head: RequestHead, { ports, address, outage }: Pick<Client, 'ports' | 'address' | 'outage'>): Decision {
     const path = pathOf(head.target)
     // The path only: the query may hold secrets.
     this.#log.debug({ method: head.method, path }, 'kubo call')
@@ -183,16 +239,36 @@ class IpfsProxy implements OpenServer {
       this.#refusedPages.warn({ reason: refusal }, 'a page was refused')
       return refuse(403, refusal)
     }
-    const token = this.#tokens && tokenIn(headerOf(head.headers, 'authorization'))
-    const caller = token === undefined ? undefined : this.#tokens?.holder(token, address, 'proxy')
+    const caller = this.#callerOf(head, address)
     if (caller instanceof ClusterError) return this.#denyToken(caller)
     const denial = caller === undefined ? this.#checkSecret(head, path) : undefined
     if (denial !== undefined) return denial
-    const client = { path, ports, caller, address }
+    const client = { path, ports, caller, address, outage }
     // A token may use these commands for names of the cluster, although it may not pass them to Kubo.
     const named = path === undefined ? undefined : this.#nameCall(head, path, caller)
     if (named !== undefined) return this.#run(named, client)
     return (caller && checkToken(caller, head, path)) ?? this.#route(head, client)
+  }
+
+  #decideForMember(head: RequestHead): Decision {
+    const path = pathOf(head.target)
+    const relay = relayOf(head)
+    if (relay === undefined) return refuse(403, 'this peer does not take such a call from another member')
+    const { address } = relay
+    const caller = this.#callerOf(head, address)
+    if (caller instanceof ClusterError) return refuse(403, caller.message)
+    const client = { path, ports: { proxy: null, kubo: null }, caller, address, relay }
+    return (caller && checkToken(caller, head, path)) ?? this.#route(head, client)
+  }
+
+  /** @returns `undefined` if the request has no token */
+  #callerOf({ headers }: RequestHead, address: string): Caller | ClusterError | undefined {
+    const token = this.#tokens && tokenIn(headerOf(headers, 'authorization'))
+    return token === undefined ? undefined : this.#tokens?.holder(token, address, 'proxy')
+  }
+
+  #runnerFor({ caller, relay }: Client): CommandRunner {
+    return caller === undefined && relay === undefined ? this.#runner : this.#tokenRunner
   }
 
   /** @returns the call if it is about names or keys, and the cluster answers it */
@@ -205,10 +281,38 @@ class IpfsProxy implements OpenServer {
     return allows(caller.may, command.right) && (!mayPass || command.isOwn(call, this.#names)) ? found : undefined
   }
 
-  #run(found: CommandCall, { ports, caller, address }: Client): Decision {
-    const runner = caller === undefined ? this.#runner : this.#tokenRunner
+  #run(found: CommandCall, client: Client): Decision {
+    const { ports, caller, address, relay } = client
+    const runner = this.#runnerFor(client)
     const author = caller?.author ?? { name: '', address, port: 'proxy' }
-    return { kind: 'serve', serve: exchange => runner.run(exchange, found, ports, { caller, author }) }
+    const failover = relay ? undefined : this.#failover
+    if (relay?.layout === undefined)
+      return { kind: 'serve', serve: exchange => runner.run(exchange, found, ports, { caller, author, failover }) }
+    const runIfSameCids = async (exchange: Exchange): Promise<void> => {
+      const own = await readImportSettings(this.#upstream, exchange.signal).catch(error => sendFailure(exchange.response, error))
+      if (own === undefined) return
+      const condition = layoutCondition(relay, own)
+      if (condition === undefined) sendText(exchange.response, otherLayoutStatus, 'this Kubo has other Import settings\n')
+      else await runner.run(exchange, found, ports, { caller, author, ...condition })
+    }
+    return { kind: 'serve', serve: runIfSameCids }
+  }
+
+  /** For a request that would pass to Kubo. @returns `undefined` if Kubo should be tried */
+  #withoutKubo(head: RequestHead, client: Client): Decision | undefined {
+    const { state } = this.#upstream
+    if (client.outage === undefined && state !== 'unresponsive') {
+      // A stopped Kubo may be back. But a body that has been passed on cannot be sent to a member any more.
+      if (state === 'up' || !hasBody(head) || relayableCall(head) === undefined) return undefined
+    }
+    const { ports, caller, relay, outage = this.#upstream.outage } = client
+    const failover = relay ? undefined : this.#failover
+    if (failover === undefined) return serve(({ response }) => sendFailure(response, outage))
+    const failOver = async (original: Exchange): Promise<void> => {
+      using exchange = new ReplayableExchange(original)
+      await failover.serve(exchange, { gate: this.#runnerFor(client).gate, ports, hasToken: caller !== undefined }, outage)
+    }
+    return { kind: 'serve', serve: failOver }
   }
 
   /** @returns the refusal for a client without a token; `undefined` if it may call */
@@ -221,9 +325,9 @@ class IpfsProxy implements OpenServer {
   /** Decides whether the cluster or Kubo answers an authorized request. */
   #route(head: RequestHead, client: Client): Decision {
     const { path, ports, caller } = client
-    const runner = caller === undefined ? this.#runner : this.#tokenRunner
+    const runner = this.#runnerFor(client)
     // Kubo refuses such a request, whatever its command is.
-    if (head.method !== 'POST' || head.hasUnknownExpectation) return runner.pass(head, ports)
+    if (head.method !== 'POST' || head.hasUnknownExpectation) return this.#withoutKubo(head, client) ?? runner.pass(head, ports)
     const found = readCall(head.target)
     if (found !== undefined && this.#isForCluster(found, head)) return this.#run(found, client)
     const unreadable = unreadableCall(head.target, head.headers)
@@ -235,6 +339,8 @@ class IpfsProxy implements OpenServer {
     }
     const metered = caller?.beginUpload && readUpload(head.target)
     if (metered) return this.#run(metered, client)
+    const withoutKubo = this.#withoutKubo(head, client)
+    if (withoutKubo) return withoutKubo
     if (head.target.includes('ipns') && readsByPath(path)) return runner.passWithPaths(head, ports)
     return this.#unreplicatedCommand(path) ?? runner.pass(head, ports)
   }
@@ -296,6 +402,10 @@ function checkToken(caller: Caller, head: RequestHead, path: string | undefined)
 function readsByPath(path = ''): boolean {
   const command = path.replace('/api/v0/', '')
   return Object.hasOwn(readable, command) && command !== 'name/resolve' && command !== 'id'
+}
+
+function hasBody({ framing }: RequestHead): boolean {
+  return framing.kind === 'chunked' || framing.bytes > 0
 }
 
 function refuse(status: number, message: string): Decision {

@@ -77,13 +77,46 @@ export function ipfsProxyPage(): string {
       '- `pin add --progress` shows the peer that is furthest, twice a second, in nodes and bytes.',
       '- If the client disconnects or its `timeout` ends, the call ends as in Kubo. A new pin of this call is removed again, unless somebody has pinned the CID',
       '  meanwhile, and an existing one [stays as it was](pins.md). With `flotilla.keep_trying` a new pin stays.',
-      '- An upload that Kubo has received completely is finished there, even if its client disconnects.',
-      '- The answer to an upload names a root when the cluster has pinned it; until then Kubo keeps a pin of its own. If a later root fails, the answer ends with',
-      '  `X-Stream-Error`, and the named roots stay pinned.',
+      '- An upload that Kubo has received completely is finished there, even if its client disconnects. But an import that lacks a block is ended:',
+      '  a second after its client has left, or after `ipfs_connector.ipfshttp.pin_timeout`.',
+      '- The answer to an upload names a root when the cluster has pinned it; until then Kubo keeps a pin of its own. If a later root fails, the named roots stay pinned.',
       '- Without a majority, calls that change pins fail [within seconds](guarantees.md), at the latest after `flotilla.propose_timeout` or their own `timeout`, with an error in the form of Kubo. All others work.'
+    ].join('\n'),
+    '## While Kubo is down',
+    'If the Kubo behind the proxy is stopped or frozen, the proxy of another member answers, over the port for peers. A frozen Kubo is noticed after some seconds.',
+    table(
+      ['calls', 'what happens'],
+      [
+        [
+          '`cat`, `get`, `ls`, `refs`, `resolve`, `block/get`, `block/stat`, `dag/get`, `dag/export`, `dag/resolve`, `dag/stat`, `version`, `commands`',
+          'A member whose Kubo works answers, if possible one that has the content.'
+        ],
+        [
+          '`add`, `block/put`, `dag/put` and `dag/import`, if they pin',
+          'Of the members that can take a copy, the one with the most free space takes the upload.'
+        ],
+        ['`pin/add`, `pin/rm`, `pin/update`; `pin/ls` of recursive or direct pins', 'This peer answers, and a member resolves paths.'],
+        [
+          'all others, such as `id`, `files`, `key`, `config` and `swarm`; options that a token may not use, such as `nocopy` and `to-files`',
+          'Status 502.'
+        ]
+      ]
+    ),
+    [
+      '- **Rights.** This peer checks the client, and a token keeps its prefix and quotas. Browsers may call only from the origins that Kubo allows by default.',
+      '  Only Kubo can check a secret of its `API.Authorizations`, so such clients get 502; tokens and the secrets of `flotilla.door_access` work.',
+      '  The `flotilla.kubo_authorization` of both peers must allow the command. Of the Kubos’ own denylists, the member’s applies.',
+      '- **CIDs.** The peer reads Kubo’s `Import` settings every 15 seconds by `config/show`, keeps them in `data/kubo-profile.json`, and sends them as options.',
+      '  Three have no option, so a member with the same values is preferred. With another `UnixFSHAMTDirectorySizeThreshold` or `UnixFSHAMTDirectorySizeEstimation`,',
+      '  `add` fails for a folder that may be large enough to be sharded. With another `UnixFSPBNodeFieldOrder` it always fails.',
+      '- **Calls under way** move to a member if their answer has not begun, and at most 8 MiB of an upload have been sent. Other uploads fail, and so do reads whose',
+      '  arguments are in the body. A download that has begun waits for a frozen Kubo.',
+      '- A member takes no calls if its IPFS proxy is off, if it runs 0.3.0 or older, or if this peer cannot dial it.'
     ].join('\n'),
     '## Differences to Kubo',
     [
+      '- An upload that pins never reports a failure in the trailer `X-Stream-Error`, which many clients do not read. Before its first line it gets an error status.',
+      '  Later the error is the last value, and the connection breaks: `ipfs` prints the message, and libraries report a broken response.',
       '- The chunks of an answer can have other sizes.',
       '- A call that changes pins gets status 400 if an option cannot be read or is given twice, also if that Kubo would ignore the option.',
       '- If an upload fails half-way, Kubo names roots that it then does not pin. The proxy does not name them.',
@@ -94,7 +127,7 @@ export function ipfsProxyPage(): string {
       '- If a list fails half-way, the connection of an HTTP/1.0 client is reset. Kubo ends the list as if it were complete.',
       '- `pin/ls` with several arguments shows the type of each of them. Kubo mixes them up.',
       '- Pins that only the Kubo behind the proxy has are not in `pin/ls`, and `pin/rm` can remove them.',
-      '- If that Kubo does not answer, calls that need it get status 502, and so do all calls if it has `API.Authorizations`. Without a leader or a state the status is 503.'
+      '- Without a leader or a state the status is 503.'
     ].join('\n'),
     '## MFS',
     [

@@ -6,6 +6,7 @@ import { accessDenied } from '../../proxy/kubo/admission/proxy-secrets.ts'
 import type { NameDirectory } from '../../proxy/kubo/commands/own-names.ts'
 import { type IpfsProxyMetrics, type IpfsProxySettings, openIpfsProxy } from '../../proxy/kubo/server.ts'
 import type { ClusterApi } from '../../src/api.ts'
+import type { FailoverApi } from '../../src/content/failover.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { accessOf } from './rest.ts'
 
@@ -97,7 +98,8 @@ export async function openTestIpfsProxy(
   kubo: Pick<ScriptedKubo, 'api'>,
   settings: Partial<IpfsProxySettings> = {},
   metrics?: IpfsProxyMetrics,
-  content?: NameDirectory
+  content?: NameDirectory,
+  failover?: FailoverApi
 ): Promise<TestIpfsProxy> {
   const logged: string[] = []
   const sink = new Writable({
@@ -107,7 +109,7 @@ export async function openTestIpfsProxy(
     }
   })
   const proxy = await openIpfsProxy(
-    { api, access: accessOf(api), content, log: openLog({ level: 'debug', name: 'test' }, sink), metrics },
+    { api, access: accessOf(api), content, failover, log: openLog({ level: 'debug', name: 'test' }, sink), metrics },
     { listen: ['/ip4/127.0.0.1/tcp/0'], node: kubo.api, waitFor: 'min', closeTimeoutMs: 200, ...settings }
   )
   const port = Number(/\/tcp\/(\d+)/.exec(proxy.addresses[0] ?? '')?.[1])

@@ -10,7 +10,7 @@ import type { Clock } from '../../../src/runtime/clock.ts'
 import { deadline } from '../../../src/runtime/lifetime.ts'
 import { headerOf, headerPairs, valuesOf } from '../http/head.ts'
 import type { Header } from '../http/response-writer.ts'
-import type { KuboResponse, Upstream } from '../http/upstream.ts'
+import { isFromReverseProxy, type KuboCall, type KuboResponse, type Upstream } from '../http/upstream.ts'
 import { forKubo, type Ports } from './origins.ts'
 
 interface Admission {
@@ -62,6 +62,16 @@ export class Gate {
     return this.#isOpenToAll
   }
 
+  /** For a Kubo that required no secret before this peer was started. It holds until Kubo answers. */
+  assumeOpenToAll(): void {
+    this.#isOpenToAll = true
+  }
+
+  /** Whether this peer's own secret may run `command`. @throws ClusterError `kubo_unreachable` */
+  async allowsPeer(command: string, signal: AbortSignal): Promise<boolean> {
+    return isAllowed(await this.#probe(command, { omitsOwnSecret: false, signal }))
+  }
+
   /** Asks Kubo at intervals whether it requires secrets, until `signal` aborts. */
   async watch(signal: AbortSignal): Promise<void> {
     while (!this.#hasOwnSecrets) {
@@ -74,7 +84,7 @@ export class Gate {
   /** @returns whether Kubo answered */
   async refresh(signal: AbortSignal): Promise<boolean> {
     try {
-      this.#isOpenToAll = isAllowed(await this.#probe('pin/ls', [], deadline(timeoutMs, signal)))
+      this.#isOpenToAll = isAllowed(await this.#probe('pin/ls', { omitsOwnSecret: true, signal: deadline(timeoutMs, signal) }))
       return true
     } catch {
       return false
@@ -109,7 +119,8 @@ export class Gate {
   async #ask(command: string, sent: readonly string[], ports: Ports): Promise<Admission> {
     try {
       const asKuboSees = sent.map((text, at) => (sent[at - 1] === 'Origin' || sent[at - 1] === 'Referer' ? forKubo(text, ports) : text))
-      const response = await this.#probe(command, asKuboSees, AbortSignal.timeout(timeoutMs))
+      const signal = AbortSignal.timeout(timeoutMs)
+      const response = await this.#probe(command, { headers: asKuboSees, omitsOwnSecret: !this.#hasOwnSecrets, signal })
       const headers = clientHeaders(response.headers, valuesOf(sent, 'origin'), ports)
       const refusal = isAllowed(response) ? null : { status: response.status, headers, body: response.body }
       return { isKuboUp: true, refusal, cors: headers.filter(([name]) => isCors(name)) }
@@ -120,9 +131,10 @@ export class Gate {
     }
   }
 
-  #probe(command: string, headers: readonly string[], signal: AbortSignal): Promise<KuboResponse> {
-    const query = new URLSearchParams({ 'stream-channels': invalidFlag })
-    return this.#upstream.post(command, { query, headers, omitsOwnSecret: !this.#hasOwnSecrets, signal })
+  async #probe(command: string, call: KuboCall): Promise<KuboResponse> {
+    const response = await this.#upstream.post(command, { ...call, query: new URLSearchParams({ 'stream-channels': invalidFlag }) })
+    if (isFromReverseProxy(response.status)) throw this.#upstream.unreachable(new Error(`status ${response.status}`))
+    return response
   }
 }
 
@@ -150,7 +162,7 @@ function isAllowed({ status, body }: KuboResponse): boolean {
   return status === 400 && (text.startsWith(`could not convert value "${invalidFlag}"`) || text.startsWith('file argument '))
 }
 
-function isCors(name: string): boolean {
+export function isCors(name: string): boolean {
   return /^(vary|access-control-allow-(origin|credentials))$/i.test(name)
 }
 

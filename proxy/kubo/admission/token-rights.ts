@@ -6,6 +6,7 @@ import type { Caller } from '../../../src/api.ts'
 import { allows } from '../../../src/tokens.ts'
 import { flagOf } from '../commands/call.ts'
 import { commandIn } from '../commands/read-call.ts'
+import { table } from '../commands/table.ts'
 import type { RequestHead } from '../http/head.ts'
 import { isOfApi, readQuery, splitTarget } from '../http/target.ts'
 
@@ -70,26 +71,22 @@ export function tokenRefusal(
     const { command } = known
     if (!allows(may, command.right) || (prefix !== '' && !command.isAllowedWithPrefix)) return `${refused} ${known.name}`
     if (command.arguments !== 'files') return undefined
-    const options = [...Object.keys(command.options), ...command.kuboOptions]
-    return optionRefusal(refused, head, { name: known.name, options, offFlags: command.offFlags ?? [] })
-  }
-  const options = Object.hasOwn(readable, name) ? readable[name] : undefined
-  return options === undefined ? `${refused} ${name}` : optionRefusal(refused, head, { name, options, offFlags: [] })
+  } else if (!Object.hasOwn(readable, name)) return `${refused} ${name}`
+  const option = unlistedOption(known?.name ?? name, head.target)
+  return option === undefined ? undefined : `${refused} the option ${option}`
 }
 
-interface AllowedOptions {
-  /** The command. */
-  readonly name: string
-  readonly options: readonly string[]
-  /** Allowed only if they are switched off. */
-  readonly offFlags: readonly string[]
-}
-
-function optionRefusal(refused: string, { target }: RequestHead, { name, options, offFlags }: AllowedOptions): string | undefined {
-  const lists = [common, options, ignored['*'], ignored[name]]
+/**
+ * The first option of a request that is not known to be harmless.
+ * @param name an upload of the table, or one of {@link readable}
+ */
+export function unlistedOption(name: string, target: string): string | undefined {
+  const command = table[name]
+  const upload = command?.arguments === 'files' ? command : undefined
+  const lists = [common, readable[name], upload && Object.keys(upload.options), upload?.kuboOptions, ignored['*'], ignored[name]]
   for (const [option, values] of readQuery(splitTarget(target).query)) {
-    const isOff = offFlags.includes(option) && values.every(value => flagOf(value) === false)
-    if (!isOff && !lists.some(list => list?.includes(option))) return `${refused} the option ${option}`
+    const isOff = upload?.offFlags?.includes(option) && values.every(value => flagOf(value) === false)
+    if (!isOff && !lists.some(list => list?.includes(option))) return option
   }
   return undefined
 }

@@ -49,14 +49,17 @@ export async function findMissingBlock(
  * @throws if `signal` aborts
  */
 export async function canFinish(kubo: Pick<Upstream, 'text'>, form: ArchiveForm, signal: AbortSignal): Promise<boolean> {
-  await sleep(abandonedGraceMs, undefined, { signal })
-  if (form.hasUnknownRoots) return false
-  try {
-    for (const root of form.roots) if ((await missingBelow(kubo, root, signal)) !== null) return false
-    return true
-  } catch {
-    signal.throwIfAborted()
-    return false
+  for (;;) {
+    await sleep(abandonedGraceMs, undefined, { signal })
+    if (form.hasUnknownRoots) return false
+    try {
+      for (const root of form.roots) if ((await missingBelow(kubo, root, signal)) !== null) return false
+      return true
+    } catch (error) {
+      signal.throwIfAborted()
+      // A frozen Kubo is asked again, because it goes on with the import when it continues.
+      if (!isFault(error, 'kubo_unreachable')) return false
+    }
   }
 }
 

@@ -1,6 +1,7 @@
 /** Serves the requests of one class of clients: runs a command of the table, or translates a request that passes to Kubo. */
 
 import type { Caller, ClusterApi, UploadLimit } from '../../../src/api.ts'
+import type { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { Limit, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
@@ -10,6 +11,8 @@ import { Gate } from '../admission/gate.ts'
 import { HeadTranslator } from '../admission/head-translator.ts'
 import type { Ports } from '../admission/origins.ts'
 import { ArchiveForm } from '../archives/archive-form.ts'
+import type { Failover } from '../failover/failover.ts'
+import { ReplayableExchange } from '../failover/replayable-exchange.ts'
 import type { Decision, Exchange } from '../http/connection.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
 import type { Header } from '../http/response-writer.ts'
@@ -25,7 +28,7 @@ import type { OwnNames } from './own-names.ts'
 import type { CommandCall, UnreadableCall } from './read-call.ts'
 import type { AnsweredCommand, UploadCommand } from './table.ts'
 import { AbandonedUploads } from './upload-answer.ts'
-import { withoutPins } from './uploads.ts'
+import { type UploadContext, withoutPins } from './uploads.ts'
 
 interface CommandRunnerParts {
   readonly api: ClusterApi
@@ -36,9 +39,11 @@ interface CommandRunnerParts {
   readonly names: OwnNames
 }
 
-interface Client {
+interface Client extends Pick<UploadContext, 'checkEntry'> {
   readonly caller: Caller | undefined
   readonly author: Author
+  /** Without it, a call that needs Kubo fails while that is down. */
+  readonly failover?: Failover | undefined
 }
 
 interface CommandRunnerSettings {
@@ -81,7 +86,8 @@ export class CommandRunner {
    * Checks the client as Kubo would, runs the command and writes its answer.
    * @param client.caller the owner of a token; `undefined` for a client that may do everything
    */
-  async run(exchange: Exchange, { command, call }: CommandCall, ports: Ports, { caller, author }: Client): Promise<void> {
+  async run(exchange: Exchange, { command, call }: CommandCall, ports: Ports, client: Client): Promise<void> {
+    const { caller, author, failover } = client
     const { head, response } = exchange
     // A call ends when its client leaves or its `timeout` is over, with Kubo's messages. Each call has a signal of its own: Node compares a new listener
     // with all earlier ones of the same signal, so a shared one would take quadratic time.
@@ -106,6 +112,7 @@ export class CommandRunner {
       kubo: new ForCaller(upstream, authorization),
       mayUseKubo: caller === undefined || caller.may === 'administer',
       names,
+      resolveElsewhere: failover && ((query, outage) => failover.resolve(query, outage, limit.signal)),
       waitFor,
       keepsTrying: this.#settings.keepsTrying,
       signal: limit.signal,
@@ -113,7 +120,7 @@ export class CommandRunner {
       log
     }
     // Awaited here, because the limit ends with this function.
-    if (command.arguments === 'files') return await this.#forward(exchange, command, context, { ports, caller })
+    if (command.arguments === 'files') return await this.#upload(exchange, command, context, { ...client, ports, isKuboUp })
     const kuboHeaders = isKuboUp ? await this.#kuboHeaders.get(authorization) : []
     await this.#answer(exchange, command, context, { kuboHeaders, cors })
   }
@@ -151,11 +158,37 @@ export class CommandRunner {
     }
   }
 
+  /** Sends an upload to Kubo, or to another member if Kubo is down or is lost before the answer has begun. */
+  async #upload(
+    original: Exchange,
+    command: UploadCommand,
+    context: CallContext,
+    client: Client & { readonly ports: Ports; readonly isKuboUp: boolean }
+  ): Promise<void> {
+    const { upstream } = this.#parts
+    const { ports, caller, failover } = client
+    using exchange = new ReplayableExchange(original)
+    const isDown = upstream.state === 'unresponsive' || (upstream.state === 'stopped' && !client.isKuboUp)
+    let outage = isDown ? upstream.outage : undefined
+    if (outage === undefined) {
+      using attempt = new Limit([context.signal])
+      using _subscription = upstream.onOutage(error => attempt.abort(error))
+      const handOver = (error: ClusterError): boolean => {
+        if (exchange.rewind()) outage = error
+        return outage !== undefined
+      }
+      await this.#forward(exchange, command, { ...context, signal: attempt.signal }, { ...client, handOver })
+    }
+    if (outage === undefined) return
+    if (failover === undefined) sendFailure(exchange.response, outage)
+    else await failover.serve(exchange, { gate: this.gate, ports, hasToken: caller !== undefined }, outage)
+  }
+
   async #forward(
     exchange: Exchange,
     command: UploadCommand,
     context: CallContext,
-    { ports, caller }: { readonly ports: Ports; readonly caller: Caller | undefined }
+    { ports, caller, checkEntry, handOver }: Client & { readonly ports: Ports; readonly handOver: (outage: ClusterError) => boolean }
   ): Promise<void> {
     const { head } = exchange
     const { call } = context
@@ -182,6 +215,8 @@ export class CommandRunner {
       ...context,
       meter,
       archives,
+      checkEntry,
+      handOver,
       pinTimeoutMs: this.#settings.pinTimeoutMs,
       isCustomer: caller !== undefined && caller.prefix !== '',
       exchange,

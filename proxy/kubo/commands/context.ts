@@ -1,6 +1,6 @@
 /** What the function of a command gets, and the steps that several commands share. */
 import type { ClusterApi, WaitLevel } from '../../../src/api.ts'
-import { ignoreNotPinned, isFault, messageOf, tryParse } from '../../../src/errors.ts'
+import { type ClusterError, ignoreNotPinned, isFault, messageOf, tryParse } from '../../../src/errors.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { isPath, parseTarget, tryCid } from '../../../src/text/codec.ts'
@@ -24,6 +24,8 @@ export interface CallContext {
   /** Whether the client may see and change what is Kubo's own. Of tokens, only one that may administer can. */
   readonly mayUseKubo: boolean
   readonly names: OwnNames
+  /** Runs `dag/resolve` on another member. @throws `outage` if none can */
+  readonly resolveElsewhere?: ((query: URLSearchParams, outage: ClusterError) => Promise<unknown>) | undefined
   readonly waitFor: ProxyWaitLevel
   /** Whether a new pin stays if its client leaves before enough peers have it. */
   readonly keepsTrying: boolean
@@ -58,6 +60,10 @@ export class KuboForClient {
   constructor(upstream: Upstream, authorization: string | undefined) {
     this.#upstream = upstream
     this.#headers = authorization === undefined || upstream.authorization !== null ? [] : ['Authorization', authorization]
+  }
+
+  get isDown(): boolean {
+    return this.#upstream.state !== 'up'
   }
 
   /** @throws ClusterError `kubo_error` with Kubo's message, `kubo_unreachable` */
@@ -95,7 +101,7 @@ export class KuboForPrefixToken extends KuboForClient {
 
 /** The CID that an argument names. Kubo resolves paths, and its error is the one that the client gets. */
 export async function resolve(
-  { kubo, names, call, signal }: Pick<CommandContext, 'kubo' | 'names' | 'call' | 'signal'>,
+  { kubo, resolveElsewhere, names, call, signal }: Pick<CommandContext, 'kubo' | 'resolveElsewhere' | 'names' | 'call' | 'signal'>,
   given: string
 ): Promise<Cid> {
   const bare = tryCid(given)
@@ -104,7 +110,10 @@ export async function resolve(
   const target = tryParse(() => parseTarget(argument))
   if (target !== undefined && !isPath(target)) return target
   const offline: Record<string, string> = call.isOffline ? { offline: 'true' } : {}
-  const answer = (await kubo.json('dag/resolve', { arg: argument, ...offline }, signal)) as { Cid?: { '/'?: string } } | undefined
+  const query = { arg: argument, ...offline }
+  const failOver = (error: unknown) =>
+    resolveElsewhere && isFault(error, 'kubo_unreachable') ? resolveElsewhere(new URLSearchParams(query), error) : Promise.reject(error)
+  const answer = (await kubo.json('dag/resolve', query, signal).catch(failOver)) as { Cid?: { '/'?: string } } | undefined
   const cid = tryCid(answer?.Cid?.['/'] ?? '')
   if (cid === undefined) throw kuboError(`invalid path "${argument}"`)
   return cid
@@ -133,9 +142,9 @@ export async function waitForPeers(
   for await (const progress of api.follow(cid, { until: waitFor, isBlind: onProgress === undefined, signal })) onProgress?.(progress)
 }
 
-/** Waits until Kubo has removed its pin, so that a garbage collection after the answer frees the space. */
-export async function waitUntilRemoved({ api, signal }: Pick<CommandContext, 'api' | 'signal'>, cid: Cid): Promise<void> {
-  for (let checks = 0; checks < checksMax; checks++) {
+/** Waits until Kubo has removed its pin, so that a garbage collection after the answer frees the space. A Kubo that is down is not waited for. */
+export async function waitUntilRemoved({ api, kubo, signal }: Pick<CommandContext, 'api' | 'kubo' | 'signal'>, cid: Cid): Promise<void> {
+  for (let checks = 0; checks < checksMax && !kubo.isDown; checks++) {
     const { peers } = await api.status(cid, { local: true, signal })
     const [own] = peers.values()
     if (own?.status !== 'unpinning' && own?.status !== 'unpin_queued') return

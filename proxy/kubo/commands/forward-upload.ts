@@ -6,7 +6,7 @@
  * The upload of a token with a quota of bytes is metered on its way, also if it pins nothing, and is cut off when it passes the limit.
  */
 import type { Socket } from 'node:net'
-import { isFault, messageOf } from '../../../src/errors.ts'
+import { type ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import { aborted, Limit } from '../../../src/runtime/lifetime.ts'
 import type { Cid } from '../../../src/types.ts'
 import { FirstPart } from '../../http/first-part.ts'
@@ -15,8 +15,7 @@ import type { ArchiveForm } from '../archives/archive-form.ts'
 import { canFinish, findMissingBlock, restorePins } from '../archives/missing-block.ts'
 import { brokenChunk, lastChunk } from '../http/body.ts'
 import type { Exchange } from '../http/connection.ts'
-import { trimmed } from '../http/head.ts'
-import type { ResponseHead } from '../http/response-parser.ts'
+import { endToEndHeaders, type ResponseHead } from '../http/response-parser.ts'
 import { type Header, headerText } from '../http/response-writer.ts'
 import { kuboError, kuboFailure, type Upstream } from '../http/upstream.ts'
 import { CommandAnswer, sendFailure } from './command-answer.ts'
@@ -24,7 +23,7 @@ import { type CallContext, pinError } from './context.ts'
 import { type AbandonedUploads, UploadAnswer } from './upload-answer.ts'
 import { type Upload, type UploadContext, uploadLine } from './uploads.ts'
 
-interface ForwardParts extends CallContext {
+interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'> {
   readonly exchange: Exchange
   /** A connection to Kubo, for this upload alone. */
   readonly upstream: Socket
@@ -42,16 +41,19 @@ interface ForwardParts extends CallContext {
   readonly pinTimeoutMs: number
   /** Whether the caller has a prefix. It cannot remove pins that only Kubo has, and no quota counts them. */
   readonly isCustomer: boolean
+  /** Called if Kubo is lost. @returns whether another member takes the call, so that no response must be written */
+  readonly handOver: (outage: ClusterError) => boolean
 }
 
 export async function forwardUpload(upload: Upload, parts: ForwardParts): Promise<void> {
   const uploadBegan = Date.now()
-  const { upstream, exchange, signal, abandoned, call, isCustomer, meter, archives } = parts
+  const { upstream, exchange, signal, abandoned, call, meter, archives } = parts
   const watchImport = () => archives && parts.tasks.run('watch an import', () => endIfIncomplete(parts, archives))
   const sent = meter || archives ? sendInChunks(parts, watchImport) : sendBody(parts)
-  /** Roots that Kubo pins for a customer, and that the cluster has not taken over. */
+  /** Roots that Kubo pins, and that the cluster has not taken over. */
   const roots = new Set<Cid>()
   const onLine = (line: string) => {
+    if (!releasesRoots(parts)) return
     const cid = upload.rootOf(JSON.parse(line), call, sent.firstPart)
     if (cid !== undefined) roots.add(cid)
   }
@@ -59,14 +61,22 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
     sent.cutOff?.()
     return sent.isWhole || sent.cutOff !== undefined
   }
-  const answer = new UploadAnswer({ upstream, response: exchange.response, signal, endBody, onLine: isCustomer ? onLine : undefined })
+  const answer = new UploadAnswer({ upstream, response: exchange.response, signal, endBody, onLine })
   try {
     await sendAnswer(upload, { ...parts, uploadBegan, onRoot: cid => roots.delete(cid) }, answer, sent)
   } finally {
-    if (isCustomer && (roots.size > 0 || !answer.isWhole)) abandoned.take(answer, () => release({ ...parts, uploadBegan }, roots))
+    if (releasesRoots(parts) && (roots.size > 0 || !answer.isWhole)) abandoned.take(answer, () => release({ ...parts, uploadBegan }, roots))
     else if (signal.aborted && sent.isWhole) abandoned.take(answer)
     else answer[Symbol.dispose]()
   }
+}
+
+/**
+ * Whether Kubo's pins of a failed upload are removed, because its client cannot know or remove them. A frozen Kubo makes such pins when it
+ * continues.
+ */
+function releasesRoots({ isCustomer, checkEntry, signal }: ForwardParts): boolean {
+  return isCustomer || checkEntry !== undefined || isFault(signal.reason, 'kubo_unreachable')
 }
 
 /**
@@ -168,18 +178,19 @@ async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, a
   const { exchange, signal, meter } = parts
   const { format } = parts.call
   const brokenOff = () => parts.node.unreachable(answer.error ?? new Error('it closed the connection'))
+  const isHandedOver = (error: unknown) => isFault(error, 'kubo_unreachable') && parts.handOver(error)
   const head = await answer.head()
   if (meter?.refusal && head?.status !== 200) {
-    const headers = head === null ? [] : ownHeaders(headersOf(parts.toClient(head.text)))
+    const headers = head === null ? [] : ownHeaders(endToEndHeaders(parts.toClient(head.text)))
     return new CommandAnswer(exchange.response, { format, isStream: false, headers }).fail(meter.refusal)
   }
   if (head === null) {
     // After a `timeout` the client is still there, and gets the reason.
     const error = signal.aborted ? signal.reason : brokenOff()
-    sendFailure(exchange.response, error)
+    if (!isHandedOver(error)) sendFailure(exchange.response, error)
     return
   }
-  const headers = headersOf(parts.toClient(head.text))
+  const headers = endToEndHeaders(parts.toClient(head.text))
   if (head.status !== 200) return sendRefusal(parts, answer, head, headers)
   const output = new CommandAnswer(exchange.response, { format, isStream: false, headers: ownHeaders(headers) })
   // The head leaves with the first line, so that a failure before it gets a status.
@@ -193,8 +204,8 @@ async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, a
     output.end()
   } catch (error) {
     // A body that cannot be cut off must reach its end, or Kubo would not name all roots that it pins.
-    if (parts.isCustomer && sent.cutOff === undefined) for await (const _ of answer.lines());
-    output.breakOff(pinError(error))
+    if (releasesRoots(parts) && sent.cutOff === undefined) for await (const _ of answer.lines());
+    if (!isHandedOver(error)) output.breakOff(pinError(error))
   }
 }
 
@@ -224,11 +235,4 @@ async function sendRefusal(
 /** Without those that `CommandAnswer` sets itself. */
 function ownHeaders(headers: readonly Header[]): readonly Header[] {
   return headers.filter(([name]) => !/^(content-type|trailer)$/i.test(name))
-}
-
-/** All headers of Kubo's answer except those about its connection. */
-function headersOf(head: string): Header[] {
-  return [...head.matchAll(/^([^:\r\n]+):([^\r\n]*)/gm)].flatMap(([, name = '', value = '']): Header[] =>
-    /^(connection|content-length|date|keep-alive|transfer-encoding)$/i.test(name) ? [] : [[name, trimmed(value)]]
-  )
 }

@@ -228,7 +228,7 @@ export const passed: Readonly<Record<string, string>> = {
   'pin/remote': 'Connects Kubo to a pinning service, such as [that of the cluster](pinning-service.md).',
   'block/rm': 'Kubo refuses to remove pinned blocks.',
   files: 'MFS belongs to the Kubo behind the proxy and is not replicated: see below.',
-  shutdown: 'Stops the Kubo behind the proxy. The cluster continues, and the proxy answers 502 to calls that need Kubo.'
+  shutdown: 'Stops the Kubo behind the proxy. The cluster continues, and [other members answer](#while-kubo-is-down) reads and uploads.'
 }
 
 /** A command that has one of these options can pin. If neither list above has the command, its pins are on one node only. */

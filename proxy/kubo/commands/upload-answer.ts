@@ -21,7 +21,7 @@ interface UploadAnswerParts {
   /** Called when the call is given up. @returns whether the body has an end that Kubo will answer */
   readonly endBody: () => boolean
   /** Gets every line as it arrives, also after the call was given up. */
-  readonly onLine?: ((line: string) => void) | undefined
+  readonly onLine: (line: string) => void
 }
 
 /** Reads Kubo's response with backpressure. */
@@ -137,7 +137,6 @@ export class UploadAnswer implements Disposable {
   }
 
   #take(bytes: Buffer): void {
-    if (this.#isAbandoned && this.#onLine === undefined) return
     if (this.#isRefusal) {
       this.#chunks.push(bytes)
       if (this.#chunks.reduce((sum, { length }) => sum + length, 0) > refusalBytesMax) this.#upstream.destroy()
@@ -146,7 +145,7 @@ export class UploadAnswer implements Disposable {
     try {
       for (const read of this.#splitter.split(bytes)) {
         const line = `${read.toString('utf8')}\n`
-        this.#onLine?.(line)
+        this.#onLine(line)
         if (!this.#isAbandoned) this.#lines.push(line)
       }
     } catch (error) {

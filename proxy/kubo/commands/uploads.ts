@@ -4,6 +4,7 @@
  */
 
 import { messageOf } from '../../../src/errors.ts'
+import { unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { FirstPart } from '../../http/first-part.ts'
@@ -30,6 +31,8 @@ export interface UploadContext extends CallContext {
   readonly uploadBegan: number
   /** Called when the cluster takes over Kubo's pin of a root. */
   readonly onRoot?: (cid: Cid) => void
+  /** Gets each file and folder of `add`, before its root is pinned. If it throws, the upload fails. */
+  readonly checkEntry?: ((path: string, cid: string) => void) | undefined
 }
 
 interface Line {
@@ -80,6 +83,7 @@ export const add: Upload = {
     for await (const line of answer.lines()) {
       const read = JSON.parse(line) as Line
       const { Name = '', Hash = '' } = read
+      if (Hash !== '') context.checkEntry?.(Name, Hash)
       if (held && (Hash !== '' || Name !== held.of)) {
         await pinRoot(context, held.cid, name)
         if (!isSilent) yield held.line
@@ -170,7 +174,16 @@ async function importedLine(context: UploadContext, line: string, root: Root): P
 async function pinRoot(context: UploadContext, cid: Cid, name: string): Promise<void> {
   const { api, signal, onRoot, uploadBegan } = context
   onRoot?.(cid)
-  await api.pin(cid, { existing: 'renew', isUploaded: true, uploadBegan, mode: 'recursive', ...(name !== '' && { name }), signal })
+  const pinning = api.pin(cid, {
+    existing: 'renew',
+    isUploaded: true,
+    uploadBegan,
+    mode: 'recursive',
+    ...(name !== '' && { name }),
+    signal
+  })
+  // The cluster asks Kubo about its pin, and a frozen Kubo would hold up the end of the call.
+  await unlessAborted(pinning, signal)
   await waitForPeers(context, cid)
 }
 

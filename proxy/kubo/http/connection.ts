@@ -11,11 +11,15 @@ import { ResponseWriter } from './response-writer.ts'
 
 export type Decision =
   | { readonly kind: 'pass'; readonly head: string | null; readonly rewrite: ((answerHead: string) => string) | undefined }
-  | { readonly kind: 'serve'; readonly serve: (exchange: Exchange) => Promise<void> }
+  | { readonly kind: 'serve'; readonly serve: Serve }
 
-interface ConnectionParts {
+export type Serve = (exchange: Exchange) => Promise<void>
+
+export interface ConnectionParts {
   readonly client: Socket
   readonly decide: (head: RequestHead) => Decision
+  /** Decides again for a request without a body that Kubo has failed to answer. `undefined`: it gets the response of `unreachable`. */
+  readonly retry?: ((head: RequestHead, error: Error) => Serve | undefined) | undefined
   readonly connect: (onread: OnReadOpts) => Socket
   /** Writes the response for a client if Kubo cannot be reached. */
   readonly unreachable: (response: ResponseWriter, error: unknown) => void
@@ -68,6 +72,8 @@ export class Connection {
   #headLength = 0
   /** The head of the previous request. Clients repeat their heads, which are then parsed once. */
   #lastHead: RequestHead | null = null
+  /** The request that was passed on last, if it has no body and no other was waiting for Kubo. */
+  #retryable: RequestHead | null = null
   #body: Body | null = null
   #serving: ActiveExchange | null = null
   /** Runs when all requests that were passed on have their responses. */
@@ -219,6 +225,7 @@ export class Connection {
       onDrain: () => this.#applyBackpressure(),
       onEnd: error => this.#kuboEnded(error)
     })
+    this.#retryable = this.#body === null && this.#passThrough.isIdle ? head : null
     this.#passThrough.sent({ method: head.method, rewrite })
     this.#passThrough.write(text === null ? bytes : Buffer.from(text, 'latin1'))
   }
@@ -245,7 +252,7 @@ export class Connection {
     if (!this.#mustBuffer()) this.#readBuffered()
   }
 
-  #serve(head: RequestHead, serve: (exchange: Exchange) => Promise<void>): void {
+  #serve(head: RequestHead, serve: Serve): void {
     const finished = new AbortController()
     const response = this.#writerFor(head, mustClose => this.#served(serving, mustClose))
     const exchange: Exchange = {
@@ -310,7 +317,8 @@ export class Connection {
     passThrough?.close()
     // The response of the proxy does not need the connection to Kubo. The next request that passes opens a new one.
     if (this.#serving !== null || this.#isOver) return
-    if (error !== null && passThrough?.isUntouched) {
+    if (passThrough?.isUnanswered && this.#retry(error ?? new Error('it closed the connection'))) return
+    if (error !== null && passThrough?.isUnanswered) {
       const response = new ResponseWriter({
         client: this.#client,
         isHttp10: false,
@@ -323,6 +331,20 @@ export class Connection {
       this.#isOver = true
       resetLater(this.#client)
     } else this.#close()
+  }
+
+  /** @returns whether the proxy now answers the request that was waiting for Kubo */
+  #retry(error: Error): boolean {
+    const head = this.#retryable
+    if (head === null || this.#next !== null || this.#hasEnded) return false
+    const serve = this.#parts.retry?.(head, error)
+    if (serve !== undefined) this.#serve(head, serve)
+    return serve !== undefined
+  }
+
+  /** Stops waiting for a Kubo that is down. A response that has begun stays, and goes on if Kubo does. */
+  giveUpOnKubo(outage: Error): void {
+    if (this.#passThrough?.isUnanswered) this.#kuboEnded(outage)
   }
 
   #close(): void {
@@ -341,6 +363,11 @@ export class Connection {
     this.#serving = null
     serving?.finished.abort(canceled)
     if (this.#body !== null) serving?.consumer?.end(false)
+  }
+
+  /** Resolves when the connection, which must still be open, has closed. */
+  closed(): Promise<unknown> {
+    return new Promise(resolve => this.#client.once('close', resolve))
   }
 
   /** Closes the connection at once, with whatever is in progress. */

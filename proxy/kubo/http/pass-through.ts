@@ -26,10 +26,12 @@ export class PassThrough {
   readonly #toKubo: SentBuffers
   readonly #responses: ResponseParser
   #isOver = false
+  #isUnanswered = false
 
   constructor({ client, connect, onIdle, onDrain, onEnd }: PassThroughParts) {
     this.#client = client
     const take = (bytes: Buffer) => {
+      this.#isUnanswered = false
       this.#responses.read(bytes)
       if (!this.#responses.isIdle) return true
       onIdle()
@@ -64,9 +66,9 @@ export class PassThrough {
     return this.#responses.isClosing || this.#isOver
   }
 
-  /** Nothing has come from Kubo on this connection, so the proxy can still write an error response. */
-  get isUntouched(): boolean {
-    return this.#upstream.bytesRead === 0
+  /** A request waits, and nothing has come from Kubo since it was sent. So the proxy can still write a response itself. */
+  get isUnanswered(): boolean {
+    return this.#isUnanswered
   }
 
   /** The current response has no framing: if the connection ended now, the client would take the response for complete. */
@@ -79,6 +81,7 @@ export class PassThrough {
   }
 
   sent(request: SentRequest): void {
+    if (this.isIdle && !this.isClosing) this.#isUnanswered = true
     this.#responses.sent(request)
   }
 

@@ -3,7 +3,8 @@
  * that must be rewritten, because it names a translated origin, is held until it is complete.
  */
 import { Body } from './body.ts'
-import { endOfHead, type Framing } from './head.ts'
+import { endOfHead, type Framing, trimmed } from './head.ts'
+import type { Header } from './response-writer.ts'
 
 export interface ResponseHead {
   readonly status: number
@@ -162,6 +163,13 @@ export class ResponseParser {
       this.#answered = 0
     }
   }
+}
+
+/** The fields of a response head, or of trailers, except those about the connection. */
+export function endToEndHeaders(head: string): Header[] {
+  return [...head.matchAll(/^([^:\r\n]+):([^\r\n]*)/gm)].flatMap(([, name = '', value = '']): Header[] =>
+    /^(connection|content-length|date|keep-alive|transfer-encoding)$/i.test(name) ? [] : [[name, trimmed(value)]]
+  )
 }
 
 interface ReadResponseHead {

@@ -19,12 +19,17 @@ export interface KuboResponse {
   readonly body: Buffer
 }
 
-interface KuboCall {
+/** A `stopped` Kubo refuses connections, so it costs nothing to try. An `unresponsive` one is not tried. */
+export type KuboState = 'up' | 'stopped' | 'unresponsive'
+
+export interface KuboCall {
   readonly query?: URLSearchParams | undefined
   /** Headers of the client for which the call is made. Names and values alternate. */
   readonly headers?: readonly string[] | undefined
   /** Kubo must authorize the client by its own headers, so the secret of this peer is left out. */
   readonly omitsOwnSecret?: boolean
+  /** The call is made, and stays open, also if Kubo is known to be down. */
+  readonly isProbe?: boolean
   readonly signal?: AbortSignal | undefined
 }
 
@@ -57,6 +62,8 @@ export class Upstream implements Disposable {
   readonly authorization: string | null
   /** Value of the `Host` header behind https, where one server may have many names. `null` keeps the header of the client. */
   readonly host: string | null
+  readonly #outageListeners = new Set<(outage: ClusterError) => void>()
+  #state: KuboState = 'up'
 
   /** @param node a multiaddress or a URL @throws ClusterError `invalid` */
   constructor(node: string, authorization: string | null) {
@@ -71,6 +78,28 @@ export class Upstream implements Disposable {
     this.host = isTls ? url.host : null
     this.authorization = authorization
     this.#agent = isTls ? new TlsAgent({ keepAlive: true, maxFreeSockets: 64 }) : new KuboAgent(this.#target)
+  }
+
+  get state(): KuboState {
+    return this.#state
+  }
+
+  /** The error for a call that is given up because Kubo is down. */
+  get outage(): ClusterError {
+    return this.unreachable(new Error(this.#state === 'unresponsive' ? 'no response' : 'no connection'))
+  }
+
+  /** When an outage begins, the calls that wait for a response fail. */
+  setState(state: KuboState): void {
+    if (state === this.#state) return
+    this.#state = state
+    if (state !== 'up') for (const listener of [...this.#outageListeners]) listener(this.outage)
+  }
+
+  /** Calls `listener` when an outage begins, until the result is disposed of. */
+  onOutage(listener: (outage: ClusterError) => void): Disposable {
+    this.#outageListeners.add(listener)
+    return { [Symbol.dispose]: () => this.#outageListeners.delete(listener) }
   }
 
   /**
@@ -184,8 +213,9 @@ export class Upstream implements Disposable {
     }
   }
 
-  async #send(command: string, { query, headers = [], omitsOwnSecret = false, signal }: KuboCall): Promise<IncomingMessage> {
+  async #send(command: string, { query, headers = [], omitsOwnSecret = false, isProbe, signal }: KuboCall): Promise<IncomingMessage> {
     signal?.throwIfAborted()
+    if (this.#state === 'unresponsive' && !isProbe) throw this.outage
     const path = `/api/v0/${command}${query?.size ? `?${query}` : ''}`
     const authorization = this.authorization === null || omitsOwnSecret ? [] : ['Authorization', this.authorization]
     for (;;) {
@@ -198,6 +228,7 @@ export class Upstream implements Disposable {
         setHost: false,
         ...(signal && { signal })
       })
+      using _subscription = isProbe ? undefined : this.onOutage(outage => request.destroy(outage))
       try {
         return await new Promise((resolve, reject) => {
           request.on('response', resolve).on('error', reject).end()
@@ -239,7 +270,13 @@ async function bodyOf(answer: IncomingMessage): Promise<Buffer> {
   return Buffer.concat(chunks)
 }
 
-function jsonOf(text: string): unknown {
+/** Kubo never sends these statuses. A reverse proxy in front of it does, if Kubo is down. */
+export function isFromReverseProxy(status: number): boolean {
+  return status >= 502 && status <= 504
+}
+
+/** `undefined` if the text is not JSON. */
+export function jsonOf(text: string): unknown {
   try {
     return JSON.parse(text)
   } catch {

@@ -1,0 +1,88 @@
+/**
+ * Connects the IPFS proxies of members by streams of the carrier, and chooses the members that take a call whose own Kubo is down. The bytes
+ * are not looked at: the proxies at both ends decide what may be called.
+ */
+import type { Duplex } from 'node:stream'
+import type { ContentApi } from '../../src/content/api.ts'
+import type { FailoverApi } from '../../src/content/failover.ts'
+import { ClusterError } from '../../src/errors.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import type { Cid, PeerId } from '../../src/types.ts'
+import type { Carrier } from '../net/carrier.ts'
+import type { Rpc } from '../net/rpc.ts'
+
+const service = 'ipfs-proxy'
+/** A read does not wait longer for its holders: any other Kubo fetches the content from them. */
+const locateMs = 500
+/** A stream outlives a lost link for this time, because a link is often back at once. */
+const lostMs = 3_000
+
+export interface OtherMember {
+  readonly id: PeerId
+  readonly isKuboUp: boolean
+  readonly canTakeCopy: boolean
+  readonly freeBytes: number
+}
+
+export interface ProxyServiceParts extends Pick<FailoverApi, 'isKuboSuspected' | 'readBarrier'>, Pick<ContentApi, 'locate'> {
+  readonly carrier: Pick<Carrier, 'open' | 'serve'>
+  readonly rpc: Pick<Rpc, 'isConnected' | 'onConnection'>
+  /** The other members that are alive. */
+  readonly others: () => readonly OtherMember[]
+  readonly clock: Pick<Clock, 'sleep'>
+}
+
+export class ProxyService implements FailoverApi {
+  readonly #parts: ProxyServiceParts
+
+  constructor(parts: ProxyServiceParts) {
+    this.#parts = parts
+  }
+
+  isKuboSuspected(): boolean {
+    return this.#parts.isKuboSuspected()
+  }
+
+  readBarrier(options: Abortable): Promise<unknown> {
+    return this.#parts.readBarrier(options)
+  }
+
+  async membersForRead(cid: Cid | undefined, { signal }: Abortable): Promise<readonly PeerId[]> {
+    const { locate, others } = this.#parts
+    using limit = new Limit([signal], { ms: locateMs })
+    const location = cid && (await locate(cid, { isPinnedOnly: false, signal: limit.signal }).catch(() => undefined))
+    const holders = location?.kind === 'found' ? location.holders.map(({ peer }) => peer) : []
+    const working = others().flatMap(({ id, isKuboUp }) => (isKuboUp ? id : []))
+    return [...new Set([...holders.filter(id => working.includes(id)), ...working])]
+  }
+
+  membersForUpload(): readonly PeerId[] {
+    const able = this.#parts.others().filter(({ canTakeCopy }) => canTakeCopy)
+    return able.sort((a, b) => b.freeBytes - a.freeBytes).map(({ id }) => id)
+  }
+
+  async connect(member: PeerId, options: Abortable): Promise<Duplex> {
+    return this.#endedWith(member, await this.#parts.carrier.open(member, service, options))
+  }
+
+  serve(accept: (connection: Duplex) => void): Disposable {
+    return this.#parts.carrier.serve(service, (stream, { from }) => accept(this.#endedWith(from, stream)))
+  }
+
+  /** Breaks the stream if its member is lost. The connection to a frozen process stays open, and a call may be silent for any time. */
+  #endedWith(peer: PeerId, stream: Duplex): Duplex {
+    const { rpc, clock } = this.#parts
+    const closed = new AbortController()
+    const breakIfLost = () => {
+      if (!rpc.isConnected(peer)) stream.destroy(new ClusterError({ code: 'peer_unreachable', peer }, `peer ${peer} has stopped answering`))
+    }
+    const subscription = rpc.onConnection((changed, isUp) => {
+      if (changed === peer && !isUp) clock.sleep(lostMs, { signal: closed.signal }).then(breakIfLost, () => {})
+    })
+    return stream.once('close', () => {
+      subscription[Symbol.dispose]()
+      closed.abort()
+    })
+  }
+}

@@ -1,0 +1,179 @@
+/** Has the proxy of another member answer a call that this peer's Kubo cannot. */
+import type { Duplex } from 'node:stream'
+import { text as textOf } from 'node:stream/consumers'
+import type { FailoverApi } from '../../../src/content/failover.ts'
+import { ClusterError, messageOf } from '../../../src/errors.ts'
+import { deadline } from '../../../src/runtime/lifetime.ts'
+import type { Log } from '../../../src/runtime/log.ts'
+import { RateLimitedLine } from '../../../src/runtime/rate-limited-line.ts'
+import type { PeerId } from '../../../src/types.ts'
+import { type Gate, isCors } from '../admission/gate.ts'
+import type { Ports } from '../admission/origins.ts'
+import { sendFailure } from '../commands/command-answer.ts'
+import type { ProxyWaitLevel } from '../commands/context.ts'
+import { headerOf, type RequestHead } from '../http/head.ts'
+import { endToEndHeaders } from '../http/response-parser.ts'
+import type { Header, ResponseWriter } from '../http/response-writer.ts'
+import { changedQuery, splitTarget } from '../http/target.ts'
+import { jsonOf, kuboFailure } from '../http/upstream.ts'
+import { layoutOf, withImportOptions } from './import-settings.ts'
+import type { KuboProfile } from './kubo-profile.ts'
+import { MemberResponse } from './member-response.ts'
+import { otherLayoutStatus, type Relay, type RelayableCall, relayableCall, relayedHead, rootOf } from './relayed-request.ts'
+import type { ReplayableExchange } from './replayable-exchange.ts'
+
+interface FailoverParts {
+  readonly cluster: FailoverApi
+  readonly profile: Pick<KuboProfile, 'imports' | 'allows'>
+  readonly log: Log
+}
+
+/** A client that has passed the proxy's own checks. */
+interface FailoverClient {
+  readonly gate: Pick<Gate, 'check'>
+  readonly ports: Ports
+  readonly hasToken: boolean
+}
+
+interface MemberRequest {
+  readonly target: string
+  readonly headers: readonly Header[]
+  readonly relay: Relay
+  /** Has the body, if the request is a client's. */
+  readonly exchange?: ReplayableExchange
+  readonly signal: AbortSignal
+}
+
+/** Statuses that are about one member: its Kubo refuses it, is down, or would make other CIDs. */
+const memberFailures: readonly number[] = [403, 502, otherLayoutStatus]
+/** How long the end of an upload's answer waits until this peer knows its pins. */
+const barrierMs = 2_000
+
+export class Failover {
+  readonly #parts: FailoverParts
+  readonly #waitFor: ProxyWaitLevel
+  readonly #failures: RateLimitedLine
+
+  constructor(parts: FailoverParts, { waitFor }: { readonly waitFor: ProxyWaitLevel }) {
+    this.#parts = parts
+    this.#waitFor = waitFor
+    this.#failures = new RateLimitedLine(parts.log)
+  }
+
+  /** Writes the response. @param outage the error for a call that no member takes */
+  async serve(exchange: ReplayableExchange, client: FailoverClient, outage: ClusterError): Promise<void> {
+    const { cluster, profile } = this.#parts
+    const { head, response, signal } = exchange
+    try {
+      const call = relayableCall(head)
+      if (call === undefined || !profile.allows(call.command)) throw outage
+      const { refusal, cors } = await client.gate.check(call.command, head.headers, client.ports)
+      if (refusal) return response.send(refusal.status, refusal.headers, refusal.body)
+      const members = call.isUpload ? cluster.membersForUpload() : await cluster.membersForRead(call.cid, { signal })
+      if (members.length === 0) throw outage
+      using answer = await this.#askInTurn(members, this.#requestOf(exchange, call, client), outage)
+      await passOn(answer, response, cors)
+      // The client's next call may be `pin/ls`, which this peer answers. The pins are agreed, whether or not this succeeds.
+      if (call.isUpload) await cluster.readBarrier({ signal: deadline(barrierMs, signal) }).catch(() => {})
+      const trailers = endToEndHeaders(answer.trailers)
+      if (response.isHttp10 && trailers.length > 0) response.abort()
+      else response.end(trailers)
+    } catch (error) {
+      if (response.hasBegun) response.abort()
+      else sendFailure(response, error)
+    }
+  }
+
+  /** The answer of a member's Kubo to `dag/resolve`. @throws ClusterError `kubo_error` with Kubo's message; `outage` */
+  async resolve(query: URLSearchParams, outage: ClusterError, signal: AbortSignal): Promise<unknown> {
+    const members = await this.#parts.cluster.membersForRead(rootOf(query.get('arg') ?? ''), { signal })
+    const request = { target: `/api/v0/dag/resolve?${query}`, headers: [], relay: { address: '' }, signal }
+    using answer = await this.#askInTurn(members, request, outage)
+    const { status } = await answer.head()
+    const text = await textOf(answer.content())
+    if (status !== 200) throw kuboFailure(status, jsonOf(text), text)
+    return jsonOf(text)
+  }
+
+  #requestOf(exchange: ReplayableExchange, { command, isUpload }: RelayableCall, { hasToken }: FailoverClient): MemberRequest {
+    const { head, address = '', signal } = exchange
+    const { path, query: sent } = splitTarget(head.target)
+    // The `ipfs` program repeats its secret in the query.
+    const query = changedQuery(sent, ['api-auth'], [])
+    const request = { headers: headersFor(head, { hasToken, waitFor: this.#waitFor }), exchange, signal }
+    if (!isUpload || command === 'dag/import') return { ...request, target: `${path}?${query}`, relay: { address } }
+    const { imports } = this.#parts.profile
+    if (imports === null) throw otherCids('it has not shown its Import settings to this peer, which needs /api/v0/config/show for that')
+    const relay = { address, ...(command === 'add' && { layout: layoutOf(imports) }) }
+    return { ...request, target: `${path}?${withImportOptions(command, query, imports)}`, relay }
+  }
+
+  /** The response of the first member that takes the call. Those whose Kubos have another layout are asked again at the end. */
+  async #askInTurn(members: readonly PeerId[], request: MemberRequest, outage: ClusterError): Promise<MemberResponse> {
+    const attempts = members.map(member => ({ member, relay: request.relay }))
+    let failure = outage
+    for (const { member, relay } of attempts) {
+      if (request.exchange?.rewind() === false) break
+      try {
+        using held = new DisposableStack()
+        const answer = held.use(await this.#send(member, { ...request, relay }))
+        const { status } = await answer.head()
+        if (!memberFailures.includes(status)) {
+          held.move()
+          return answer
+        }
+        if (status !== otherLayoutStatus) throw new Error(`status ${status}: ${await textOf(answer.content())}`)
+        if (!relay.acceptsOtherSharding) attempts.push({ member, relay: { ...relay, acceptsOtherSharding: true } })
+        failure = otherCids('their Import settings differ from its own, or cannot be read')
+      } catch (error) {
+        request.signal.throwIfAborted()
+        this.#failures.warn({ member, reason: messageOf(error) }, 'a member did not take a call of the ipfs proxy')
+      }
+    }
+    throw failure
+  }
+
+  async #send(member: PeerId, { target, headers, relay, exchange, signal }: MemberRequest): Promise<MemberResponse> {
+    const connection = await this.#parts.cluster.connect(member, { signal })
+    connection.write(relayedHead(target, headers, relay), 'latin1')
+    if (exchange) sendBody(exchange, connection)
+    return new MemberResponse(connection, { onContinue: () => exchange?.response.sendContinue(), signal })
+  }
+}
+
+/** Only what the member needs. This peer has checked the origin, and a secret other than a token is for this peer alone. */
+function headersFor(
+  { headers, framing, expectsContinue }: RequestHead,
+  { hasToken, waitFor }: { readonly hasToken: boolean; readonly waitFor: ProxyWaitLevel }
+): readonly Header[] {
+  const values = {
+    Authorization: hasToken ? headerOf(headers, 'authorization') : undefined,
+    'Content-Type': headerOf(headers, 'content-type'),
+    Expect: expectsContinue ? '100-continue' : undefined,
+    'X-Flotilla-Wait': headerOf(headers, 'x-flotilla-wait') ?? waitFor,
+    ...(framing.kind === 'chunked' ? { 'Transfer-Encoding': 'chunked' } : { 'Content-Length': String(framing.bytes) })
+  }
+  return Object.entries(values).flatMap(([name, value]): Header[] => (value === undefined ? [] : [[name, value]]))
+}
+
+function sendBody(exchange: ReplayableExchange, connection: Duplex): void {
+  connection.on('drain', () => exchange.resumeBody())
+  exchange.consumeBody({
+    raw: bytes => connection.writable && connection.write(bytes),
+    end: isWhole => {
+      if (!isWhole) connection.end()
+    }
+  })
+}
+
+/** Writes the head and the body, but not the end. Which pages may read them is up to this peer, not to the member. */
+async function passOn(answer: MemberResponse, response: ResponseWriter, cors: readonly Header[]): Promise<void> {
+  const { status, text } = await answer.head()
+  response.begin(status, [...endToEndHeaders(text).filter(([name]) => !isCors(name)), ...cors])
+  for await (const bytes of answer.content()) if (!response.writeBytes(bytes)) await response.drained()
+}
+
+function otherCids(reason: string): ClusterError {
+  const message = `the Kubo of this peer does not answer, and those of the other members could give this upload other CIDs, because ${reason}: try again later`
+  return new ClusterError({ code: 'kubo_unreachable' }, message)
+}

@@ -1,0 +1,27 @@
+/** What the IPFS proxy needs to hand calls to the proxies of other members while its own Kubo is down. Not available over HTTP. */
+import type { Duplex } from 'node:stream'
+import type { Abortable } from '../runtime/lifetime.ts'
+import type { Cid, PeerId } from '../types.ts'
+
+export interface FailoverApi {
+  /** Whether the Kubo behind the proxy has failed this peer's last check. */
+  isKuboSuspected(): boolean
+
+  /** The other members whose Kubos answer. Those that have `cid` come first. */
+  membersForRead(cid: Cid | undefined, options: Abortable): Promise<readonly PeerId[]>
+
+  /** The other members that can take a copy now, the one with the most free space first. */
+  membersForUpload(): readonly PeerId[]
+
+  /**
+   * Opens a connection to a member's IPFS proxy. It carries plain HTTP/1.1, and the caller closes it. It fails if the member is lost.
+   * @throws ClusterError if the member cannot be dialled, has no proxy, or runs an older release. The message may name addresses
+   */
+  connect(member: PeerId, options: Abortable): Promise<Duplex>
+
+  /** Passes the connections of other members to `accept`, until the result is disposed of. */
+  serve(accept: (connection: Duplex) => void): Disposable
+
+  /** Resolves when this peer has applied all changes that were agreed before the call. @throws ClusterError without a leader */
+  readBarrier(options: Abortable): Promise<unknown>
+}

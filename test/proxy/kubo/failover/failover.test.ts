@@ -1,0 +1,79 @@
+/** What leaves a peer for a member, and what a member takes. `test/e2e/ipfs-proxy/failover.test.ts` has real Kubos. */
+import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import { mkdtempDisposable } from 'node:fs/promises'
+import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type Duplex, duplexPair } from 'node:stream'
+import { test } from 'node:test'
+import { MemberResponse } from '../../../../proxy/kubo/failover/member-response.ts'
+import { relayedHead } from '../../../../proxy/kubo/failover/relayed-request.ts'
+import type { FailoverApi } from '../../../../src/content/failover.ts'
+import type { PeerId } from '../../../../src/types.ts'
+import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
+import { MemoryCluster } from '../../../support/memory-cluster.ts'
+import { until } from '../../../support/until.ts'
+
+/** Members are named by their ports. */
+function clusterOf(...members: readonly ScriptedKubo[]): FailoverApi {
+  const ids = members.map(({ port }) => String(port) as PeerId)
+  return {
+    isKuboSuspected: () => false,
+    membersForRead: async () => ids,
+    membersForUpload: () => ids,
+    connect: async member => connect(Number(member), '127.0.0.1'),
+    serve: () => new DisposableStack(),
+    readBarrier: async () => {}
+  }
+}
+
+const open = (kubo: ScriptedKubo, failover: FailoverApi, settings: Parameters<typeof openTestIpfsProxy>[2] = {}) =>
+  openTestIpfsProxy(new MemoryCluster(), kubo, settings, undefined, undefined, failover)
+
+test("a member gets no secret of the proxy, and only calls that the client and this peer's secret may make", async () => {
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-profile-'))
+  await using kubo = await ScriptedKubo.start()
+  kubo.secrets = { 'Bearer peer': ['/api/v0/cat', '/api/v0/ls', '/api/v0/add'] }
+  await using sick = await ScriptedKubo.start({ cat: (_, response) => void response.writeHead(502).end() })
+  await using member = await ScriptedKubo.start({ cat: ({ url, rawHeaders }, response) => void response.end(`${url} ${rawHeaders}`) })
+  const profileFile = join(folder.path, 'profile')
+  const access = [{ secret: 'bearer:hidden', paths: ['/api/v0/cat', '/api/v0/get', '/api/v0/add'] }]
+  await using proxy = await open(kubo, clusterOf(sick, member), { access, nodeAuthorization: 'bearer:peer', profileFile })
+  await until('the settings are known', () => existsSync(profileFile))
+  await kubo[Symbol.asyncDispose]()
+  const headers = { authorization: 'Bearer hidden' }
+  const { text } = await call(proxy, 'cat?arg=x&api-auth=bearer:hidden', { headers })
+  assert.match(text, /^\/api\/v0\/cat\?arg=x /)
+  assert.doesNotMatch(text, /hidden|bearer/i)
+  assert.equal((await call(proxy, 'ls?arg=x', { headers })).status, 403)
+  assert.equal((await call(proxy, 'get?arg=x', { headers })).status, 502)
+  assert.match((await call(proxy, 'add', { headers, body: new FormData() })).text, /has not shown its Import settings/)
+})
+
+test('a member takes no call that is about its node', async () => {
+  await using kubo = await ScriptedKubo.start({ cat: says('content') })
+  const served = Promise.withResolvers<(connection: Duplex) => void>()
+  const serve: FailoverApi['serve'] = accept => {
+    served.resolve(accept)
+    return new DisposableStack()
+  }
+  await using _proxy = await open(kubo, { ...clusterOf(), serve })
+  const accept = await served.promise
+  for (const path of ['cat?arg=x', 'config/show', 'refs/local', 'pin/rm?arg=x', 'add?nocopy', 'add?to-files=/x']) {
+    const [near, far] = duplexPair()
+    accept(far)
+    near.write(relayedHead(`/api/v0/${path}`, [], { address: '' }))
+    using response = new MemberResponse(near, { onContinue() {}, signal: new AbortController().signal })
+    assert.equal((await response.head()).status, path === 'cat?arg=x' ? 200 : 403, path)
+  }
+})
+
+test("clients keep a Kubo that refuses only the peer's secret", async () => {
+  await using kubo = await ScriptedKubo.start({ id: says({ ID: 'own' }) })
+  kubo.secrets = { 'Bearer ann': ['/'] }
+  let checks = 0
+  await using proxy = await open(kubo, { ...clusterOf(), isKuboSuspected: () => ++checks > 0 })
+  await until('the first suspicion has been dismissed', () => checks > 1)
+  assert.match((await call(proxy, 'id', { headers: { authorization: 'Bearer ann' } })).text, /own/)
+})
