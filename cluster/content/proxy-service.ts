@@ -25,7 +25,7 @@ export interface OtherMember {
   readonly freeBytes: number
 }
 
-export interface ProxyServiceParts extends Pick<FailoverApi, 'isKuboSuspected' | 'readBarrier'>, Pick<ContentApi, 'locate'> {
+export interface ProxyServiceParts extends Pick<FailoverApi, 'isKuboSuspected' | 'checkKubo' | 'readBarrier'>, Pick<ContentApi, 'locate'> {
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   readonly rpc: Pick<Rpc, 'isConnected' | 'onConnection'>
   /** The other members that are alive. */
@@ -42,6 +42,10 @@ export class ProxyService implements FailoverApi {
 
   isKuboSuspected(): boolean {
     return this.#parts.isKuboSuspected()
+  }
+
+  checkKubo(): void {
+    this.#parts.checkKubo()
   }
 
   readBarrier(options: Abortable): Promise<unknown> {

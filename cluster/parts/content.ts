@@ -90,10 +90,10 @@ function buildProxyService(
   { locate }: ContentApi
 ): ProxyService {
   const others = (): readonly OtherMember[] =>
-    roster.peers.flatMap(({ id, isAlive }) => {
+    roster.peers.flatMap(({ id, isAlive, unavailable }) => {
       const report = monitor.of(id)?.report
       if (id === self || !isAlive) return []
-      return { id, isKuboUp: !report?.kuboError, canTakeCopy: !report?.kuboError, freeBytes: report?.freeBytes ?? 0 }
+      return { id, isKuboUp: !report?.kuboError, canTakeCopy: unavailable === undefined, freeBytes: report?.freeBytes ?? 0 }
     })
   return new ProxyService({
     carrier: network.carrier,
@@ -101,6 +101,7 @@ function buildProxyService(
     others,
     locate,
     isKuboSuspected: () => (ipfs.proxyKubo?.error ?? ipfs.tracker.kuboError) !== '',
+    checkKubo: () => ipfs.tracker.checkKubo(),
     readBarrier: options => agreed.consensus.readBarrier(options),
     clock
   })

@@ -226,6 +226,11 @@ export class KuboTracker implements Tracker {
     this.#tasks.supervise('postponed checks', stop => this.#scrubber.retryPostponed(stop), clock)
   }
 
+  /** See {@link Presence.suspect}. */
+  checkKubo(): void {
+    this.#presence.suspect()
+  }
+
   want(pin: Wanted): void {
     this.#scheduler.want(pin)
   }

@@ -175,7 +175,8 @@ class IpfsProxy implements OpenServer {
   async #startFailover(cluster: FailoverApi): Promise<void> {
     await this.#profile.load()
     this.#tasks.spawn(systemClock, this.#profile.worker)
-    const watched = { cluster, upstream: this.#upstream, clock: systemClock, onBack: () => this.#profile.wakeup.wake() }
+    const isBusy = (): boolean => this.#connections.values().some(({ isIdle }) => !isIdle)
+    const watched = { cluster, upstream: this.#upstream, clock: systemClock, isBusy, onBack: () => this.#profile.wakeup.wake() }
     this.#tasks.supervise('watch for outages of kubo', signal => watchOutages(watched, signal), systemClock)
     const giveUp = (outage: ClusterError) => {
       for (const connection of this.#connections) connection.giveUpOnKubo(outage)

@@ -7,6 +7,9 @@ export interface FailoverApi {
   /** Whether the Kubo behind the proxy has failed this peer's last check. */
   isKuboSuspected(): boolean
 
+  /** Has the peer check its Kubo soon, but at most once a second. */
+  checkKubo(): void
+
   /** The other members whose Kubos answer. Those that have `cid` come first. */
   membersForRead(cid: Cid | undefined, options: Abortable): Promise<readonly PeerId[]>
 

@@ -8,9 +8,11 @@ import { Limit } from '../../../src/runtime/lifetime.ts'
 import { isFromReverseProxy, type KuboState, type Upstream } from '../http/upstream.ts'
 
 interface OutageParts {
-  readonly cluster: Pick<FailoverApi, 'isKuboSuspected'>
+  readonly cluster: Pick<FailoverApi, 'isKuboSuspected' | 'checkKubo'>
   readonly upstream: Pick<Upstream, 'post' | 'state' | 'setState'>
   readonly clock: Pick<Clock, 'sleep'>
+  /** Whether a call is under way. A frozen Kubo must then be noticed sooner than by an idle peer. */
+  readonly isBusy: () => boolean
   readonly onBack: () => void
 }
 
@@ -21,9 +23,10 @@ const answerMs = 1_000
 const probeMs = 10_000
 
 /** Keeps the state of `upstream` current, until `signal` aborts. */
-export async function watchOutages({ cluster, upstream, clock, onBack }: OutageParts, signal: AbortSignal): Promise<never> {
+export async function watchOutages({ cluster, upstream, clock, isBusy, onBack }: OutageParts, signal: AbortSignal): Promise<never> {
   for (;;) {
     await clock.sleep(intervalMs, { signal })
+    if (isBusy()) cluster.checkKubo()
     if (upstream.state === 'up' && !cluster.isKuboSuspected()) continue
     const state = await probe(upstream, signal)
     const isBack = state === 'up' && upstream.state !== 'up'

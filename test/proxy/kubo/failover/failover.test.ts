@@ -20,6 +20,7 @@ function clusterOf(...members: readonly ScriptedKubo[]): FailoverApi {
   const ids = members.map(({ port }) => String(port) as PeerId)
   return {
     isKuboSuspected: () => false,
+    checkKubo() {},
     membersForRead: async () => ids,
     membersForUpload: () => ids,
     connect: async member => connect(Number(member), '127.0.0.1'),
