@@ -133,7 +133,8 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
     reporter,
     shortPins: health.shortPins,
     disk: health.disk,
-    memberBlocks: content.memberBlocks
+    memberBlocks: content.memberBlocks,
+    memberKubos: content.blocks
   })
 
   await removalTime.start()

@@ -9,14 +9,14 @@ import { encode } from 'cborg'
 import { carHeader, cborLink, readCar } from '../../src/content/blocks/car.ts'
 import { blockCidOf, rawCid, withCodec } from '../../src/content/blocks/cids.ts'
 import { sectionBytesMax, sectionHead } from '../../src/content/blocks/sections.ts'
-import type { Block } from '../../src/content/blocks/types.ts'
+import type { Block, SizedBlock } from '../../src/content/blocks/types.ts'
 import { blockBuffer } from '../../src/content/chunks.ts'
 import { isFault } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
 import { isAbsent } from './local-blocks.ts'
-import { badResponse, type Transport } from './transport.ts'
+import { badResponse, KuboError, type Transport } from './transport.ts'
 
 /** Calls of `block/get` at a time. So few blocks are not worth a list. */
 const getsMax = 8
@@ -75,6 +75,12 @@ export class BlockBatches {
       for (const block of await Promise.all(some.map(cid => this.#get(cid, signal)))) if (block !== undefined) yield* take(block)
   }
 
+  /** Those of the blocks that Kubo can read, of any size. It stores no list, so asking again and again leaves no garbage. */
+  async *sizes(cids: readonly Cid[], { signal }: Abortable): AsyncGenerator<SizedBlock, void, undefined> {
+    for await (const some of batches(cids, getsMax))
+      for (const block of await Promise.all(some.map(cid => this.#stat(cid, signal)))) if (block !== undefined) yield block
+  }
+
   /** Kubo verifies the blocks. It keeps a damaged block that it has already, and pins nothing. */
   async write(blocks: readonly Block[], { signal }: Abortable): Promise<void> {
     // As raw, because Kubo refuses codecs that it does not know. It stores by the hash alone.
@@ -119,6 +125,19 @@ export class BlockBatches {
       else yield block
     }
     if (!hasList) throw badResponse('a garbage collection has taken the list of blocks')
+  }
+
+  async #stat(cid: Cid, signal: AbortSignal | undefined): Promise<SizedBlock | undefined> {
+    try {
+      const answer = await this.#transport.bytes(`block/stat?arg=${rawCid(cid)}&offline=true`, { bytesMax: answerBytesMax, signal })
+      const [, size] = /"Size":(\d+)/.exec(Buffer.from(answer).toString()) ?? []
+      if (size === undefined) throw badResponse('Kubo has not said how large the block is')
+      return { cid, size: Number(size) }
+    } catch (error) {
+      // A block that is missing or unreadable must not hide the others.
+      if (error instanceof KuboError && error.hasCommandFailed) return undefined
+      throw error
+    }
   }
 
   async #get(cid: Cid, signal: AbortSignal | undefined): Promise<Block | undefined> {

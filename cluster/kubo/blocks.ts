@@ -2,6 +2,7 @@
 import { z } from 'zod'
 import { carHeader } from '../../src/content/blocks/car.ts'
 import { sectionHead } from '../../src/content/blocks/sections.ts'
+import { isEmptyBlock } from '../../src/content/blocks/verify.ts'
 import { isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { cidBytes, tryCid } from '../../src/text/codec.ts'
@@ -32,11 +33,14 @@ export class Blocks {
 
   /** @param options.isOffline only if Kubo has the block already @throws ClusterError `timeout`, `kubo_error`, `kubo_unreachable` */
   get(cid: Cid, { bytesMax, isOffline = false, signal }: { bytesMax: number; isOffline?: boolean } & Abortable): Promise<Uint8Array> {
+    // Bitswap would never bring an empty block.
+    if (!isOffline && isEmptyBlock(cid)) return Promise.resolve(new Uint8Array())
     return this.#transport.bytes(`block/get?arg=${cid}${isOffline ? '&offline=true' : ''}`, { bytesMax, signal: deadline(blockMs, signal) })
   }
 
   /** The bytes of a block. Fetches it like {@link get}. */
   async size(cid: Cid, { isOffline = false, signal }: { isOffline?: boolean } & Abortable): Promise<number> {
+    if (!isOffline && isEmptyBlock(cid)) return 0
     const options = { bytesMax: answerBytesMax, signal: deadline(blockMs, signal) }
     const answer = await this.#transport.bytes(`block/stat?arg=${cid}${isOffline ? '&offline=true' : ''}`, options)
     return this.#transport.parse(Buffer.from(answer).toString(), stat).Size

@@ -7,10 +7,12 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
+import { isEmptyBlock } from '../../src/content/blocks/verify.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, Collected, FetchProgress, IpfsPath, KuboIdentity, Multiaddr, PinMode, RepositorySize } from '../../src/types.ts'
+import { Bitswap } from './bitswap.ts'
 import { BlockBatches } from './block-batches.ts'
 import { Blocks } from './blocks.ts'
 import { type KuboPin, type NamedPin, nameInKubo, unreadablePrefix } from './kubo-pin.ts'
@@ -90,6 +92,7 @@ const lockProbeMs = 1_000
 const listTooLong = new Error('the list is too long')
 
 export class Kubo implements AsyncDisposable {
+  readonly bitswap: Bitswap
   readonly blocks: Blocks
   readonly batches: BlockBatches
   readonly localBlocks: LocalBlocks
@@ -107,6 +110,7 @@ export class Kubo implements AsyncDisposable {
   constructor(settings: KuboSettings) {
     this.#settings = settings
     this.#transport = new Transport(settings)
+    this.bitswap = new Bitswap(this.#transport)
     this.blocks = new Blocks(this.#transport)
     this.batches = new BlockBatches(this.#transport)
     this.localBlocks = new LocalBlocks(this.#transport)
@@ -328,6 +332,8 @@ export class Kubo implements AsyncDisposable {
    * @throws ClusterError `timeout` if the node does not arrive
    */
   async links(cid: Cid, { signal }: Abortable = {}): Promise<readonly Cid[] | null> {
+    // Bitswap would never bring an empty block.
+    if (isEmptyBlock(cid)) return []
     let text = ''
     try {
       await this.#fetch(async idleMs => (text = await this.#transport.call({ path: `dag/get?arg=${cid}`, idleMs, signal })), {})
@@ -344,6 +350,7 @@ export class Kubo implements AsyncDisposable {
    * @throws ClusterError if the CID is not a file or folder
    */
   async sizeOf(cid: Cid, { isOffline = false, signal }: { readonly isOffline?: boolean } & Abortable = {}): Promise<number> {
+    if (!isOffline && isEmptyBlock(cid)) return 0
     return (await this.#transport.json(`files/stat?arg=/ipfs/${cid}${isOffline ? '&offline=true' : ''}`, schemas.filesStat, { signal }))
       .CumulativeSize
   }

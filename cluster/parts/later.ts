@@ -10,6 +10,7 @@ import type { ReportSender } from '../health/report-sender.ts'
 import type { Invitations } from '../peers/invitations.ts'
 import type { Roster } from '../peers/roster.ts'
 import type { Pins } from '../pins/pins.ts'
+import type { MemberKubos } from '../tracker/overdue/supplier.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
 
 export interface LaterParts {
@@ -29,6 +30,7 @@ export interface LaterParts {
   readonly disk: Pick<DiskSpace, 'scarceBytes'>
   /** The tracker streams blocks from the members, which are known only after consensus. */
   readonly memberBlocks: MemberBlocks
+  readonly memberKubos: MemberKubos
 }
 
 export class Later {

@@ -28,6 +28,7 @@ export function buildTracker(
 ) {
   const onChange = () => later.parts.reporter.schedule()
   const readBarrier = (options: Abortable) => later.parts.consensus.readBarrier(options)
+  const isDenied = (cid: Cid) => pinset.denyRuleOf(cid) !== undefined
   const desired = new DesiredPins({
     isHolder: pin => holds(self, pin),
     confirm: (peer, pin, options) => verifier.confirm(peer, pin, options),
@@ -52,9 +53,10 @@ export function buildTracker(
           kubo: kubo.batches,
           localBlocks: kubo.localBlocks,
           members: () => later.parts.memberBlocks,
-          isDenied: cid => pinset.denyRuleOf(cid) !== undefined,
+          isDenied,
           bytesPerSecond: settings.restoring.bytesPerSecond
         },
+        supplierSources: { bitswap: kubo.bitswap, localBlocks: kubo.localBlocks, members: () => later.parts.memberKubos, isDenied },
         async onNoSpace(cid, bytes) {
           const isTaken = await later.parts.pins.giveAway(cid, { bytes })
           if (isTaken) emit('pins given away', `${cid} goes to another peer, because the Kubo of ${settings.name} has no room for it`)

@@ -12,6 +12,7 @@ import type { Kubo } from '../kubo/kubo.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import type { Attempt } from './executor.ts'
 import { isRunning, type Operation } from './operation.ts'
+import type { RunningFetch } from './overdue/oversized-blocks.ts'
 import type { Queue } from './queue.ts'
 
 export interface FetchMonitorParts {
@@ -22,6 +23,8 @@ export interface FetchMonitorParts {
   readonly onNoSpace?: (cid: Cid, bytes: number) => Promise<boolean>
   /** Called four times a second while pins run. */
   readonly onTick?: () => void
+  /** Called when the last of the running pins has ended. */
+  readonly onDrained?: () => void
   readonly clock: Clock
 }
 
@@ -80,6 +83,18 @@ export class FetchMonitor {
     return Math.min(space.limitBytes, (space.diskBytes ?? Number.POSITIVE_INFINITY) - space.reserveBytes) - this.missingBytes
   }
 
+  /** The attempts for which Kubo is at work. */
+  get fetches(): readonly RunningFetch[] {
+    const nowMs = this.#parts.clock.monotonicMs()
+    return [...this.#attempts].flatMap(({ operation, signal, abort }) => {
+      const { cid, pin, state, progress, damage } = operation()
+      if (state.name !== 'pinning') return []
+      // A repair may wait for a block below the root before it reports any progress.
+      const nodes = pin?.mode === 'recursive' ? (progress?.nodes ?? 0) + (damage === '' ? 0 : 1) : 0
+      return { root: cid, nodes, idleMs: nowMs - state.progressMs, signal, abort }
+    })
+  }
+
   /** Watches an attempt until the result is disposed. */
   watch(attempt: Attempt): Disposable {
     this.#attempts.add(attempt)
@@ -88,6 +103,7 @@ export class FetchMonitor {
       [Symbol.dispose]: () => {
         this.#attempts.delete(attempt)
         if (this.#attempts.size > 0) return
+        this.#parts.onDrained?.()
         this.#ticker?.[Symbol.dispose]()
         this.#ticker = null
         this.#isBlocked = false

@@ -15,6 +15,7 @@ import type { Store } from '../state/store.ts'
 import { Executor, type ExecutorParts, type ExecutorSettings } from './executor.ts'
 import { FetchMonitor, type FetchMonitorParts } from './fetch-monitor.ts'
 import { statusFromOperation, statusFromRecord } from './local-status.ts'
+import { Supplier, type SupplierSources } from './overdue/supplier.ts'
 import { Ownership } from './ownership.ts'
 import { Prefetcher, type PrefetchSources } from './prefetch/prefetcher.ts'
 import { Queue } from './queue.ts'
@@ -39,6 +40,8 @@ export interface TrackerParts extends FetchMonitorParts, Pick<ExecutorParts, 'is
   readonly sizeOf?: ExecutorParts['sizeOf']
   /** Without them only `pin/add` fetches blocks. */
   readonly prefetchSources?: PrefetchSources
+  /** Without them a block that Bitswap does not send never arrives. */
+  readonly supplierSources?: SupplierSources
   /** Records an event (`cluster/health/events.ts`). */
   readonly emit?: (topic: string, text: string) => void
   /** Called when nothing is left to pin or to unpin. */
@@ -121,7 +124,14 @@ export class KuboTracker implements Tracker {
     // The scheduler has the executor perform the operations.
     const names = new PinNames({ ...parts, isUnpinning: cid => this.#scheduler.operations.get(cid)?.pin === null })
     const isSpare = async (cid: Cid, options: Abortable) => (await parts.isSpare(cid, options)) && !this.#ownership.isProtected(cid)
-    const monitor = new FetchMonitor({ ...parts, onTick: () => this.#prefetcher?.lookAhead() }, queue)
+    const supplier =
+      parts.supplierSources &&
+      new Supplier({ ...parts.supplierSources, fetches: () => this.#monitor.fetches, tasks, clock: parts.clock, log: parts.log })
+    const onTick = () => {
+      this.#prefetcher?.lookAhead()
+      supplier?.check()
+    }
+    const monitor = new FetchMonitor({ ...parts, onTick, onDrained: () => supplier?.reset() }, queue)
     const prefetcher =
       parts.prefetchSources &&
       new Prefetcher({

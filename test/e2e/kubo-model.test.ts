@@ -229,6 +229,15 @@ const scenarios: Readonly<Record<string, (session: Session) => Promise<void>>> =
     await s.transfer(`dag/export?arg=${await listOf([hole.cid, root.cid].map(rawCid))}&offline=true&local-only=true`, cidsIn)
     await s.ask(`refs?arg=${await listOf(blocksOf(root).map(({ cid }) => rawCid(cid)))}`)
   },
+  async 'a pin has its missing block on the wantlist, and goes on when that is put'(s) {
+    const block = leafOf(prefetched.largeBlocks)
+    const pin = s.begin(`pin/add?arg=${block.cid}`)
+    const isListed = ({ lines }: Answer) => JSON.stringify(lines[0]?.Keys).includes(`{"/":"${block.cid}"}`)
+    await until('the block is wanted', async () => isListed(await s.begin('bitswap/wantlist').answer))
+    await s.ask('bitswap/wantlist', isListed)
+    await s.transfer('block/put?cid-codec=85&mhtype=sha2-256&mhlen=32&allow-big-block=true', String, [block.bytes])
+    s.answers.push(['the pin', await pin.answer])
+  },
   async 'a restart keeps pins, and forgets peerings'(s) {
     const add = `swarm/peering/add?arg=/sni/flotilla-a/p2p/${someNode}`
     const peerings = ({ lines }: Answer) => lines[0]?.Peers ?? []

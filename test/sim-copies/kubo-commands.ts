@@ -81,10 +81,17 @@ export const commands: Readonly<Record<string, Command>> = {
     await kubo.read(block, request, optionsOf(request))
     request.emit(block.bytes)
   },
-  /** Only as peers use it: for a list of blocks. The next three commands take such a list, or give its blocks. */
-  'block/put'(kubo, { file, emit }) {
+  'bitswap/wantlist': (kubo, { emit }) => emit({ Keys: [...kubo.wants].map(({ cid }) => ({ '/': cid })) }),
+  /** Only as peers use it: for an overdue block, or a list of blocks. The next three commands take such a list, or give its blocks. */
+  'block/put'(kubo, request) {
+    const { query, file, emit } = request
     if (kubo.isDiskFull) throw new CommandError('write /data/blocks/temp: no space left on device')
     const cidWith = (codec: number) => blockCidOf(withCodec(codec, Uint8Array.of(0x12, 32, ...hash('sha256', file, 'buffer'))))
+    if (query.has('cid-codec')) {
+      const block = blockOf(cidWith(Number(query.get('cid-codec'))))
+      kubo.put(block, request)
+      return emit({ Key: block.cid, Size: file.length })
+    }
     kubo.lists.set(cidWith(rawCodec), { bytes: file, links: linksOf({ cid: cidWith(0x71), bytes: file }) })
     emit({ Key: cidWith(rawCodec), Size: file.length })
   },

@@ -48,6 +48,8 @@ export class Kubo {
   readonly suspendedPins = new Map<Cid, KuboPin>()
   /** Blocks that list other blocks, by their keys. */
   readonly lists = new Map<string, { readonly bytes: Uint8Array; readonly links: readonly Cid[] }>()
+  /** One entry for each read that waits for a block. */
+  readonly wants = new Set<{ readonly cid: Cid }>()
   readonly connections = new Set<Kubo>()
   /** Addresses by peer id. */
   readonly peerings = new Map<string, readonly string[]>()
@@ -126,9 +128,12 @@ export class Kubo {
 
   /** Reads a block, and waits for Bitswap if it is missing. An unreadable block is an error, and is not fetched. */
   async read(block: Block, call: Call, { isOffline = false } = {}): Promise<void> {
+    const want = { cid: block.cid }
+    using _wanted = { [Symbol.dispose]: () => void this.wants.delete(want) }
     while (!this.canRead(block)) {
       if (this.blocks.has(block.cid)) throw new CommandError(`open /data/${block.name}: no such file or directory`)
       if (isOffline) throw new CommandError(notFound(block.cid))
+      this.wants.add(want)
       const isAvailable = this.providers(block).length > 0
       await this.work(isAvailable ? this.blockMs : wantMs, call)
       if (isAvailable && this.providers(block).length > 0) this.put(block, call)

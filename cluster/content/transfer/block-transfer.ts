@@ -7,6 +7,7 @@ import {
   type KuboOfPeer,
   type MissingBlock,
   type ReadBlocksOptions,
+  type SizedBlock,
   type WantedBlock,
   wantedMax
 } from '../../../src/content/blocks/types.ts'
@@ -126,6 +127,24 @@ export class BlockTransfer {
       throw named(error, member)
     }
     return refusals.filter(refusal => refusal !== undefined)
+  }
+
+  /** The other members that are up. */
+  others(): readonly PeerId[] {
+    const { self, members } = this.#parts
+    return members().flatMap(({ id, isAlive }) => (isAlive && id !== self ? id : []))
+  }
+
+  /** Those of the blocks that the Kubo of one member has. @param cids in version 1 */
+  async *sizesAt(peer: PeerId, cids: readonly Cid[], { signal }: Abortable): AsyncIterable<SizedBlock> {
+    yield* this.#parts.kubos.ask(peer, { action: 'find', cids, ahead: 0, isSizeOnly: true }, { signal })
+  }
+
+  /** Those of the blocks that one member has intact, and that are not denied. @param cids in version 1 */
+  async *readAt(peer: PeerId, cids: readonly Cid[], { signal }: Abortable): AsyncIterable<Block> {
+    using _permit = this.#admit(cids.length)
+    for await (const block of this.#parts.kubos.ask(peer, { action: 'read', cids, ahead: 0 }, { signal }))
+      if ('bytes' in block && (this.#refusalOf(block.cid) ?? flawOf(block)) === undefined) yield block
   }
 
   /** The nearest of a few likely members that have the block, if that is distant. */

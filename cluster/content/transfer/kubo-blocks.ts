@@ -2,13 +2,13 @@
 import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import { examine } from '../../../src/content/blocks/links.ts'
-import type { Block, FoundBlock, MissingBlock } from '../../../src/content/blocks/types.ts'
+import type { Block, FoundBlock, MissingBlock, SizedBlock } from '../../../src/content/blocks/types.ts'
 import { blockBuffer, recycle } from '../../../src/content/chunks.ts'
 import { ClusterError, invalid } from '../../../src/errors.ts'
 import { decodeBlocks, encodeBlocks } from '../../../src/http/block-stream.ts'
 import { blockFindingJson } from '../../../src/json/blocks.ts'
-import { field, object } from '../../../src/json/fields.ts'
-import { choice, cid, count, list } from '../../../src/json/values.ts'
+import { type Codec, field, type Json, object, objectOf, optional } from '../../../src/json/fields.ts'
+import { choice, cid, count, flag, list } from '../../../src/json/values.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime.ts'
 import { unjoined } from '../../../src/runtime/unjoined.ts'
@@ -19,7 +19,7 @@ import type { Carrier } from '../../net/carrier.ts'
 
 export interface KuboBlocksParts {
   readonly self: PeerId
-  readonly kubo: Pick<BlockBatches, 'read' | 'write'>
+  readonly kubo: Pick<BlockBatches, 'read' | 'sizes' | 'write'>
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   readonly tasks: Pick<Tasks, 'run'>
   readonly clock: Pick<Clock, 'every'>
@@ -30,17 +30,26 @@ export interface BlockRequest {
   /** To read or to find, in version 1. */
   readonly cids: readonly Cid[]
   readonly ahead: number
+  /** With `find`: only the sizes are wanted. It is no action of its own, because version 0.3.0 takes an unknown one for `read`. */
+  readonly isSizeOnly?: boolean
 }
 
-type Item = Block | FoundBlock | MissingBlock
+type Note = FoundBlock | MissingBlock | SizedBlock
+type Item = Block | Note
 
 const service = 'blocks'
 const actions = ['read', 'find', 'write'] as const
 const requestJson = object<BlockRequest>({
   action: field('action', choice(actions, 'read')),
   cids: field('cids', list(cid)),
-  ahead: field('ahead', count)
+  ahead: field('ahead', count),
+  isSizeOnly: optional('size_only', flag)
 })
+const sizedJson = object<SizedBlock>({ cid: field('cid', cid), size: optional('size', count) })
+const noteJson: Pick<Codec<Note, Json>, 'read' | 'write'> = {
+  read: (json, name) => ('size' in objectOf(json, name) ? sizedJson : blockFindingJson).read(json, name),
+  write: note => ('links' in note || 'kind' in note ? blockFindingJson.write(note) : sizedJson.write(note))
+}
 /** Time for the next item. A write has only one, after Kubo has synced thousands of files. */
 export const silenceMs = { read: 25_000, find: 25_000, write: 240_000 } as const
 
@@ -79,9 +88,10 @@ export class KuboBlocks {
     }
   }
 
-  async *#local({ action, cids, ahead }: BlockRequest, blocks: readonly Block[], signal: AbortSignal): AsyncGenerator<Item> {
+  async *#local({ action, cids, ahead, isSizeOnly }: BlockRequest, blocks: readonly Block[], signal: AbortSignal): AsyncGenerator<Item> {
     const { kubo } = this.#parts
     if (action === 'write') return await kubo.write(blocks, { signal })
+    if (isSizeOnly) return yield* kubo.sizes(cids, { signal })
     for await (const block of kubo.read(cids, { ahead, signal })) yield action === 'read' ? block : examine(block)
   }
 
@@ -89,7 +99,7 @@ export class KuboBlocks {
     const stream = await this.#parts.carrier.open(peer, service, { signal })
     using _closing = closedOnAbort(stream, signal)
     await send(stream, encodeBlocks(sent, requestJson), signal)
-    yield* decodeBlocks(recycled(stream), blockFindingJson, blockBuffer)
+    yield* decodeBlocks(recycled(stream), noteJson, blockBuffer)
   }
 
   async #serve(stream: Duplex, stop: AbortSignal): Promise<void> {
@@ -105,7 +115,7 @@ export class KuboBlocks {
       yield* local(request, blocks as Block[], signal) // a member sends one request
     }
     // If the stream breaks, the member that has asked reports it.
-    await send(stream, encodeBlocks(answer(), blockFindingJson, { isErrorNoted: true }), signal, { isRecycled: true }).then(
+    await send(stream, encodeBlocks(answer(), noteJson, { isErrorNoted: true }), signal, { isRecycled: true }).then(
       () => closed,
       () => {}
     )

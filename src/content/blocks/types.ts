@@ -44,6 +44,13 @@ export interface FoundBlock {
   readonly links: readonly Cid[]
 }
 
+/** A block that a member's Kubo has, not verified. */
+export interface SizedBlock {
+  readonly cid: Cid
+  /** In bytes. A member of version 0.3.0 does not say. */
+  readonly size?: number
+}
+
 export interface ReadBlocksOptions extends Abortable {
   /** Up to this many blocks below the wanted ones are welcome too, each after a block that links to it. At most 4,096. Default: none. */
   readonly ahead?: number | undefined

@@ -38,6 +38,7 @@ function open(holders: readonly PeerId[]) {
           yield block
         }
       },
+      async *sizes() {},
       write: async () => {}
     }
     const carrier = {

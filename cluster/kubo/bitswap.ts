@@ -1,0 +1,37 @@
+/** The blocks that Kubo waits for, and how to hand it one of them. */
+import { z } from 'zod'
+import { partsOf } from '../../src/content/blocks/cids.ts'
+import type { Block } from '../../src/content/blocks/types.ts'
+import { hashNameOf } from '../../src/content/blocks/verify.ts'
+import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import type { Transport } from './transport.ts'
+
+const wantlist = z.object({ Keys: z.array(z.object({ '/': z.string() })).nullish() })
+const putMs = 60_000
+const answerBytesMax = 1 << 20
+
+export class Bitswap {
+  readonly #transport: Pick<Transport, 'bytes' | 'json'>
+
+  constructor(transport: Pick<Transport, 'bytes' | 'json'>) {
+    this.#transport = transport
+  }
+
+  /** The CIDs that any command or reader waits for. They are not parsed, because most are the same as in the last call. */
+  async wantlist({ signal }: Abortable): Promise<readonly string[]> {
+    const { Keys } = await this.#transport.json('bitswap/wantlist', wantlist, { signal })
+    return (Keys ?? []).map(key => key['/'])
+  }
+
+  /**
+   * Stores a block, and wakes the commands that wait for it. Those wait for exactly this version and codec, and `dag/import`, which works
+   * offline, would not wake them (boxo, `NotifyNewBlocks`).
+   */
+  async supply({ cid, bytes }: Block, { signal }: Abortable): Promise<void> {
+    const { codec, hash, digest } = partsOf(cid)
+    const format = cid.startsWith('Qm') ? 'format=v0' : `cid-codec=${codec}`
+    const path = `block/put?${format}&mhtype=${hashNameOf(hash)}&mhlen=${digest.length}&allow-big-block=true`
+    using limit = new Limit([signal], { ms: putMs })
+    await this.#transport.bytes(path, { file: [bytes], bytesMax: answerBytesMax, signal: limit.signal })
+  }
+}

@@ -1,0 +1,89 @@
+/** Follows Bitswap's wantlist from one reading to the next, and tells blocks that are overdue from those that wait for their turn. */
+import { isEmptyBlock } from '../../../src/content/blocks/verify.ts'
+import { tryCid } from '../../../src/text/codec.ts'
+import type { Cid, PeerId } from '../../../src/types.ts'
+
+/** A block that Kubo waits for. Times are on the monotonic clock. */
+export interface Want {
+  /** In the version and codec that Kubo has asked for. */
+  readonly cid: Cid
+  readonly isEmpty: boolean
+  readonly firstSeenMs: number
+  /** When it was first seen, or when Bitswap last brought a block that was ahead of it. */
+  advancedMs: number
+  /** When each member that was asked for it may be asked again. */
+  readonly retryAtMs: Map<PeerId, number>
+  /** Since when each member has been about to send it. */
+  readonly senders: Map<PeerId, number>
+  /** When this peer last handed it to Kubo. */
+  suppliedMs?: number
+  /** Its size, if a member has it and it is too large to be copied. */
+  oversizeBytes?: number
+}
+
+/** Bitswap repeats a want after a second, and usually needs a few round trips. */
+export const overdueMs = 1_000
+/** Further wants are left to Bitswap. Running pins have some thousands at most. */
+const wantsMax = 20_000
+
+export class Wantlist {
+  /** By their text in Kubo's answer, the oldest first. */
+  readonly #wants = new Map<string, Want>()
+  #stuckUntilMs = Number.NEGATIVE_INFINITY
+
+  get all(): readonly Want[] {
+    return [...this.#wants.values()]
+  }
+
+  has(want: Want): boolean {
+    return this.#wants.get(want.cid) === want
+  }
+
+  /** Takes a new reading. */
+  update(cids: readonly string[], nowMs: number): void {
+    const present = new Set(cids)
+    let arrivedSeenMs = Number.POSITIVE_INFINITY
+    for (const [text, want] of this.#wants) {
+      if (present.has(text)) continue
+      this.#wants.delete(text)
+      if (hasComeByBitswap(want, nowMs)) arrivedSeenMs = Math.min(arrivedSeenMs, want.firstSeenMs)
+    }
+    if (Number.isFinite(arrivedSeenMs)) this.#stuckUntilMs = nowMs
+    // On a slow link blocks queue for long, and a second transfer would only halve its speed. Later blocks that overtake one show no queue.
+    for (const want of this.#wants.values()) if (want.firstSeenMs >= arrivedSeenMs) want.advancedMs = nowMs
+    for (const text of present) if (!this.#wants.has(text) && this.#wants.size < wantsMax) this.#add(text, nowMs)
+  }
+
+  /** Call it if a member has sent a block that Bitswap has not. The blocks below it will hardly fare better. */
+  markStuck(nowMs: number): void {
+    this.#stuckUntilMs = nowMs + overdueMs
+  }
+
+  /** Whether blocks come only from members at present. Each is then overdue at once, or every 32 blocks would take a second. */
+  isStuck(nowMs: number): boolean {
+    return nowMs < this.#stuckUntilMs
+  }
+
+  /** The newest first: Bitswap serves the oldest first, and those that have waited longest are probably nowhere. */
+  overdue(nowMs: number): readonly Want[] {
+    return this.all.filter(want => this.isStuck(nowMs) || nowMs - want.advancedMs >= overdueMs).reverse()
+  }
+
+  #add(text: string, nowMs: number): void {
+    const cid = tryCid(text)
+    if (cid === undefined) return
+    this.#wants.set(text, {
+      cid,
+      isEmpty: isEmptyBlock(cid),
+      firstSeenMs: nowMs,
+      advancedMs: nowMs,
+      retryAtMs: new Map(),
+      senders: new Map()
+    })
+  }
+}
+
+/** A want also leaves the list if its pin gives up. That is assumed of one that has been overdue for long, and that no member is sending. */
+function hasComeByBitswap({ suppliedMs, senders, advancedMs }: Want, nowMs: number): boolean {
+  return suppliedMs === undefined && (senders.size > 0 || nowMs - advancedMs < 3 * overdueMs)
+}
