@@ -67,7 +67,7 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
         wantedPin: async cid => chosen.desired(cid),
         isSpare: async cid => chosen.desired(cid) === undefined,
         space: () => informer.watchSpace(),
-        supplierSources: { bitswap: kubo.bitswap, localBlocks: kubo.localBlocks },
+        supplierSources: { bitswap: kubo.bitswap, batches: kubo.batches, localBlocks: kubo.localBlocks },
         prefetchSources: { kubo: kubo.batches, localBlocks: kubo.localBlocks, bytesMax: cid => chosen.sizeOf(cid) }
       },
       trackerSettings

@@ -56,7 +56,13 @@ export function buildTracker(
           isDenied,
           bytesPerSecond: settings.restoring.bytesPerSecond
         },
-        supplierSources: { bitswap: kubo.bitswap, localBlocks: kubo.localBlocks, members: () => later.parts.memberKubos, isDenied },
+        supplierSources: {
+          bitswap: kubo.bitswap,
+          batches: kubo.batches,
+          localBlocks: kubo.localBlocks,
+          members: () => later.parts.memberKubos,
+          isDenied
+        },
         async onNoSpace(cid, bytes) {
           const isTaken = await later.parts.pins.giveAway(cid, { bytes })
           if (isTaken) emit('pins given away', `${cid} goes to another peer, because the Kubo of ${settings.name} has no room for it`)

@@ -11,6 +11,7 @@ import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime
 import type { Log } from '../../../src/runtime/log.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import type { Bitswap } from '../../kubo/bitswap.ts'
+import type { BlockBatches } from '../../kubo/block-batches.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import { blockBytesMax, OversizedBlocks, type RunningFetch } from './oversized-blocks.ts'
 import { overdueMs, type Want, Wantlist } from './wantlist.ts'
@@ -26,6 +27,7 @@ export interface MemberKubos {
 
 export interface SupplierSources {
   readonly bitswap: Pick<Bitswap, 'wantlist' | 'supply'>
+  readonly batches: Pick<BlockBatches, 'read'>
   readonly localBlocks: Pick<LocalBlocks, 'walk'>
   /** Absent in a follower, which therefore gets only empty blocks. */
   readonly members?: () => MemberKubos
@@ -187,20 +189,21 @@ export class Supplier {
   }
 
   async #copy(members: MemberKubos, peer: PeerId, offer: Offer, signal: AbortSignal): Promise<void> {
-    const { clock } = this.#parts
+    const { batches, clock } = this.#parts
     const claim = () => {
       for (const { senders } of offer.keys()) senders.set(peer, clock.monotonicMs())
+    }
+    const onSupplied = () => {
+      claim()
+      this.#wantlist.onSentByMember(clock.monotonicMs())
     }
     claim()
     this.#senders++
     try {
       for (const wants of readsOf(offer)) {
-        const asked = byBlockCid(wants.filter(want => this.#isNeeded(want)))
-        if (asked.size === 0) continue
-        for await (const { cid, bytes } of members.readAt(peer, [...asked.keys()], { signal })) {
-          claim()
-          for (const want of asked.get(cid) ?? []) if (this.#isNeeded(want)) await this.#supply(want, bytes, signal)
-        }
+        // Kubo may have a block that is on its wantlist: an import wakes no command, and Bitswap leaves some wants behind.
+        await this.#supplyFrom(cids => batches.read(cids, { signal }), wants, { signal })
+        await this.#supplyFrom(cids => members.readAt(peer, cids, { signal }), wants, { onSupplied, signal })
       }
     } finally {
       this.#senders--
@@ -208,11 +211,35 @@ export class Supplier {
     }
   }
 
-  async #supply(want: Want, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
-    const { bitswap, clock } = this.#parts
+  /** Stores the blocks side by side, because Kubo syncs its disk for each. */
+  async #supplyFrom(
+    read: (cids: readonly Cid[]) => AsyncIterable<Block>,
+    wants: readonly Want[],
+    { onSupplied, signal }: { readonly onSupplied?: () => void; readonly signal: AbortSignal }
+  ): Promise<void> {
+    const asked = byBlockCid(wants.filter(want => this.#isNeeded(want)))
+    if (asked.size === 0) return
+    const puts: Promise<unknown>[] = []
+    try {
+      for await (const { cid, bytes } of read([...asked.keys()]))
+        for (const want of asked.get(cid) ?? [])
+          if (this.#isNeeded(want)) puts.push(this.#supply(want, bytes, signal).then(isStored => isStored && onSupplied?.()))
+    } finally {
+      await Promise.all(puts)
+    }
+  }
+
+  /** @returns whether Kubo has stored the block. One that it refuses does not keep out the others */
+  async #supply(want: Want, bytes: Uint8Array, signal: AbortSignal): Promise<boolean> {
+    const { bitswap, clock, log } = this.#parts
     want.suppliedMs = clock.monotonicMs()
-    await bitswap.supply({ cid: want.cid, bytes }, { signal })
-    if (!want.isEmpty) this.#wantlist.markStuck(clock.monotonicMs())
+    try {
+      await bitswap.supply({ cid: want.cid, bytes }, { signal })
+      return true
+    } catch (error) {
+      if (!signal.aborted) log.debug({ cid: want.cid, reason: messageOf(error) }, 'overdue block was not stored')
+      return false
+    }
   }
 
   /** A block that was supplied a while ago and is still wanted has not been stored, or a collection has taken it. */

@@ -29,7 +29,9 @@ const wantsMax = 20_000
 export class Wantlist {
   /** By their text in Kubo's answer, the oldest first. */
   readonly #wants = new Map<string, Want>()
-  #stuckUntilMs = Number.NEGATIVE_INFINITY
+  /** When a block last came by each way. */
+  #byBitswapMs = Number.NEGATIVE_INFINITY
+  #byMemberMs = Number.NEGATIVE_INFINITY
 
   get all(): readonly Want[] {
     return [...this.#wants.values()]
@@ -48,20 +50,20 @@ export class Wantlist {
       this.#wants.delete(text)
       if (hasComeByBitswap(want, nowMs)) arrivedSeenMs = Math.min(arrivedSeenMs, want.firstSeenMs)
     }
-    if (Number.isFinite(arrivedSeenMs)) this.#stuckUntilMs = nowMs
+    if (Number.isFinite(arrivedSeenMs)) this.#byBitswapMs = nowMs
     // On a slow link blocks queue for long, and a second transfer would only halve its speed. Later blocks that overtake one show no queue.
     for (const want of this.#wants.values()) if (want.firstSeenMs >= arrivedSeenMs) want.advancedMs = nowMs
     for (const text of present) if (!this.#wants.has(text) && this.#wants.size < wantsMax) this.#add(text, nowMs)
   }
 
-  /** Call it if a member has sent a block that Bitswap has not. The blocks below it will hardly fare better. */
-  markStuck(nowMs: number): void {
-    this.#stuckUntilMs = nowMs + overdueMs
+  /** Call it if a member has sent a block that Bitswap has not. */
+  onSentByMember(nowMs: number): void {
+    this.#byMemberMs = nowMs
   }
 
   /** Whether blocks come only from members at present. Each is then overdue at once, or every 32 blocks would take a second. */
   isStuck(nowMs: number): boolean {
-    return nowMs < this.#stuckUntilMs
+    return nowMs - this.#byMemberMs < overdueMs && nowMs - this.#byBitswapMs >= overdueMs
   }
 
   /** The newest first: Bitswap serves the oldest first, and those that have waited longest are probably nowhere. */

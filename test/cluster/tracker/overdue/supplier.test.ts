@@ -1,0 +1,136 @@
+/** Which members are asked for overdue blocks, and when. Real Kubos are in test/e2e/overdue-blocks.test.ts. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { KuboError } from '../../../../cluster/kubo/transport.ts'
+import { type MemberKubos, Supplier } from '../../../../cluster/tracker/overdue/supplier.ts'
+import { Tasks } from '../../../../src/runtime/lifetime.ts'
+import { openLog } from '../../../../src/runtime/log.ts'
+import type { Cid, PeerId } from '../../../../src/types.ts'
+import { blockOf, Dags } from '../../../support/dags.ts'
+import { ManualClock } from '../../../support/manual-clock.ts'
+import { streamOf } from '../../../support/stream.ts'
+
+const [near, far] = ['near', 'far'] as PeerId[] as [PeerId, PeerId]
+const emptyFile = blockOf(new Uint8Array()).cid
+
+/** One fetch is stalled, and both members have all of `dags`. */
+function world() {
+  const [clock, dags] = [new ManualClock(), new Dags()]
+  const kubo = { wants: new Set<Cid>(), stored: new Set<Cid>(), supplied: [] as Cid[], isRefusing: false }
+  const calls = { begun: [] as string[], running: 0, frozen: '' }
+  const denied = new Set<Cid>()
+  const blocksOf = (cids: readonly Cid[]) => cids.flatMap(cid => dags.below(cid).take(1).toArray())
+  async function call(peer: PeerId, name: string, signal: AbortSignal | undefined): Promise<void> {
+    calls.begun.push(`${peer} ${name}`)
+    calls.running++
+    await clock.sleep(calls.frozen === `${peer} ${name}` ? 1e9 : peer === near ? 10 : 15, { signal }).finally(() => calls.running--)
+  }
+  const members: MemberKubos = {
+    others: () => [near, far],
+    async *sizesAt(peer, cids, { signal }) {
+      await call(peer, 'sizes', signal)
+      yield* blocksOf(cids).map(({ cid, bytes }) => ({ cid, size: bytes.length }))
+    },
+    async *readAt(peer, cids, { signal }) {
+      await call(peer, 'read', signal)
+      yield* blocksOf(cids)
+    }
+  }
+  const fetch = { root: dags.leaf(), nodes: 1, idleMs: 1_000, signal: new AbortController().signal, abort: assert.ifError }
+  const supplier = new Supplier({
+    bitswap: {
+      wantlist: async () => (kubo.isRefusing ? Promise.reject(new KuboError(403, 'Kubo RPC Access Denied')) : [...kubo.wants]),
+      async supply({ cid }) {
+        kubo.supplied.push(cid)
+        kubo.wants.delete(cid)
+        for (const next of dags.below(cid).drop(1).take(1)) kubo.wants.add(next.cid)
+      }
+    },
+    batches: {
+      async *read(cids) {
+        yield* blocksOf(cids.filter(cid => kubo.stored.has(cid)))
+      }
+    },
+    localBlocks: { walk: () => streamOf([]) },
+    members: () => members,
+    isDenied: cid => denied.has(cid),
+    fetches: () => [fetch],
+    tasks: new Tasks((_, error) => assert.ifError(error)),
+    clock,
+    log: openLog({ level: 'silent', name: 'test' })
+  })
+  clock.every(250, () => supplier.check())
+  const want = (cid = dags.leaf()) => {
+    kubo.wants.add(cid)
+    return cid
+  }
+  return { clock, dags, kubo, calls, denied, supplier, want }
+}
+
+test('an empty block is supplied at the first check, and another one when it is overdue, by one member', async () => {
+  const { clock, kubo, calls, want } = world()
+  const cids = [want(emptyFile), want()]
+  await clock.advance(300)
+  assert.deepEqual([kubo.supplied, calls.begun], [[emptyFile], []])
+  await clock.advance(1_500)
+  assert.deepEqual([kubo.supplied, calls.begun], [cids, ['near sizes', 'far sizes', 'near read']])
+})
+
+for (const step of ['sizes', 'read'])
+  test(`a member that freezes at "${step}" holds up no block, and its call ends with the last fetch`, async () => {
+    const { clock, kubo, calls, supplier, want } = world()
+    calls.frozen = `near ${step}`
+    for (let round = 0; round < 2; round++) {
+      const cid = want()
+      await clock.advance(4_000)
+      assert.equal(kubo.supplied.at(-1), cid)
+    }
+    assert.equal(calls.running, 1)
+    supplier.reset()
+    await clock.advance(1)
+    assert.equal(calls.running, 0)
+  })
+
+test('the blocks below an overdue one do not each wait for Bitswap', async () => {
+  const { clock, dags, kubo, want } = world()
+  want(dags.chain(20))
+  await clock.advance(3_000)
+  assert.equal(kubo.supplied.length, 21)
+})
+
+test('blocks that queue on a slow link are left to Bitswap, but not one that they overtake', async () => {
+  const { clock, kubo, want } = world()
+  const overtaken = want()
+  await clock.advance(300)
+  for (const cid of Array.from({ length: 20 }, () => want())) {
+    await clock.advance(500)
+    kubo.wants.delete(cid)
+  }
+  assert.deepEqual(kubo.supplied, [overtaken])
+})
+
+test('a block that is nowhere is asked for less and less often, and comes once a member has it', async () => {
+  const { clock, dags, kubo, calls, want } = world()
+  const block = blockOf(Buffer.from('late'))
+  want(block.cid)
+  await clock.advance(60_000)
+  assert.equal(calls.begun.filter(call => call === 'near sizes').length, 3)
+  dags.add(block)
+  await clock.advance(10_000)
+  assert.deepEqual(kubo.supplied, [block.cid])
+})
+
+test('a denied block is not supplied, and no member sends one that Kubo has', async () => {
+  const { clock, kubo, calls, denied, want } = world()
+  denied.add(want()).add(want(emptyFile))
+  kubo.stored.add(want())
+  await clock.advance(5_000)
+  assert.deepEqual([kubo.supplied, calls.begun], [[...kubo.stored], ['near sizes', 'far sizes']])
+})
+
+test('a Kubo whose login does not allow the wantlist still gets the empty file', async () => {
+  const { clock, kubo } = world()
+  kubo.isRefusing = true
+  await clock.advance(300)
+  assert.deepEqual(kubo.supplied, [emptyFile])
+})
