@@ -43,7 +43,7 @@ export interface ExecutorParts extends Pick<PinBatchesParts, 'onBatchBytes'> {
   readonly names: Pick<PinNames, 'nameOf' | 'areHidden'>
   readonly records: Records
   readonly prefetcher?: Pick<Prefetcher, 'beside'> | undefined
-  readonly queue: Pick<Queue, 'count' | 'adaptTo'>
+  readonly queue: Pick<Queue, 'count' | 'adaptTo' | 'wasPostponed'>
   /** Called if an operation begins for a CID whose failure was evicted from memory. */
   readonly onReadmitted: () => void
   /** Whether Kubo may remove its copy of a CID now. `false` if that cannot be found out. */
@@ -72,6 +72,8 @@ interface PinOptions extends Pick<Attempt, 'signal' | 'waiter'> {
   readonly ownName?: string | undefined
   /** See `Announcements.isOld`. */
   readonly isOld?: boolean
+  /** Its content was asked for in vain before, so it would hold up a batch. */
+  readonly isLikelyToStall?: boolean
   /**
    * Records the pin as ours, before Kubo is asked to make it. Not called for a manual pin.
    * @param direct name of a direct pin that becomes recursive; `null` if there is none
@@ -111,7 +113,7 @@ export class Executor {
 
   /** @throws the error of Kubo, or the signal's reason */
   async pin(attempt: Attempt, pin: Wanted): Promise<void> {
-    const { kubo, names, records } = this.#parts
+    const { kubo, names, records, queue } = this.#parts
     const { signal, waiter } = attempt
     const { cid, mode, name } = pin
     attempt.report({ type: 'calling' })
@@ -136,9 +138,10 @@ export class Executor {
       const isOld = this.#announcements.isOld({ timestamp: pin.timestamp, attempts: attempt.operation().attempts })
       const isQuiet = this.unannounced.get(cid) ?? false
       const size = () => attempt.operation().size
+      const isLikelyToStall = attempt.operation().attempts > 0 || queue.wasPostponed(cid)
       held = await this.ensurePinned(
         { cid, mode, name, isQuiet },
-        { signal, waiter, onProgress, size, claim, isOurs, isOld, ownName: before?.name }
+        { signal, waiter, onProgress, size, claim, isOurs, isOld, isLikelyToStall, ownName: before?.name }
       )
     } catch (error) {
       if (mode === 'recursive' || !isPinnedRecursively(error)) throw error
@@ -208,7 +211,7 @@ export class Executor {
     this.#adding++
     try {
       // A batch reports no progress.
-      const isBatched = this.batches.accepts(pin) && waiter() !== 'progress'
+      const isBatched = this.batches.accepts(pin) && waiter() !== 'progress' && !options.isLikelyToStall
       // The batch need not wait if a client does and no other pin is about to join, or if the queue can start no other.
       const isSaturated = this.#adding - queue.count('stalled') - queue.count('long') >= this.#settings.concurrentPins
       const isLast = isSaturated || (waiter() !== null && this.#adding === this.#begun)

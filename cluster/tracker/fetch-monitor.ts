@@ -46,6 +46,8 @@ const tickMs = 250
 const firstBlockMs = 300
 /** The same for a pin that has blocks already. Kubo reports progress only twice a second. */
 const pauseMs = 2_000
+/** By this time Kubo has reported a root that it has. */
+const lateRootMs = 600
 /** After this time a fetch moves to the lane `long`. */
 const longMs = 10_000
 /** A stalled pin keeps its slot for this time if others wait. If only retries wait, the time doubles with each attempt. */
@@ -92,6 +94,15 @@ export class FetchMonitor {
       // A repair may wait for a block below the root before it reports any progress.
       const nodes = pin?.mode === 'recursive' ? (progress?.nodes ?? 0) + (damage === '' ? 0 : 1) : 0
       return { root: cid, nodes, idleMs: nowMs - state.progressMs, signal, abort }
+    })
+  }
+
+  /** Whether a pin has not got its first block in the time that a member needs for it. Retries say nothing about the pins that wait. */
+  get isRootLate(): boolean {
+    const nowMs = this.#parts.clock.monotonicMs()
+    return this.#attempts.values().some(attempt => {
+      const { state, progress, attempts } = attempt.operation()
+      return state.name === 'pinning' && attempts === 0 && !progress?.nodes && nowMs - state.progressMs >= lateRootMs
     })
   }
 

@@ -38,11 +38,17 @@ const batchTimeoutMs = 1_000
  * meanwhile, Kubo would remove that pin to make it again (see `Kubo.pin`), and then abort.
  */
 const abortGraceMs = 250
+/**
+ * The pause of batching after a batch has timed out, which doubles if that happens again soon. The other pins of that batch are quick by
+ * themselves, so without it each dead CID of a list would stop all pins for a second.
+ */
+const pauseMs = { first: 2_000, max: 32_000 }
 
 export class PinBatches {
   readonly #parts: PinBatchesParts
   readonly #pending = new Map<Cid, Member>()
   #quickInARow = 0
+  #pause = { ms: 0, untilMs: Number.NEGATIVE_INFINITY }
   /** Only one batch is in flight, because Kubo pins one CID at a time anyway. Meanwhile the next one fills. */
   #isInFlight = false
   /** The pending pins are sent as soon as no batch is in flight. */
@@ -55,7 +61,8 @@ export class PinBatches {
 
   /** Whether `pin` may join a batch now. A call has one name and one mode for all its pins. */
   accepts({ mode, name }: NamedPin): boolean {
-    return this.#quickInARow >= quickMin && mode === 'recursive' && name === ''
+    const isPaused = this.#parts.clock.monotonicMs() < this.#pause.untilMs
+    return !isPaused && this.#quickInARow >= quickMin && mode === 'recursive' && name === ''
   }
 
   /** Runs the call of a single pin, and notes whether it was quick. */
@@ -98,6 +105,16 @@ export class PinBatches {
     member.settle(false)
   }
 
+  /** The pending pins leave too, because their batch would probably time out as well. */
+  #pauseBatching(): void {
+    const nowMs = this.#parts.clock.monotonicMs()
+    const isAgain = nowMs - this.#pause.untilMs < pauseMs.max
+    const ms = isAgain ? Math.min(pauseMs.max, 2 * this.#pause.ms) : pauseMs.first
+    this.#pause = { ms, untilMs: nowMs + ms }
+    for (const { settle } of this.#pending.values()) settle(false)
+    this.#pending.clear()
+  }
+
   #flush(): void {
     this.#isFlushDue = true
     if (this.#isInFlight) return
@@ -134,7 +151,10 @@ export class PinBatches {
     } catch {
       // Each pin is now tried alone, which shows its own error.
       this.#quickInARow = 0
-      if (end.signal.aborted && members.some(({ signal }) => !signal.aborted)) await clock.sleep(abortGraceMs)
+      if (end.signal.aborted && members.some(({ signal }) => !signal.aborted)) {
+        this.#pauseBatching()
+        await clock.sleep(abortGraceMs)
+      }
     } finally {
       timeout[Symbol.dispose]()
       for (const { signal } of members) signal.removeEventListener('abort', endIfAllAborted)

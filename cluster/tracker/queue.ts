@@ -5,7 +5,7 @@
  * no block arrives it moves to `stalled`, and after fetching for a while to `long`. Operations that fetch nothing use the lane `quick`.
  *
  * In `main`, pins that a client waits for start first, then those with priority, then the rest. To prevent starvation, every fourth start
- * goes to a lower class.
+ * goes to a lower class. Last of all come postponed pins, whose root was asked for in vain: each would hold a slot as long as dozens of others.
  */
 import type { Cid } from '../../src/types.ts'
 
@@ -22,6 +22,8 @@ export interface Job {
 }
 
 const fairShare = 4
+/** A postponed pin may only be slow to find, so one in so many starts is its turn. */
+const postponedShare = 128
 /** How far `upcoming` looks into each class of waiting jobs. */
 const upcomingMax = 1_000
 /** Kubo is overloaded if a lookup takes longer than this on average. Usually it takes some milliseconds. */
@@ -34,16 +36,19 @@ const adaptMs = 1_000
 export class Queue {
   readonly #limits: Record<Lane, number>
   readonly #mainMax: number
-  /** The first three wait for the lane `main`. */
+  /** The first four wait for the lane `main`. */
   readonly #waiting = {
     awaited: new Map<Cid, Job>(),
     priority: new Map<Cid, Job>(),
     normal: new Map<Cid, Job>(),
+    postponed: new Map<Cid, Job>(),
     stalled: new Map<Cid, Job>(),
     long: new Map<Cid, Job>(),
     quick: new Map<Cid, Job>()
   }
   readonly #running = new Map<Cid, Lane>()
+  /** The running jobs that had been postponed. */
+  readonly #startedLate = new Set<Cid>()
   readonly #counts: Record<Lane, number> = { main: 0, stalled: 0, long: 0, quick: 0 }
   /** Waiting jobs that {@link upcoming} has returned. */
   readonly #announced = new WeakSet<Job>()
@@ -70,9 +75,23 @@ export class Queue {
 
   /** A client begins to wait for the pin. */
   prioritize(cid: Cid): void {
-    const { priority, normal, stalled } = this.#waiting
-    const job = priority.get(cid) ?? normal.get(cid) ?? stalled.get(cid)
+    const { priority, normal, postponed, stalled } = this.#waiting
+    const job = priority.get(cid) ?? normal.get(cid) ?? postponed.get(cid) ?? stalled.get(cid)
     if (job) this.add({ ...job, lane: 'main', isAwaited: true })
+  }
+
+  /** Lets the other jobs of `main` go first, unless this one runs already, or a client waits for it. */
+  postpone(cid: Cid): void {
+    const { priority, normal, postponed } = this.#waiting
+    const job = priority.get(cid) ?? normal.get(cid)
+    if (job === undefined) return
+    this.remove(cid)
+    postponed.set(cid, job)
+  }
+
+  /** Whether the running job of `cid` had been postponed. */
+  wasPostponed(cid: Cid): boolean {
+    return this.#startedLate.has(cid)
   }
 
   remove(cid: Cid): void {
@@ -107,8 +126,8 @@ export class Queue {
 
   /** Whether a job waits for a slot in `lane`. */
   hasWaiting(lane: 'main' | 'stalled'): boolean {
-    const { awaited, priority, normal, stalled } = this.#waiting
-    return (lane === 'main' ? awaited.size + priority.size + normal.size : stalled.size) > 0
+    const { awaited, priority, normal, postponed, stalled } = this.#waiting
+    return (lane === 'main' ? awaited.size + priority.size + normal.size + postponed.size : stalled.size) > 0
   }
 
   /** Up to `count` of the CIDs that start next in `main`, each only once. None if fewer than `least` are new, or no job may start. */
@@ -184,11 +203,25 @@ export class Queue {
   /** Takes the next job for `lane` whose CID has no running job. */
   #take(lane: Lane): Job | undefined {
     for (const jobs of lane === 'main' ? this.#mainOrder() : [this.#waiting[lane]])
-      for (const [cid, job] of jobs) if (!this.#running.has(cid) && jobs.delete(cid)) return job
+      for (const [cid, job] of jobs) {
+        if (this.#running.has(cid)) continue
+        jobs.delete(cid)
+        if (jobs === this.#waiting.postponed) this.#startedLate.add(cid)
+        return job
+      }
     return undefined
   }
 
   #mainOrder(): readonly Map<Cid, Job>[] {
+    const { postponed } = this.#waiting
+    const others = this.#orderOfClasses()
+    // While `stalled` is full, a pin without a provider stays in `main` for seconds.
+    if (this.#starts % postponedShare === 0 && !this.isFull('stalled')) return [postponed, ...others]
+    const leavesSlot = this.#counts.main < Math.max(1, this.#limits.main - 1)
+    return leavesSlot ? [...others, postponed] : others
+  }
+
+  #orderOfClasses(): readonly Map<Cid, Job>[] {
     const { awaited, priority, normal } = this.#waiting
     const position = this.#starts % (2 * fairShare)
     if (position === fairShare - 1) return [normal, priority, awaited]
@@ -203,6 +236,7 @@ export class Queue {
       this.#ends.delete(end)
       this.#counts[this.#running.get(job.cid) ?? lane]--
       this.#running.delete(job.cid)
+      this.#startedLate.delete(job.cid)
       this.#startJobs()
     })
     this.#ends.add(end)

@@ -139,6 +139,8 @@ export class KuboTracker implements Tracker {
         ...{ tasks, clock: parts.clock, log: parts.log },
         spareBytes: () => monitor.spareBytes,
         upcoming: options => queue.upcoming(options),
+        postpone: cid => queue.postpone(cid),
+        isRootLate: () => monitor.isRootLate,
         isWanted: cid => {
           const operation = this.#scheduler.operations.get(cid)
           return operation?.pin?.mode === 'recursive' && operation.state.name !== 'cancelled'

@@ -1,6 +1,6 @@
 /**
- * Gets blocks into Kubo sooner than `pin/add` would: beside a slow fetch, and ahead of a backlog of pins. It pins nothing and decides
- * nothing. `pin/add` runs as without it, so whatever fails here only costs time.
+ * Gets blocks into Kubo sooner than `pin/add` would: beside a slow fetch, and ahead of a backlog of pins. It pins nothing, and decides
+ * only which pins of a backlog go last. `pin/add` runs as without it, so whatever fails here only costs time.
  */
 import { blockCid, rawCid } from '../../../src/content/blocks/cids.ts'
 import { messageOf } from '../../../src/errors.ts'
@@ -17,7 +17,7 @@ import { largeBlockBytes, type MemberBlocks, type StreamOptions, stream } from '
 
 /** Where blocks come from. */
 export interface PrefetchSources {
-  readonly kubo: Pick<BlockBatches, 'read' | 'fetch' | 'sizeOf'>
+  readonly kubo: Pick<BlockBatches, 'read' | 'fetch' | 'sizeOf' | 'sizes'>
   readonly localBlocks: Pick<LocalBlocks, 'sizeOf'>
   /** Absent in a follower, which has no members, and does not trust its publishers. */
   readonly members?: () => MemberBlocks
@@ -33,6 +33,10 @@ export interface PrefetcherParts extends PrefetchSources {
   readonly spareBytes: () => number
   /** Up to `count` of the pins that start next, each only once. None if fewer than `least` are new. */
   readonly upcoming: (options: { readonly least: number; readonly count: number }) => readonly Cid[]
+  /** Lets other pins start before this one. */
+  readonly postpone: (pin: Cid) => void
+  /** Whether a running pin waits in vain for its root. Then the backlog may have more of that kind. */
+  readonly isRootLate: () => boolean
   /** Whether the blocks below the root of such a pin are still wanted. Not if it is direct, or was removed or cancelled meanwhile. */
   readonly isWanted: (pin: Cid) => boolean
   readonly tasks: Pick<Tasks, 'run'>
@@ -70,8 +74,13 @@ const streamsMax = 2
 const pausedBlocksMax = 2_000
 /** The time limit of a round. The blocks of `pin/add` may wait behind it, so it is well below the time after which a fetch has stalled. */
 export const roundMs = 4_000
+const lateRound = new Error('the blocks are late')
 /** Fewer waiting pins are no backlog. */
 export const backlogMin = 32
+/** A round of roots ends if some have come, and then none for this time. */
+const rootsPauseMs = 300
+/** As many rounds as the queue names in advance. */
+const uncheckedRoundsMax = 10
 /** Below the roots of a backlog, only blocks with few links are followed, to this depth and up to this many blocks in each level. */
 const smallLinksMax = 16
 const smallDepthMax = 3
@@ -86,6 +95,13 @@ const pauseMs = 60_000
 /** The bytes that a prefetch may still get. Only rounds that are under way exceed it. */
 interface Allowance {
   bytes: number
+}
+
+interface RoundOptions extends Abortable {
+  readonly nameOf: (cid: Cid) => Cid
+  readonly allowance: Allowance
+  /** Runs beside the round, and may end it. Must not reject. */
+  readonly watch?: ((round: Limit) => Promise<void>) | undefined
 }
 
 /** What is known of a fetch that has been slow. */
@@ -119,6 +135,8 @@ export class Prefetcher {
   readonly #turns = { levels: new Set<SlowFetch>(), streams: new Set<SlowFetch>() }
   #rounds = 0
   readonly #backlogs = new Set<Limit>()
+  /** The latest rounds of the backlog that may have missing roots: only samples were looked up, or their time ran out. */
+  #unchecked: (readonly Cid[])[] = []
   /** Rounds that wait for their turn. */
   readonly #waiting: (() => void)[] = []
   /** On the monotonic clock. */
@@ -175,9 +193,9 @@ export class Prefetcher {
 
   /** Prefetches the pins that start next, if there are many. Call it a few times a second while pins run. */
   lookAhead(): void {
-    const { upcoming, clock } = this.#parts
+    const { clock } = this.#parts
     while (this.#backlogs.size < roundsMax && clock.monotonicMs() >= this.#backlogPausedUntilMs && this.#mayFetch()) {
-      const pins = upcoming({ least: backlogMin, count: roundBlocksMax })
+      const pins = this.#nextRound()
       if (pins.length === 0) return
       this.#parts.tasks.run('prefetch of a backlog', stop => this.#serveBacklog(pins, stop))
     }
@@ -185,7 +203,21 @@ export class Prefetcher {
 
   /** Ends the prefetches of the backlog. The others end with their fetches. */
   interrupt(): void {
+    this.#unchecked = []
     for (const limit of this.#backlogs) limit.abort(new Error('the tracker is suspended'))
+  }
+
+  #nextRound(): readonly Cid[] {
+    const { upcoming, isRootLate, isWanted } = this.#parts
+    while (this.#unchecked.length > 0 && isRootLate()) {
+      const pins = this.#unchecked.shift()?.filter(isWanted) ?? []
+      if (pins.length > 0) return pins
+    }
+    return upcoming({ least: isRootLate() ? 1 : backlogMin, count: roundBlocksMax })
+  }
+
+  #checkLater(pins: readonly Cid[]): void {
+    this.#unchecked = [...this.#unchecked, pins].slice(-uncheckedRoundsMax)
   }
 
   #open(pin: Cid, progress: FetchProgress, size: SlowFetch['size'], signal: AbortSignal | undefined): SlowFetch {
@@ -265,7 +297,7 @@ export class Prefetcher {
   }
 
   async #serveBacklog(pins: readonly Cid[], stop: AbortSignal): Promise<void> {
-    const { kubo, localBlocks, isWanted, clock, log } = this.#parts
+    const { kubo, localBlocks, isWanted, isRootLate, clock, log } = this.#parts
     using limit = new Limit([stop])
     const { signal } = limit
     this.#backlogs.add(limit)
@@ -275,14 +307,18 @@ export class Prefetcher {
       let level = pins.map(pin => ({ cid: blockCid(pin), pin })).filter(({ cid }) => isAllowed(cid))
       // Two samples tell content that is there already, which must not pay for a prefetch.
       const samples = [level.at(-1), level.at(level.length >> 1)].filter(block => block !== undefined)
-      if (!(await Promise.all(samples.map(({ cid }) => localBlocks.sizeOf(cid, { signal })))).includes(null)) return
+      if (!isRootLate() && !(await Promise.all(samples.map(({ cid }) => localBlocks.sizeOf(cid, { signal })))).includes(null)) {
+        this.#checkLater(pins)
+        return
+      }
       for (let depth = 1; level.length > 0; depth++) {
         for await (const round of batches(level, roundBlocksMax)) {
           if (allowance.bytes <= 0 || !this.#hasSpace() || signal.aborted) return
           const cids = round.flatMap(({ cid, pin }) => (depth === 1 || isWanted(pin) ? cid : []))
           this.#charge(cids.length * assumedBlockBytes, 0)
+          const watch = depth === 1 ? (limit: Limit) => this.#postponeMissing(round, limit) : undefined
           // As raw, so that one block that Kubo cannot decode does not end it for all.
-          if (cids.length > 0) await this.#fetch(cids, { nameOf: rawCid, allowance, signal })
+          if (cids.length > 0) await this.#fetch(cids, { nameOf: rawCid, allowance, watch, signal })
         }
         if (depth === smallDepthMax || signal.aborted) return
         const parents = new Map(level.filter(({ cid, pin }) => mayHaveLinks(cid) && isWanted(pin)).map(({ cid, pin }) => [cid, pin]))
@@ -302,16 +338,41 @@ export class Prefetcher {
     }
   }
 
+  /** Finds the roots that do not come with the others, postpones their pins, and ends the round, which would wait for them to its limit. */
+  async #postponeMissing(roots: readonly { readonly cid: Cid; readonly pin: Cid }[], round: Limit): Promise<void> {
+    const { kubo, isRootLate, postpone, clock, log } = this.#parts
+    const missing = new Set(roots.map(({ cid }) => cid))
+    const missingPins = () => roots.filter(({ cid }) => missing.has(cid)).map(({ pin }) => pin)
+    let isLookedUp = false
+    try {
+      for (let hasPaused = false; !hasPaused; ) {
+        await clock.sleep(rootsPauseMs, round)
+        // The lookups cost a tenth as much as the pins, which a round that is merely slow must not pay.
+        if (!isRootLate()) continue
+        const before = missing.size
+        for await (const { cid } of kubo.sizes([...missing], round)) missing.delete(cid)
+        isLookedUp = true
+        hasPaused = missing.size === before && missing.size < roots.length
+      }
+      for (const pin of missingPins()) postpone(pin)
+      round.abort(new Error('the other roots are not at hand'))
+    } catch (error) {
+      if (!round.signal.aborted) log.debug({ reason: messageOf(error) }, 'lookup of prefetched roots failed')
+      if (round.signal.reason !== lateRound) return
+      // If roots were still coming, the rest gets another round.
+      if (missing.size < roots.length) this.#checkLater(missingPins())
+      else if (isLookedUp) for (const pin of missingPins()) postpone(pin)
+    }
+  }
+
   /** One round of Bitswap. The rounds of all prefetches take turns. @returns as {@link LevelsParts.fetch} */
-  async #fetch(
-    cids: readonly Cid[],
-    { nameOf, allowance, signal }: { readonly nameOf: (cid: Cid) => Cid; readonly allowance: Allowance } & Abortable
-  ): Promise<boolean> {
+  async #fetch(cids: readonly Cid[], { nameOf, allowance, watch, signal }: RoundOptions): Promise<boolean> {
     const { kubo, clock } = this.#parts
     if (this.#rounds < roundsMax) this.#rounds++
     else await new Promise<void>(resolve => this.#waiting.push(resolve))
     using limit = new Limit([signal])
-    using _timer = clock.every(roundMs, () => limit.abort(new Error('the blocks are late')))
+    using _timer = clock.every(roundMs, () => limit.abort(lateRound))
+    const watched = watch?.(limit)
     try {
       limit.signal.throwIfAborted()
       // A rule may have come while the round waited.
@@ -325,6 +386,8 @@ export class Prefetcher {
       allowance.bytes -= cids.length * assumedBlockBytes
       return false
     } finally {
+      limit.abort(new Error('the round has ended'))
+      await watched
       const next = this.#waiting.shift()
       if (next) next()
       else this.#rounds--

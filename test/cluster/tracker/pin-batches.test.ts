@@ -271,3 +271,18 @@ test('awaited pins that begin together share one call, without a pause', async (
   await Promise.all(cids.map(cid => world.pin(cid, { awaited: 'result' })))
   assert.deepEqual(world.together, [cids])
 })
+
+test('after a batch has timed out, quick pins go alone for a while, and twice as long after the next', async () => {
+  const world = new World()
+  await world.warm()
+  world.gates = []
+  const accepts = () => world.executor.batches.accepts({ cid: inline('next'), mode: 'recursive', name: '' })
+  for (const pauseMs of [2_000, 4_000]) {
+    const pins = Promise.all(many(12, `pause of ${pauseMs}`).map(cid => world.pin(cid)))
+    await world.pass(pauseMs + 900)
+    await pins
+    assert.equal(accepts(), false)
+    await world.pass(200)
+    assert.equal(accepts(), true)
+  }
+})

@@ -164,3 +164,31 @@ test('fewer pins start while Kubo answers slowly, and no more than configured on
   for (const nowMs of [1_000, 2_000, 3_000]) bench.queue.adaptTo(5, nowMs)
   assert.deepEqual(bench.started, ['a', 'b', 'c'])
 })
+
+test('postponed jobs start last and leave a slot free, but do not starve, and go first for a client', async () => {
+  const queue = new Queue({ main: 4, long: 1, stalled: 10, quick: 1 })
+  const started: string[] = []
+  const add = (name: string, end: Promise<void>) => {
+    const run = () => {
+      started.push(name)
+      return end
+    }
+    queue.add({ cid: inline(name), lane: 'main', isPriority: true, isAwaited: false, run })
+  }
+  queue.pause()
+  for (let number = 0; number < 10; number++) {
+    add(`dead ${number}`, new Promise(() => {}))
+    queue.postpone(inline(`dead ${number}`))
+  }
+  for (let number = 0; number < 200; number++) add(`good ${number}`, Promise.resolve())
+  queue.resume()
+  await new Promise(resolve => setImmediate(resolve))
+
+  assert.deepEqual(
+    started.flatMap((name, at) => (name.startsWith('dead') ? at : [])),
+    [0, 128, 202]
+  )
+  assert.ok(queue.wasPostponed(inline('dead 2')))
+  queue.prioritize(inline('dead 9'))
+  assert.equal(started.at(-1), 'dead 9')
+})

@@ -23,6 +23,7 @@ function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFa
   const stored = new Set<Cid>()
   const seen = { rounds: 0, running: 0, wants: 0, wantsMax: 0, asked: [] as Cid[], read: 0, streamed: [] as Cid[] }
   const waiting: Cid[] = []
+  const postponed: Cid[] = []
   const unwanted = new Set<Cid>()
   const sizeOf = (cid: Cid) => dags.blocks.get(cid)?.length ?? 0
   const blocksOf = (cids: readonly Cid[]) =>
@@ -53,6 +54,9 @@ function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFa
             yield block
           }
       },
+      async *sizes(cids) {
+        yield* blocksOf(cids)
+      },
       sizeOf: async cids => cids.reduce((sum, cid) => sum + sizeOf(cid), 0),
       async fetch(names, options) {
         const byHash = new Map(dags.blocks.keys().map(cid => [rawCid(cid), cid]))
@@ -75,6 +79,8 @@ function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFa
     ...(isFar !== undefined && { members: () => members }),
     spareBytes: () => 1e12,
     upcoming: ({ count }) => waiting.splice(0, count),
+    postpone: cid => void postponed.push(cid),
+    isRootLate: () => false,
     isWanted: cid => !unwanted.has(cid),
     tasks: new Tasks((_, error) => assert.ifError(error)),
     clock,
@@ -100,7 +106,7 @@ function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFa
     fetch.onProgress({ nodes, bytes })
     return fetch
   }
-  return { clock, dags, stored, seen, waiting, unwanted, prefetcher, members, store, begin }
+  return { clock, dags, stored, seen, waiting, postponed, unwanted, prefetcher, members, store, begin }
 }
 
 test('a slow tree is fetched in a few rounds, and fetches with many blocks or bytes a second are left alone', async () => {
@@ -324,6 +330,38 @@ test('a backlog is prefetched with its small DAGs, unless Kubo has it already', 
     await clock.advance(1_000)
     assert.deepEqual([stored.size, seen.rounds], [50 * 7 + 2, rounds])
   }
+})
+
+for (const isHere of [false, true])
+  test(`dead CIDs of a backlog are postponed and end their round early, if the others are ${isHere ? 'here' : 'elsewhere'}`, async () => {
+    let isLate = false
+    const { clock, dags, stored, seen, waiting, postponed, prefetcher } = world({ isRootLate: () => isLate })
+    const dead = ['one', 'other'].map(text => blockOf(Buffer.from(text)).cid)
+    waiting.push(...dead, ...Array.from({ length: 50 }, () => dags.leaf()))
+    if (isHere) for (const cid of dags.blocks.keys()) stored.add(cid)
+    prefetcher.lookAhead()
+    await clock.advance(1_000)
+    assert.equal(postponed.length, 0)
+
+    isLate = true
+    prefetcher.lookAhead()
+    await clock.advance(1_000)
+    assert.deepEqual([postponed, seen.running], [dead, 0])
+  })
+
+test('roots that still come at the end of their round get another, and are postponed if none comes in that', async () => {
+  const { clock, stored, waiting, postponed, prefetcher } = world({ isRootLate: () => true })
+  const roots = Array.from({ length: 50 }, (_, at) => blockOf(Buffer.from(`slow ${at}`)).cid)
+  waiting.push(...roots)
+  prefetcher.lookAhead()
+  for (const cid of roots.slice(0, 20)) {
+    stored.add(cid)
+    await clock.advance(roundMs / 20)
+  }
+  assert.equal(postponed.length, 0)
+  prefetcher.lookAhead()
+  await clock.advance(roundMs)
+  assert.deepEqual(postponed, roots.slice(20))
 })
 
 test('nothing more is prefetched of a waiting pin that is removed meanwhile', async () => {
