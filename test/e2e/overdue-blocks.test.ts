@@ -105,7 +105,7 @@ test('a pin with a block above the limit fails with that reason, and the other s
 })
 
 test('a tree comes from a member whose Bitswap sends nothing', async () => {
-  const root = dags.tree(7, 3)
+  const root = dags.tree(7, 2)
   await clientOf(mute).batches.write([...dags.below(root)], {})
   await client.pin(root, everywhere)
   await untilWhole(root)

@@ -37,7 +37,7 @@ export interface SupplierSources {
 export interface SupplierParts extends SupplierSources {
   readonly fetches: () => readonly RunningFetch[]
   readonly tasks: Pick<Tasks, 'run' | 'signal'>
-  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly clock: Pick<Clock, 'monotonicMs' | 'sleep'>
   readonly log: Log
 }
 
@@ -47,6 +47,8 @@ type Offer = Map<Want, number | undefined>
 /** The wantlist is read at each check while a fetch has just paused, and otherwise once a second. Most pins end before either. */
 const freshPause = { fromMs: 200, toMs: 3_000 }
 const readIntervalMs = 1_000
+/** While Bitswap is stuck, each level of a DAG waits for the next reading. */
+const stuckIntervalMs = 40
 /** Kubo reports progress twice a second, so only a longer pause is a stall. */
 const stalledMs = 750
 /** Blocks in one question to a member. Each that it lacks delays the next question, so dead CIDs cost it 250 lookups a second at most. */
@@ -66,13 +68,14 @@ const emptyFile = 'bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku' 
 export class Supplier {
   readonly #parts: SupplierParts
   readonly #oversized: OversizedBlocks
-  #wantlist = new Wantlist()
+  readonly #wantlist = new Wantlist()
   /** Aborts all calls when the last fetch ends. */
   #calls: Limit | undefined
   /** When each member may be asked next. It gets one call at a time, and no call waits for that of another member. */
   readonly #busyUntilMs = new Map<PeerId, number>()
   #senders = 0
   #isReading = false
+  #isCheckingOften = false
   #readMs = Number.NEGATIVE_INFINITY
   #refusedUntilMs = Number.NEGATIVE_INFINITY
 
@@ -107,7 +110,20 @@ export class Supplier {
     this.#calls.abort(new Error('no pin waits for blocks'))
     this.#calls[Symbol.dispose]()
     this.#calls = undefined
-    this.#wantlist = new Wantlist()
+    this.#wantlist.update([], this.#parts.clock.monotonicMs())
+  }
+
+  #checkWhileStuck(): void {
+    const { tasks, clock } = this.#parts
+    if (this.#isCheckingOften) return
+    this.#isCheckingOften = true
+    tasks.run('wantlist', async signal => {
+      while (this.#wantlist.isStuck(clock.monotonicMs())) {
+        this.check()
+        await clock.sleep(stuckIntervalMs, { signal })
+      }
+      this.#isCheckingOften = false
+    })
   }
 
   /** A failure only leaves the blocks to Bitswap until the next try. */
@@ -175,7 +191,6 @@ export class Supplier {
     } finally {
       this.#busyUntilMs.set(peer, this.#parts.clock.monotonicMs() + missMs * (wants.length - offer.size))
     }
-    if (offer.keys().some(want => want.suppliedMs !== undefined)) this.check()
   }
 
   /** The part of an offer that no faster member has taken. For the rest, this member may be asked again as soon as that one is late. */
@@ -196,6 +211,7 @@ export class Supplier {
     const onSupplied = () => {
       claim()
       this.#wantlist.onSentByMember(clock.monotonicMs())
+      this.#checkWhileStuck()
     }
     claim()
     this.#senders++

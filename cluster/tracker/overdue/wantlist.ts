@@ -23,6 +23,8 @@ export interface Want {
 
 /** Bitswap repeats a want after a second, and usually needs a few round trips. */
 export const overdueMs = 1_000
+/** A Kubo that was sending to a node when that froze sends to nobody for about this long, because all its workers wait for that node. */
+const stuckMs = 30_000
 /** Further wants are left to Bitswap. Running pins have some thousands at most. */
 const wantsMax = 20_000
 
@@ -63,7 +65,7 @@ export class Wantlist {
 
   /** Whether blocks come only from members at present. Each is then overdue at once, or every 32 blocks would take a second. */
   isStuck(nowMs: number): boolean {
-    return nowMs - this.#byMemberMs < overdueMs && nowMs - this.#byBitswapMs >= overdueMs
+    return nowMs - this.#byMemberMs < stuckMs && this.#byMemberMs - this.#byBitswapMs >= overdueMs
   }
 
   /** The newest first: Bitswap serves the oldest first, and those that have waited longest are probably nowhere. */

@@ -98,6 +98,23 @@ test('the blocks below an overdue one do not each wait for Bitswap', async () =>
   assert.equal(kubo.supplied.length, 21)
 })
 
+test('the next pin does not wait for a Bitswap that is stuck, until that brings a block again', async () => {
+  const { clock, kubo, supplier, want } = world()
+  const first = want()
+  await clock.advance(5_000)
+  supplier.reset()
+  const next = want()
+  await clock.advance(100)
+  assert.deepEqual(kubo.supplied, [first, next])
+
+  const byBitswap = want(blockOf(Buffer.from('from outside')).cid)
+  await clock.advance(100)
+  kubo.wants.delete(byBitswap)
+  want()
+  await clock.advance(900)
+  assert.deepEqual(kubo.supplied, [first, next])
+})
+
 test('blocks that queue on a slow link are left to Bitswap, but not one that they overtake', async () => {
   const { clock, kubo, want } = world()
   const overtaken = want()
