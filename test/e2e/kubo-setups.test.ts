@@ -53,6 +53,10 @@ async function copy(client: FlotillaClient, from: Shell, to: readonly Shell[], p
   const isPinned = async () => [...(await client.status(cid)).peers.values()].every(({ status }) => ['pinned', 'remote'].includes(status))
   await until('all copies', isPinned, 100_000)
   for (const kubo of to) assert.equal(await kubo(`ipfs cat --offline ${cid}`), text)
+  // The peers would also supply the blocks of a pin without Bitswap, so only content without a pin shows that the Kubos are connected.
+  const unpinned = await from(`echo ${cid} | ipfs add -Q --pin=false`)
+  for (const kubo of to)
+    await until('a block by Bitswap', async () => (await kubo(`ipfs cat --timeout=5s ${unpinned} || true`)) === cid, 100_000)
 }
 
 /** What systemd runs for the unit, but in the folder of the test. */

@@ -30,7 +30,11 @@ before(async () => {
   for (const [number, { address, gateway }] of [source, mute, receiver].entries()) {
     // With this time limit no `pin/add` is repeated during a test, so a block has to wake the call that waits for it.
     const variables = { CLUSTER_IPFSHTTP_NODEMULTIADDRESS: address, CLUSTER_IPFSHTTP_PINTIMEOUT: '2h', CLUSTER_MDNSINTERVAL: '0s' }
-    const daemon = await daemons.start(number, { ...variables, CLUSTER_FLOTILLA_FOLLOWERINTERVAL: '2s' }, { gateway: `/ip4/127.0.0.1/tcp/${gateway}` })
+    const daemon = await daemons.start(
+      number,
+      { ...variables, CLUSTER_FLOTILLA_FOLLOWERINTERVAL: '2s' },
+      { gateway: `/ip4/127.0.0.1/tcp/${gateway}` }
+    )
     await daemon.process.logs('ready')
     client = daemon.client
   }

@@ -37,9 +37,11 @@ test('copies arrive over the internet without a DHT, also after a lost connectio
       await client.pin(cid)
       await until(`a copy ${when}`, async () => (await to?.pins())?.has(cid), 30_000)
     }
+    // The peers would also supply the blocks of Kubos that are not connected.
+    await until(`a connection ${when}`, async () => (await kubos[0].call('swarm/peers')).includes(ID), 30_000)
   }
-  await arrive('at first')
   const { ID } = JSON.parse(await kubos[1].call('id')) as { ID: string }
+  await arrive('at first')
   await kubos[0].call(`swarm/disconnect?arg=/p2p/${ID}`)
   await arrive('after a lost connection')
   await kubos[1].restart(`${net}.2`)
