@@ -18,7 +18,7 @@ export function unfitKubo({ isAlone }: { readonly isAlone: boolean }): PeerCheck
     if (defect)
       problems.push(detected('kubo-outdated', ofPeer(id, defect.isSupported ? 'later' : 'act'), `${name}: ${defect.text}`, defect.advice))
     if (kuboSetup?.disabledBitswap && !isAlone) {
-      const what = `${name}: other peers cannot copy pins from its Kubo, because ${kuboSetup.disabledBitswap.join(' and ')} is false there`
+      const what = `${name}: other nodes cannot fetch from its Kubo, because ${kuboSetup.disabledBitswap.join(' and ')} is false there`
       problems.push(detected('kubo-serves-no-blocks', ofPeer(id, 'act'), what, 'Set it to true, and restart that Kubo'))
     }
     return problems

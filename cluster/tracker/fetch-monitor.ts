@@ -13,6 +13,7 @@ import { diskFullPrefix } from '../kubo/kubo-faults.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import type { Attempt } from './executor.ts'
 import { isRunning, type Operation } from './operation.ts'
+import type { RunningFetch } from './overdue/oversized-blocks.ts'
 import type { Queue } from './queue.ts'
 
 export interface FetchMonitorParts {
@@ -27,6 +28,8 @@ export interface FetchMonitorParts {
   readonly onSilence?: () => void
   /** Called if Kubo has become unable to pin, or able again. */
   readonly onKuboChange?: () => void
+  /** Called when the last of the running pins has ended. */
+  readonly onDrained?: () => void
   readonly clock: Clock
 }
 
@@ -48,6 +51,8 @@ const tickMs = 250
 const firstBlockMs = 300
 /** The same for a pin that has blocks already. Kubo reports progress only twice a second. */
 const pauseMs = 2_000
+/** By this time Kubo has reported a root that it has. */
+const lateRootMs = 600
 /** After this time a fetch moves to the lane `long`. */
 const longMs = 10_000
 /** A stalled pin keeps its slot for this time if others wait. If only retries wait, the time doubles with each attempt. */
@@ -93,6 +98,27 @@ export class FetchMonitor {
     return Math.min(space.limitBytes, (space.diskBytes ?? Number.POSITIVE_INFINITY) - space.reserveBytes) - this.missingBytes
   }
 
+  /** The attempts for which Kubo is at work. */
+  get fetches(): readonly RunningFetch[] {
+    const nowMs = this.#parts.clock.monotonicMs()
+    return [...this.#attempts].flatMap(({ operation, signal, abort }) => {
+      const { cid, pin, state, progress, damage } = operation()
+      if (state.name !== 'pinning') return []
+      // A repair may wait for a block below the root before it reports any progress.
+      const nodes = pin?.mode === 'recursive' ? (progress?.nodes ?? 0) + (damage === '' ? 0 : 1) : 0
+      return { root: cid, nodes, idleMs: nowMs - state.progressMs, signal, abort }
+    })
+  }
+
+  /** Whether a pin has not got its first block in the time that a member needs for it. Retries say nothing about the pins that wait. */
+  get isRootLate(): boolean {
+    const nowMs = this.#parts.clock.monotonicMs()
+    return this.#attempts.values().some(attempt => {
+      const { state, progress, attempts } = attempt.operation()
+      return state.name === 'pinning' && attempts === 0 && !progress?.nodes && nowMs - state.progressMs >= lateRootMs
+    })
+  }
+
   /** Watches an attempt until the result is disposed. */
   watch(attempt: Attempt): Disposable {
     this.#attempts.add(attempt)
@@ -100,6 +126,7 @@ export class FetchMonitor {
     return {
       [Symbol.dispose]: () => {
         this.#attempts.delete(attempt)
+        if (this.#attempts.size === 0) this.#parts.onDrained?.()
         this.#stopTickerIfIdle()
       }
     }

@@ -16,6 +16,7 @@ import type { Store } from '../state/store.ts'
 import { Executor, type ExecutorParts, type ExecutorSettings } from './executor.ts'
 import { FetchMonitor, type FetchMonitorParts } from './fetch-monitor.ts'
 import { statusFromOperation, statusFromRecord } from './local-status.ts'
+import { Supplier, type SupplierSources } from './overdue/supplier.ts'
 import { Ownership } from './ownership.ts'
 import { Prefetcher, type PrefetchSources } from './prefetch/prefetcher.ts'
 import { Queue } from './queue.ts'
@@ -40,6 +41,8 @@ export interface TrackerParts extends FetchMonitorParts, Pick<ExecutorParts, 'is
   readonly sizeOf?: ExecutorParts['sizeOf']
   /** Without them only `pin/add` fetches blocks. */
   readonly prefetchSources?: PrefetchSources
+  /** Without them a block that Bitswap does not send never arrives. */
+  readonly supplierSources?: SupplierSources
   /** Records an event (`cluster/health/events.ts`). */
   readonly emit?: (topic: string, text: string) => void
   /** Called when nothing is left to pin or to unpin. */
@@ -129,8 +132,14 @@ export class KuboTracker implements Tracker {
     // The scheduler has the executor perform the operations.
     const names = new PinNames({ ...parts, isUnpinning: cid => this.#scheduler.operations.get(cid)?.pin === null })
     const isSpare = async (cid: Cid, options: Abortable) => (await parts.isSpare(cid, options)) && !this.#ownership.isProtected(cid)
-    const onSilence = () => this.#presence.suspect()
-    const monitor = new FetchMonitor({ ...parts, onSilence, onTick: () => this.#prefetcher?.lookAhead() }, queue)
+    const supplier =
+      parts.supplierSources &&
+      new Supplier({ ...parts.supplierSources, fetches: () => this.#monitor.fetches, tasks, clock: parts.clock, log: parts.log })
+    const onTick = () => {
+      this.#prefetcher?.lookAhead()
+      supplier?.check()
+    }
+    const monitor = new FetchMonitor({ ...parts, onTick, onSilence: () => this.checkKubo(), onDrained: () => supplier?.reset() }, queue)
     const prefetcher =
       parts.prefetchSources &&
       new Prefetcher({
@@ -138,6 +147,8 @@ export class KuboTracker implements Tracker {
         ...{ tasks, clock: parts.clock, log: parts.log },
         spareBytes: () => monitor.spareBytes,
         upcoming: options => queue.upcoming(options),
+        postpone: cid => queue.postpone(cid),
+        isRootLate: () => monitor.isRootLate,
         isWanted: cid => {
           const operation = this.#scheduler.operations.get(cid)
           return operation?.pin?.mode === 'recursive' && operation.state.name !== 'cancelled'

@@ -62,7 +62,7 @@ export function ipfsProxyPage(): string {
         ['`committed`', 'the pin is agreed. Its content is fetched afterwards.'],
         [
           '`min`',
-          'the pin has its minimum of copies (`replication_factor_min`); with -1, every peer that is up has one, and at least one.'
+          'the pin has its minimum of copies (`replication_factor_min`); with -1, every [available peer](../failures.md#a-peer-is-sick) has one, and at least one.'
         ],
         ['`all`', 'all holders have their copies.']
       ]

@@ -53,6 +53,10 @@ async function copy(client: FlotillaClient, from: Shell, to: readonly Shell[], p
   const isPinned = async () => [...(await client.status(cid)).peers.values()].every(({ status }) => ['pinned', 'remote'].includes(status))
   await until('all copies', isPinned, 100_000)
   for (const kubo of to) assert.equal(await kubo(`ipfs cat --offline ${cid}`), text)
+  // The peers would also supply the blocks of a pin without Bitswap, so only content without a pin shows that the Kubos are connected.
+  const unpinned = await from(`echo ${cid} | ipfs add -Q --pin=false`)
+  for (const kubo of to)
+    await until('a block by Bitswap', async () => (await kubo(`ipfs cat --timeout=5s ${unpinned} || true`)) === cid, 100_000)
 }
 
 /** What systemd runs for the unit, but in the folder of the test. */
@@ -106,11 +110,7 @@ test('health names the settings of Kubos that keep copies from arriving', option
   await Promise.all(scripts.map((script, at) => startKubo(machines[at] as Machine, `${script}; exec ipfs daemon`, stack)))
   const client = await startPeers(machines, '10.7.0.1', stack)
   const names = async (sentence: RegExp) => (await client.overview()).problems.some(problem => sentence.test(problem))
-  await until(
-    'Bitswap',
-    () => names(/^machine-1: other peers cannot copy pins from its Kubo, because Bitswap.ServerEnabled is false/),
-    30_000
-  )
+  await until('Bitswap', () => names(/^machine-1: other nodes cannot fetch from its Kubo, because Bitswap.ServerEnabled is false/), 30_000)
   // Before Kubo 0.41 the profile allows loopback, so the Kubos are connected through their peers.
   const filters = /Swarm.AddrFilters in the Kubo of machine-., machine-. blocks networks \(.*\), as the profile "server" does/
   await until('the filters', () => names(filters), 100_000)
