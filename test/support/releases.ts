@@ -9,14 +9,15 @@ import { buildOnce, cache } from './optional-programs.ts'
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../..')
 
-/** The commits of the releases. The first two report their version as 0.1.0. */
+/** The commits of the releases. Both report their version as 0.1.0. */
 export const releases = {
   '0.1.0': 'db92149749ccb11aa318128e0c258ac94e8bd38c',
-  '0.2.0': '24a1c79ed6874df561853905596d44207e986522',
-  '0.3.0': '0630ecc1780505c1eb5e161df5e7a6de5be982c0'
+  '0.2.0': '24a1c79ed6874df561853905596d44207e986522'
 } as const
 /** The last release: its clusters must be upgradable one peer at a time. */
 export const released = releases['0.2.0']
+/** 0.3.0, the last version whose peers know nothing of rolled-back disks. */
+export const withoutRollbackGuard = '0630ecc1780505c1eb5e161df5e7a6de5be982c0'
 
 interface Checkout extends AsyncDisposable {
   readonly folder: string
@@ -33,7 +34,7 @@ export async function isKnown(commit: string): Promise<boolean> {
 }
 
 /** The path of `bin.js` of a release. It is installed once, and kept in the cache beside Kubo. */
-export async function releasedProgram(commit: (typeof releases)[keyof typeof releases]): Promise<string> {
+export async function releasedProgram(commit: string): Promise<string> {
   const cached = join(cache, 'releases', commit)
   await buildOnce(cached, async folder => {
     await run('bash', ['-o', 'pipefail', '-c', 'git archive "$0" | tar -x -C "$1"', commit, folder], { cwd: root })

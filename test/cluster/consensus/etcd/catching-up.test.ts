@@ -253,6 +253,7 @@ test('a peer that is restored from an older disk catches up, and puts back no pi
   await rename(`${folder}-image`, folder)
 
   const restored = await peers.start(2)
+  await until('it has reached etcd', () => restored.consensus.status().isAvailable)
   await pin(restored, 'new')
 
   await first.consensus.readBarrier()
