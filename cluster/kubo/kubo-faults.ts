@@ -18,6 +18,11 @@ export function failsEveryPin(error: string): boolean {
   return writeErrors.test(error) || isLoginRefusal(error)
 }
 
+/** Whether a write to the journal of Kubo's LevelDB has failed. Every later write then fails too, until Kubo is restarted. */
+export function isDatabaseFailure(error: string): boolean {
+  return writeErrors.test(error) && /\d+\.log: /.test(error)
+}
+
 /** Whether a pin has failed because of the Kubo that tried it. */
 export function isFaultOfKubo(error: string): boolean {
   return error.startsWith(diskFullPrefix) || failsEveryPin(error)

@@ -27,7 +27,7 @@ export interface SchedulerParts {
   readonly backlog: Pick<Reconciler, 'drop' | 'onEvicted' | 'wake' | 'review' | 'backlog' | 'isCounting'>
   readonly tasks: Tasks
   readonly onUnreachable: (reason: string) => void
-  readonly onPinFailed: (cid: Cid, reason: string) => void
+  readonly onFailed: (cid: Cid, reason: string) => void
   readonly emit?: (topic: string, text: string) => void
   readonly onIdle?: () => void
   readonly clock: Clock
@@ -333,7 +333,7 @@ export class Scheduler {
     if (after?.state.name !== 'failed') return
     const { pin, attempts, error: reason } = after
     log.warn({ cid, attempt: attempts, reason }, pin ? 'pin failed' : 'unpin failed')
-    if (pin) this.#parts.onPinFailed(cid, reason)
+    this.#parts.onFailed(cid, reason)
     // Only the first failure is an event. The status shows the others.
     if (attempts === 1) emit?.('pins failed', `${cid} ${pin ? 'could not be pinned' : 'could not be removed'}: ${reason}`)
     // Failed operations must not fill the memory. Those above an eighth of it are evicted, and retried after the next sweep.

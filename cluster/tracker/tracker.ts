@@ -8,7 +8,6 @@ import { type Abortable, Limit, logFailures, Tasks } from '../../src/runtime/lif
 import type { Log } from '../../src/runtime/log.ts'
 import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
-import { failsEveryPin } from '../kubo/kubo-faults.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import { PinNames } from '../kubo/pin-names.ts'
 import { Presence } from '../kubo/presence.ts'
@@ -25,6 +24,7 @@ import { cancelledError, meets, type RecordListener, Records } from './records.t
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
 import { Scrubber } from './scrubber.ts'
 import type { LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
+import { WriteFailures } from './write-failures.ts'
 
 export interface TrackerParts extends FetchMonitorParts, Pick<ExecutorParts, 'isSpare'> {
   readonly kubo: ExecutorParts['kubo'] & FetchMonitorParts['kubo'] & Pick<Kubo, 'id' | 'version' | 'pins'>
@@ -62,8 +62,6 @@ const confirmMs = 3_000
 const renewalMs = 30_000
 /** Time for running pins to end before a suspension preempts them. */
 const graceMs = 1_000
-/** A Kubo whose failed pins have gone to other peers gets new ones again after this time, because only a pin shows that it has recovered. */
-const pinErrorMs = 60_000
 const noHolds: NonNullable<TrackerParts['holds']> = { async *held() {}, isHeld: async () => false }
 
 export class KuboTracker implements Tracker {
@@ -79,9 +77,8 @@ export class KuboTracker implements Tracker {
   readonly #prefetcher: Prefetcher | undefined
   readonly #scheduler: Scheduler
   readonly #ownership: Ownership
+  readonly #writeFailures: WriteFailures
   #isStarted = false
-  /** The last failure for {@link kuboPinError}, with the value of {@link arrived} at that time. */
-  #pinFailure: { readonly cid: Cid; readonly reason: string; readonly atMs: number; readonly arrived: number } | undefined
   /** When Kubo last came back from an outage, on the monotonic clock. It may have lost pins meanwhile. */
   #kuboBackMs = Number.NEGATIVE_INFINITY
 
@@ -131,7 +128,12 @@ export class KuboTracker implements Tracker {
 
     // The scheduler has the executor perform the operations.
     const names = new PinNames({ ...parts, isUnpinning: cid => this.#scheduler.operations.get(cid)?.pin === null })
-    const isSpare = async (cid: Cid, options: Abortable) => (await parts.isSpare(cid, options)) && !this.#ownership.isProtected(cid)
+    const errorOf = (cid: Cid) => this.#scheduler.operations.get(cid)?.error
+    this.#writeFailures = new WriteFailures({ arrived: () => this.arrived, errorOf, clock: parts.clock })
+    const isSpare = async (cid: Cid, options: Abortable) => {
+      this.#writeFailures.requireSoundDatabase()
+      return (await parts.isSpare(cid, options)) && !this.#ownership.isProtected(cid)
+    }
     const supplier =
       parts.supplierSources &&
       new Supplier({ ...parts.supplierSources, fetches: () => this.#monitor.fetches, tasks, clock: parts.clock, log: parts.log })
@@ -162,11 +164,10 @@ export class KuboTracker implements Tracker {
     this.#prefetcher = prefetcher
     this.#executor = executor
     this.#monitor = monitor
-    const onPinFailed = (cid: Cid, reason: string) => this.#onPinFailed(cid, reason)
-    this.#scheduler = new Scheduler(
-      { ...parts, onPinFailed, queue, executor, monitor, backlog: reconciler, tasks, onUnreachable },
-      settings
-    )
+    const onFailed = (cid: Cid, reason: string) => {
+      if (this.#writeFailures.add(cid, reason)) parts.onKuboChange?.()
+    }
+    this.#scheduler = new Scheduler({ ...parts, onFailed, queue, executor, monitor, backlog: reconciler, tasks, onUnreachable }, settings)
     this.#ownership = new Ownership({ scheduler: this.#scheduler, executor, reconciler, records, names, signal: tasks.signal })
   }
 
@@ -179,11 +180,7 @@ export class KuboTracker implements Tracker {
   }
 
   get kuboPinError(): string | undefined {
-    if (this.#pinFailure === undefined) return undefined
-    const { cid, reason, atMs, arrived } = this.#pinFailure
-    if (this.arrived > arrived || this.#kuboBackMs > atMs) return undefined
-    const isStillFailed = this.#scheduler.operations.get(cid)?.error === reason
-    return isStillFailed || this.#parts.clock.monotonicMs() - atMs < pinErrorMs ? reason : undefined
+    return this.#writeFailures.error
   }
 
   get kuboGoneMs(): number | null {
@@ -426,16 +423,11 @@ export class KuboTracker implements Tracker {
     return this.#scheduler.operations.has(cid)
   }
 
-  #onPinFailed(cid: Cid, reason: string): void {
-    if (!failsEveryPin(reason)) return
-    this.#pinFailure = { cid, reason, atMs: this.#parts.clock.monotonicMs(), arrived: this.arrived }
-    this.#parts.onKuboChange?.()
-  }
-
   #onKuboBack(queue: Queue, wasAway: boolean): void {
     queue.resume()
     this.#parts.onKuboChange?.()
     if (!wasAway) return
+    this.#writeFailures.clear()
     this.#kuboBackMs = this.#parts.clock.monotonicMs()
     this.#reconciler.requestSweep()
   }

@@ -172,7 +172,9 @@ async function withWrongCopies(world: KuboWorld, copies: number): Promise<readon
 }
 
 for (const { name, min, max, sample } of replications)
-  test(`with ${name}, no call through a healthy member fails, and afterwards every pin has exactly its copies`, async t => {
+  test(`with ${name}, no call through a healthy member fails, and afterwards every pin has exactly its copies`, {
+    timeout: isLongRun ? 900_000 : 300_000
+  }, async t => {
     const rows = isLongRun ? allRows : sample
     const disks: string[] = []
     for (const _ of rows.some(([sickness]) => sickness === 'Kubo is out of disk') ? members : []) {
@@ -187,6 +189,7 @@ for (const { name, min, max, sample } of replications)
       configure: config => Object.assign(config.Datastore ?? {}, { StorageMax: '1GB' }),
       variables: { CLUSTER_REPLICATIONFACTORMIN: String(min), CLUSTER_REPLICATIONFACTORMAX: String(max) }
     })
+    // Every new Kubo pins the empty folder.
     const initial = JSON.parse((await world.source.call('pin/ls?type=recursive')).text).Keys ?? {}
 
     for (const row of rows) await t.test(`${row[1]}: its ${row[0]}`, () => runRow(world, row))

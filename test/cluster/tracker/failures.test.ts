@@ -169,3 +169,28 @@ test('a restart does not resume a cancelled pin, unless it was requested again m
   await world.tracker.recover({ cid })
   await world.untilStatus(cid, 'pinned')
 })
+
+test('a pin that a full disk has left half removed is removed when Kubo has rebuilt it', async () => {
+  await using world = await TrackerWorld.open()
+  const message = 'write datastore/000003.log: no space left on device'
+  world.tracker.start()
+  world.want(cid)
+  await world.untilStatus(cid, 'pinned')
+  const pin = world.fake.pins.get(cid) ?? assert.fail()
+  world.fake.faults.set('pin/rm', { type: 'error', message })
+  world.release(cid)
+  await world.untilStatus(cid, 'unpin_error')
+  assert.equal(world.tracker.kuboPinError, message)
+  world.fake.faults.clear()
+  world.fake.pins.delete(cid)
+  await world.clock.sleep(20_000)
+
+  world.fake.faults.set('id', { type: 'hang' })
+  await until('Kubo is gone', () => world.tracker.kuboError)
+  world.fake.pins.set(cid, pin)
+  await world.clock.sleep(5_000)
+  world.fake.faults.clear()
+
+  await until('the pin is removed', () => !world.fake.pins.has(cid), 120_000)
+  assert.equal(world.tracker.kuboPinError, undefined)
+})
