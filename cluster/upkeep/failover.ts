@@ -172,7 +172,10 @@ export class Failover {
     const reportedMs = this.#parts.clock.monotonicMs() - last.ageMs
     const wasBusy = counts.queued + counts.pinning > 0
     const isTooRecent = ({ version, atMs }: Assignment) => version > applied || (wasBusy && reportedMs - atMs < reportedWithinMs)
-    return pins.filter(({ cid, pending }) => missing.includes(cid) || pending.some(one => one.peer === peer && isTooRecent(one)))
+    // A sole holder may have the only copy. Without it the pin would look as if it were arriving, and no alert would call it unreachable.
+    const mayLack = ({ allocations, pending }: RecentPin) =>
+      allocations.length > 1 && pending.some(one => one.peer === peer && isTooRecent(one))
+    return pins.filter(pin => missing.includes(pin.cid) || mayLack(pin))
   }
 }
 

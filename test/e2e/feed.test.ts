@@ -79,9 +79,12 @@ test('a list that is kept by the feed stays right while its peer is killed, and 
     await world.reaches(1, 3)
   }
   const listed = (pins: Iterable<Pin>) => [...pins].map(({ cid, name, version }) => `${cid} ${name} ${version}`).toSorted()
-  const agreed = listed(await collect(world.peer(2).client.allocations({ consistency: 'linearizable' })))
-  await until('the reader has all', () => copy.pins.size === agreed.length).catch(() => {})
-  await until('and the same', () => listed(copy.pins.values()).join() === agreed.join()).catch(() => {})
+  // The leader may still be moving the newest pins of the peer that was frozen.
+  let agreed: readonly string[] = []
+  await until('the reader has the same pins', async () => {
+    agreed = listed(await collect(world.peer(2).client.allocations({ consistency: 'linearizable' })))
+    return listed(copy.pins.values()).join() === agreed.join()
+  }).catch(() => {})
   assert.deepEqual(listed(copy.pins.values()), agreed)
   assert.equal(copy.failure, undefined)
   // It has not just read the list again.

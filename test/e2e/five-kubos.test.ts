@@ -8,6 +8,7 @@ import { cidOf } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { timed } from '../support/long-run.ts'
+import { untilCopiesAreReported } from '../support/reported.ts'
 import { until } from '../support/until.ts'
 
 const count = 20
@@ -62,6 +63,7 @@ describe('five Kubos', { timeout: 900_000 }, () => {
   test('a peer is killed and comes back while its pins move: the rest stays, and no pin is under-replicated', {
     timeout: 300_000
   }, async () => {
+    await untilCopiesAreReported(world.daemons)
     await world.kill(3)
     await until('some have moved', async () => /to other peers now: [1-9]/.test(await problems()), slowMs)
     await world.start(3)

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Cid, Shortage } from '../../src/types.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
+import { untilCopiesAreReported } from '../support/reported.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -40,6 +41,7 @@ test('the pins without enough copies are counted as the Kubos have them, with a 
   await until('two copies each', async () => (await counted(world, cids)).short === 0, 60_000)
   await agrees(world, { cids, asked: [0, 1, 2], what: 'all is well' })
 
+  await untilCopiesAreReported(world.daemons)
   await world.kill(2)
   await world.kubo(2).stop()
   const away = await agrees(world, { cids, asked: [0, 1], what: 'a peer is away' })

@@ -4,6 +4,7 @@ import type { PeerId } from '../../src/types.ts'
 import { inline } from './cids.ts'
 import { type Daemon, Daemons } from './daemons.ts'
 import { FakeKubo } from './fake-kubo.ts'
+import { untilCopiesAreReported } from './reported.ts'
 import { until } from './until.ts'
 
 export const pins = 12
@@ -48,6 +49,7 @@ export class DaemonWorld implements AsyncDisposable {
       await world.reaches(0, names.length)
       for (let number = 0; number < pins; number++) await client.pin(inline(`placement ${number}`))
       await until('all copies are there', () => [...byName.values()].reduce((sum, kubo) => sum + kubo.pins.size, 0) === 2 * pins)
+      await untilCopiesAreReported(world.peers)
       return world
     } catch (error) {
       await world[Symbol.asyncDispose]()

@@ -144,3 +144,12 @@ test('a pin on every peer waits for a slow or starting member, but not for an un
     assert.match(await wait(), outcome, JSON.stringify(state))
   }
 })
+
+test('a holder that vanishes before it has reported on a pin is replaced, unless it is the only one', async () => {
+  for (const allocations of [[a, b], [b]]) {
+    const { states, report, lead } = cluster({ allocations, replicationMin: 1 })
+    states.set(b, { isAlive: false })
+    report.applied = 0
+    assert.equal(await lead(), allocations.length === 1 ? 'b' : 'a,c')
+  }
+})
