@@ -45,7 +45,7 @@ if (!existsSync(list) || readFileSync(list, 'utf8') !== before) {
     external: ['classic-level'],
     plugins: [builtins(), parts(), latePackages(), smaller()]
   })
-  for (const { path, contents } of outputFiles) replace(path, contents)
+  for (const { path, text } of outputFiles) replace(path, withoutStaleErrors(text))
   replace(join(folder, 'program/LICENSES.txt'), licences(Object.keys(metafile.inputs)))
   const made = new Set(outputFiles.map(({ path }) => path))
   for (const name of readdirSync(join(folder, 'program'))) {
@@ -211,4 +211,17 @@ function licences(inputs) {
     return [`${name} ${version}: ${license}`, ...files.map(file => readFileSync(join(root, path, file), 'utf8').trim())].join('\n\n')
   })
   return `The files in this folder contain these packages.\n\n${texts.join(`\n\n${'-'.repeat(80)}\n\n`)}\n`
+}
+
+/**
+ * esbuild 0.28 compiles `using` to a `try` whose error is kept in a `var`, and never resets that. In a loop that catches the error of one
+ * pass, every later pass would throw it again. So the flag is cleared where it is read.
+ * @param {string} code
+ */
+function withoutStaleErrors(code) {
+  return code.replace(/__callDispose\(([^)]*)\)/g, (call, parameters) => {
+    const [stack, error, hasError = ''] = parameters.replace(/\s/g, '').split(',')
+    if (!/^_hasError\d*$/.test(hasError)) throw new Error(`esbuild has changed how it compiles "using": ${call}`)
+    return `__callDispose(${stack},${error},${hasError}&&(${hasError}=false,true))`
+  })
 }

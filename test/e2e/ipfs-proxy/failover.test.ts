@@ -215,7 +215,7 @@ describe('a proxy whose Kubo is down', { timeout: 300_000 }, () => {
       peer(taker).process.signal('SIGSTOP')
       await kubo(3 - taker).call('add?pin=false', form('comes late'))
       const { text } = await read.finally(() => peer(taker).process.signal('SIGCONT'))
-      assert.equal(text, 'comes late', peer(0).process.output.slice(-3_000))
+      assert.equal(text, 'comes late')
     })
 
     test('a peer that starts without its Kubo still knows its settings', async () => {
