@@ -14,7 +14,7 @@ import type { PinNames } from '../kubo/pin-names.ts'
 import { Announcements } from './announcements.ts'
 import { Lookups } from './lookups.ts'
 import type { AttemptEvent, Operation } from './operation.ts'
-import { PinBatches, type PinBatchesParts } from './pin-batches.ts'
+import { abortGraceMs, PinBatches, type PinBatchesParts } from './pin-batches.ts'
 import type { Prefetcher } from './prefetch/prefetcher.ts'
 import type { Queue } from './queue.ts'
 import { type CopyRecord, eitherName, isManualPin, isName, type Records } from './records.ts'
@@ -113,10 +113,12 @@ export class Executor {
 
   /** @throws the error of Kubo, or the signal's reason */
   async pin(attempt: Attempt, pin: Wanted): Promise<void> {
-    const { kubo, names, records, queue } = this.#parts
+    const { kubo, names, records, queue, clock } = this.#parts
     const { signal, waiter } = attempt
     const { cid, mode, name } = pin
     attempt.report({ type: 'calling' })
+    // An aborted `pin/add` goes on for a moment, and would remove the pin of this attempt to make it again (see `Kubo.pin`).
+    if (attempt.operation().followsPin) await clock.sleep(abortGraceMs, { signal })
     const before = await this.#readRecord(attempt, cid)
     if (pin.origins.length > 0 && !(await kubo.hasPin(pin, { signal }))) await this.connect(pin.origins, { signal })
     let record = before

@@ -37,7 +37,7 @@ const batchTimeoutMs = 1_000
  * Time for Kubo to notice that a batch was aborted. Until then the batch goes on. If it reached a CID that a single call has pinned
  * meanwhile, Kubo would remove that pin to make it again (see `Kubo.pin`), and then abort.
  */
-const abortGraceMs = 250
+export const abortGraceMs = 250
 /**
  * The pause of batching after a batch has timed out, which doubles if that happens again soon. The other pins of that batch are quick by
  * themselves, so without it each dead CID of a list would stop all pins for a second.

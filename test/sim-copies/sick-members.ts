@@ -56,7 +56,7 @@ export async function runSickMembers(
   const members = world.members.filter(({ id }) => log.isMember(id))
   const unused = [...lateFiles]
   const all = Object.entries(sicknesses)
-  const first = random.below(all.length)
+  const first = (world.plan.firstSickness ?? 0) % all.length
   for (const kubo of world.kubos) kubo.blockMs = 20
   const rollBack = saveMachine(members, random.any(members) as Member)
   for (const [name, begin] of [...all, ...all].slice(first, first + rounds)) {

@@ -6,7 +6,6 @@ import { type Run, runSeeds } from '../sim/runs.ts'
 import { loadWorld } from './load.ts'
 import { mutationNames } from './mutations.ts'
 import { calls, faults, trashCalls } from './plan.ts'
-import { sicknesses } from './sick-members.ts'
 
 const cleanSeeds = 30
 const seedsMax = 500
@@ -14,6 +13,8 @@ const pageUrl = new URL('README.md', import.meta.url)
 let page = readFileSync(pageUrl, 'utf8')
 const recorded = new Map([...page.matchAll(/^\| ([a-z-]+) \| (\d+) \|/gm)].map(([, name = '', seed]) => [name, Number(seed)]))
 const correct = await loadWorld()
+// It imports the product, which must not be loaded before the hooks of `load.ts` are in place.
+const { sicknesses } = await import('./sick-members.ts')
 
 test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every kind of call and fault`, async () => {
   const happened = new Set<string>()
