@@ -40,6 +40,8 @@ export async function runPrefetches(world: World, random: Random, run: { faults:
   try {
     for (const kubo of others) kubo.blockMs = 1_500
     await interrupt(tree, () => others.some(({ lists }) => lists.values().some(({ links }) => links.length > 100)))
+    // Members have sent overdue blocks of the tree. For 30 s they would be asked for every block, and a dial would not show a stream.
+    await clock.sleep(30_000)
     for (const kubo of world.kubos) kubo.blockMs = random.pick([40, 100])
     const { dials } = source
     source.latencyMs = 1_500
