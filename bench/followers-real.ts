@@ -9,7 +9,7 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { levelOf } from '../cluster/published/share.ts'
+import { levelOf } from '../cluster/features/followers/format/share.ts'
 import { parseCid } from '../src/text/codec.ts'
 import type { Cid } from '../src/types.ts'
 import { TestFollower } from '../test/support/follower.ts'

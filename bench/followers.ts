@@ -1,5 +1,5 @@
 /**
- * Who keeps what, with many followers who come and go: a simulation on the code that followers run (`cluster/published/share.ts`). A round is the time
+ * Who keeps what, with many followers who come and go: a simulation on the code that followers run (`cluster/features/followers/format/share.ts`). A round is the time
  * between two decisions of a follower, in life an hour or less. Prints a line for each round: followers, the fewest copies of a pin, pins without a copy, how
  * full the followers are, and what they fetched.
  *
@@ -10,7 +10,7 @@
 import { writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { deflateRawSync } from 'node:zlib'
-import { budget, headroomsOf, levelOf, Round } from '../cluster/published/share.ts'
+import { budget, headroomsOf, levelOf, Round } from '../cluster/features/followers/format/share.ts'
 
 import { counted } from './plot.ts'
 import { timeline } from './timeline.ts'

@@ -4,7 +4,7 @@
  */
 
 import { readFileSync } from 'node:fs'
-import { FlotillaClient } from '../src/client.ts'
+import { FlotillaClient } from '../src/client/node-client.ts'
 import { invalid, messageOf } from '../src/errors.ts'
 import { withoutLogin } from '../src/secret.ts'
 import { socketAddressOf, urlOf } from '../src/text/address.ts'

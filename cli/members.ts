@@ -1,5 +1,5 @@
 /** Resolves a member's name or id, as a user types it, to its peer id. */
-import type { FlotillaClient } from '../src/client.ts'
+import type { FlotillaClient } from '../src/client/node-client.ts'
 import { invalid } from '../src/errors.ts'
 import { tryPeerId } from '../src/text/codec.ts'
 import type { PeerId } from '../src/types.ts'

@@ -1,7 +1,7 @@
 /** Plain text for people, without colours and for 80 columns: lines, tables, sizes, durations. */
 
 import widthOf from 'string-width'
-import type { Json } from '../src/json/fields.ts'
+import type { Json } from '../src/api/json/fields.ts'
 import { formatSize } from '../src/text/size.ts'
 import type { Transfer } from '../src/types.ts'
 

@@ -1,7 +1,7 @@
 /** Opens the servers of a peer: REST API, IPFS proxy, pinning service, gateway and metrics. If one fails, none stays open. */
-import type { Access, ClusterApi } from '../src/api.ts'
-import type { ContentApi } from '../src/content/api.ts'
-import type { FailoverApi } from '../src/content/failover.ts'
+import type { Access, ClusterApi } from '../src/api/cluster-api.ts'
+import type { ContentApi } from '../src/api/gateway.ts'
+import type { FailoverApi } from '../src/api/proxy-failover.ts'
 import { messageOf } from '../src/errors.ts'
 import type { Log } from '../src/runtime/log.ts'
 import { parseMultiaddr } from '../src/text/codec.ts'

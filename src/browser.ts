@@ -1,8 +1,8 @@
 /** The exports of the package in browsers. They are those of `index.ts`, whose types hold for both. */
 
-import { type ClientSettings, HttpCalls } from './http/calls.ts'
-import { ClientCalls } from './http/client-calls.ts'
-import { FetchTransport } from './http/fetch-transport.ts'
+import { type ClientSettings, HttpCalls } from './client/calls.ts'
+import { ClientCalls } from './client/client-calls.ts'
+import { FetchTransport } from './client/fetch-transport.ts'
 
 export { ClusterError, isFault } from './errors.ts'
 export { parseCid, parseMultiaddr, parsePeerId, parseTarget } from './text/codec.ts'

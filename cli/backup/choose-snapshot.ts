@@ -1,5 +1,5 @@
 /** Which snapshot a restore takes. */
-import { blockCid } from '../../src/content/blocks/cids.ts'
+import { blockCid } from '../../src/blocks/cids.ts'
 import { refused } from '../../src/errors.ts'
 import type { Cid } from '../../src/types.ts'
 import { counted, momentOf } from '../output.ts'

@@ -3,10 +3,10 @@
  * of the cluster open. One pass walks the content. A second one writes the pins, in the order of the export, and gives those that were not
  * whole another try.
  */
-import type { ClusterApi } from '../../src/api.ts'
-import { clusterSource } from '../../src/content/blocks/cluster-ends.ts'
-import type { BlockSink, BlockSource, MissingBlock } from '../../src/content/blocks/types.ts'
-import { walk } from '../../src/content/blocks/walk.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import { clusterSource } from '../../src/blocks/cluster-ends.ts'
+import type { BlockSink, BlockSource, MissingBlock } from '../../src/blocks/types.ts'
+import { walk } from '../../src/blocks/walk.ts'
 import { ignoreNotPinned } from '../../src/errors.ts'
 import { exportBytes, exportLine } from '../../src/pin-files/lines.ts'
 import { batches } from '../../src/runtime/batches.ts'

@@ -1,7 +1,7 @@
 /** Counts the blocks that a backup or a restore moves, limits their rate, and estimates the time that is left. */
 import { decode } from '@ipld/dag-pb'
-import { blockCid, partsOf } from '../../src/content/blocks/cids.ts'
-import type { Block, FoundBlock, WantedBlock } from '../../src/content/blocks/types.ts'
+import { blockCid, partsOf } from '../../src/blocks/cids.ts'
+import type { Block, FoundBlock, WantedBlock } from '../../src/blocks/types.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { estimateAfterMs, timeLeftMs } from '../../src/runtime/estimates.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'

@@ -1,5 +1,5 @@
 /** The pins of a snapshot: the lines of an export, of which a prefix selects some requests. */
-import { pinFromJson } from '../../src/json/pins.ts'
+import { pinFromJson } from '../../src/api/json/pins.ts'
 import { linesOf } from '../../src/pin-files/lines.ts'
 import { ownRequests, requestsOf, storedForm, withRequests } from '../../src/pin-requests.ts'
 import type { Cid, Pin } from '../../src/types.ts'

@@ -3,10 +3,10 @@
  * tell an import who owns a pin; then content and pins; at last names and published pinsets, which must not lead to content that is not there.
  */
 import { text } from 'node:stream/consumers'
-import type { ClusterApi } from '../../src/api.ts'
-import { blockCid, rawCid } from '../../src/content/blocks/cids.ts'
-import type { BlockSink } from '../../src/content/blocks/types.ts'
-import { walk } from '../../src/content/blocks/walk.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import { blockCid, rawCid } from '../../src/blocks/cids.ts'
+import type { BlockSink } from '../../src/blocks/types.ts'
+import { walk } from '../../src/blocks/walk.ts'
 import { isFault, refused } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'

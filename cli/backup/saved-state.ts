@@ -1,5 +1,5 @@
 /** What `backup create` and `backup restore` do with the agreed state beside the pins: tokens, deny rules, published pinsets and names. */
-import type { ClusterApi } from '../../src/api.ts'
+
 import {
   emptied,
   isPostponed,
@@ -12,11 +12,12 @@ import {
   type SavedToken,
   savedPages,
   stateUnder
-} from '../../src/content/saved-state.ts'
-import { currentVersion } from '../../src/content/versioned-names.ts'
+} from '../../src/api/backup.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import { type Json, objectOf } from '../../src/api/json/fields.ts'
+import { restoredItemJson, savedStateJson } from '../../src/api/json/saved-state.ts'
+import { currentVersion } from '../../src/api/names.ts'
 import { invalid, isFault, messageOf } from '../../src/errors.ts'
-import { type Json, objectOf } from '../../src/json/fields.ts'
-import { restoredItemJson, savedStateJson } from '../../src/json/saved-state.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Secret } from '../../src/secret.ts'
 import { parseCid } from '../../src/text/codec.ts'

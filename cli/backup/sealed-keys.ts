@@ -1,10 +1,10 @@
 /** Private keys, encrypted by a passphrase with scrypt and AES-256-GCM. docs/reference/backup-state.md describes the format. */
 import { createCipheriv, createDecipheriv, randomBytes, scrypt } from 'node:crypto'
 import { z } from 'zod'
+import type { Json } from '../../src/api/json/fields.ts'
+import { privateKeyJson } from '../../src/api/json/saved-state.ts'
+import { record } from '../../src/api/json/values.ts'
 import { invalid } from '../../src/errors.ts'
-import type { Json } from '../../src/json/fields.ts'
-import { privateKeyJson } from '../../src/json/saved-state.ts'
-import { record } from '../../src/json/values.ts'
 import type { Secret } from '../../src/secret.ts'
 
 /** By IPNS name. */

@@ -1,6 +1,7 @@
 /** The copies that followers of published pinsets hold, for `status` and `health`. They never count towards a pin's minimum. */
-import type { FlotillaClient } from '../../src/client.ts'
-import type { Publication } from '../../src/publications.ts'
+
+import type { Publication } from '../../src/api/followers.ts'
+import type { FlotillaClient } from '../../src/client/node-client.ts'
 import type { Cid } from '../../src/types.ts'
 import { ago, counted } from '../output.ts'
 import { aloneOf, followersOf } from './publish.ts'

@@ -1,8 +1,8 @@
 /** `flotilla init`: makes `service.json` and `identity.json`, in the format of ipfs-cluster, before the first start of a peer. */
 
 import { randomBytes } from 'node:crypto'
+import type { Invitation } from '../../src/api/json/invitation-line.ts'
 import { cannotStart, invalid } from '../../src/errors.ts'
-import type { Invitation } from '../../src/json/invitation-line.ts'
 import { Secret } from '../../src/secret.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import { command } from '../command.ts'

@@ -1,6 +1,6 @@
 /** `flotilla ipfs gc`: runs garbage collection in the Kubos. */
 
-import { collectedJson } from '../../src/json/repositories.ts'
+import { collectedJson } from '../../src/api/json/repositories.ts'
 import type { PeerId } from '../../src/types.ts'
 import { command, group } from '../command.ts'
 import { connect } from '../connection.ts'

@@ -1,8 +1,8 @@
 /** `flotilla publish`: publishes pins, so that anybody can hold copies. */
 
+import { linkIn, type Publication, publisherAddress, requirePublicationName } from '../../src/api/followers.ts'
+import { publicationJson } from '../../src/api/json/publications.ts'
 import { invalid } from '../../src/errors.ts'
-import { publicationJson } from '../../src/json/publications.ts'
-import { linkIn, type Publication, publisherAddress, requirePublicationName } from '../../src/publications.ts'
 import { withPositional } from '../arguments.ts'
 import { command } from '../command.ts'
 import { connect } from '../connection.ts'

@@ -1,6 +1,6 @@
 /** `flotilla secret`: replaces the secret of the network while the cluster runs, and shows the progress. */
 
-import { secretStatusJson } from '../../src/json/secret.ts'
+import { secretStatusJson } from '../../src/api/json/secret.ts'
 import type { PeerSecret, SecretStatus } from '../../src/types.ts'
 import { command, group } from '../command.ts'
 import { connect } from '../connection.ts'

@@ -1,17 +1,5 @@
 /** `flotilla token`: makes, changes, lists and removes tokens with limited rights. */
 
-import type { FlotillaClient } from '../../src/client.ts'
-import { invalid } from '../../src/errors.ts'
-import {
-  callerJson,
-  changedTokenJson,
-  customerRemovalJson,
-  newTokenJson,
-  removedTokenJson,
-  rotatedTokenJson,
-  tokenJson
-} from '../../src/json/tokens.ts'
-import { formatTime } from '../../src/text/time.ts'
 import {
   type CallerRights,
   type CustomerRemoval,
@@ -20,7 +8,19 @@ import {
   type Right,
   requireTokenName,
   rights
-} from '../../src/tokens.ts'
+} from '../../src/api/customers.ts'
+import {
+  callerJson,
+  changedTokenJson,
+  customerRemovalJson,
+  newTokenJson,
+  removedTokenJson,
+  rotatedTokenJson,
+  tokenJson
+} from '../../src/api/json/tokens.ts'
+import type { FlotillaClient } from '../../src/client/node-client.ts'
+import { invalid } from '../../src/errors.ts'
+import { formatTime } from '../../src/text/time.ts'
 import { command, group } from '../command.ts'
 import { canAsk, confirm, yesOption } from '../confirm.ts'
 import { type CommonOptions, connect } from '../connection.ts'

@@ -1,6 +1,6 @@
 /** `flotilla version`: the version of the answering peer. `--version` prints that of the program itself. */
 
-import { versionJson } from '../../src/json/peers.ts'
+import { versionJson } from '../../src/api/json/peers.ts'
 import { command } from '../command.ts'
 import { connect } from '../connection.ts'
 import { noteLine, printJson, printLine } from '../output.ts'

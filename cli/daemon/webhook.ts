@@ -2,7 +2,7 @@
  * Posts notifications about problems to `flotilla.notify_url`. Any part of that URL may be a secret, so errors quote none of it. Redirects
  * are not followed, because they could take the message and the login to another host.
  */
-import { type Notice, type NoticedProblem, type NoticeReceiver, NoticeRefusedError } from '../../src/notice.ts'
+import { type Notice, type NoticedProblem, type NoticeReceiver, NoticeRefusedError } from '../../src/api/notice.ts'
 import { alertNameOf, severities } from '../../src/problem-titles.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Secret } from '../../src/secret.ts'

@@ -1,6 +1,6 @@
 /** Prints the content of the folder of a stopped peer, as text or JSON. */
 import type { FolderContents } from '../../cluster/stopped-peer.ts'
-import type { Json } from '../../src/json/fields.ts'
+import type { Json } from '../../src/api/json/fields.ts'
 import { momentOf } from '../output.ts'
 
 export function contentsToJson({ clusterId, log, members, pins, stateHash, notes, skipped }: FolderContents): Json {

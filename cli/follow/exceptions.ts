@@ -1,5 +1,5 @@
 /** The options `--except` and `--allow`. */
-import { exceptedTarget, versionsOf } from '../../cluster/following/follower.ts'
+import { exceptedTarget, versionsOf } from '../../cluster/features/followers/volunteer/follower.ts'
 import { invalid } from '../../src/errors.ts'
 import { withoutLogin } from '../../src/secret.ts'
 import { isPath } from '../../src/text/codec.ts'

@@ -1,5 +1,5 @@
 /** The process of a follower: runs until it is stopped, or until nothing is followed any more. */
-import { startFollower } from '../../cluster/following/follower.ts'
+import { startFollower } from '../../cluster/features/followers/volunteer/follower.ts'
 import { messageOf } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { type Log, openLog } from '../../src/runtime/log.ts'

@@ -1,8 +1,8 @@
 /** `flotilla follow`: holds a share of the pins that others publish. It needs a Kubo, and no rights in the cluster that publishes. */
 
-import type { WantedFollow } from '../../cluster/following/follower.ts'
+import type { WantedFollow } from '../../cluster/features/followers/volunteer/follower.ts'
+import type { Link } from '../../src/api/followers.ts'
 import { invalid } from '../../src/errors.ts'
-import type { Link } from '../../src/publications.ts'
 import { withPositional } from '../arguments.ts'
 import { type Command, command } from '../command.ts'
 import { environment } from '../config/environment.ts'

@@ -1,6 +1,6 @@
 /** Separates the address of a follower's Kubo, which logs and errors repeat, from the secret for its `API.Authorizations`. */
 import { unescape as unescaped } from 'node:querystring'
-import type { FollowerSettings } from '../../cluster/following/follower.ts'
+import type { FollowerSettings } from '../../cluster/features/followers/volunteer/follower.ts'
 import { invalid } from '../../src/errors.ts'
 import { kuboAddress } from '../../src/text/address.ts'
 import { textIn, type Variables } from '../config/environment.ts'

@@ -1,7 +1,7 @@
 /** Resolves what a user types to a published list: its link, or a domain with a DNSLink to it. */
 import { resolveTxt } from 'node:dns/promises'
+import { type Link, linkAddressesMax, linkIn, publisherAddress } from '../../src/api/followers.ts'
 import { invalid, messageOf } from '../../src/errors.ts'
-import { type Link, linkAddressesMax, linkIn, publisherAddress } from '../../src/publications.ts'
 import { withoutLogin } from '../../src/secret.ts'
 
 /** The strings of each TXT record of a name. */

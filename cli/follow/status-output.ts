@@ -1,5 +1,5 @@
 /** The output of `follow ls`. */
-import type { ExceptionStatus, FollowStatus, NotHeldReason } from '../../cluster/following/follower.ts'
+import type { ExceptionStatus, FollowStatus, NotHeldReason } from '../../cluster/features/followers/volunteer/follower.ts'
 import { ago, counted, momentOf, noteLine, printLine, printLines, roughly, section, sizeOf } from '../output.ts'
 import type { FollowConfig, WrittenStatus } from './follow-file.ts'
 

@@ -1,6 +1,6 @@
 /** The copies of many pins, as their holders see them now. */
-import type { ClusterApi } from '../../src/api.ts'
-import { inParallel } from '../../src/content/takedown.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import { inParallel } from '../../src/client/takedown-steps.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, PeerStatus, Status } from '../../src/types.ts'
 

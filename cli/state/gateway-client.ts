@@ -1,6 +1,6 @@
 /** Requests to one HTTP gateway: its login, redirects, its rate limit, time limits, and when it is given up. */
 import { setTimeout } from 'node:timers/promises'
-import { emptyCid } from '../../src/content/blocks/cids.ts'
+import { emptyCid } from '../../src/blocks/cids.ts'
 import { ClusterError, invalid, messageOf, tryParse } from '../../src/errors.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 import { Agent } from '../../src/runtime/http-agent.ts'

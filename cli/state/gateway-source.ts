@@ -4,11 +4,11 @@
  *
  * @see https://specs.ipfs.tech/http-gateways/trustless-gateway/
  */
-import { readCar } from '../../src/content/blocks/car.ts'
-import { blockCid, partsOf, rawCodec } from '../../src/content/blocks/cids.ts'
-import { sectionBytesMax } from '../../src/content/blocks/sections.ts'
-import type { Block, BlockSource, MissingBlock, WantedBlock } from '../../src/content/blocks/types.ts'
-import { flawOf } from '../../src/content/blocks/verify.ts'
+import { readCar } from '../../src/blocks/car.ts'
+import { blockCid, partsOf, rawCodec } from '../../src/blocks/cids.ts'
+import { sectionBytesMax } from '../../src/blocks/sections.ts'
+import type { Block, BlockSource, MissingBlock, WantedBlock } from '../../src/blocks/types.ts'
+import { flawOf } from '../../src/blocks/verify.ts'
 import { isFault, messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Wakeup } from '../../src/runtime/worker.ts'

@@ -1,7 +1,7 @@
 /** Reads the pins of another cluster, of a Kubo or of a pinning service, as bytes for `pin-files.ts`. Changes nothing there. */
 
+import { streamErrorTrailer, trailerLineHeader } from '../../src/api/json/fault.ts'
 import { ClusterError, invalid, messageOf, tryParse } from '../../src/errors.ts'
-import { streamErrorTrailer, trailerLineHeader } from '../../src/json/fault.ts'
 import { withoutTrailerLine } from '../../src/pin-files/lines.ts'
 import { Agent } from '../../src/runtime/http-agent.ts'
 import { authorizationOf } from '../../src/secret.ts'

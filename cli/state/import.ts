@@ -3,8 +3,8 @@
  * stopped one.
  */
 
+import { importProgressJson } from '../../src/api/json/import.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
-import { importProgressJson } from '../../src/json/import.ts'
 import { withoutLogin } from '../../src/secret.ts'
 import type { ImportOptions, ImportProgress } from '../../src/types.ts'
 import { command } from '../command.ts'

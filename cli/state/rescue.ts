@@ -2,9 +2,10 @@
  * `flotilla state import --content-from`: imports pins together with their content, which this command fetches from HTTP gateways. No peer
  * learns their addresses.
  */
-import type { FlotillaClient } from '../../src/client.ts'
+
+import { missingBlockJson } from '../../src/api/json/blocks.ts'
+import type { FlotillaClient } from '../../src/client/node-client.ts'
 import { ClusterError } from '../../src/errors.ts'
-import { missingBlockJson } from '../../src/json/blocks.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import type { ImportOptions, Pin } from '../../src/types.ts'
 import { counted, Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine, sizeOf } from '../output.ts'

@@ -5,7 +5,7 @@
 
 import type { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import type { FlotillaClient } from '../../src/client.ts'
+import type { FlotillaClient } from '../../src/client/node-client.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { exportBytes } from '../../src/pin-files/lines.ts'
 import type { Pin, StateExport } from '../../src/types.ts'

@@ -5,7 +5,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { join, relative, resolve } from 'node:path'
-import { FlotillaClient } from '../../src/client.ts'
+import { FlotillaClient } from '../../src/client/node-client.ts'
 import { cannotStart, invalid, messageOf } from '../../src/errors.ts'
 import { aborted } from '../../src/runtime/lifetime.ts'
 import { Secret } from '../../src/secret.ts'

@@ -3,8 +3,8 @@
  * are not looked at: the proxies at both ends decide what may be called.
  */
 import type { Duplex } from 'node:stream'
-import type { ContentApi } from '../../src/content/api.ts'
-import type { FailoverApi } from '../../src/content/failover.ts'
+import type { ContentApi } from '../../src/api/gateway.ts'
+import type { FailoverApi } from '../../src/api/proxy-failover.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'

@@ -1,10 +1,10 @@
 /** Finds the CID to which a path leads. */
-import { type OwnName, resolutionOf } from '../../src/content/names.ts'
+import { type OwnName, resolutionOf } from '../../src/api/gateway-hosts.ts'
 import { isFault, refused } from '../../src/errors.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import type { Cid, IpfsPath } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import type { Names } from '../kubo/names.ts'
+import type { Names } from '../kubo/kubo-names.ts'
 
 /** Kubo searches the network for a missing folder without end, and abuse reports have many dead links. */
 const timeoutMs = 20_000

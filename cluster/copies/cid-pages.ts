@@ -2,7 +2,7 @@
 import { batches } from '../../src/runtime/batches.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
-import { namedMax } from '../health/names.ts'
+import { namedMax } from '../health/name-lists.ts'
 import type { Pinset } from '../state/pinset.ts'
 
 /** A page may be empty and still not be the last one. */

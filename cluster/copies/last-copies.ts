@@ -5,7 +5,7 @@
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import { namedMax } from '../health/names.ts'
+import { namedMax } from '../health/name-lists.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { pinOfRow } from '../state/trash.ts'

@@ -5,7 +5,7 @@
 import type { Clock } from '../../src/runtime/clock.ts'
 import { runWorker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import { namedMax } from '../health/names.ts'
+import { namedMax } from '../health/name-lists.ts'
 import type { Report } from '../health/report.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'

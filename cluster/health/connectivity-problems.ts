@@ -1,7 +1,7 @@
 /** Finds pairs of members that cannot reach each other. Each member reports which others it reaches only through a relay, or not at all. */
 import type { PeerHealth, PeerId, ProblemCode, Urgency } from '../../src/types.ts'
 import { settingsAtFault } from './kubo-problems.ts'
-import { namedPeersMax } from './names.ts'
+import { namedPeersMax } from './name-lists.ts'
 import { type DetectedProblem, detected, type ReportOf } from './problem.ts'
 
 /** A link that has been down for less than this may just be reconnecting. */

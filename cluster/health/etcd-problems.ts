@@ -1,6 +1,6 @@
 /** Finds etcd members that are unusable or too old. Each peer probes the endpoints in its own configuration and reports the results. */
 import type { PeerHealth, PeerId } from '../../src/types.ts'
-import { namesOf } from './names.ts'
+import { namesOf } from './name-lists.ts'
 import { type DetectedProblem, detected } from './problem.ts'
 import type { Report } from './report.ts'
 

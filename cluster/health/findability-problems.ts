@@ -1,6 +1,6 @@
 /** Detects what keeps readers outside the cluster from a Kubo's content. None of it affects the copies, or the cluster's own gateway. */
 import type { PeerHealth } from '../../src/types.ts'
-import { namedPeersMax } from './names.ts'
+import { namedPeersMax } from './name-lists.ts'
 import { type DetectedProblem, detected, ofPeer, type PeerCheck, type ReportOf } from './problem.ts'
 import type { Report } from './report.ts'
 

@@ -4,7 +4,7 @@ import { isLoopback } from '../../src/text/address.ts'
 import type { PeerHealth, PeerId } from '../../src/types.ts'
 import { isLoginRefusal } from '../kubo/kubo-faults.ts'
 import { reasons, type Unavailability } from './availability.ts'
-import { namedPeersMax, namesOf } from './names.ts'
+import { namedPeersMax, namesOf } from './name-lists.ts'
 import { type DetectedProblem, detected, ofPeer, type PeerCheck, type ReportOf } from './problem.ts'
 import { kuboStateOf, type Report } from './report.ts'
 

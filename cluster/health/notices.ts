@@ -3,8 +3,9 @@
  * of them sends. What is due is derived from the current episodes and from what has been sent, so an outage of the sender or the receiver
  * loses nothing; only problems that came and went meanwhile have to be queued.
  */
+
+import { type Notice, type NoticedProblem, type NoticeReceiver, NoticeRefusedError } from '../../src/api/notice.ts'
 import { messageOf } from '../../src/errors.ts'
-import { type Notice, type NoticedProblem, type NoticeReceiver, NoticeRefusedError } from '../../src/notice.ts'
 import { problemTitles } from '../../src/problem-titles.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'

@@ -1,10 +1,10 @@
 /** The state of the cluster for an administrator: every peer, the pins by status, and the problems. */
 import type { Overview, PeerHealth, PeerId, Problem, Role, Status, Transfer } from '../../src/types.ts'
 import type { ConsensusStatus } from '../consensus/consensus.ts'
-import { indexNotes } from './block-index.ts'
+import { indexNotes } from '../features/block-index/block-index-problems.ts'
+import { heldNotes, heldSpace } from '../features/trash/held-space.ts'
 import { etcdNotes } from './etcd-problems.ts'
 import { undialableNotes } from './findability-problems.ts'
-import { heldNotes, heldSpace } from './held-space.ts'
 import type { DetectedProblem } from './problem.ts'
 import { type Observed, problemsOf } from './problems.ts'
 import type { Report } from './report.ts'

@@ -4,7 +4,7 @@
  */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
-import { keeperKinds } from '../../src/content/deny.ts'
+import { keeperKinds } from '../../src/api/takedown.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import type { MemberState } from './availability.ts'
 import { sentRows } from './sent-notifications.ts'
@@ -130,7 +130,7 @@ const shape = z.object({
   recordsAgeMs: z.number().nullable().optional(),
   /** Its clock, in Unix milliseconds. */
   wallMs: z.number().optional(),
-  /** The features of the log that it knows (`features.ts`). */
+  /** The capabilities of the peer (`peers/capabilities.ts`). */
   features: z.array(z.string()).optional(),
   /** When it first saw that all members mark pins that are placed by hand (`upkeep/marks.ts`), in Unix milliseconds. */
   marksSince: z.number().optional(),

@@ -4,7 +4,7 @@
  *
  * @see https://prometheus.io/docs/alerting/latest/alerts_api/
  */
-import type { NoticedProblem } from '../../src/notice.ts'
+import type { NoticedProblem } from '../../src/api/notice.ts'
 
 const resendMs = 60_000
 const endedMs = 5 * 60_000

@@ -1,8 +1,8 @@
 /** The blocks that Kubo waits for, and how to hand it one of them. */
 import { z } from 'zod'
-import { partsOf } from '../../src/content/blocks/cids.ts'
-import type { Block } from '../../src/content/blocks/types.ts'
-import { hashNameOf } from '../../src/content/blocks/verify.ts'
+import { partsOf } from '../../src/blocks/cids.ts'
+import type { Block } from '../../src/blocks/types.ts'
+import { hashNameOf } from '../../src/blocks/verify.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import type { Transport } from './transport.ts'
 

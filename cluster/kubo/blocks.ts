@@ -1,8 +1,8 @@
 /** Single blocks in Kubo, the blocks below one, and signed IPNS records. */
 import { z } from 'zod'
-import { carHeader } from '../../src/content/blocks/car.ts'
-import { sectionHead } from '../../src/content/blocks/sections.ts'
-import { isEmptyBlock } from '../../src/content/blocks/verify.ts'
+import { carHeader } from '../../src/blocks/car.ts'
+import { sectionHead } from '../../src/blocks/sections.ts'
+import { isEmptyBlock } from '../../src/blocks/verify.ts'
 import { isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { cidBytes, tryCid } from '../../src/text/codec.ts'

@@ -1,7 +1,7 @@
 /** Finds, walks and removes the blocks in Kubo's own store, and reads MFS. Nothing here makes Kubo fetch a block. */
 
 import { z } from 'zod'
-import { isRaw } from '../../src/content/blocks/cids.ts'
+import { isRaw } from '../../src/blocks/cids.ts'
 import { isFault } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'

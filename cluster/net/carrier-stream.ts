@@ -4,8 +4,8 @@
  */
 import { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
-import { ChunkWriter, chunkBytes, type OnBytes, recycle } from '../../src/content/chunks.ts'
-import { PacedReader } from '../../src/content/paced-reader.ts'
+import { ChunkWriter, chunkBytes, type OnBytes, recycle } from '../../src/runtime/chunks.ts'
+import { PacedReader } from '../../src/runtime/paced-reader.ts'
 import type { PeerId } from '../../src/types.ts'
 import { unreachablePeer } from './link.ts'
 

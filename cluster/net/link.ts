@@ -1,8 +1,8 @@
 /** The frames between two peers: hellos, calls with one response each, messages without one, and pings. */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
+import { faultFromHeader, faultToHeader } from '../../src/api/json/fault.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
-import { faultFromHeader, faultToHeader } from '../../src/json/fault.ts'
 import type { PeerId } from '../../src/types.ts'
 import { lengthBytes } from './frames.ts'
 

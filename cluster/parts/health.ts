@@ -1,15 +1,15 @@
 /** Builds the health reports between peers, and what operators see of them: the overview, alerts and notifications. */
 import { statfs } from 'node:fs/promises'
-import type { NoticeReceiver } from '../../src/notice.ts'
+import type { NoticeReceiver } from '../../src/api/notice.ts'
 import type { Cid, PeerId, ProblemCode } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import { type CopyHolder, ShortageCounter } from '../copies/shortage.ts'
+import { backupStatus } from '../features/backup/backup-problems.ts'
+import { EmptiedNames } from '../features/names/emptied-names.ts'
+import { MassRemovals } from '../features/trash/mass-removals.ts'
 import { Agreement } from '../health/agreement.ts'
-import { backupStatus } from '../health/backup-problems.ts'
 import { DiskSpace } from '../health/disk-space.ts'
-import { EmptiedNames } from '../health/emptied-names.ts'
 import { Episodes, emitAlerts, type Membership } from '../health/episodes.ts'
-import { MassRemovals } from '../health/mass-removals.ts'
 import { Notices } from '../health/notices.ts'
 import { overview, problems } from '../health/overview.ts'
 import type { Observed } from '../health/problems.ts'
@@ -26,7 +26,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
   const { self, clock, log, settings, opened, network, pinset, monitor, emit } = core
   const { consensus, members, whyNot, isLeader } = core.agreed
   const { tracker, informer, missing } = core.ipfs
-  const { roster, absences, lag, duties, secrets, features, nowMs } = sources.peers
+  const { roster, absences, lag, duties, secrets, capabilities, nowMs } = sources.peers
   const { lost, view } = sources.copies
   const { upkeep, entrance, notify } = sources
   const status = () => consensus.status()
@@ -83,7 +83,7 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
   const massRemovals = new MassRemovals(
     {
       ...{ pinset, nowMs, folder: settings.dataFolder, clock, log },
-      isTrashOff: () => !features.has('trash') || status().limitation !== undefined,
+      isTrashOff: () => !capabilities.has('trash') || status().limitation !== undefined,
       onChange() {
         episodes.wakeup.wake()
         reporter.schedule()

@@ -1,20 +1,20 @@
 /** Builds the report that this peer sends to the others. Fields that do not apply are left out. */
 import type { ShortageCounter } from '../copies/shortage.ts'
+import type { BlockIndexParts } from '../features/block-index/block-index-feature.ts'
+import type { PublishingParts } from '../features/followers/followers-feature.ts'
+import type { NamesParts } from '../features/names/names-feature.ts'
+import type { TakedownParts } from '../features/takedown/takedown-feature.ts'
+import type { MassRemovals } from '../features/trash/mass-removals.ts'
 import type { DiskSpace } from '../health/disk-space.ts'
 import type { Episodes } from '../health/episodes.ts'
-import type { MassRemovals } from '../health/mass-removals.ts'
 import type { Notices } from '../health/notices.ts'
 import type { Report } from '../health/report.ts'
 import type { Neighbours } from '../kubo/neighbours.ts'
-import { features } from '../peers/features.ts'
-import type { BlockIndexParts } from './block-index.ts'
+import { capabilities } from '../peers/capabilities.ts'
 import type { CopiesParts } from './copies.ts'
 import type { Core } from './core.ts'
-import type { NamesParts } from './names.ts'
 import type { PeersParts } from './peers.ts'
 import type { UpkeepParts } from './pins.ts'
-import type { PublishingParts } from './publishing.ts'
-import type { TakedownParts } from './takedown.ts'
 
 /** The parts above {@link Core} that contribute to the report. */
 export interface ReportSources {
@@ -65,7 +65,7 @@ export function ownReport(
   return {
     ...roster.ownSummary,
     version,
-    features: [...features],
+    features: [...capabilities],
     ...(marks.since !== undefined && { marksSince: marks.since }),
     wallMs: clock.wallMs(),
     ...(invitesOnly && { invitesOnly }),

@@ -4,8 +4,8 @@ import { lastCopiesOf } from '../copies/last-copies.ts'
 import { Absences } from '../health/absences.ts'
 import { LagDetector } from '../health/lag.ts'
 import type { Neighbours } from '../kubo/neighbours.ts'
+import { Capabilities } from '../peers/capabilities.ts'
 import { MachineDuties } from '../peers/duties.ts'
-import { Features } from '../peers/features.ts'
 import { Invitations } from '../peers/invitations.ts'
 import { Peers } from '../peers/peer-info.ts'
 import { PeerRemoval } from '../peers/removal.ts'
@@ -44,7 +44,7 @@ export function buildPeers(core: Core, { neighbours, onLeft }: { neighbours: Nei
   const agreedTimeMs = () => roster.agreedTimeMs()
   /** The cluster time, or this peer's while that is unknown. In whole Unix milliseconds. */
   const nowMs = () => Math.round(agreedTimeMs() ?? clock.wallMs())
-  const features = new Features({
+  const capabilities = new Capabilities({
     self,
     members: () => consensus.members,
     reportOf: peer => monitor.of(peer)?.report,
@@ -61,12 +61,12 @@ export function buildPeers(core: Core, { neighbours, onLeft }: { neighbours: Nei
       names: () => pinset.names.rows.size > 0
     }
   })
-  const duties = new MachineDuties({ consensus, pinset, features, agreedTimeMs, emit, requireState })
+  const duties = new MachineDuties({ consensus, pinset, capabilities, agreedTimeMs, emit, requireState })
   const invitations = new Invitations({
     self,
     consensus,
     pinset,
-    features,
+    capabilities,
     nowMs,
     // One member that requires invitations is enough, whichever peer leads.
     isInvitationNeeded: () => settings.invitesOnly || members().some(peer => monitor.of(peer)?.report.invitesOnly),
@@ -112,7 +112,7 @@ export function buildPeers(core: Core, { neighbours, onLeft }: { neighbours: Nei
     nowMs,
     absences,
     lag,
-    features,
+    capabilities,
     duties,
     invitations,
     removal,

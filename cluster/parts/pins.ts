@@ -2,25 +2,25 @@
 import type { PinRequest } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import { OwnNames } from '../content/own-names.ts'
 import { withOwnNames } from '../content/resolve-path.ts'
 import { sizesAtHolders } from '../copies/holder-sizes.ts'
-import { nameOf } from '../health/names.ts'
-import { RemovalEvents } from '../health/removal-events.ts'
+import { BalanceCalls } from '../features/balance/balance-calls.ts'
+import { BalanceRecord } from '../features/balance/balance-record.ts'
+import { Balancer } from '../features/balance/balancer.ts'
+import { Marks } from '../features/balance/marks.ts'
+import { Quotas } from '../features/customers/quotas.ts'
+import { Usage } from '../features/customers/usage.ts'
+import { OwnNames } from '../features/names/own-names.ts'
+import { isListed, isServed } from '../features/names/version-requests.ts'
+import { Denials } from '../features/takedown/denials.ts'
+import { RemovalEvents } from '../features/trash/removal-events.ts'
+import { Removals } from '../features/trash/removals.ts'
+import { Trash, type TrashParts } from '../features/trash/trash.ts'
+import { nameOf } from '../health/name-lists.ts'
 import { BulkChanges } from '../pins/bulk-changes.ts'
-import { Denials } from '../pins/denials.ts'
 import { ExportImport } from '../pins/export-import.ts'
 import { Owners } from '../pins/owners.ts'
 import { Pins } from '../pins/pins.ts'
-import { Quotas } from '../pins/quotas.ts'
-import { Removals } from '../pins/removals.ts'
-import { Trash, type TrashParts } from '../pins/trash.ts'
-import { Usage } from '../pins/usage.ts'
-import { isListed, isServed } from '../pins/version-requests.ts'
-import { BalanceCalls } from '../upkeep/balance-calls.ts'
-import { BalanceRecord } from '../upkeep/balance-record.ts'
-import { Balancer } from '../upkeep/balancer.ts'
-import { Marks } from '../upkeep/marks.ts'
 import { Repinner } from '../upkeep/repinning.ts'
 import { expiryWorker, Upkeep } from '../upkeep/upkeep.ts'
 import type { CopiesParts } from './copies.ts'
@@ -35,7 +35,7 @@ const etcdRowsMax = 124
 export function buildPins({ self, clock, settings, store, network, tasks, pinset, agreed, ipfs, monitor, emit }: Core, peers: PeersParts) {
   const { consensus, requireState, isLeader } = agreed
   const { kubo, tracker, verifier } = ipfs
-  const { candidates, agreedTimeMs, nowMs, features } = peers
+  const { candidates, agreedTimeMs, nowMs, capabilities } = peers
   const owners = new Owners(() => pinset.tokens)
   const holders = { rpc: network, members: () => peers.roster.peers }
   const canMeasure = () =>
@@ -46,7 +46,7 @@ export function buildPins({ self, clock, settings, store, network, tasks, pinset
   // The longest delay of any member applies, so that it does not matter which peer takes a removal.
   const delayMs = () =>
     consensus.members.reduce((ms, { id }) => Math.max(ms, monitor.of(id)?.report.unpinDelayMs ?? 0), settings.unpinDelayMs ?? 0)
-  const removals = new Removals({ pinset, features, nowMs, delayMs })
+  const removals = new Removals({ pinset, capabilities, nowMs, delayMs })
   const denials = new Denials(pinset)
   const shared = {
     consensus,
@@ -77,12 +77,12 @@ export function buildPins({ self, clock, settings, store, network, tasks, pinset
       removalEvents,
       isServed: served,
       isListed: listed,
-      hasOlderPeer: () => features.isLacked('balance')
+      hasOlderPeer: () => capabilities.isLacked('balance')
     },
     settings.pins
   )
   const rowsMax = settings.etcd === null ? undefined : etcdRowsMax
-  const changes = new BulkChanges({ ...shared, pins, features, isLeader, quotas, rowsMax })
+  const changes = new BulkChanges({ ...shared, pins, capabilities, isLeader, quotas, rowsMax })
   const contentOf: TrashParts['contentOf'] = (restored, options) => ipfs.restored.of(restored, options)
   const defaults = { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
   return {
@@ -95,10 +95,10 @@ export function buildPins({ self, clock, settings, store, network, tasks, pinset
     changes,
     removalEvents,
     trash: new Trash(
-      { ...shared, pins, changes, owners, contentOf, features, isLeader, nowMs, emit },
+      { ...shared, pins, changes, owners, contentOf, capabilities, isLeader, nowMs, emit },
       { intervalMs: settings.expiryIntervalMs }
     ),
-    transfer: new ExportImport({ ...shared, canBatch: () => features.has('changes') }, defaults)
+    transfer: new ExportImport({ ...shared, canBatch: () => capabilities.has('changes') }, defaults)
   }
 }
 
@@ -107,13 +107,13 @@ export type UpkeepParts = ReturnType<typeof buildUpkeep>
 export function buildUpkeep(core: Core, { peers, pins, copies }: { peers: PeersParts; pins: Pins; copies: CopiesParts }) {
   const { self, clock, log, settings, store, network, monitor, pinset, agreed, ipfs, emit } = core
   const { consensus, requireState, isLeader } = agreed
-  const { candidates, roster, absences, features, nowMs } = peers
+  const { candidates, roster, absences, capabilities, nowMs } = peers
   const { view, repositories } = copies
   const shared = { pinset, pins, candidates, isLeader, emit, clock, log }
   const moving = { ...shared, view, nowMs, nameOf: (peer: PeerId) => nameOf(roster.peers, peer) }
-  const record = new BalanceRecord({ ...moving, consensus, features })
+  const record = new BalanceRecord({ ...moving, consensus, capabilities })
   const repinner = new Repinner({ ...moving, awayMs: peer => absences.of(peer), balanceBytes: () => record.bytesLeft }, settings.restoring)
-  const marks = new Marks({ store, features, isReady: () => consensus.isReady, nowMs, clock })
+  const marks = new Marks({ store, capabilities, isReady: () => consensus.isReady, nowMs, clock })
   const holders = { rpc: network, members: () => roster.peers }
   const sizes = ({ signal }: Abortable) => repositories.sizes({ sizeOnly: true, signal })
   const ownReport = () => ({ kuboDiskBytes: ipfs.informer.scarceDiskBytes ?? undefined, marksSince: marks.since })

@@ -1,18 +1,18 @@
 /** The scheduling state that operators set for a member: cordoned, drained, in maintenance, or none. It is agreed, and placement obeys it. */
-import type { Signed } from '../../src/api.ts'
+import type { Signed } from '../../src/api/cluster-api.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
 import type { MachineDuty, PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { EmitEvent } from '../health/events.ts'
-import { nameOf } from '../health/names.ts'
+import { nameOf } from '../health/name-lists.ts'
 import { decodeResult, encodeOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { Features } from './features.ts'
+import type { Capabilities } from './capabilities.ts'
 
 export interface MachineDutiesParts {
   readonly consensus: Pick<Consensus, 'propose' | 'members'>
   readonly pinset: Pick<Pinset, 'machines'>
-  readonly features: Pick<Features, 'require'>
+  readonly capabilities: Pick<Capabilities, 'require'>
   /** `null` while it is not known. */
   readonly agreedTimeMs: () => number | null
   readonly emit: EmitEvent
@@ -46,7 +46,7 @@ export class MachineDuties {
 
   /** @throws ClusterError `invalid`, `older_peers`, `no_leader` */
   async set(peer: PeerId, duty: MachineDuty, { forMs, author, signal }: { forMs?: number | undefined } & Signed = {}): Promise<void> {
-    const { consensus, pinset, features, agreedTimeMs, emit, requireState } = this.#parts
+    const { consensus, pinset, capabilities, agreedTimeMs, emit, requireState } = this.#parts
     requireState()
     if (!consensus.members.some(({ id }) => id === peer))
       throw invalid(`${peer} is not a member of this cluster: "flotilla peers ls" lists the members`)
@@ -60,7 +60,7 @@ export class MachineDuties {
         { code: 'no_leader', voters: 0, reached: 0 },
         'the time of the cluster is not known yet: try again in a few seconds'
       )
-    features.require('machines', 'a peer can be cordoned, drained or in maintenance')
+    capabilities.require('machines', 'a peer can be cordoned, drained or in maintenance')
     const until = duty === 'maintenance' ? Math.round((nowMs ?? 0) + (forMs ?? 0)) : null
     const change = { peer, machine: duty === 'full' ? null : { duty, until } }
     const { result } = await consensus.propose(encodeOperation({ type: 'machine', change }), { signal })

@@ -3,7 +3,7 @@
  * checks here whenever a peer wants to join. The log and the state contain only the hash of an invitation's token.
  */
 import { createHash, randomBytes } from 'node:crypto'
-import type { InviteOptions } from '../../src/api.ts'
+import type { InviteOptions } from '../../src/api/cluster-api.ts'
 import { cannotStart, invalid, refused } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Secret } from '../../src/secret.ts'
@@ -14,13 +14,13 @@ import type { Admissions } from '../consensus/members/changes.ts'
 import { type AdmissionChange, type AgreedInvitation, type Denial, removalNote } from '../state/admission.ts'
 import { decodeResult, encodeOperation, type PinOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { Features } from './features.ts'
+import type { Capabilities } from './capabilities.ts'
 
 export interface InvitationsParts {
   readonly self: PeerId
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier' | 'members'>
   readonly pinset: Pick<Pinset, 'admission'>
-  readonly features: Pick<Features, 'require'>
+  readonly capabilities: Pick<Capabilities, 'require'>
   /** The time that the cluster agrees on, in whole Unix milliseconds. */
   readonly nowMs: () => number
   /** Whether a peer needs an invitation in addition to the secret. */
@@ -44,11 +44,11 @@ export class Invitations implements Admissions {
 
   /** @throws ClusterError `older_peers`, `refused` if too many are open, `invalid`, `no_leader`, `not_ready` */
   async invite({ forMs = dayMs, peer, signal }: InviteOptions & Abortable = {}): Promise<MadeInvitation> {
-    const { self, consensus, features, nowMs, requireState } = this.#parts
+    const { self, consensus, capabilities, nowMs, requireState } = this.#parts
     requireState()
     if (!(forMs >= 1_000 && forMs <= validityMsMax)) throw invalid('an invitation is valid for at least a second and at most a year')
     if (peer !== undefined && consensus.members.some(({ id }) => id === peer)) throw refused(`peer ${peer} is a member already`)
-    features.require('invitations', 'a peer can be invited for itself')
+    capabilities.require('invitations', 'a peer can be invited for itself')
     const token = randomBytes(tokenBytes)
     const at = nowMs()
     const invitation = { hash: hashOf(token), at, expireAt: at + Math.round(forMs), by: self, peer: peer ?? null }

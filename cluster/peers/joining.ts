@@ -1,8 +1,8 @@
 /** How a peer with an empty folder starts: it founds a cluster, or joins one through any reachable member. */
 
 import { createHash, randomBytes } from 'node:crypto'
+import type { Invitation } from '../../src/api/json/invitation-line.ts'
 import { cannotStart, isFault, messageOf } from '../../src/errors.ts'
-import type { Invitation } from '../../src/json/invitation-line.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'

@@ -7,7 +7,7 @@
  * leader repairs that pin (`upkeep.ts`).
  */
 
-import type { Signed } from '../../src/api.ts'
+import type { Signed } from '../../src/api/cluster-api.ts'
 import { refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -15,7 +15,7 @@ import type { PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { LastCopies, LastCopiesOptions } from '../copies/last-copies.ts'
 import type { EmitEvent } from '../health/events.ts'
-import { nameOf, namesOf } from '../health/names.ts'
+import { nameOf, namesOf } from '../health/name-lists.ts'
 import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
 import type { Pins } from '../pins/pins.ts'
 

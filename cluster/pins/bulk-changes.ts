@@ -6,25 +6,25 @@
  * Changes that the earlier call has applied are not repeated.
  */
 import { createHash } from 'node:crypto'
-import type { OfOwner, Scoped, Signed } from '../../src/api.ts'
+import type { OfOwner, Scoped, Signed } from '../../src/api/cluster-api.ts'
 import { ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import type { ChangeOutcome, Cid, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
+import { hasQuota } from '../features/customers/quotas.ts'
+import type { CapabilityGates } from '../features/trash/removals.ts'
 import { type CallPart, callChangesMax, hashBytes, isDone } from '../state/calls.ts'
 import { encodeOperation, type PinOperation, type SingleChange, type SingleOutcome, usesTrash } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Quota } from '../state/tokens.ts'
 import { attemptsFor, type Pins, type PinsParts, type Prepared } from './pins.ts'
-import { hasQuota } from './quotas.ts'
-import type { FeatureGates } from './removals.ts'
 
 export interface BulkChangesParts extends Pick<PinsParts, 'agreedTimeMs' | 'clock' | 'requireState' | 'quotas'> {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   readonly pinset: Pick<Pinset, 'call' | 'callsBefore'>
   readonly pins: Pick<Pins, 'prepare' | 'agree'>
-  readonly features: FeatureGates
+  readonly capabilities: CapabilityGates
   readonly isLeader: () => boolean
   /** Rows that one entry may write. Default: no limit. */
   readonly rowsMax?: number | undefined
@@ -84,7 +84,7 @@ export class BulkChanges {
     changes: AsyncIterable<WishedChange>,
     { key, author, scope, owner, signal }: { readonly key?: string | undefined } & OfOwner & Signed = {}
   ): AsyncIterable<ChangeOutcome> {
-    const { pins, consensus, features, requireState } = this.#parts
+    const { pins, consensus, capabilities, requireState } = this.#parts
     requireState()
     let caughtUp: Promise<void> | undefined
     // As in `Pins.unpin`: this peer may lag. One barrier covers all that was acknowledged before the call.
@@ -105,7 +105,7 @@ export class BulkChanges {
       for await (const { outcome } of this.run(itemsOf(changes), { scope, signal })) yield outcome
       return
     }
-    features.require('changes', 'an idempotency key can be used')
+    capabilities.require('changes', 'an idempotency key can be used')
     const all: WishedChange[] = []
     for await (const change of changes) {
       if (all.push(change) > callChangesMax) throw invalid(`with an idempotency key, a call has at most ${callChangesMax} changes`)
@@ -167,7 +167,7 @@ export class BulkChanges {
   }
 
   async #agree<Item extends BulkItem>(group: readonly Numbered<Item>[], context: Context): Promise<readonly BulkOutcome<Item>[]> {
-    const { pinset, features, rowsMax = Number.POSITIVE_INFINITY } = this.#parts
+    const { pinset, capabilities, rowsMax = Number.POSITIVE_INFINITY } = this.#parts
     const { call, scope, signal } = context
     const outcomes = new Map<number, ChangeOutcome>()
     const end = ({ item: { cid, isRemoval }, number }: Numbered, outcome: Pick<ChangeOutcome, 'isDone'> & Partial<ChangeOutcome>) =>
@@ -181,7 +181,7 @@ export class BulkChanges {
       else end(one, { isDone: false, fault: error.fault.code, error: messageOf(error) })
     }
     // COMPAT(0.2.0): members of 0.2.0 check a quota for one change only.
-    const changesMax = scope !== undefined && hasQuota(scope) && !features.has('trash') ? 1 : entryMax
+    const changesMax = scope !== undefined && hasQuota(scope) && !capabilities.has('trash') ? 1 : entryMax
     let open: readonly Numbered[] = group
     for (let attempt = 1; open.length > 0; attempt++) {
       const before = call && (await pinset.call(call.id))
@@ -247,7 +247,10 @@ export class BulkChanges {
     const operations = quota && given.length === 1 && first?.type === 'pin' ? [{ ...first, quota }] : given
     return agreeSeveral(
       { type: 'several', operations, call, ...(quota && operations === given && { quota }) },
-      { canBatch: call !== null || this.#parts.features.has('changes'), agree: operation => this.#proposeWithRetry(operation, { signal }) }
+      {
+        canBatch: call !== null || this.#parts.capabilities.has('changes'),
+        agree: operation => this.#proposeWithRetry(operation, { signal })
+      }
     )
   }
 

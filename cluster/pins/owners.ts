@@ -1,9 +1,9 @@
 /** Says who owns a request: the token under whose prefix its name is. */
-import type { OfOwner } from '../../src/api.ts'
+import type { OfOwner } from '../../src/api/cluster-api.ts'
+import type { TokenScope } from '../../src/api/customers.ts'
+import type { OwnedRequest } from '../../src/api/trash.ts'
 import { refused } from '../../src/errors.ts'
 import { type PinRequest, requestId, requestsOf } from '../../src/pin-requests.ts'
-import type { TokenScope } from '../../src/tokens.ts'
-import type { OwnedRequest } from '../../src/trash.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import type { OwnerView } from '../state/pin-match.ts'
 import type { Tokens } from '../state/tokens.ts'

@@ -2,7 +2,7 @@
  * Changes pins and their requests, for all ports: reads the pin, has `request-edits.ts` decide, chooses the holders, and has the change
  * agreed in one step. It changes only the pinset; the trackers then change Kubo.
  */
-import type { AgreedPin, OfOwner, PinCall, Scoped, Signed, UnpinCall } from '../../src/api.ts'
+import type { AgreedPin, OfOwner, PinCall, Scoped, Signed, UnpinCall } from '../../src/api/cluster-api.ts'
 import { ClusterError, invalid, isFault, refused } from '../../src/errors.ts'
 import {
   hasRequests,
@@ -21,18 +21,19 @@ import { isPath } from '../../src/text/codec.ts'
 import type { Author, Cid, IpfsPath, PeerId, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { CopyVerifier } from '../copies/verify.ts'
-import type { RemovalEvents } from '../health/removal-events.ts'
+import type { Addition, Quotas } from '../features/customers/quotas.ts'
+import type { NameWrite } from '../features/names/name-table.ts'
+import { sparing } from '../features/names/version-requests.ts'
+import type { Denials } from '../features/takedown/denials.ts'
+import { reaches } from '../features/takedown/deny-table.ts'
+import type { RemovalEvents } from '../features/trash/removal-events.ts'
+import type { RemovalCause, Removals } from '../features/trash/removals.ts'
 import { allocate, asPresent, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
-import { reaches } from '../state/deny-rules.ts'
-import type { NameWrite } from '../state/names.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { authorOfRemoval, type Removal, type TrashRow } from '../state/trash.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
-import type { Denials } from './denials.ts'
 import { placed } from './holders.ts'
-import type { Addition, Quotas } from './quotas.ts'
-import type { RemovalCause, Removals } from './removals.ts'
 import {
   asSeen,
   capped,
@@ -51,7 +52,6 @@ import {
   shareOf,
   unpinned
 } from './request-edits.ts'
-import { sparing } from './version-requests.ts'
 
 export interface PinsParts {
   readonly self: PeerId

@@ -6,7 +6,8 @@
  * pinning the CID again replaces, and any number of requests at the pinning service. For callers without a prefix it is the base request.
  */
 import { randomBytes } from 'node:crypto'
-import type { PinCall, UnpinCall } from '../../src/api.ts'
+import type { PinCall, UnpinCall } from '../../src/api/cluster-api.ts'
+import { type TokenScope, underPrefix } from '../../src/api/customers.ts'
 import { ClusterError, invalid, refused } from '../../src/errors.ts'
 import {
   isStaged,
@@ -22,7 +23,6 @@ import {
   withRequests
 } from '../../src/pin-requests.ts'
 import { lastMs } from '../../src/text/time.ts'
-import { type TokenScope, underPrefix } from '../../src/tokens.ts'
 import type { Cid, Pin, PinMode } from '../../src/types.ts'
 import { type Factors, factorsOf } from '../placement/replication.ts'
 

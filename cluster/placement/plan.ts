@@ -4,7 +4,7 @@
  */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, PlannedPeer } from '../../src/types.ts'
-import { namedMax } from '../health/names.ts'
+import { namedMax } from '../health/name-lists.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { type Candidate, relocate } from './allocator.ts'
 

@@ -2,7 +2,7 @@
  * Reads the name, type and depth of a pin directly from the CBOR of its record, ten times faster than decoding it. It depends on the layout
  * of `record.ts`; for anything unexpected, the caller falls back to decoding.
  */
-import type { PinOutline } from '../../src/pin-page.ts'
+import type { PinOutline } from '../../src/api/pin-page.ts'
 
 const nothing = new Uint8Array()
 /** Positions in the tuple of `record.ts`. */

@@ -4,7 +4,7 @@
  * with.
  */
 
-import { outlineOf, PageWriter, PinCursor, type PinPage, pageBytes } from '../../src/pin-page.ts'
+import { outlineOf, PageWriter, PinCursor, type PinPage, pageBytes } from '../../src/api/pin-page.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { PinChange } from './draft.ts'
 import { prefixRange } from './keys.ts'

@@ -4,9 +4,9 @@
  * indexes find held rows by CID and by the end of the hold. A third one says which denied block a CID is known to contain.
  */
 import { decode, encode } from 'cborg'
+import { type RemovalReason, removalReasons } from '../../src/api/trash.ts'
 import { tryParse } from '../../src/errors.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
-import { type RemovalReason, removalReasons } from '../../src/trash.ts'
 import { type Author, type Cid, type Pin, ports } from '../../src/types.ts'
 import { key, numberKey, numberOf, prefixRange } from './keys.ts'
 import { decodePin } from './record.ts'

@@ -2,7 +2,7 @@
  * The origins of the other members' dashboards. They may call this peer too, so that a dashboard can fail over when its own peer is lost.
  * An origin stays known while its member is unreachable.
  */
-import type { ClusterApi } from '../../src/api.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { isLoopback } from '../../src/text/address.ts'
 import { serviceAddressOf } from '../../src/text/service-address.ts'
 

@@ -1,8 +1,8 @@
 /** A response of Kubo. If its source fails in the middle of the body, another one continues at the same byte. */
 import type { IncomingHttpHeaders } from 'node:http'
 import { Readable, type Writable } from 'node:stream'
-import { recycle } from '../../src/content/chunks.ts'
-import { PacedReader } from '../../src/content/paced-reader.ts'
+import { recycle } from '../../src/runtime/chunks.ts'
+import { PacedReader } from '../../src/runtime/paced-reader.ts'
 import type { Source, SourceKind } from './kubo-gateways.ts'
 import type { KuboRequest, KuboResponse } from './kubo-proxy.ts'
 import { type Resumption, resumptionOf } from './resumption.ts'

@@ -4,7 +4,7 @@
  * @see https://caddyserver.com/docs/automatic-https#on-demand-tls
  */
 import type { FastifyReply } from 'fastify'
-import type { ContentApi } from '../../src/content/api.ts'
+import type { ContentApi } from '../../src/api/gateway.ts'
 import { invalid } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { begin } from '../http/reply.ts'

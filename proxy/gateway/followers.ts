@@ -3,9 +3,9 @@
  * only public data, and a report changes no pin.
  */
 import type { FastifyInstance } from 'fastify'
-import type { ClusterApi } from '../../src/api.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import { followersPath } from '../../src/api/followers.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
-import { followersPath } from '../../src/publications.ts'
 import { addPath, type Handler, withRawBodies } from '../http/paths.ts'
 import { begin, textErrors } from '../http/reply.ts'
 

@@ -4,8 +4,8 @@
  */
 import { type IncomingHttpHeaders, validateHeaderName, validateHeaderValue } from 'node:http'
 import { type Duplex, Readable } from 'node:stream'
-import { ChunkWriter, type OnBytes } from '../../src/content/chunks.ts'
 import { invalid } from '../../src/errors.ts'
+import { ChunkWriter, type OnBytes } from '../../src/runtime/chunks.ts'
 import { unlessAborted } from '../../src/runtime/lifetime.ts'
 import { type ResponseHead, ResponseParser } from '../kubo/http/response-parser.ts'
 import type { KuboRequest, KuboResponse } from './kubo-proxy.ts'

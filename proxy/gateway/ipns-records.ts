@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto'
 import { buffer } from 'node:stream/consumers'
 import type { FastifyReply } from 'fastify'
-import type { ContentApi } from '../../src/content/api.ts'
+import type { ContentApi } from '../../src/api/gateway.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { begin } from '../http/reply.ts'
 import type { Name } from './roots.ts'

@@ -1,7 +1,7 @@
 /** The gateways of Kubo that can answer a request, with their connections and health. Health checks run only while there are requests. */
 import { Agent, type AgentOptions } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
-import type { ContentApi } from '../../src/content/api.ts'
+import type { ContentApi } from '../../src/api/gateway.ts'
 import { connectToGateway, findGateway, probeMs, probePath } from '../../src/kubo/gateway.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto'
 import { isIP } from 'node:net'
 import { base58btc } from 'multiformats/bases/base58'
-import type { Holder } from '../../src/content/api.ts'
+import type { Holder } from '../../src/api/gateway.ts'
 import { localNetworks } from '../../src/text/networks.ts'
 
 export interface PeerRecord {

@@ -1,8 +1,8 @@
 /** Answers a request for a target: asks a holder's Kubo for it, and makes the client's response of the answer. */
 import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyReply } from 'fastify'
-import type { ContentApi } from '../../src/content/api.ts'
-import type { NameValue } from '../../src/content/names.ts'
+import type { ContentApi } from '../../src/api/gateway.ts'
+import type { NameValue } from '../../src/api/gateway-hosts.ts'
 import { emptyCid } from '../../src/kubo/gateway.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Recent } from '../../src/runtime/recent.ts'

@@ -6,7 +6,7 @@
  */
 import type { IncomingMessage } from 'node:http'
 import type { FastifyReply } from 'fastify'
-import type { ContentApi } from '../../src/content/api.ts'
+import type { ContentApi } from '../../src/api/gateway.ts'
 import { tryCid, tryPeerId } from '../../src/text/codec.ts'
 import type { PeerId } from '../../src/types.ts'
 import { begin, refuse, textErrors } from '../http/reply.ts'

@@ -1,7 +1,7 @@
 /** The read-only gateway: `/ipfs` and `/ipns` for browsers. It has its own port, and so its own origin, because untrusted pages run on it. */
 import type { FastifyReply } from 'fastify'
-import type { ClusterApi } from '../../src/api.ts'
-import type { ContentApi } from '../../src/content/api.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import type { ContentApi } from '../../src/api/gateway.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import type { PeerId } from '../../src/types.ts'
 import { type ApiServerParts, type ApiServerSettings, openApiServer } from '../http/api-server.ts'

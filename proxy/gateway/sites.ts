@@ -1,6 +1,6 @@
 /** Decides whether a root is served, and by whom. No Kubo has been asked for content before, so a refused request fetches nothing. */
-import type { ContentApi } from '../../src/content/api.ts'
-import type { Resolution } from '../../src/content/names.ts'
+import type { ContentApi } from '../../src/api/gateway.ts'
+import type { Resolution } from '../../src/api/gateway-hosts.ts'
 import { emptyCid } from '../../src/kubo/gateway.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../src/types.ts'

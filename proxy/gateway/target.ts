@@ -5,8 +5,8 @@
  * @see https://specs.ipfs.tech/http-gateways/
  */
 import type { IncomingMessage } from 'node:http'
-import type { ContentApi } from '../../src/content/api.ts'
-import type { GatewayConfig, GatewayHost, Resolution } from '../../src/content/names.ts'
+import type { ContentApi } from '../../src/api/gateway.ts'
+import type { GatewayConfig, GatewayHost, Resolution } from '../../src/api/gateway-hosts.ts'
 import { invalid } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { type Format, formatOf } from './format.ts'

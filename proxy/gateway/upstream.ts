@@ -1,5 +1,5 @@
 /** Asks the holders of some content in turn, and the configured gateways if none of them answers. */
-import type { ContentApi } from '../../src/content/api.ts'
+import type { ContentApi } from '../../src/api/gateway.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { gatewayAdvice } from '../../src/kubo/gateway.ts'
 import type { PeerId } from '../../src/types.ts'

@@ -5,8 +5,8 @@
  */
 import { hash } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
-import type { ContentApi } from '../../src/content/api.ts'
-import type { OwnName, SiteVersion } from '../../src/content/names.ts'
+import type { ContentApi } from '../../src/api/gateway.ts'
+import type { OwnName, SiteVersion } from '../../src/api/gateway-hosts.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { prefixOf } from './client-urls.ts'
 import { Refusal } from './refusal.ts'

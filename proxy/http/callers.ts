@@ -1,8 +1,8 @@
 /** Identifies the caller of an HTTP request: the owner of a token, a user with a password, or anonymous if the server needs neither. */
 import type { IncomingMessage } from 'node:http'
-import type { Access, Caller, ClusterApi } from '../../src/api.ts'
+import type { Access, Caller, ClusterApi } from '../../src/api/cluster-api.ts'
+import { tokenIn } from '../../src/api/customers.ts'
 import { ClusterError } from '../../src/errors.ts'
-import { tokenIn } from '../../src/tokens.ts'
 import type { Port } from '../../src/types.ts'
 import type { Authentication, Unauthorized } from './auth.ts'
 

@@ -3,7 +3,7 @@
  * and browsers send simple requests without a preflight. So requests that a page may not make are also refused.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { faultHeader, indexHeader, ownPageHeader, recordsAgeHeader, trailerLineHeader } from '../../src/json/fault.ts'
+import { faultHeader, indexHeader, ownPageHeader, recordsAgeHeader, trailerLineHeader } from '../../src/api/json/fault.ts'
 
 export interface CorsSettings {
   /**

@@ -7,7 +7,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import { isIP } from 'node:net'
-import { ownPageHeader } from '../../src/json/fault.ts'
+import { ownPageHeader } from '../../src/api/json/fault.ts'
 import { localNetworks } from '../../src/text/networks.ts'
 
 /** Names that nobody can register: of this machine, of containers and of local networks. */

@@ -1,7 +1,6 @@
 /** The responses of a port: a JSON document, a stream of lines, or an error. */
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import type { FastifyReply } from 'fastify'
-import { ClusterError, type Fault, messageOf } from '../../src/errors.ts'
 import {
   errorToJson,
   faultHeader,
@@ -11,9 +10,10 @@ import {
   toHeaderText,
   trailerLine,
   trailerLineHeader
-} from '../../src/json/fault.ts'
-import type { Json } from '../../src/json/fields.ts'
-import { first as firstOf, type Query } from '../../src/json/options.ts'
+} from '../../src/api/json/fault.ts'
+import type { Json } from '../../src/api/json/fields.ts'
+import { first as firstOf, type Query } from '../../src/api/json/options.ts'
+import { ClusterError, type Fault, messageOf } from '../../src/errors.ts'
 import { endWithUnreadBody, resetLater } from './closing.ts'
 import { statusOf } from './faults.ts'
 import { waitForDrain } from './reader.ts'

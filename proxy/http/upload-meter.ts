@@ -2,7 +2,7 @@
  * Charges a multipart upload to the limit of a token as it passes. It counts what Kubo will store: the content of the files and a link to
  * each, but not the framing of the form, so that a file which just fits is accepted. It keeps no content.
  */
-import type { UploadLimit } from '../../src/api.ts'
+import type { UploadLimit } from '../../src/api/cluster-api.ts'
 import { type ClusterError, tryParse } from '../../src/errors.ts'
 
 export interface MeteredUpload {

@@ -7,9 +7,9 @@
  */
 
 import { Counter, Gauge, Registry } from 'prom-client'
-import type { ClusterApi } from '../../src/api.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import type { Publication } from '../../src/api/followers.ts'
 import { severities } from '../../src/problem-titles.ts'
-import type { Publication } from '../../src/publications.ts'
 import { type Overview, problemCodes, type Shortage } from '../../src/types.ts'
 import { GatewayMetrics } from './gateway.ts'
 

@@ -1,7 +1,7 @@
 /** Reads what clients send: a pin as JSON, and a filter as a query. Each error is one sentence that names the field. */
 
+import type { Query } from '../../src/api/json/options.ts'
 import { invalid, messageOf, tryParse } from '../../src/errors.ts'
-import type { Query } from '../../src/json/options.ts'
 import type { PinRequest } from '../../src/pin-requests.ts'
 import { parseCid, parseMultiaddr } from '../../src/text/codec.ts'
 import { type Moment, parseMoment } from '../../src/text/moment.ts'

@@ -1,5 +1,5 @@
 /** One page of the requests that match a filter, newest first. The cost of a call is bounded, however many requests there are. */
-import type { ClusterApi, Reader } from '../../src/api.ts'
+import type { ClusterApi, Reader } from '../../src/api/cluster-api.ts'
 import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
 import { isServiceRequestOf, type Requested, requestsOf } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'

@@ -1,12 +1,12 @@
 /** The routes of the pinning service. Each one reads the request, makes one call and writes the response. */
 
 import type { FastifyInstance, FastifyReply } from 'fastify'
-import type { ClusterApi } from '../../src/api.ts'
-import type { Json } from '../../src/json/fields.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import { underPrefix } from '../../src/api/customers.ts'
+import type { Json } from '../../src/api/json/fields.ts'
 import type { Requested } from '../../src/pin-requests.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
 import { formatMoment } from '../../src/text/moment.ts'
-import { underPrefix } from '../../src/tokens.ts'
 import type { PinStatus } from '../../src/types.ts'
 import type { Callers } from '../http/callers.ts'
 import { addPath, type Handler, type Method } from '../http/paths.ts'

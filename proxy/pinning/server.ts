@@ -1,5 +1,5 @@
 /** The pinning service API, port 9097, for `ipfs pin remote` and other clients. */
-import type { ClusterApi } from '../../src/api.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { type ApiServerParts, type ApiServerSettings, openApiServer } from '../http/api-server.ts'
 import type { OpenServer } from '../http/server.ts'
 import { pinningErrors } from './errors.ts'

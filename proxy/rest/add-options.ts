@@ -1,11 +1,11 @@
 /** Options of `POST /add`: the command for Kubo, and the options of the pin. Names and defaults are those of ipfs-cluster. */
 
 import { z } from 'zod'
-import type { PinCall } from '../../src/api.ts'
-import { stagingKey } from '../../src/content/versioned-names.ts'
+import type { PinCall } from '../../src/api/cluster-api.ts'
+import { addedFileJson } from '../../src/api/json/add.ts'
+import type { Query } from '../../src/api/json/options.ts'
+import { stagingKey } from '../../src/api/names.ts'
 import { invalid } from '../../src/errors.ts'
-import { addedFileJson } from '../../src/json/add.ts'
-import type { Query } from '../../src/json/options.ts'
 import { parseBoolean } from '../../src/text/codec.ts'
 import type { PinOptions } from '../../src/types.ts'
 import { lazy, type OutputOf } from './lazy-schema.ts'

@@ -1,8 +1,8 @@
 /** `POST /add`: pins the files, folders and CAR archives of a multipart form, with the requests and responses of ipfs-cluster. */
 import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyReply } from 'fastify'
+import type { Json } from '../../src/api/json/fields.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
-import type { Json } from '../../src/json/fields.ts'
 import type { Callers } from '../http/callers.ts'
 import { addPath, withRawBodies } from '../http/paths.ts'
 import { asksForList, sendJson, sendLines } from '../http/reply.ts'

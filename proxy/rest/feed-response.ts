@@ -5,10 +5,10 @@
 
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import type { Reader } from '../../src/api.ts'
+import type { Reader } from '../../src/api/cluster-api.ts'
+import type { Change, FeedPage } from '../../src/api/feed.ts'
+import { changeToJson, cursorLineJson, endLineJson } from '../../src/api/json/feed.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
-import type { Change, FeedPage } from '../../src/feed.ts'
-import { changeToJson, cursorLineJson, endLineJson } from '../../src/json/feed.ts'
 import { resetConnection } from '../http/closing.ts'
 import { begin } from '../http/reply.ts'
 

@@ -1,6 +1,6 @@
 /** The result of a garbage collection as one JSON document, for clients of ipfs-cluster. `POST /ipfs/garbage` sends the same as a stream. */
-import type { ClusterApi } from '../../src/api.ts'
-import type { Json } from '../../src/json/fields.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import type { Json } from '../../src/api/json/fields.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 
 type Key = { readonly key: string | null; readonly error?: string }

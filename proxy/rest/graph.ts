@@ -1,8 +1,8 @@
 /** The connections between peers and between their Kubos, for `GET /health/graph` of ipfs-cluster. */
 
-import type { ClusterApi } from '../../src/api.ts'
-import type { Json } from '../../src/json/fields.ts'
-import { graphJson } from '../../src/json/monitoring.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import type { Json } from '../../src/api/json/fields.ts'
+import { graphJson } from '../../src/api/json/monitoring.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerInfo } from '../../src/types.ts'
 

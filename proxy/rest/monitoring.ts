@@ -3,9 +3,9 @@
  * arrive in one report, so an unreachable peer causes one alert, for its metric `ping`.
  */
 
-import type { ClusterApi } from '../../src/api.ts'
-import type { Json } from '../../src/json/fields.ts'
-import { alertJson, type Metric, metricJson } from '../../src/json/monitoring.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import type { Json } from '../../src/api/json/fields.ts'
+import { alertJson, type Metric, metricJson } from '../../src/api/json/monitoring.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerHealth, PeerId, PeerInfo } from '../../src/types.ts'
 

@@ -2,7 +2,7 @@
  * `POST /peers`, by which clients of ipfs-cluster add a running peer. Here peers join by themselves, with an invitation or the secret, so
  * this route only returns the peer if it is a member.
  */
-import type { ClusterApi } from '../../src/api.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { ClusterError, invalid, tryParse } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { parsePeerId } from '../../src/text/codec.ts'

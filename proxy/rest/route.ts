@@ -1,9 +1,9 @@
 /** A route of the REST API as data: its description, and the handler. `routes.ts` lists all of them. */
 import type { FastifyReply } from 'fastify'
 import type { z } from 'zod'
-import type { Caller, ClusterApi } from '../../src/api.ts'
-import type { Described, Json } from '../../src/json/fields.ts'
-import type { CallerRights, Right } from '../../src/tokens.ts'
+import type { Caller, ClusterApi } from '../../src/api/cluster-api.ts'
+import type { CallerRights, Right } from '../../src/api/customers.ts'
+import type { Described, Json } from '../../src/api/json/fields.ts'
 import type { Method, RouteCall } from '../http/paths.ts'
 
 export interface RestCall<Query extends z.ZodObject = z.ZodObject> extends RouteCall {

@@ -1,10 +1,10 @@
 /** All routes of the REST API except `POST /add`. Each parses its options and makes one call. Decisions belong behind `ClusterApi`. */
 
 import type { FastifyInstance } from 'fastify'
-import type { Caller, ClusterApi } from '../../src/api.ts'
+import type { Caller, ClusterApi } from '../../src/api/cluster-api.ts'
+import { allows, type Right } from '../../src/api/customers.ts'
+import type { Json } from '../../src/api/json/fields.ts'
 import { ClusterError } from '../../src/errors.ts'
-import type { Json } from '../../src/json/fields.ts'
-import { allows, type Right } from '../../src/tokens.ts'
 import type { Callers } from '../http/callers.ts'
 import { addPath, type Handler, withRawBodies } from '../http/paths.ts'
 import { sendEmpty, sendJson } from '../http/reply.ts'

@@ -1,5 +1,5 @@
 /** The REST API of ipfs-cluster, port 9094, in front of `ClusterApi`. */
-import type { ClusterApi } from '../../src/api.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { MemberPages } from '../dashboard/member-pages.ts'
 import { addDashboard, isPageFile, pagePaths } from '../dashboard/routes.ts'

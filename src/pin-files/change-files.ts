@@ -1,6 +1,7 @@
 /** Reads changes of pins from a body or a file, in the encodings and layouts in which pins are read. */
+
+import { changeOfDocument, changeOfLine, unreadableChange } from '../api/json/changes.ts'
 import { invalid } from '../errors.ts'
-import { changeOfDocument, changeOfLine, unreadableChange } from '../json/changes.ts'
 import type { WishedChange } from '../types.ts'
 import { JsonDocuments } from './json-documents.ts'
 import { lineBytesMax } from './lines.ts'

@@ -1,7 +1,8 @@
 /** Lines of a byte stream, and pins as such lines, which is the format of exports. */
+
+import { type Trailers, trailersOfLine } from '../api/json/fault.ts'
+import { exportedPinToJson } from '../api/json/pins.ts'
 import { invalid } from '../errors.ts'
-import { type Trailers, trailersOfLine } from '../json/fault.ts'
-import { exportedPinToJson } from '../json/pins.ts'
 import { withAuthor } from '../pin-requests.ts'
 import { utf8Bytes } from '../text/bytes.ts'
 import type { Pin } from '../types.ts'

@@ -3,11 +3,12 @@
  * with a column of CIDs. Input that is unclear is refused with its line number, and nothing is skipped silently. Uses constant memory and
  * linear time.
  */
+
+import { fromHeaderText, streamErrorTrailer } from '../api/json/fault.ts'
+import { type Json, objectOf } from '../api/json/fields.ts'
+import { pinFields, pinFromJson, pinTypes } from '../api/json/pins.ts'
+import { textField, texts } from '../api/json/values.ts'
 import { ClusterError, invalid, messageOf } from '../errors.ts'
-import { fromHeaderText, streamErrorTrailer } from '../json/fault.ts'
-import { type Json, objectOf } from '../json/fields.ts'
-import { pinFields, pinFromJson, pinTypes } from '../json/pins.ts'
-import { textField, texts } from '../json/values.ts'
 import { tryCid } from '../text/codec.ts'
 import { typedCid, typedTarget } from '../text/typed-cid.ts'
 import type { Cid, IpfsPath, Pin } from '../types.ts'

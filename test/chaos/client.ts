@@ -1,7 +1,7 @@
 /** A REST client of one peer. Each call has one of three outcomes: done, refused or unknown. */
 import { Readable } from 'node:stream'
 import { Agent } from 'undici'
-import { faultFromHeader, faultHeader } from '../../src/json/fault.ts'
+import { faultFromHeader, faultHeader } from '../../src/api/json/fault.ts'
 import { exportLine } from '../../src/pin-files/lines.ts'
 import type { Cid } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'

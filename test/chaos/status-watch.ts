@@ -3,7 +3,7 @@
  * before and after the peers are asked; an answer counts as wrong only if it contradicts both snapshots, and nothing was done to the Kubo in between.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { FlotillaClient } from '../../src/client.ts'
+import { FlotillaClient } from '../../src/client/node-client.ts'
 import { messageOf } from '../../src/errors.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
 import type { Cid, PinStatus } from '../../src/types.ts'

@@ -9,8 +9,8 @@ import { parseHours, parseSpace } from '../../cli/follow/follow.ts'
 import { changeFollowConfig, readFollowConfig } from '../../cli/follow/follow-file.ts'
 import { kuboLogin } from '../../cli/follow/kubo-login.ts'
 import { resolveLink } from '../../cli/follow/link.ts'
-import { isWithin } from '../../cluster/following/follow.ts'
-import { linkText } from '../../src/publications.ts'
+import { isWithin } from '../../cluster/features/followers/volunteer/follow.ts'
+import { linkText } from '../../src/api/followers.ts'
 
 const ipns = `k51${'q'.repeat(59)}`
 

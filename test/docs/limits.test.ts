@@ -4,19 +4,19 @@ import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { configKeys } from '../../cli/config/config.ts'
-import { blocksPerSecondMax } from '../../cluster/content/indexer.ts'
-import { indexWaitMs, lookupsMax } from '../../cluster/content/locator.ts'
-import { missesPerSecondMax } from '../../cluster/content/lookup-queues.ts'
+import { blocksPerSecondMax } from '../../cluster/features/block-index/indexer.ts'
+import { indexWaitMs, lookupsMax } from '../../cluster/features/block-index/locator.ts'
+import { missesPerSecondMax } from '../../cluster/features/block-index/lookup-queues.ts'
+import { leakMs, unpinnedQuotasMax } from '../../cluster/features/customers/upload-limits.ts'
+import { heldRowsMax } from '../../cluster/features/trash/removals.ts'
+import { trashKeepMs, trashRowsMax } from '../../cluster/features/trash/trash.ts'
 import { carrierStreamsMax } from '../../cluster/net/carrier.ts'
 import { listLimits } from '../../cluster/pins/list-limits.ts'
-import { heldRowsMax } from '../../cluster/pins/removals.ts'
 import { ownerBytesMax, pinBytesMax } from '../../cluster/pins/request-edits.ts'
-import { trashKeepMs, trashRowsMax } from '../../cluster/pins/trash.ts'
-import { leakMs, unpinnedQuotasMax } from '../../cluster/pins/upload-limits.ts'
 import { listLimits as pageLimits } from '../../proxy/pinning/listing.ts'
 import { readAheadLimits } from '../../proxy/rest/read-ahead.ts'
-import { denyReasonMax, denyRulesMax } from '../../src/content/deny.ts'
-import { domainsMax, keepMax, labelMax, namesMax, ownerNamesMax, versionTextMax } from '../../src/content/versioned-names.ts'
+import { domainsMax, keepMax, labelMax, namesMax, ownerNamesMax, versionTextMax } from '../../src/api/names.ts'
+import { denyReasonMax, denyRulesMax } from '../../src/api/takedown.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 const page = readFileSync(join(root, 'docs/reference/limits.md'), 'utf8')
@@ -71,7 +71,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['its recent uploads', `${unpinnedQuotasMax} quotas, of which one is forgotten in ${seconds(leakMs)}`],
   [
     'pins of customers',
-    `${(constantOf('cluster/pins/usage.ts', 'idle') * 1_000) / constantOf('cluster/pins/usage.ts', 'roundMs')} a second`
+    `${(constantOf('cluster/features/customers/usage.ts', 'idle') * 1_000) / constantOf('cluster/features/customers/usage.ts', 'roundMs')} a second`
   ],
   ['line of an import', mib(constantOf('src/pin-files/lines.ts', 'lineBytesMax'))],
   [

@@ -1,7 +1,7 @@
 /** The feed of changes on real daemons: readers go on through another peer, and nothing is missed. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FlotillaClient } from '../../src/client.ts'
+import { FlotillaClient } from '../../src/client/node-client.ts'
 import type { Pin } from '../../src/types.ts'
 import { findChromium, TestPage } from '../support/chromium.ts'
 import { inline } from '../support/cids.ts'

@@ -1,10 +1,10 @@
 /** What published lists need of a real Kubo: blocks, signed names, and that a list is pinned without the content that it lists. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { blockBytesMax, encodeRoot, encodeShard, linkOf } from '../../cluster/features/followers/format/list-format.ts'
+import { readRecord, signedRecord } from '../../cluster/features/ipns/ipns-record.ts'
+import { SigningKey } from '../../cluster/features/ipns/keys.ts'
 import { Kubo } from '../../cluster/kubo/kubo.ts'
-import { readRecord, signedRecord } from '../../cluster/published/ipns-record.ts'
-import { SigningKey } from '../../cluster/published/keys.ts'
-import { blockBytesMax, encodeRoot, encodeShard, linkOf } from '../../cluster/published/list-format.ts'
 import { testCid } from '../support/cids.ts'
 import { TestKubo } from '../support/kubo.ts'
 

@@ -1,8 +1,8 @@
 /** Published pinsets on real Kubos: the list, its name, and that other peers go on. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { readRecord } from '../../cluster/published/ipns-record.ts'
-import { linkIn } from '../../src/publications.ts'
+import { readRecord } from '../../cluster/features/ipns/ipns-record.ts'
+import { linkIn } from '../../src/api/followers.ts'
 import { runner } from '../support/command.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { until } from '../support/until.ts'

@@ -1,7 +1,7 @@
 /** `pin rm` and `trash` against real daemons: with real Kubos, and against the last release, which has no trash. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { FlotillaClient } from '../../src/client.ts'
+import { FlotillaClient } from '../../src/client/node-client.ts'
 import type { Cid } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
 import { CommandHost } from '../support/command-host.ts'

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { after, before, describe, test } from 'node:test'
-import { FlotillaClient } from '../../src/client.ts'
+import { FlotillaClient } from '../../src/client/node-client.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Cid, WishedChange } from '../../src/types.ts'
 import { start } from '../support/command.ts'

@@ -1,9 +1,9 @@
 /** The operations of a sequence. Each draws its arguments, and says what it does to the cluster and what to the reference model. */
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
-import type { SavedPage } from '../../src/content/saved-state.ts'
-import type { Name } from '../../src/content/versioned-names.ts'
-import type { RestoreOptions, TrashFilter } from '../../src/trash.ts'
+import type { SavedPage } from '../../src/api/backup.ts'
+import type { Name } from '../../src/api/names.ts'
+import type { RestoreOptions, TrashFilter } from '../../src/api/trash.ts'
 import type { Pin, WishedChange } from '../../src/types.ts'
 import type { Random } from '../sim/random.ts'
 import { peerNumbers } from './cluster.ts'

@@ -1,8 +1,9 @@
 /** What a party can see: how each view is read from the cluster, and what the reference model says it shows. */
-import { readRecord } from '../../cluster/published/ipns-record.ts'
-import { decodeRoot, decodeShard } from '../../cluster/published/list-format.ts'
+
+import { decodeRoot, decodeShard } from '../../cluster/features/followers/format/list-format.ts'
+import { readRecord } from '../../cluster/features/ipns/ipns-record.ts'
+import type { TokenAllowance } from '../../src/api/customers.ts'
 import { ignoreNotPinned } from '../../src/errors.ts'
-import type { TokenAllowance } from '../../src/tokens.ts'
 import type { Pin } from '../../src/types.ts'
 import { hourMs, peerNumbers } from './cluster.ts'
 import { cidOf, fileOf } from './node.ts'

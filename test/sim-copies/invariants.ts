@@ -5,7 +5,7 @@
  * before it took effect. What other peers have removed in that time is no excuse: two peers must not both rely on each other's copy.
  */
 import type { PinChange } from '../../cluster/state/draft.ts'
-import type { RestoreOutcome } from '../../src/trash.ts'
+import type { RestoreOutcome } from '../../src/api/trash.ts'
 import type { Cid, PeerId, Pin, PinMode, PinStatus } from '../../src/types.ts'
 import { type Block, blocksByCid, blocksOf, contents } from './content.ts'
 import type { Call, Kubo, KuboPin } from './kubo.ts'

@@ -1,9 +1,9 @@
 /** The commands of Kubo's RPC API that a peer uses, with Kubo's answers and error messages. */
 import { hash } from 'node:crypto'
-import { carHeader, readCar } from '../../src/content/blocks/car.ts'
-import { blockCidOf, rawCodec, withCodec } from '../../src/content/blocks/cids.ts'
-import { linksOf } from '../../src/content/blocks/links.ts'
-import { sectionHead } from '../../src/content/blocks/sections.ts'
+import { carHeader, readCar } from '../../src/blocks/car.ts'
+import { blockCidOf, rawCodec, withCodec } from '../../src/blocks/cids.ts'
+import { linksOf } from '../../src/blocks/links.ts'
+import { sectionHead } from '../../src/blocks/sections.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 import { streamOf } from '../support/stream.ts'
 import { type Block, blocksByCid, blocksByKey, blocksOf, keyOf } from './content.ts'

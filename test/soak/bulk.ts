@@ -3,7 +3,7 @@
  * which the customers alone would take hours to do: until then they grow like a leak.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { FlotillaClient } from '../../src/client.ts'
+import { FlotillaClient } from '../../src/client/node-client.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Cid, PinOptions } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
@@ -11,7 +11,7 @@ import { streamOf } from '../support/stream.ts'
 import type { Cluster } from './cluster.ts'
 import { type Run, waitFor } from './run.ts'
 
-/** More than the largest of these bounds (`cluster/feed/pin-log.ts`). */
+/** More than the largest of these bounds (`cluster/features/feed/pin-log.ts`). */
 export const bulkPinsMax = 21_000
 const batchMax = 500
 /** For the Kubos to work through all of them, with the faults. */

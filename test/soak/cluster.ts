@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { FlotillaClient } from '../../src/client.ts'
+import { FlotillaClient } from '../../src/client/node-client.ts'
 import { bin } from '../support/command.ts'
 import { type CommandOptions, flotilla, Kubo, Service, type Variables } from './programs.ts'
 import { offsets, type Proxies } from './proxies.ts'

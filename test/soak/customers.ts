@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CID } from 'multiformats/cid'
 import { identity } from 'multiformats/hashes/identity'
-import { FlotillaClient } from '../../src/client.ts'
+import { FlotillaClient } from '../../src/client/node-client.ts'
 import { isFault } from '../../src/errors.ts'
 import { cidOf, parseCid, parseMultiaddr } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'

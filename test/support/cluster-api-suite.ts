@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import type { AgreedPin, ClusterApi } from '../../src/api.ts'
+import type { AgreedPin, ClusterApi } from '../../src/api/cluster-api.ts'
+import { PinCursor } from '../../src/api/pin-page.ts'
 import { isFault } from '../../src/errors.ts'
-import { PinCursor } from '../../src/pin-page.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, IpfsPath, Pin, SecretStatus } from '../../src/types.ts'
 import { collect, streamOf } from './stream.ts'

@@ -102,7 +102,7 @@ export class TestPeers implements AsyncDisposable {
         }
       },
       pinset,
-      features: { require: () => {} },
+      capabilities: { require: () => {} },
       nowMs: () => this.nowMs,
       isInvitationNeeded: () => this.invitesOnly,
       requireState: () => {}

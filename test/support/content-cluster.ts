@@ -2,10 +2,11 @@
  * As much of a cluster as a backup and a restore use, with the habits of Kubo that matter to them: it pins only what is whole, a pin that
  * waits is not woken by written blocks, and a collection takes whatever has no pin.
  */
-import type { ClusterApi } from '../../src/api.ts'
-import { blockCid } from '../../src/content/blocks/cids.ts'
-import { linksOf } from '../../src/content/blocks/links.ts'
-import { emptied, type SavedState, savedPages, stateUnder } from '../../src/content/saved-state.ts'
+
+import { emptied, type SavedState, savedPages, stateUnder } from '../../src/api/backup.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import { blockCid } from '../../src/blocks/cids.ts'
+import { linksOf } from '../../src/blocks/links.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Overview, PeerId, PeerStatus, Pin, PinStatus, Status } from '../../src/types.ts'

@@ -1,10 +1,10 @@
 /** DAGs in memory, with a source and a sink for them. */
 import { hash } from 'node:crypto'
 import { encode } from 'cborg'
-import { cborLink } from '../../src/content/blocks/car.ts'
-import { blockCidOf, rawCodec, withCodec } from '../../src/content/blocks/cids.ts'
-import { linksOf } from '../../src/content/blocks/links.ts'
-import type { Block, BlockSink, BlockSource, FoundBlock, WantedBlock } from '../../src/content/blocks/types.ts'
+import { cborLink } from '../../src/blocks/car.ts'
+import { blockCidOf, rawCodec, withCodec } from '../../src/blocks/cids.ts'
+import { linksOf } from '../../src/blocks/links.ts'
+import type { Block, BlockSink, BlockSource, FoundBlock, WantedBlock } from '../../src/blocks/types.ts'
 import type { Cid } from '../../src/types.ts'
 
 export function blockOf(bytes: Uint8Array, codec = rawCodec): Block {

@@ -86,7 +86,7 @@ export class EtcdPeers implements AsyncDisposable {
         }
       },
       pinset,
-      features: { require: () => {} },
+      capabilities: { require: () => {} },
       nowMs: () => Date.now(),
       isInvitationNeeded: () => this.invitesOnly,
       requireState: () => {}

@@ -1,8 +1,9 @@
 /** The lists of pins and copies of a cluster, kept up to date by its feed alone, as a program or a page would do it. */
-import type { FlotillaClient } from '../../src/client.ts'
+
+import type { Change, FeedOptions } from '../../src/api/feed.ts'
+import type { FlotillaClient } from '../../src/client/node-client.ts'
+import type { FeedNews } from '../../src/client/resuming-feed.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
-import type { Change, FeedOptions } from '../../src/feed.ts'
-import type { FeedNews } from '../../src/http/resuming-feed.ts'
 import { Limit } from '../../src/runtime/lifetime.ts'
 import type { Cid, Pin, Status } from '../../src/types.ts'
 

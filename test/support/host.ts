@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
-import { FlotillaClient } from '../../src/client.ts'
+import { FlotillaClient } from '../../src/client/node-client.ts'
 import { bin, type Outcome } from './command.ts'
 import { DaemonProcess } from './daemon-process.ts'
 

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { changesFromVariables } from '../../cli/config/parse.ts'
 import { initFolder } from '../../cli/folder/peer-folder.ts'
-import { FlotillaClient } from '../../src/client.ts'
+import { FlotillaClient } from '../../src/client/node-client.ts'
 import { bin } from './command.ts'
 import { DaemonProcess } from './daemon-process.ts'
 

@@ -10,7 +10,7 @@ import {
   type SaveStateOptions,
   savedPages,
   stateUnder
-} from '../../src/content/saved-state.ts'
+} from '../../src/api/backup.ts'
 import type { BackupReport } from '../../src/types.ts'
 
 export class MemoryBackups {

@@ -1,7 +1,7 @@
 /** The blocks in the Kubos of a `MemoryCluster`. */
-import { blockCid } from '../../src/content/blocks/cids.ts'
-import { examine } from '../../src/content/blocks/links.ts'
-import type { Block, FoundBlock, MissingBlock, WantedBlock } from '../../src/content/blocks/types.ts'
+import { blockCid } from '../../src/blocks/cids.ts'
+import { examine } from '../../src/blocks/links.ts'
+import type { Block, FoundBlock, MissingBlock, WantedBlock } from '../../src/blocks/types.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 
 export class MemoryBlocks {

@@ -3,10 +3,11 @@
  * Their Kubos pin at once, or when the test calls `release`.
  */
 
-import { requireDeniable } from '../../cluster/content/deny/refusals.ts'
+import { requireDeniable } from '../../cluster/features/takedown/refusals.ts'
 import { asSeen, hasExpired, merged, notPinned, pinned, rolledBack, shareOf, unpinned } from '../../cluster/pins/request-edits.ts'
 import { criteriaOf } from '../../cluster/state/listing.ts'
 import { selected, withMatched } from '../../cluster/state/pin-match.ts'
+import type { RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from '../../src/api/backup.ts'
 import type {
   Access,
   AgreedPin,
@@ -26,13 +27,23 @@ import type {
   StatusesOptions,
   UnpinCall,
   Which
-} from '../../src/api.ts'
-import type { Block, FoundBlock, KuboOfPeer, MissingBlock, ReadBlocksOptions, WantedBlock } from '../../src/content/blocks/types.ts'
-import type { DenyPreview, DenyRule, ListedDenyRule } from '../../src/content/deny.ts'
-import type { RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from '../../src/content/saved-state.ts'
+} from '../../src/api/cluster-api.ts'
+import type { ListedToken, MadeToken, RemovedToken, TokenOptions } from '../../src/api/customers.ts'
+import type { FeedOptions, FeedPage } from '../../src/api/feed.ts'
+import { type CopiesOutside, linkText, type Publication, type PublishOptions, requirePublicationName } from '../../src/api/followers.ts'
+import { type PinPage, pagesOf } from '../../src/api/pin-page.ts'
+import type { DenyPreview, DenyRule, ListedDenyRule } from '../../src/api/takedown.ts'
+import type {
+  ContentState,
+  OwnedRequest,
+  RestoreOptions,
+  RestoreOutcome,
+  TrashedRequest,
+  TrashFilter,
+  TrashQuery
+} from '../../src/api/trash.ts'
+import type { Block, FoundBlock, KuboOfPeer, MissingBlock, ReadBlocksOptions, WantedBlock } from '../../src/blocks/types.ts'
 import { ClusterError, tryParse } from '../../src/errors.ts'
-import type { FeedOptions, FeedPage } from '../../src/feed.ts'
-import { type PinPage, pagesOf } from '../../src/pin-page.ts'
 import {
   isServiceRequestOf,
   isStaged,
@@ -43,21 +54,10 @@ import {
   requestsOf,
   withRequests
 } from '../../src/pin-requests.ts'
-import { type CopiesOutside, linkText, type Publication, type PublishOptions, requirePublicationName } from '../../src/publications.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Secret } from '../../src/secret.ts'
 import { cidBytes, isPath, parseTarget } from '../../src/text/codec.ts'
 import { type Moment, momentOf } from '../../src/text/moment.ts'
-import type { ListedToken, MadeToken, RemovedToken, TokenOptions } from '../../src/tokens.ts'
-import type {
-  ContentState,
-  OwnedRequest,
-  RestoreOptions,
-  RestoreOutcome,
-  TrashedRequest,
-  TrashFilter,
-  TrashQuery
-} from '../../src/trash.ts'
 import type {
   ActivitySlot,
   BackupReport,

@@ -1,7 +1,7 @@
 /** A `ContentApi` for a gateway without a peer. Roots come from a `MemoryCluster`, and this peer's Kubo holds everything. */
 import type { Duplex } from 'node:stream'
-import type { ContentApi, Holder, Location } from '../../src/content/api.ts'
-import { defaultGatewayConfig, type GatewayConfig, type OwnName, type Resolution, resolutionOf } from '../../src/content/names.ts'
+import type { ContentApi, Holder, Location } from '../../src/api/gateway.ts'
+import { defaultGatewayConfig, type GatewayConfig, type OwnName, type Resolution, resolutionOf } from '../../src/api/gateway-hosts.ts'
 import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
 import { versionsOf } from '../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../src/types.ts'

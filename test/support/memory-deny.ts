@@ -1,7 +1,7 @@
 /** The deny rules of the cluster in memory. A test says which pins contain a CID, and what each peer reports. */
-import { requireDeniable, requireReason } from '../../cluster/content/deny/refusals.ts'
+import { requireDeniable, requireReason } from '../../cluster/features/takedown/refusals.ts'
 import { keyText } from '../../cluster/state/keys.ts'
-import { type DenyRule, denyStateOf, type ListedDenyRule, type PeerDenyState, takenDown } from '../../src/content/deny.ts'
+import { type DenyRule, denyStateOf, type ListedDenyRule, type PeerDenyState, takenDown } from '../../src/api/takedown.ts'
 import { refused } from '../../src/errors.ts'
 import { multihashOf } from '../../src/text/codec.ts'
 import type { Author, Cid, PeerId } from '../../src/types.ts'

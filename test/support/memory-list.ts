@@ -1,6 +1,6 @@
 /** A published list whose blocks are in memory. */
-import { encodeRoot, encodeShard, hashOfCid, type ListedPin, linkOf, shardOf } from '../../cluster/published/list-format.ts'
-import { PinList } from '../../cluster/published/pin-list.ts'
+import { encodeRoot, encodeShard, hashOfCid, type ListedPin, linkOf, shardOf } from '../../cluster/features/followers/format/list-format.ts'
+import { PinList } from '../../cluster/features/followers/format/pin-list.ts'
 import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'

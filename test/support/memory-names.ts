@@ -1,9 +1,10 @@
 /** The names of `MemoryCluster`: the real calls and the real table, over pins in memory. */
+
+import { NameDraft, NameTable } from '../../cluster/features/names/name-table.ts'
+import { Names, type NamesParts } from '../../cluster/features/names/names.ts'
+import { isServed, sparing } from '../../cluster/features/names/version-requests.ts'
 import type { Edit } from '../../cluster/pins/request-edits.ts'
-import { isServed, sparing } from '../../cluster/pins/version-requests.ts'
-import { Names, type NamesParts } from '../../cluster/publishing/names/names.ts'
-import { NameDraft, NameTable } from '../../cluster/state/names.ts'
-import type { ClusterApi } from '../../src/api.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { requestsOf } from '../../src/pin-requests.ts'
 import type { Author, Cid, Pin } from '../../src/types.ts'
 import type { MemoryDenyRules } from './memory-deny.ts'

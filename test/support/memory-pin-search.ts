@@ -1,6 +1,7 @@
 /** `findPins` over a few pins in memory. The cursor is the number of pins before the page. */
-import { cidPatternOf } from '../../cluster/copies/pin-table.ts'
-import { compare } from '../../cluster/state/pin-finder.ts'
+
+import { compare } from '../../cluster/features/search/pin-finder.ts'
+import { cidPatternOf } from '../../cluster/features/search/pin-table.ts'
 import { type OwnerView, selected, withMatched } from '../../cluster/state/pin-match.ts'
 import { indexKeyOf } from '../../cluster/state/pin-rows.ts'
 import { matchesCid } from '../../src/text/cid-pattern.ts'

@@ -1,13 +1,13 @@
 /** The tokens of a cluster in memory, with the real rules for their holders. */
 import type { ConsensusStatus } from '../../cluster/consensus/consensus.ts'
-import { Callers } from '../../cluster/peers/callers.ts'
-import { removeCustomer } from '../../cluster/peers/customer-removal.ts'
-import { Tokens } from '../../cluster/peers/tokens.ts'
+import { Callers } from '../../cluster/features/customers/callers.ts'
+import { removeCustomer } from '../../cluster/features/customers/customer-removal.ts'
+import { Quotas, type QuotasParts } from '../../cluster/features/customers/quotas.ts'
+import { Tokens } from '../../cluster/features/customers/tokens.ts'
 import { Owners } from '../../cluster/pins/owners.ts'
-import { Quotas, type QuotasParts } from '../../cluster/pins/quotas.ts'
 import { decodeOperation, encodeResult } from '../../cluster/state/operations.ts'
 import { changedTokens, noTokens } from '../../cluster/state/tokens.ts'
-import type { Access, ClusterApi } from '../../src/api.ts'
+import type { Access, ClusterApi } from '../../src/api/cluster-api.ts'
 import { requestsOf } from '../../src/pin-requests.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import type { Cid, PeerId, Pin, Shortage } from '../../src/types.ts'
@@ -38,7 +38,7 @@ export class MemoryTokens {
       self: 'self' as PeerId,
       consensus: { propose, readBarrier: async () => {}, members: [], status: () => ({ applied: this.#index }) as ConsensusStatus },
       pinset: this.#pinset,
-      features: { require: () => {} },
+      capabilities: { require: () => {} },
       quotas: { use: prefix => this.quotas.use(prefix) },
       rpc: { self: 'self' as PeerId, call: () => assertUnused(), handle: () => {} },
       clock: systemClock,

@@ -1,8 +1,8 @@
 /** The trash of the cluster in memory: a list, in which nothing is held or purged by time. */
 import type { Owners } from '../../cluster/pins/owners.ts'
-import type { OfOwner } from '../../src/api.ts'
+import type { OfOwner } from '../../src/api/cluster-api.ts'
+import type { TrashedRequest, TrashQuery } from '../../src/api/trash.ts'
 import { type PinRequest, requestId } from '../../src/pin-requests.ts'
-import type { TrashedRequest, TrashQuery } from '../../src/trash.ts'
 import type { Author, Pin } from '../../src/types.ts'
 
 export interface MemoryEntry {

@@ -3,7 +3,7 @@
  * Afterwards every block of every agreed pin must be on its holders.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { FlotillaClient } from '../../src/client.ts'
+import { FlotillaClient } from '../../src/client/node-client.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Random } from '../sim/random.ts'

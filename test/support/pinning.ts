@@ -1,7 +1,7 @@
 /** A pinning service on a free port in front of any cluster, with a JSON client. */
 import type { ApiServerSettings } from '../../proxy/http/api-server.ts'
 import { openPinningServer } from '../../proxy/pinning/server.ts'
-import type { ClusterApi } from '../../src/api.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 import { accessOf, restSettings } from './rest.ts'

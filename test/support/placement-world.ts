@@ -7,6 +7,9 @@
 import { serveLocalCopies } from '../../cluster/copies/local-copies.ts'
 import { CopyVerifier } from '../../cluster/copies/verify.ts'
 import { CopiesView } from '../../cluster/copies/view.ts'
+import { BalanceCalls } from '../../cluster/features/balance/balance-calls.ts'
+import { BalanceRecord } from '../../cluster/features/balance/balance-record.ts'
+import { Balancer } from '../../cluster/features/balance/balancer.ts'
 import { Absences } from '../../cluster/health/absences.ts'
 import { Monitor } from '../../cluster/health/monitor.ts'
 import type { Report } from '../../cluster/health/report.ts'
@@ -22,9 +25,6 @@ import { Spaces } from '../../cluster/state/spaces.ts'
 import { DesiredPins } from '../../cluster/tracker/desired.ts'
 import { Records } from '../../cluster/tracker/records.ts'
 import { KuboTracker } from '../../cluster/tracker/tracker.ts'
-import { BalanceCalls } from '../../cluster/upkeep/balance-calls.ts'
-import { BalanceRecord } from '../../cluster/upkeep/balance-record.ts'
-import { Balancer } from '../../cluster/upkeep/balancer.ts'
 import { Repinner, type RepinnerSettings } from '../../cluster/upkeep/repinning.ts'
 import { Upkeep } from '../../cluster/upkeep/upkeep.ts'
 import { ClusterError } from '../../src/errors.ts'
@@ -237,7 +237,7 @@ export class PlacementWorld implements Disposable {
       emit: () => {},
       consensus,
       pinset,
-      features: { require: () => {} },
+      capabilities: { require: () => {} },
       agreedTimeMs: () => clock.wallMs(),
       requireState: () => {}
     })
@@ -309,7 +309,7 @@ export class PlacementWorld implements Disposable {
     const shared = { emit: () => {}, nameOf: (peer: PeerId) => peer, awayMs: (peer: PeerId) => absences.of(peer) }
     const upkeep = new Upkeep({ pinset, pins, candidates, isLeader, clock, log, ...shared })
     const repinner = new Repinner({ pinset, pins, view, candidates, isLeader, clock, log, ...shared }, this.#settings)
-    const record = new BalanceRecord({ consensus, pinset, features: { require: () => {} }, ...shared })
+    const record = new BalanceRecord({ consensus, pinset, capabilities: { require: () => {} }, ...shared })
     const balancing = { record, pinset, view, candidates, clock, nowMs: () => Math.round(clock.wallMs()), ...shared }
     const measure = async (some: readonly Pin[]) => some.map(() => this.measuredBytes)
     const all = this.members

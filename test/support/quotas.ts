@@ -1,6 +1,6 @@
 /** Real quotas over a pinset, in a cluster whose Kubos have everything. */
-import { Quotas, type QuotasParts } from '../../cluster/pins/quotas.ts'
-import { Usage, type UsageParts } from '../../cluster/pins/usage.ts'
+import { Quotas, type QuotasParts } from '../../cluster/features/customers/quotas.ts'
+import { Usage, type UsageParts } from '../../cluster/features/customers/usage.ts'
 import { systemClock as clock } from '../../src/runtime/clock.ts'
 import { MemoryDisk } from './memory-store.ts'
 

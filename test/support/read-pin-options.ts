@@ -1,7 +1,7 @@
 /** Parses the query of a pin as the routes of the REST API do. */
 import { pinOptions, pinOptionsOf } from '../../proxy/rest/options/pin-options.ts'
 import { readOptions } from '../../proxy/rest/options/read-options.ts'
-import type { Query } from '../../src/json/options.ts'
+import type { Query } from '../../src/api/json/options.ts'
 import type { PinOptions } from '../../src/types.ts'
 
 /** @throws ClusterError `invalid` */

@@ -1,4 +1,4 @@
-import type { FlotillaClient } from '../../src/client.ts'
+import type { FlotillaClient } from '../../src/client/node-client.ts'
 import { until } from './until.ts'
 
 /** Waits until these peers know that all members have their copies. A holder that is killed sooner loses its newest pins to others at once. */

@@ -4,7 +4,7 @@ import { Writable } from 'node:stream'
 import { defaultCors } from '../../proxy/http/cors.ts'
 import type { OpenServer } from '../../proxy/http/server.ts'
 import { openRestServer, type RestParts, type RestSettings } from '../../proxy/rest/server.ts'
-import type { Access, ClusterApi } from '../../src/api.ts'
+import type { Access, ClusterApi } from '../../src/api/cluster-api.ts'
 import { type LogLevel, openLog } from '../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 

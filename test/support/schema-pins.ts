@@ -1,9 +1,9 @@
 /** Pins as JSON with a value in every field of the schema, so that a test of a round trip also covers fields that are added later. */
 
 import { z } from 'zod'
-import type { Json } from '../../src/json/fields.ts'
-import { pinJson } from '../../src/json/pins.ts'
-import { schemaFor } from '../../src/json/schemas.ts'
+import type { Json } from '../../src/api/json/fields.ts'
+import { pinJson } from '../../src/api/json/pins.ts'
+import { schemaFor } from '../../src/api/json/schemas.ts'
 import { tryCid, tryPeerId } from '../../src/text/codec.ts'
 import type { PeerId } from '../../src/types.ts'
 import { testCid } from './cids.ts'

@@ -1,5 +1,5 @@
 /** A snapshot while it is written. It becomes visible with its manifest, which is written after everything that it needs. */
-import type { Block, BlockSink, FoundBlock } from '../../../src/content/blocks/types.ts'
+import type { Block, BlockSink, FoundBlock } from '../../../src/blocks/types.ts'
 import { refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'

@@ -1,6 +1,6 @@
 /** The index of one pack: where each block lies in it, and its links. With the links, a DAG can be walked without reading a pack. */
 import { createHash } from 'node:crypto'
-import { blockCidOf, cidLength } from '../../../src/content/blocks/cids.ts'
+import { blockCidOf, cidLength } from '../../../src/blocks/cids.ts'
 import { tryParse } from '../../../src/errors.ts'
 import { GrowingBytes } from '../../../src/runtime/growing-bytes.ts'
 import { cidBytes } from '../../../src/text/codec.ts'

@@ -1,9 +1,9 @@
 /** Reads whole packs: their entries, from an index file or else from the pack itself, and their damage. */
 import { randomBytes } from 'node:crypto'
-import { carHeader, readCar } from '../../../src/content/blocks/car.ts'
-import { examine } from '../../../src/content/blocks/links.ts'
-import { sectionHead } from '../../../src/content/blocks/sections.ts'
-import { flawOf } from '../../../src/content/blocks/verify.ts'
+import { carHeader, readCar } from '../../../src/blocks/car.ts'
+import { examine } from '../../../src/blocks/links.ts'
+import { sectionHead } from '../../../src/blocks/sections.ts'
+import { flawOf } from '../../../src/blocks/verify.ts'
 import { isFault } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { type Pack, packFile } from './catalog.ts'

@@ -1,7 +1,7 @@
 /** Collects blocks in packs, and uploads each with its index while the next one fills. */
-import { carHeader } from '../../../src/content/blocks/car.ts'
-import { sectionHead } from '../../../src/content/blocks/sections.ts'
-import type { Block } from '../../../src/content/blocks/types.ts'
+import { carHeader } from '../../../src/blocks/car.ts'
+import { sectionHead } from '../../../src/blocks/sections.ts'
+import type { Block } from '../../../src/blocks/types.ts'
 import type { Cid } from '../../../src/types.ts'
 import { packFile } from './catalog.ts'
 import { type Entry, indexBytes } from './index-file.ts'

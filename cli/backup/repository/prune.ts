@@ -5,7 +5,7 @@
  * know. A create does the reverse (`draft.ts`). So one of the two gives way, whatever the locks say, and however long either is suspended.
  */
 
-import { flawOf } from '../../../src/content/blocks/verify.ts'
+import { flawOf } from '../../../src/blocks/verify.ts'
 import { refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Cid } from '../../../src/types.ts'

@@ -1,6 +1,6 @@
 /** Fetches what older snapshots lack, also for pins that have been removed since, as far as a source still has it. */
-import type { BlockSink, BlockSource } from '../../../src/content/blocks/types.ts'
-import { walk } from '../../../src/content/blocks/walk.ts'
+import type { BlockSink, BlockSource } from '../../../src/blocks/types.ts'
+import { walk } from '../../../src/blocks/walk.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Snapshot } from './catalog.ts'
 import type { Draft } from './draft.ts'

@@ -1,7 +1,7 @@
 /** The blocks of a backup: which it has, with their links, and their bytes by range requests. */
-import { blockCid } from '../../../src/content/blocks/cids.ts'
-import type { Block, BlockSource } from '../../../src/content/blocks/types.ts'
-import { flawOf } from '../../../src/content/blocks/verify.ts'
+import { blockCid } from '../../../src/blocks/cids.ts'
+import type { Block, BlockSource } from '../../../src/blocks/types.ts'
+import { flawOf } from '../../../src/blocks/verify.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Cid } from '../../../src/types.ts'
 import { type Catalog, type Pack, packFile, readCatalog } from './catalog.ts'

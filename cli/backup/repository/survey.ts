@@ -7,8 +7,8 @@
  * walked again, block by block, to tell which of them it belongs to.
  */
 
-import { blockCid, inlineBytes } from '../../../src/content/blocks/cids.ts'
-import { linksOf } from '../../../src/content/blocks/links.ts'
+import { blockCid, inlineBytes } from '../../../src/blocks/cids.ts'
+import { linksOf } from '../../../src/blocks/links.ts'
 import { tryParse } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'

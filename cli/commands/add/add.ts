@@ -1,6 +1,6 @@
 /** `flotilla add`: sends files and folders to the Kubo of the answering peer, and pins them in the cluster. */
 
-import { addedFileJson } from '../../../src/json/add.ts'
+import { addedFileJson } from '../../../src/api/json/add.ts'
 import type { Cid } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'

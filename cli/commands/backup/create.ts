@@ -1,5 +1,5 @@
 /** `flotilla backup create`: its options, its summary, and its report to the cluster. */
-import type { FlotillaClient } from '../../../src/client.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { deadline } from '../../../src/runtime/lifetime.ts'
 import type { Created, CreateOptions, Unsaved } from '../../backup/create.ts'

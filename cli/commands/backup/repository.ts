@@ -1,7 +1,7 @@
 /** What `backup ls`, `check` and `prune` share: their argument, and a repository with a progress line that Ctrl-C closes. */
 import type { Argv } from 'yargs'
+import type { Json } from '../../../src/api/json/fields.ts'
 import { invalid } from '../../../src/errors.ts'
-import type { Json } from '../../../src/json/fields.ts'
 import { withoutLogin } from '../../../src/secret.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
 import type { Repository, RepositoryOptions } from '../../backup/repository/repository.ts'

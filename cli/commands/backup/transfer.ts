@@ -1,7 +1,7 @@
 /** What `backup create` and `backup restore` share: their options, and the list of pins that they leave out. */
 import type { Argv } from 'yargs'
+import type { Json } from '../../../src/api/json/fields.ts'
 import { invalid } from '../../../src/errors.ts'
-import type { Json } from '../../../src/json/fields.ts'
 import { passphraseOptions } from '../../backup/passphrase.ts'
 import type { LeftOut } from '../../backup/pins.ts'
 import { parseSize } from '../../option-values.ts'

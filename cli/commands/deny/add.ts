@@ -1,10 +1,11 @@
 /** `flotilla deny add`: shows what contains the CIDs, asks, adds the rules, and reports whether the blocks are gone. */
-import type { FlotillaClient } from '../../../src/client.ts'
-import { denyReasonMax, type ListedDenyRule } from '../../../src/content/deny.ts'
-import { blockKey, type Finding, gapsOf, inParallel, isComplete, TakedownSearch } from '../../../src/content/takedown.ts'
+
+import { containingPinJson, listedDenyRuleJson } from '../../../src/api/json/deny.ts'
+import type { Json } from '../../../src/api/json/fields.ts'
+import { denyReasonMax, type ListedDenyRule } from '../../../src/api/takedown.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
+import { blockKey, type Finding, gapsOf, inParallel, isComplete, TakedownSearch } from '../../../src/client/takedown-steps.ts'
 import { ClusterError, invalid, refused } from '../../../src/errors.ts'
-import { containingPinJson, listedDenyRuleJson } from '../../../src/json/deny.ts'
-import type { Json } from '../../../src/json/fields.ts'
 import { targetsInFile } from '../../../src/pin-files/pin-files.ts'
 import { reportedTarget } from '../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'

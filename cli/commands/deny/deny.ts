@@ -1,9 +1,10 @@
 /** `flotilla deny ls|rm`, and the group of the commands that take content down. */
-import type { FlotillaClient } from '../../../src/client.ts'
-import type { ListedDenyRule } from '../../../src/content/deny.ts'
-import { blockKey, inParallel, rulesFor } from '../../../src/content/takedown.ts'
+
+import { denyRuleJson, listedDenyRuleJson } from '../../../src/api/json/deny.ts'
+import type { ListedDenyRule } from '../../../src/api/takedown.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
+import { blockKey, inParallel, rulesFor } from '../../../src/client/takedown-steps.ts'
 import { refused } from '../../../src/errors.ts'
-import { denyRuleJson, listedDenyRuleJson } from '../../../src/json/deny.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { isPath } from '../../../src/text/codec.ts'
 import { formatTime } from '../../../src/text/time.ts'

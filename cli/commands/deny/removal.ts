@@ -1,7 +1,8 @@
 /** Waits until the peers have removed denied blocks, and says for each peer how far it is. */
-import type { FlotillaClient } from '../../../src/client.ts'
-import type { DenyState, Keeper, ListedDenyRule } from '../../../src/content/deny.ts'
-import { rulesFor } from '../../../src/content/takedown.ts'
+
+import type { DenyState, Keeper, ListedDenyRule } from '../../../src/api/takedown.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
+import { rulesFor } from '../../../src/client/takedown-steps.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import { counted, Failed, incompleteExitCode, ProgressLine, shellWord, tableOf } from '../../output.ts'
 

@@ -1,6 +1,6 @@
 /** `flotilla events`: the latest decisions and observations of the peers, with their reasons. */
 
-import { eventJson } from '../../../src/json/monitoring.ts'
+import { eventJson } from '../../../src/api/json/monitoring.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { ClusterEvent } from '../../../src/types.ts'
 import { command } from '../../command.ts'

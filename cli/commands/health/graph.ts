@@ -1,6 +1,6 @@
 /** `flotilla health graph`: the connections of peers and Kubos as a graph for Graphviz. */
 
-import { type ConnectionGraph, graphJson } from '../../../src/json/monitoring.ts'
+import { type ConnectionGraph, graphJson } from '../../../src/api/json/monitoring.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { printJson, printLines, visible } from '../../output.ts'

@@ -2,9 +2,9 @@
 
 import { get, type IncomingMessage } from 'node:http'
 import { get as getSecurely } from 'node:https'
+import { problemJson } from '../../../src/api/json/problems.ts'
+import { backupStatusJson } from '../../../src/api/json/saved-state.ts'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
-import { problemJson } from '../../../src/json/problems.ts'
-import { backupStatusJson } from '../../../src/json/saved-state.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import type { Multiaddr, Overview, Problem } from '../../../src/types.ts'
 import { command } from '../../command.ts'

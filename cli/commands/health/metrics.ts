@@ -1,8 +1,8 @@
 /** `flotilla health metrics [name]` and `health alerts`: the metrics of the peers, and those that have expired. */
 
-import type { FlotillaClient } from '../../../src/client.ts'
+import { alertJson, type Metric, metricJson } from '../../../src/api/json/monitoring.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid } from '../../../src/errors.ts'
-import { alertJson, type Metric, metricJson } from '../../../src/json/monitoring.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'

@@ -1,7 +1,8 @@
 /** `health` and `status` for a token with a prefix, which sees the state of its own pins and not that of the cluster. */
-import type { FlotillaClient } from '../../../src/client.ts'
+
+import { hasAllCopies } from '../../../src/api/json/shortage.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { isFault } from '../../../src/errors.ts'
-import { hasAllCopies } from '../../../src/json/shortage.ts'
 import { type Overview, pageLimitMax, type Shortage } from '../../../src/types.ts'
 import { counted } from '../../output.ts'
 

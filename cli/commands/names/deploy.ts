@@ -1,9 +1,10 @@
 /** `flotilla deploy` and `flotilla name set`: give a name a new version. */
-import type { FlotillaClient } from '../../../src/client.ts'
-import { siteWarnings } from '../../../src/content/site-files.ts'
+
+import type { AddedFile } from '../../../src/api/json/add.ts'
+import { type Deployed, type DeployOptions, type DeploySource, deploy, switchName } from '../../../src/client/deploy.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
+import { siteWarnings } from '../../../src/client/site-files.ts'
 import { refused } from '../../../src/errors.ts'
-import { type Deployed, type DeployOptions, type DeploySource, deploy, switchName } from '../../../src/http/deploy.ts'
-import type { AddedFile } from '../../../src/json/add.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'

@@ -1,7 +1,7 @@
 /** `flotilla name import|export`. A key travels in a file or a pipe, and never in an argument, a message or to a terminal. */
 import { createReadStream } from 'node:fs'
 import { lstat } from 'node:fs/promises'
-import { keyFileBytesMax } from '../../../src/content/versioned-names.ts'
+import { keyFileBytesMax } from '../../../src/api/names.ts'
 import { invalid, reasonOf, refused } from '../../../src/errors.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'

@@ -1,8 +1,9 @@
 /** `flotilla name`: lists, rolls back, changes, removes and tracks names. */
-import type { FlotillaClient } from '../../../src/client.ts'
-import { currentVersion, defaultTrackedBytes, type Name, noSuchName } from '../../../src/content/versioned-names.ts'
+
+import { nameJson, nameVersionJson } from '../../../src/api/json/names.ts'
+import { currentVersion, defaultTrackedBytes, type Name, noSuchName } from '../../../src/api/names.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid } from '../../../src/errors.ts'
-import { nameJson, nameVersionJson } from '../../../src/json/names.ts'
 import { isPath } from '../../../src/text/codec.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { IpfsPath } from '../../../src/types.ts'

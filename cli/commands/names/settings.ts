@@ -1,6 +1,6 @@
 /** Options of the commands that create or change a name. */
 import type { Argv } from 'yargs'
-import { defaultKeep, type NameSettings, parseDomain, versionTextMax } from '../../../src/content/versioned-names.ts'
+import { defaultKeep, type NameSettings, parseDomain, versionTextMax } from '../../../src/api/names.ts'
 import { invalid } from '../../../src/errors.ts'
 import { pinOptionsOf } from '../pin/options.ts'
 

@@ -4,7 +4,7 @@
  */
 import { accessSync, constants, readdirSync, realpathSync, type Stats, statSync } from 'node:fs'
 import { basename, sep } from 'node:path'
-import { isLeftOut } from '../../../src/content/site-files.ts'
+import { isLeftOut } from '../../../src/client/site-files.ts'
 import { invalid, tryParse } from '../../../src/errors.ts'
 import { type LocalFile, reading } from '../add/upload-form.ts'
 

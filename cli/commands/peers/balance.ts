@@ -1,8 +1,8 @@
 /** `flotilla peers balance`: shows the plan of a balance, starts it and follows it; or stops it. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { FlotillaClient } from '../../../src/client.ts'
+import { balancePlanJson, balanceStatusJson } from '../../../src/api/json/balance.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
-import { balancePlanJson, balanceStatusJson } from '../../../src/json/balance.ts'
 import type { BalancedPeer, BalancePlan, BalanceStatus, Transfer } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'

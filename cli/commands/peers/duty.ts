@@ -1,6 +1,6 @@
 /** `flotilla peers cordon|drain|maintenance|uncordon <peer>`: sets the duty of a member. */
 
-import { planJson } from '../../../src/json/placement.ts'
+import { planJson } from '../../../src/api/json/placement.ts'
 import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
 import { type Command, command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'

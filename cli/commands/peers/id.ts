@@ -1,6 +1,6 @@
 /** `flotilla id`: describes the answering peer. */
 
-import { peerInfoJson } from '../../../src/json/peers.ts'
+import { peerInfoJson } from '../../../src/api/json/peers.ts'
 import type { PeerInfo } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'

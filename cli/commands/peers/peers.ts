@@ -1,12 +1,12 @@
 /** `flotilla peers`: lists members, makes invitations, and removes members. */
 
 import { existsSync } from 'node:fs'
-import type { InviteOptions } from '../../../src/api.ts'
-import type { FlotillaClient } from '../../../src/client.ts'
+import type { InviteOptions } from '../../../src/api/cluster-api.ts'
+import { formatInvitation, reachable } from '../../../src/api/json/invitation-line.ts'
+import { invitationJson } from '../../../src/api/json/invitations.ts'
+import { peerInfoJson } from '../../../src/api/json/peers.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
-import { formatInvitation, reachable } from '../../../src/json/invitation-line.ts'
-import { invitationJson } from '../../../src/json/invitations.ts'
-import { peerInfoJson } from '../../../src/json/peers.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'
 import type { ListedInvitation, MadeInvitation } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'

@@ -1,6 +1,6 @@
 /** `flotilla pin explain <cids..>`: why a pin is on its peers, and why not on the others. */
 
-import { placementJson } from '../../../src/json/placement.ts'
+import { placementJson } from '../../../src/api/json/placement.ts'
 import { cidsInFile } from '../../../src/pin-files/pin-files.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { PinPlacement } from '../../../src/types.ts'

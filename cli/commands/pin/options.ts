@@ -1,7 +1,7 @@
 /** Options of the commands that make pins. */
 
 import type { Argv } from 'yargs'
-import type { FlotillaClient } from '../../../src/client.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid } from '../../../src/errors.ts'
 import type { PinOptions } from '../../../src/types.ts'
 import { membersNamed } from '../../members.ts'

@@ -1,5 +1,5 @@
 /** Content that is pinned as CIDv0 (`Qm…`) appears as CIDv1 (`bafy…`) in a browser. These are two pins, so commands point to the one that exists. */
-import type { FlotillaClient } from '../../../src/client.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import { otherVersionOf } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'

@@ -1,8 +1,8 @@
 /** `flotilla pin add|ls`, and the list of all `pin` commands. */
 
-import type { FlotillaClient } from '../../../src/client.ts'
+import { pinToJson } from '../../../src/api/json/pins.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid } from '../../../src/errors.ts'
-import { pinToJson } from '../../../src/json/pins.ts'
 import { cidsInFile, targetsInFile } from '../../../src/pin-files/pin-files.ts'
 import { hasRequests, withoutReserved } from '../../../src/pin-requests.ts'
 import { typedCid, typedTarget } from '../../../src/text/typed-cid.ts'

@@ -1,6 +1,6 @@
 /** `flotilla pin recover` makes the peers check the blocks of pins and fetch missing ones; `pin cancel` makes them stop fetching. */
 
-import { pinStatusToJson } from '../../../src/json/pins.ts'
+import { pinStatusToJson } from '../../../src/api/json/pins.ts'
 import { cidsInFile } from '../../../src/pin-files/pin-files.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { Cid, PinStatus } from '../../../src/types.ts'

@@ -1,13 +1,13 @@
 /** `flotilla status`: the whole cluster at a glance; with a CID, its status on each peer. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { FlotillaClient } from '../../../src/client.ts'
+import { statusFilter } from '../../../src/api/json/options.ts'
+import { overviewJson } from '../../../src/api/json/overview.ts'
+import { pinStatusToJson } from '../../../src/api/json/pins.ts'
+import { hasAllCopies } from '../../../src/api/json/shortage.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError, invalid } from '../../../src/errors.ts'
-import { statusFilter } from '../../../src/json/options.ts'
-import { overviewJson } from '../../../src/json/overview.ts'
-import { pinStatusToJson } from '../../../src/json/pins.ts'
-import { hasAllCopies } from '../../../src/json/shortage.ts'
-import { recordsAgeMs } from '../../../src/records-age.ts'
+import { recordsAgeMs } from '../../../src/text/records-age.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
 import {
   type Cid,

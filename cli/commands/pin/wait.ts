@@ -1,8 +1,8 @@
 /** What commands print about a new pin, immediately or after waiting for its copies. */
-import type { WaitLevel } from '../../../src/api.ts'
-import type { FlotillaClient } from '../../../src/client.ts'
+import type { WaitLevel } from '../../../src/api/cluster-api.ts'
+import { pinToJson } from '../../../src/api/json/pins.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError } from '../../../src/errors.ts'
-import { pinToJson } from '../../../src/json/pins.ts'
 import type { Pin, PinOptions, PinProgress } from '../../../src/types.ts'
 import { counted, noteLine, ProgressLines, printJson, printLine } from '../../output.ts'
 import { changedCopies, copyLines, fetchingCopies } from './progress.ts'

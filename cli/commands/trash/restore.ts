@@ -1,8 +1,9 @@
 /** Restores the selected requests, and reports each one that is not back with its content. */
-import type { FlotillaClient } from '../../../src/client.ts'
+
+import { restoreOutcomeJson } from '../../../src/api/json/trash.ts'
+import type { ContentState, RestoreOutcome, RestoreResult } from '../../../src/api/trash.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { refused } from '../../../src/errors.ts'
-import { restoreOutcomeJson } from '../../../src/json/trash.ts'
-import type { ContentState, RestoreOutcome, RestoreResult } from '../../../src/trash.ts'
 import { counted, Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine } from '../../output.ts'
 import type { Selection } from './selection.ts'
 

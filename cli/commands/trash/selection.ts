@@ -1,12 +1,12 @@
 /** The options by which all `flotilla trash` commands select requests. */
 import type { Argv } from 'yargs'
-import type { OfOwner } from '../../../src/api.ts'
+import type { OfOwner } from '../../../src/api/cluster-api.ts'
+import { hasFilter } from '../../../src/api/json/trash.ts'
+import type { TrashFilter } from '../../../src/api/trash.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
-import { hasFilter } from '../../../src/json/trash.ts'
 import { type Listed, listedInFile } from '../../../src/pin-files/pin-files.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
-import type { TrashFilter } from '../../../src/trash.ts'
 import { inputItems } from '../../input-items.ts'
 import { parsePastTime, pastTimeFormats } from '../../option-values.ts'
 

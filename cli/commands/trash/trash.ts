@@ -1,9 +1,10 @@
 /** `flotilla trash ls|restore|empty`: lists removed and expired requests, brings them back, and purges them. */
-import type { FlotillaClient } from '../../../src/client.ts'
+
+import { purgedJson, trashedJson } from '../../../src/api/json/trash.ts'
+import type { TrashedRequest } from '../../../src/api/trash.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, refused } from '../../../src/errors.ts'
-import { purgedJson, trashedJson } from '../../../src/json/trash.ts'
 import { batches } from '../../../src/runtime/batches.ts'
-import type { TrashedRequest } from '../../../src/trash.ts'
 import { command, group } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'

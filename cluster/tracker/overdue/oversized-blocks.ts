@@ -1,5 +1,5 @@
 /** Fails the fetches that wait for a block which is too large to be copied. The wantlist does not say which pin wants a block. */
-import { blockCid } from '../../../src/content/blocks/cids.ts'
+import { blockCid } from '../../../src/blocks/cids.ts'
 import { messageOf, refused } from '../../../src/errors.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'

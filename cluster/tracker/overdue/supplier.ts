@@ -3,8 +3,8 @@
  * `getBlockSizes`), reads no message of more than 4 MiB, and can be held up by a frozen node. An empty block follows from its CID, and the
  * others come from the members. `pin/add` goes on meanwhile, and still decides alone that a copy is whole.
  */
-import { blockCid } from '../../../src/content/blocks/cids.ts'
-import type { Block, SizedBlock } from '../../../src/content/blocks/types.ts'
+import { blockCid } from '../../../src/blocks/cids.ts'
+import type { Block, SizedBlock } from '../../../src/blocks/types.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime.ts'

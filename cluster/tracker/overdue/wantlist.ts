@@ -1,5 +1,5 @@
 /** Follows Bitswap's wantlist from one reading to the next, and tells blocks that are overdue from those that wait for their turn. */
-import { isEmptyBlock } from '../../../src/content/blocks/verify.ts'
+import { isEmptyBlock } from '../../../src/blocks/verify.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 

@@ -2,9 +2,9 @@
  * Has Bitswap fetch a DAG level by level, hundreds of blocks at a time where `pin/add` asks for 32. It is breadth first like `pin/add`, which
  * therefore follows closely. It may leave blocks out: `pin/add` fetches whatever is missing.
  */
-import { blockCid, inlineBytes, partsOf, rawCodec } from '../../../src/content/blocks/cids.ts'
-import { linksOf } from '../../../src/content/blocks/links.ts'
-import type { FoundBlock } from '../../../src/content/blocks/types.ts'
+import { blockCid, inlineBytes, partsOf, rawCodec } from '../../../src/blocks/cids.ts'
+import { linksOf } from '../../../src/blocks/links.ts'
+import type { FoundBlock } from '../../../src/blocks/types.ts'
 import { tryParse } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Recent } from '../../../src/runtime/recent.ts'

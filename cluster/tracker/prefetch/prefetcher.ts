@@ -2,7 +2,7 @@
  * Gets blocks into Kubo sooner than `pin/add` would: beside a slow fetch, and ahead of a backlog of pins. It pins nothing, and decides
  * only which pins of a backlog go last. `pin/add` runs as without it, so whatever fails here only costs time.
  */
-import { blockCid, rawCid } from '../../../src/content/blocks/cids.ts'
+import { blockCid, rawCid } from '../../../src/blocks/cids.ts'
 import { messageOf } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'

@@ -1,16 +1,9 @@
 /** Copies blocks from the Kubos of other members into this one by the block walk, while `pin/add` goes on. */
-import { inlineBytes } from '../../../src/content/blocks/cids.ts'
-import { ClusterSink } from '../../../src/content/blocks/cluster-ends.ts'
-import { linksOf } from '../../../src/content/blocks/links.ts'
-import {
-  aheadMax,
-  type Block,
-  type BlockSink,
-  type BlockSource,
-  type MissingBlock,
-  type WantedBlock
-} from '../../../src/content/blocks/types.ts'
-import { walk } from '../../../src/content/blocks/walk.ts'
+import { inlineBytes } from '../../../src/blocks/cids.ts'
+import { ClusterSink } from '../../../src/blocks/cluster-ends.ts'
+import { linksOf } from '../../../src/blocks/links.ts'
+import { aheadMax, type Block, type BlockSink, type BlockSource, type MissingBlock, type WantedBlock } from '../../../src/blocks/types.ts'
+import { walk } from '../../../src/blocks/walk.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../../src/runtime/lifetime.ts'

@@ -1,6 +1,7 @@
 /** The Access page: the tokens, and what each customer uses of their limits. */
+
+import type { ListedToken } from '../../../src/api/customers.ts'
 import { messageOf } from '../../../src/errors.ts'
-import type { ListedToken } from '../../../src/tokens.ts'
 import { actionButton, asSentence, pageHeader, type TableRow, table } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { dayMs, formatCount, formatDateTime, formatDuration, plural, sanitize, timeAgo } from './format.ts'

@@ -1,6 +1,7 @@
 /** Adds files, folders, CIDs and links, and tracks the copies of the new pins. */
+
+import type { FileToAdd } from '../../../src/client/client-calls.ts'
 import { messageOf } from '../../../src/errors.ts'
-import type { FileToAdd } from '../../../src/http/client-calls.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath, PeerId, PeerStatus, PinOptions } from '../../../src/types.ts'
 import { asSentence, button, dialogFooter, errorLine, field, openDialog, toast, tryChange } from './components.ts'

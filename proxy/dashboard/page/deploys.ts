@@ -1,10 +1,10 @@
 /** Deploys a dropped or chosen folder. A deploy goes on while other pages are open, and stops if the tab is closed. */
 
-import { isLeftOut, siteWarnings } from '../../../src/content/site-files.ts'
-import { type Name, versionTextMax } from '../../../src/content/versioned-names.ts'
+import { type Name, versionTextMax } from '../../../src/api/names.ts'
+import type { FileToAdd } from '../../../src/client/client-calls.ts'
+import type { DeployProgress } from '../../../src/client/deploy.ts'
+import { isLeftOut, siteWarnings } from '../../../src/client/site-files.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
-import type { FileToAdd } from '../../../src/http/client-calls.ts'
-import type { DeployProgress } from '../../../src/http/deploy.ts'
 import { chooseFiles, droppedFiles, type Selection } from './add-pins.ts'
 import { asSentence, button, field, formDialog, toast } from './components.ts'
 import { type Child, h } from './dom.ts'

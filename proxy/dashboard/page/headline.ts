@@ -1,5 +1,5 @@
 /** The headline of the Overview page. It reassures only if the shortage count proves it, and links each number to the pins that it counts. */
-import { hasAllCopies, isAllReadable } from '../../../src/json/shortage.ts'
+import { hasAllCopies, isAllReadable } from '../../../src/api/json/shortage.ts'
 import type { Overview, PeerHealth, Problem, Shortage, ShortageKind } from '../../../src/types.ts'
 import { formatCount, formatDuration, joinNames, plural, sanitize } from './format.ts'
 import { trashHref } from './trash-filter.ts'

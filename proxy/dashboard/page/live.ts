@@ -2,16 +2,17 @@
  * The cluster state that pages share, kept current by polling and by the change feed while the tab is visible. All calls go through the typed
  * client: to this peer first, with failover to the other members.
  */
+
+import { allows, type CallerRights, type Right } from '../../../src/api/customers.ts'
+import type { Change } from '../../../src/api/feed.ts'
+import type { Publication } from '../../../src/api/followers.ts'
+import { trailerLineHeader } from '../../../src/api/json/fault.ts'
+import { hasAllCopies } from '../../../src/api/json/shortage.ts'
+import type { TrashedRequest } from '../../../src/api/trash.ts'
+import type { ClientCalls } from '../../../src/client/client-calls.ts'
+import type { FeedNews } from '../../../src/client/resuming-feed.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
-import type { Change } from '../../../src/feed.ts'
-import type { ClientCalls } from '../../../src/http/client-calls.ts'
-import type { FeedNews } from '../../../src/http/resuming-feed.ts'
-import { trailerLineHeader } from '../../../src/json/fault.ts'
-import { hasAllCopies } from '../../../src/json/shortage.ts'
-import type { Publication } from '../../../src/publications.ts'
 import { serviceAddressOf } from '../../../src/text/service-address.ts'
-import { allows, type CallerRights, type Right } from '../../../src/tokens.ts'
-import type { TrashedRequest } from '../../../src/trash.ts'
 import type {
   ActivitySlot,
   Cid,

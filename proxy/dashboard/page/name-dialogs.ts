@@ -1,5 +1,5 @@
 /** Changes a name: rolls it back, edits its settings, removes it, or lets it track another one. */
-import { defaultTrackedBytes, keepMax, type Name, type NameVersion, parseDomain } from '../../../src/content/versioned-names.ts'
+import { defaultTrackedBytes, keepMax, type Name, type NameVersion, parseDomain } from '../../../src/api/names.ts'
 import { invalid } from '../../../src/errors.ts'
 import { isPath } from '../../../src/text/codec.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'

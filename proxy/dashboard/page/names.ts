@@ -1,6 +1,7 @@
 /** The Names page: all names, or one with its versions. */
-import { gatewayAddresses } from '../../../src/content/name-addresses.ts'
-import { currentVersion, type Name, type NameVersion } from '../../../src/content/versioned-names.ts'
+
+import { currentVersion, type Name, type NameVersion } from '../../../src/api/names.ts'
+import { gatewayAddresses } from '../../../src/client/name-addresses.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
 import { serviceAddressOf } from '../../../src/text/service-address.ts'
 import { actionButton, asSentence, codeBlock, copyButton, pageHeader, section, type TableRow, table } from './components.ts'

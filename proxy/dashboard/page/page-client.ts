@@ -1,9 +1,10 @@
 /** The page's own address, and the API client for it. A reverse proxy may add a path prefix, and may pick another peer for each request. */
-import { HttpCalls } from '../../../src/http/calls.ts'
-import { ClientCalls } from '../../../src/http/client-calls.ts'
-import { FetchTransport } from '../../../src/http/fetch-transport.ts'
-import type { FormRequest, HttpReply, HttpRequest, HttpTarget } from '../../../src/http/transport.ts'
-import { ownPageHeader } from '../../../src/json/fault.ts'
+
+import { ownPageHeader } from '../../../src/api/json/fault.ts'
+import { HttpCalls } from '../../../src/client/calls.ts'
+import { ClientCalls } from '../../../src/client/client-calls.ts'
+import { FetchTransport } from '../../../src/client/fetch-transport.ts'
+import type { FormRequest, HttpReply, HttpRequest, HttpTarget } from '../../../src/client/transport.ts'
 
 /** The base URL of the REST API, without a trailing slash. */
 export const ownAddress = location.origin + location.pathname.replace(/\/webui(\/index\.html)?$/, '').replace(/\/+$/, '')

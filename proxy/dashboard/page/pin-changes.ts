@@ -1,7 +1,8 @@
 /** Recovers pins, and edits their requests. */
+
+import type { OwnedRequest } from '../../../src/api/trash.ts'
 import { refused } from '../../../src/errors.ts'
 import { optionsOf } from '../../../src/pin-requests.ts'
-import type { OwnedRequest } from '../../../src/trash.ts'
 import type { Pin, PinOptions } from '../../../src/types.ts'
 import { button, formDialog, openDialog, toast, tryChange } from './components.ts'
 import { h } from './dom.ts'

@@ -1,5 +1,5 @@
 /** The copies that followers hold of the published pinsets. Shown only if something is published. */
-import type { OutsideCopies, Publication } from '../../../src/publications.ts'
+import type { OutsideCopies, Publication } from '../../../src/api/followers.ts'
 import type { Cid } from '../../../src/types.ts'
 import { copyButton, section, table } from './components.ts'
 import { type Child, h } from './dom.ts'

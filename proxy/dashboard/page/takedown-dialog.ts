@@ -1,6 +1,6 @@
 /** Takes content down in two steps: the addresses and the reason, then the pins that this removes. */
-import { denyReasonMax } from '../../../src/content/deny.ts'
-import { type Finding, gapsOf, inParallel, isComplete, TakedownSearch } from '../../../src/content/takedown.ts'
+import { denyReasonMax } from '../../../src/api/takedown.ts'
+import { type Finding, gapsOf, inParallel, isComplete, TakedownSearch } from '../../../src/client/takedown-steps.ts'
 import { invalid, messageOf } from '../../../src/errors.ts'
 import { reportedTarget } from '../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'

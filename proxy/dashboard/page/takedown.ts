@@ -1,6 +1,6 @@
 /** The Takedown page: the deny rules, and whether each peer has removed their blocks. */
-import type { DenyState, ListedDenyRule } from '../../../src/content/deny.ts'
-import { describePeerState } from '../../../src/content/takedown.ts'
+import type { DenyState, ListedDenyRule } from '../../../src/api/takedown.ts'
+import { describePeerState } from '../../../src/client/takedown-steps.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
 import { actionButton, asSentence, formDialog, pageHeader, type TableRow, table, toast } from './components.ts'
 import { type Child, h } from './dom.ts'

@@ -1,6 +1,7 @@
 /** Creates, changes, rotates and removes tokens, and removes a customer with their pins. */
+
+import { type CustomerRemoval, type ListedToken, type MadeToken, type Right, rights, type TokenEdit } from '../../../src/api/customers.ts'
 import { messageOf } from '../../../src/errors.ts'
-import { type CustomerRemoval, type ListedToken, type MadeToken, type Right, rights, type TokenEdit } from '../../../src/tokens.ts'
 import { asSentence, button, choice, codeBlock, field, formDialog, openDialog, select, toast, tryChange } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { dayMs, formatCount, formatDate, formatDateTime, plural, sanitize, someNames } from './format.ts'

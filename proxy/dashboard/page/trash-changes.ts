@@ -1,6 +1,7 @@
 /** Restores and purges requests in the trash. One such call runs at a time, and goes on while another page is open. */
+
+import type { RestoreOptions } from '../../../src/api/trash.ts'
 import { messageOf } from '../../../src/errors.ts'
-import type { RestoreOptions } from '../../../src/trash.ts'
 import { asSentence, button, choice, formDialog, toast, tryChange } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { formatCount, plural, sanitize } from './format.ts'

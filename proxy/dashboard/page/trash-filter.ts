@@ -1,6 +1,7 @@
 /** The filter of the Trash page, as it is kept in the page's address, and removals as text. */
+
+import type { TrashedRequest, TrashFilter } from '../../../src/api/trash.ts'
 import { tryCid } from '../../../src/text/codec.ts'
-import type { TrashedRequest, TrashFilter } from '../../../src/trash.ts'
 import { formatDateTime, sanitize, shortId } from './format.ts'
 
 export interface PageFilter extends Omit<TrashFilter, 'entries'> {

@@ -1,6 +1,7 @@
 /** The Trash page: removed and expired requests, with a filter, in pages. */
+
+import type { TrashedRequest } from '../../../src/api/trash.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
-import type { TrashedRequest } from '../../../src/trash.ts'
 import type { Port } from '../../../src/types.ts'
 import { actionButton, asSentence, button, field, pageHeader, skeleton, type TableRow, table } from './components.ts'
 import { type Child, h } from './dom.ts'

@@ -1,5 +1,5 @@
 /** What a customer uses of their limits: in the list of tokens, and on their own first page. */
-import type { CallerRights, TokenAllowance } from '../../../src/tokens.ts'
+import type { CallerRights, TokenAllowance } from '../../../src/api/customers.ts'
 import { section } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { formatBytes, formatCount, formatDateTime, fraction, plural, sanitize } from './format.ts'

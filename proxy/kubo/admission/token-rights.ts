@@ -2,8 +2,8 @@
  * What a token may call through the IPFS proxy. This is an allowlist, so a command or option of a newer Kubo is refused until it has been
  * reviewed. Only a token that may administer has access to all of Kubo.
  */
-import type { Caller } from '../../../src/api.ts'
-import { allows } from '../../../src/tokens.ts'
+import type { Caller } from '../../../src/api/cluster-api.ts'
+import { allows } from '../../../src/api/customers.ts'
 import { flagOf } from '../commands/call.ts'
 import { commandIn } from '../commands/read-call.ts'
 import { table } from '../commands/table.ts'

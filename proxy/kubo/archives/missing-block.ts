@@ -3,7 +3,7 @@
  * not in the archive. If no node has one, it waits forever, and blocks garbage collections and other pins meanwhile.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterApi } from '../../../src/api.ts'
+import type { ClusterApi } from '../../../src/api/cluster-api.ts'
 import { isFault } from '../../../src/errors.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { Upstream } from '../http/upstream.ts'

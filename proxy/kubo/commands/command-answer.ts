@@ -2,9 +2,9 @@
  * The answer of a command in Kubo's form: Kubo's headers, and values as Go encodes them. An error before the first value is a status, and a later one is a
  * trailer.
  */
-import type { Reader } from '../../../src/api.ts'
+import type { Reader } from '../../../src/api/cluster-api.ts'
+import { retryAfterSeconds } from '../../../src/api/json/fault.ts'
 import { ClusterError, type Fault, isFault, messageOf } from '../../../src/errors.ts'
-import { retryAfterSeconds } from '../../../src/json/fault.ts'
 import { type Header, headerText, type ResponseWriter } from '../http/response-writer.ts'
 import type { Format } from './call.ts'
 

@@ -1,6 +1,6 @@
 /** Serves the requests of one class of clients: runs a command of the table, or translates a request that passes to Kubo. */
 
-import type { Caller, ClusterApi, UploadLimit } from '../../../src/api.ts'
+import type { Caller, ClusterApi, UploadLimit } from '../../../src/api/cluster-api.ts'
 import type { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { Limit, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'

@@ -1,7 +1,7 @@
 /** `name/*` and `key/*` for the names of the cluster, with Kubo's arguments and answers. */
 import { base58btc } from 'multiformats/bases/base58'
 import { z } from 'zod'
-import { currentVersion, type Name, pathOfVersion } from '../../../src/content/versioned-names.ts'
+import { currentVersion, type Name, pathOfVersion } from '../../../src/api/names.ts'
 import { tryParse } from '../../../src/errors.ts'
 import { cidFromBytes, formatDuration, parseGoDuration, parseTarget, tryPeerId } from '../../../src/text/codec.ts'
 import { readQuery } from '../http/target.ts'

@@ -1,5 +1,5 @@
 /** Recognizes the cluster's names in a call. It reads this peer's copy of the agreed state, and never waits. */
-import type { ContentApi } from '../../../src/content/api.ts'
+import type { ContentApi } from '../../../src/api/gateway.ts'
 import { tryParse } from '../../../src/errors.ts'
 import type { RequestHead } from '../http/head.ts'
 import { readPair, splitTarget } from '../http/target.ts'

@@ -1,6 +1,6 @@
 /** Lines of `pin/ls`, written as bytes from the bytes of a page. A CID becomes a string only if it needs another base or has a name to show. */
 
-import { PinCursor, type PinPage } from '../../../src/pin-page.ts'
+import { PinCursor, type PinPage } from '../../../src/api/pin-page.ts'
 import { textLength, writeText } from '../../../src/text/base32.ts'
 import { isCidV0, writeCidV0 } from '../../../src/text/base58.ts'
 import type { Cid, PinMode } from '../../../src/types.ts'

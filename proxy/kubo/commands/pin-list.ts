@@ -1,7 +1,7 @@
 /** `pin/ls`. Recursive and direct pins are those of the cluster. Indirect pins are those of the Kubo behind the proxy. */
 
+import { PinCursor, type PinPage } from '../../../src/api/pin-page.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
-import { PinCursor, type PinPage } from '../../../src/pin-page.ts'
 import { requestsOf } from '../../../src/pin-requests.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../../src/types.ts'

@@ -1,7 +1,7 @@
 /** Has the proxy of another member answer a call that this peer's Kubo cannot. */
 import type { Duplex } from 'node:stream'
 import { text as textOf } from 'node:stream/consumers'
-import type { FailoverApi } from '../../../src/content/failover.ts'
+import type { FailoverApi } from '../../../src/api/proxy-failover.ts'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { deadline } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'

@@ -2,7 +2,7 @@
  * Tells the proxy when its Kubo is down. The peer's failure detector gives the suspicion, and a call of the proxy confirms it: that detector
  * also fires for one broken connection, or if Kubo refuses only the peer's secret, and then clients must still reach Kubo.
  */
-import type { FailoverApi } from '../../../src/content/failover.ts'
+import type { FailoverApi } from '../../../src/api/proxy-failover.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { Limit } from '../../../src/runtime/lifetime.ts'
 import { isFromReverseProxy, type KuboState, type Upstream } from '../http/upstream.ts'

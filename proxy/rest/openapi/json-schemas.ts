@@ -1,7 +1,7 @@
 /** Converts zod schemas to JSON Schema. Named schemas become components, to which the others refer. */
 import { z } from 'zod'
-import type { Described } from '../../../src/json/fields.ts'
-import { schemaFor } from '../../../src/json/schemas.ts'
+import type { Described } from '../../../src/api/json/fields.ts'
+import { schemaFor } from '../../../src/api/json/schemas.ts'
 import type { OptionNotes } from '../options/kinds.ts'
 import { type Schema, schemaOf } from '../route.ts'
 

@@ -1,5 +1,5 @@
 /** One route as an operation of OpenAPI: its parameters, its body, and each status that it can answer. */
-import { trailerLineHeader } from '../../../src/json/fault.ts'
+import { trailerLineHeader } from '../../../src/api/json/fault.ts'
 import type { OptionNotes } from '../options/kinds.ts'
 import { notesOf } from '../options/read-options.ts'
 import { type RouteDescription, schemaOf } from '../route.ts'

@@ -1,7 +1,7 @@
 /** Options that filter lists, and choose which peers a call asks. */
 import { z } from 'zod'
+import { pinTypeFilter, statusFilter } from '../../../src/api/json/options.ts'
 import { invalid } from '../../../src/errors.ts'
-import { pinTypeFilter, statusFilter } from '../../../src/json/options.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import { parseTime } from '../../../src/text/time.ts'
 import type { PinFilter } from '../../../src/types.ts'

@@ -4,8 +4,8 @@
  */
 
 import { z } from 'zod'
+import { commaList } from '../../../src/api/json/options.ts'
 import { invalid, messageOf } from '../../../src/errors.ts'
-import { commaList } from '../../../src/json/options.ts'
 
 /** Fields of an option's `meta`, besides those of JSON Schema. */
 export interface OptionNotes {

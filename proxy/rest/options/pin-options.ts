@@ -1,9 +1,9 @@
 /** The options of a pin, with the names of ipfs-cluster. An empty or zero value means the default of the configuration. */
 
 import { z } from 'zod'
+import { commaList } from '../../../src/api/json/options.ts'
+import { withoutBom } from '../../../src/api/json/values.ts'
 import { invalid } from '../../../src/errors.ts'
-import { commaList } from '../../../src/json/options.ts'
-import { withoutBom } from '../../../src/json/values.ts'
 import { parseCid, parseDuration, parseMultiaddr, tryPeerId } from '../../../src/text/codec.ts'
 import { parseTime } from '../../../src/text/time.ts'
 import type { Multiaddr, PeerId, PinOptions } from '../../../src/types.ts'

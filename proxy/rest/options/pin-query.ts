@@ -1,6 +1,6 @@
 /** The options of `GET /pins/page`. */
 import { z } from 'zod'
-import { statusFilter } from '../../../src/json/options.ts'
+import { statusFilter } from '../../../src/api/json/options.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'
 import { pageLimitMax, pinOrders, shortageFilters } from '../../../src/types.ts'
 import { lazy } from '../lazy-schema.ts'

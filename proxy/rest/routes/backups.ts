@@ -1,9 +1,9 @@
 /** Routes for what a backup saves beside pins and content, and for what the cluster knows of its backups. */
 import { z } from 'zod'
-import { defaultBackupWithinMs, savedKinds } from '../../../src/content/saved-state.ts'
+import { defaultBackupWithinMs, savedKinds } from '../../../src/api/backup.ts'
+import { backupReportJson, restoredItemJson, savedPageJson, savedStateJson } from '../../../src/api/json/saved-state.ts'
+import { list as listOf } from '../../../src/api/json/values.ts'
 import { invalid } from '../../../src/errors.ts'
-import { backupReportJson, restoredItemJson, savedPageJson, savedStateJson } from '../../../src/json/saved-state.ts'
-import { list as listOf } from '../../../src/json/values.ts'
 import { parseDuration } from '../../../src/text/codec.ts'
 import { sendLines } from '../../http/reply.ts'
 import { jsonBody } from '../json-body.ts'

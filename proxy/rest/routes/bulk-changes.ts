@@ -1,8 +1,8 @@
 /** `POST /pins/changes`: bulk pins and unpins. */
 
-import type { ClusterApi } from '../../../src/api.ts'
+import type { ClusterApi } from '../../../src/api/cluster-api.ts'
+import { outcomeJson, requestedChangeJson, unreadableChange } from '../../../src/api/json/changes.ts'
 import { ClusterError, invalid } from '../../../src/errors.ts'
-import { outcomeJson, requestedChangeJson, unreadableChange } from '../../../src/json/changes.ts'
 import { changesInFile } from '../../../src/pin-files/change-files.ts'
 import type { ChangeOutcome, WishedChange } from '../../../src/types.ts'
 import { sendLines } from '../../http/reply.ts'

@@ -1,8 +1,8 @@
 /** Routes for deny rules. The reason travels in a body, because a query ends up in the logs of reverse proxies. */
 import { z } from 'zod'
-import { denyReasonMax } from '../../../src/content/deny.ts'
+import { denyPreviewJson, denyReasonJson, denyRuleJson, listedDenyRuleJson, resolvedJson } from '../../../src/api/json/deny.ts'
+import { denyReasonMax } from '../../../src/api/takedown.ts'
 import { invalid } from '../../../src/errors.ts'
-import { denyPreviewJson, denyReasonJson, denyRuleJson, listedDenyRuleJson, resolvedJson } from '../../../src/json/deny.ts'
 import { isPath, parseCid, parseDuration, parseTarget } from '../../../src/text/codec.ts'
 import { sendLines } from '../../http/reply.ts'
 import { jsonBody } from '../json-body.ts'

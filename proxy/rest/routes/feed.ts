@@ -1,10 +1,10 @@
 /** `GET /changes`: the change feed. */
 
 import { z } from 'zod'
+import { type ChangeKind, changeKinds } from '../../../src/api/feed.ts'
+import { feedLineJson } from '../../../src/api/json/feed.ts'
+import { first } from '../../../src/api/json/options.ts'
 import { invalid } from '../../../src/errors.ts'
-import { type ChangeKind, changeKinds } from '../../../src/feed.ts'
-import { feedLineJson } from '../../../src/json/feed.ts'
-import { first } from '../../../src/json/options.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import { stoppingName } from '../../http/reply.ts'
 import { sendFeed } from '../feed-response.ts'

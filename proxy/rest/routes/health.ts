@@ -1,12 +1,12 @@
 /** Routes for the health of the cluster and its Kubos: problems, events, metrics, disks. Some exist only for clients of ipfs-cluster. */
 
 import { z } from 'zod'
-import { alertJson, eventJson, graphJson, metricJson } from '../../../src/json/monitoring.ts'
-import { overviewJson } from '../../../src/json/overview.ts'
-import { activityJson } from '../../../src/json/problems.ts'
-import { collectedJson, collectionJson, repositorySizeJson } from '../../../src/json/repositories.ts'
-import { shortageJson } from '../../../src/json/shortage.ts'
-import { list } from '../../../src/json/values.ts'
+import { alertJson, eventJson, graphJson, metricJson } from '../../../src/api/json/monitoring.ts'
+import { overviewJson } from '../../../src/api/json/overview.ts'
+import { activityJson } from '../../../src/api/json/problems.ts'
+import { collectedJson, collectionJson, repositorySizeJson } from '../../../src/api/json/repositories.ts'
+import { shortageJson } from '../../../src/api/json/shortage.ts'
+import { list } from '../../../src/api/json/values.ts'
 import { sendLines } from '../../http/reply.ts'
 import { collectToDocument } from '../garbage.ts'
 import { graphOf } from '../graph.ts'

@@ -1,16 +1,9 @@
 /** Routes for names. A label may have slashes, which a reverse proxy may decode in a path, so it travels in the query. Keys travel in bodies. */
 import { z } from 'zod'
-import type { ClusterApi, ReadOptions } from '../../../src/api.ts'
-import {
-  defaultKeep,
-  keyFileBytesMax,
-  type Name,
-  type NameSettings,
-  parseDomain,
-  type SetNameOptions
-} from '../../../src/content/versioned-names.ts'
+import type { ClusterApi, ReadOptions } from '../../../src/api/cluster-api.ts'
+import { checkedNameJson, nameJson, nameKeyJson, nameProgressJson } from '../../../src/api/json/names.ts'
+import { defaultKeep, keyFileBytesMax, type Name, type NameSettings, parseDomain, type SetNameOptions } from '../../../src/api/names.ts'
 import { invalid } from '../../../src/errors.ts'
-import { checkedNameJson, nameJson, nameKeyJson, nameProgressJson } from '../../../src/json/names.ts'
 import { Secret } from '../../../src/secret.ts'
 import { isPath, parseDuration, parseTarget } from '../../../src/text/codec.ts'
 import { sendLines } from '../../http/reply.ts'

@@ -1,8 +1,8 @@
 /** Routes for published pinsets. */
 
 import { z } from 'zod'
-import { metadataIn, outsideCopiesJson, publicationJson } from '../../../src/json/publications.ts'
-import { list as listOf } from '../../../src/json/values.ts'
+import { metadataIn, outsideCopiesJson, publicationJson } from '../../../src/api/json/publications.ts'
+import { list as listOf } from '../../../src/api/json/values.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import { lazy } from '../lazy-schema.ts'
 import { flag, list, parsed, text } from '../options/kinds.ts'

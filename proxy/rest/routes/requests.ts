@@ -3,13 +3,13 @@
  * requests of all owners.
  */
 import { z } from 'zod'
-import type { ClusterApi, ReadOptions } from '../../../src/api.ts'
+import type { ClusterApi, ReadOptions } from '../../../src/api/cluster-api.ts'
+import { pinJson, pinToJson } from '../../../src/api/json/pins.ts'
+import { requestJson } from '../../../src/api/json/trash.ts'
+import { list } from '../../../src/api/json/values.ts'
+import type { OwnedRequest } from '../../../src/api/trash.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
-import { pinJson, pinToJson } from '../../../src/json/pins.ts'
-import { requestJson } from '../../../src/json/trash.ts'
-import { list } from '../../../src/json/values.ts'
 import { parseCid } from '../../../src/text/codec.ts'
-import type { OwnedRequest } from '../../../src/trash.ts'
 import type { Cid } from '../../../src/types.ts'
 import { sendLines } from '../../http/reply.ts'
 import { lazy } from '../lazy-schema.ts'

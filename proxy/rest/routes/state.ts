@@ -1,9 +1,9 @@
 /** Routes that export and import the whole pinset. */
 
 import { z } from 'zod'
-import { indexHeader } from '../../../src/json/fault.ts'
-import { importProgressJson } from '../../../src/json/import.ts'
-import { exportedPinToJson, pinJson } from '../../../src/json/pins.ts'
+import { indexHeader } from '../../../src/api/json/fault.ts'
+import { importProgressJson } from '../../../src/api/json/import.ts'
+import { exportedPinToJson, pinJson } from '../../../src/api/json/pins.ts'
 import { pinsOfExport } from '../../../src/pin-files/pin-files.ts'
 import { sendLines } from '../../http/reply.ts'
 import { consistencyOptions } from '../options/filters.ts'

@@ -1,7 +1,7 @@
 /** Routes for tokens with limited rights. */
 
 import { z } from 'zod'
-import { invalid } from '../../../src/errors.ts'
+import { rights } from '../../../src/api/customers.ts'
 import {
   callerJson,
   changedTokenJson,
@@ -10,10 +10,10 @@ import {
   removedTokenJson,
   rotatedTokenJson,
   tokenJson
-} from '../../../src/json/tokens.ts'
-import { list } from '../../../src/json/values.ts'
+} from '../../../src/api/json/tokens.ts'
+import { list } from '../../../src/api/json/values.ts'
+import { invalid } from '../../../src/errors.ts'
 import { parseDuration } from '../../../src/text/codec.ts'
-import { rights } from '../../../src/tokens.ts'
 import { sendLines } from '../../http/reply.ts'
 import { lazy } from '../lazy-schema.ts'
 import { count, flag, oneOf, parsed, text } from '../options/kinds.ts'

@@ -2,8 +2,8 @@
  * Routes for the trash. Those that change it read their filter from a JSON body, which has room for long lists. A filter that is misspelled
  * or empty is refused, because without it the call would select more.
  */
-import { invalid } from '../../../src/errors.ts'
-import { type Codec, objectOf } from '../../../src/json/fields.ts'
+
+import { type Codec, objectOf } from '../../../src/api/json/fields.ts'
 import {
   hasFilter,
   purgedJson,
@@ -14,9 +14,10 @@ import {
   trashFilterJson,
   trashQueryJson,
   type WholeTrash
-} from '../../../src/json/trash.ts'
+} from '../../../src/api/json/trash.ts'
+import type { TrashFilter } from '../../../src/api/trash.ts'
+import { invalid } from '../../../src/errors.ts'
 import { parseCid } from '../../../src/text/codec.ts'
-import type { TrashFilter } from '../../../src/trash.ts'
 import { sendLines } from '../../http/reply.ts'
 import { jsonBody } from '../json-body.ts'
 import { lazy } from '../lazy-schema.ts'

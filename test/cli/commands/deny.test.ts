@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { FlotillaClient } from '../../../src/client.ts'
+import { FlotillaClient } from '../../../src/client/node-client.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { otherVersionOf, parseCid } from '../../../src/text/codec.ts'
 import { reportedTarget } from '../../../src/text/typed-cid.ts'

@@ -1,7 +1,7 @@
 /** The commands for requests and the trash: `pin requests`, `pin edit`, `pin rm` and `trash`. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { FlotillaClient } from '../../../src/client.ts'
+import { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Cid } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'

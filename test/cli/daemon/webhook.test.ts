@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { Webhook } from '../../../cli/daemon/webhook.ts'
-import { type Notice, type NoticedProblem, NoticeRefusedError } from '../../../src/notice.ts'
+import { type Notice, type NoticedProblem, NoticeRefusedError } from '../../../src/api/notice.ts'
 import { Secret } from '../../../src/secret.ts'
 import type { PeerId } from '../../../src/types.ts'
 

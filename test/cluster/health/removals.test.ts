@@ -2,18 +2,18 @@
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
 import { test } from 'node:test'
-import { MassRemovals, massRemovalMs } from '../../../cluster/health/mass-removals.ts'
+import { MassRemovals, massRemovalMs } from '../../../cluster/features/trash/mass-removals.ts'
+import { RemovalEvents } from '../../../cluster/features/trash/removal-events.ts'
+import { RemovalRates, windowMs } from '../../../cluster/features/trash/removal-rates.ts'
+import { massRemovalProblem } from '../../../cluster/features/trash/removal-texts.ts'
+import { Removals } from '../../../cluster/features/trash/removals.ts'
 import { idOf } from '../../../cluster/health/problem.ts'
-import { RemovalEvents } from '../../../cluster/health/removal-events.ts'
-import { RemovalRates, windowMs } from '../../../cluster/health/removal-rates.ts'
-import { massRemovalProblem } from '../../../cluster/health/removal-texts.ts'
-import { Removals } from '../../../cluster/pins/removals.ts'
 import type { PinOperation } from '../../../cluster/state/operations.ts'
 import { removedAt, type TrashRow } from '../../../cluster/state/trash.ts'
+import type { RemovalReason } from '../../../src/api/trash.ts'
 import { requestsOf, withAuthor } from '../../../src/pin-requests.ts'
 import { Tasks } from '../../../src/runtime/lifetime.ts'
 import { openLog } from '../../../src/runtime/log.ts'
-import type { RemovalReason } from '../../../src/trash.ts'
 import type { Pin, Port } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
@@ -68,8 +68,8 @@ class World implements AsyncDisposable {
 
   /** @param basedOn the version of the pin */
   unpin(number: number, { by = 'ann', port = 'rest', reason = 'removed', basedOn = number + 1 }: Removing = {}): PinOperation {
-    const features = { has: () => this.hasTrash, require: () => {} }
-    const removals = new Removals({ pinset: this.state.pinset, features, delayMs: () => this.delayMs, nowMs: this.clock.wallMs })
+    const capabilities = { has: () => this.hasTrash, require: () => {} }
+    const removals = new Removals({ pinset: this.state.pinset, capabilities, delayMs: () => this.delayMs, nowMs: this.clock.wallMs })
     const pin = pinOf(number)
     const removal = removals.of(pin, { requests: [], removed: requestsOf(pin) }, { reason, author: { name: by, address: '', port } })
     return { type: 'unpin', cid: pin.cid, basedOn, ...(removal && { removal }) }

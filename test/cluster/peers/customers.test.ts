@@ -2,20 +2,20 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import type { Consensus } from '../../../cluster/consensus/consensus.ts'
-import { Callers } from '../../../cluster/peers/callers.ts'
-import { removeCustomer } from '../../../cluster/peers/customer-removal.ts'
-import { Tokens } from '../../../cluster/peers/tokens.ts'
+import { Callers } from '../../../cluster/features/customers/callers.ts'
+import { removeCustomer } from '../../../cluster/features/customers/customer-removal.ts'
+import { Tokens } from '../../../cluster/features/customers/tokens.ts'
+import { Removals } from '../../../cluster/features/trash/removals.ts'
+import { Trash } from '../../../cluster/features/trash/trash.ts'
 import { BulkChanges } from '../../../cluster/pins/bulk-changes.ts'
 import { Owners } from '../../../cluster/pins/owners.ts'
 import { Pins } from '../../../cluster/pins/pins.ts'
-import { Removals } from '../../../cluster/pins/removals.ts'
-import { Trash } from '../../../cluster/pins/trash.ts'
 import { decodeOperation } from '../../../cluster/state/operations.ts'
-import type { ClusterApi } from '../../../src/api.ts'
+import type { ClusterApi } from '../../../src/api/cluster-api.ts'
+import type { MadeToken } from '../../../src/api/customers.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import { requestsOf } from '../../../src/pin-requests.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
-import type { MadeToken } from '../../../src/tokens.ts'
 import type { Author, ChangeOutcome, Cid, WishedChange } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { type TestPeer, TestPeers } from '../../support/consensus.ts'
@@ -64,7 +64,7 @@ class World {
     const owners = new Owners(() => pinset.tokens)
     const quotas = quotasOver(pinset)
     const parts = {
-      ...{ self, consensus, pinset, owners, quotas, nowMs, agreedTimeMs: nowMs, features: { has, require }, clock: systemClock },
+      ...{ self, consensus, pinset, owners, quotas, nowMs, agreedTimeMs: nowMs, capabilities: { has, require }, clock: systemClock },
       ...{ requireState: () => {}, isLeader: () => true, prefixOf: (name: string) => owners.prefixOf(name) },
       candidates: () => ['p1', 'p2', 'p3'].map(id => ({ id: id as never, isAlive: true, freeBytes: 1e9 })),
       emit: (_topic: string, text: string, options?: { author?: Author | undefined }) =>

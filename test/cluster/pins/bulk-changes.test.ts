@@ -45,7 +45,7 @@ function changesOn(peers: TestPeers, number: number, { hasOlder = false } = {}):
     consensus,
     pinset,
     pins,
-    features: { require, has: () => !hasOlder },
+    capabilities: { require, has: () => !hasOlder },
     agreedTimeMs,
     isLeader: () => false,
     clock: systemClock,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PinPages, type PinPagesSettings } from '../../../cluster/state/pin-pages.ts'
-import { PinCursor, type PinPage } from '../../../src/pin-page.ts'
+import { PinCursor, type PinPage } from '../../../src/api/pin-page.ts'
 import type { Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import fc from '../../support/fast-check.ts'

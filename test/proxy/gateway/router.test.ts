@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { PeerRecord } from '../../../proxy/gateway/provider-records.ts'
-import type { ContentApi, Location } from '../../../src/content/api.ts'
-import type { Resolution } from '../../../src/content/names.ts'
+import type { ContentApi, Location } from '../../../src/api/gateway.ts'
+import type { Resolution } from '../../../src/api/gateway-hosts.ts'
 import { testCid } from '../../support/cids.ts'
 import { openPublicGateway, self } from '../../support/public-gateway.ts'
 

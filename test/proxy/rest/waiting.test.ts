@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openStartupServer } from '../../../proxy/rest/server.ts'
-import { FlotillaClient } from '../../../src/client.ts'
+import { FlotillaClient } from '../../../src/client/node-client.ts'
 import { isFault } from '../../../src/errors.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { trailerLine } from '../../../src/json/fault.ts'
+import { trailerLine } from '../../../src/api/json/fault.ts'
 import { exportLine, lineBytesMax, linesOf, withoutTrailerLine } from '../../../src/pin-files/lines.ts'
 import { pinsOfExport } from '../../../src/pin-files/pin-files.ts'
 import fc from '../../support/fast-check.ts'

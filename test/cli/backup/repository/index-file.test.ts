@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { type Entry, indexBytes, packLinks, parseIndex, sectionOf, unpackLinks } from '../../../../cli/backup/repository/index-file.ts'
-import { blockCidOf, withCodec } from '../../../../src/content/blocks/cids.ts'
-import { sectionHead } from '../../../../src/content/blocks/sections.ts'
+import { blockCidOf, withCodec } from '../../../../src/blocks/cids.ts'
+import { sectionHead } from '../../../../src/blocks/sections.ts'
 import fc from '../../../support/fast-check.ts'
 
 const pack = { name: 'pack', bytes: 1 << 24 }

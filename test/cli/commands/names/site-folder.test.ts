@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { readSite, type SiteOptions } from '../../../../cli/commands/names/site-folder.ts'
-import { siteWarnings } from '../../../../src/content/site-files.ts'
+import { siteWarnings } from '../../../../src/client/site-files.ts'
 
 /** Each file contains its path. The site is the folder `dist`. */
 async function project(files: readonly string[], links: Readonly<Record<string, string>> = {}) {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { cp, rename, rm } from 'node:fs/promises'
 import { test } from 'node:test'
-import { newName } from '../../../../cluster/publishing/names/name-edits.ts'
+import { newName } from '../../../../cluster/features/names/name-edits.ts'
 import { decodeResult, encodeOperation, type PinOperation } from '../../../../cluster/state/operations.ts'
 import { isFault } from '../../../../src/errors.ts'
 import { inline } from '../../../support/cids.ts'

@@ -1,9 +1,9 @@
 /** Which calls about names the cluster answers, and for whom. test/e2e/ipns.test.ts compares the answers with those of Kubo. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SigningKey } from '../../../../cluster/published/keys.ts'
-import type { NamesApi } from '../../../../src/api.ts'
-import type { TokenOptions } from '../../../../src/tokens.ts'
+import { SigningKey } from '../../../../cluster/features/ipns/keys.ts'
+import type { NamesApi } from '../../../../src/api/cluster-api.ts'
+import type { TokenOptions } from '../../../../src/api/customers.ts'
 import { testCid } from '../../../support/cids.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { MemoryCluster } from '../../../support/memory-cluster.ts'

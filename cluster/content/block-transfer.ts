@@ -1,0 +1,260 @@
+/** `readBlocks`, `findBlocks` and `writeBlocks` of `ClusterApi`: which members are asked, and what deny rules forbid. */
+import { blockCid, inlineBytes } from '../../src/blocks/cids.ts'
+import {
+  aheadMax,
+  type Block,
+  type FoundBlock,
+  type KuboOfPeer,
+  type MissingBlock,
+  type ReadBlocksOptions,
+  type SizedBlock,
+  type WantedBlock,
+  wantedMax
+} from '../../src/blocks/types.ts'
+import { flawOf } from '../../src/blocks/verify.ts'
+import { ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import type { Cid, PeerId } from '../../src/types.ts'
+import type { KnownPeer } from '../copies/enough-copies.ts'
+import { holds } from '../placement/allocator.ts'
+import type { Pinset } from '../state/pinset.ts'
+import type { KuboBlocks } from './kubo-blocks.ts'
+
+export interface BlockTransferParts {
+  readonly self: PeerId
+  readonly kubos: Pick<KuboBlocks, 'ask'>
+  readonly pinset: Pick<Pinset, 'get' | 'denyRuleOf'>
+  readonly members: () => readonly KnownPeer[]
+  /** @throws ClusterError `not_ready` while this peer cannot know the deny rules */
+  readonly requireState: () => void
+  readonly clock: Pick<Clock, 'monotonicMs'>
+}
+
+/** For blocks that are to go into this peer's Kubo. */
+export interface ReadOrder {
+  /** This peer's Kubo is not asked, and the blocks are not verified: the caller's walk does that, and Kubo again. */
+  readonly onlyOthers?: boolean
+  readonly first?: PeerId | undefined
+}
+
+/** A block that is still wanted. */
+interface Search {
+  /** The members that were not asked yet, in order. */
+  readonly members: KnownPeer[]
+  /** Why members that were asked did not give it, apart from not having it. */
+  readonly obstacles: Omit<MissingBlock, 'cid'>[]
+}
+
+/** Calls at a time. Each holds a few blocks in memory, a write up to 16 MiB. */
+export const transfersMax = 16
+/** For this time a member that was silent is not asked for blocks, or it would cost its time limit in every call. */
+export const silentMs = 60_000
+/** A member is far if an empty call takes longer than this. That is four round trips. */
+const farMs = 100
+const probedMax = 5
+
+export class BlockTransfer {
+  readonly #parts: BlockTransferParts
+  readonly #silentSinceMs = new Map<PeerId, number>()
+  #running = 0
+  #turn = 0
+
+  constructor(parts: BlockTransferParts) {
+    this.#parts = parts
+  }
+
+  async *read(
+    wanted: readonly WantedBlock[],
+    { ahead = 0, isUnverified = false, signal, ...order }: ReadBlocksOptions & ReadOrder = {}
+  ): AsyncIterable<Block | MissingBlock> {
+    if (ahead > aheadMax) throw invalid(`at most ${aheadMax} blocks can be read ahead`)
+    using _permit = this.#admit(wanted.length)
+    const orders = await this.#ordersOf(new Set(wanted.map(({ root }) => root)), order)
+    const left = new Map<Cid, Search>()
+    for (const [cid, root] of new Map(wanted.map(({ cid, root }) => [blockCid(cid), root]))) {
+      const refusal = this.#refusalOf(cid)
+      if (refusal) yield refusal
+      else left.set(cid, { members: [...(orders.get(root) ?? [])], obstacles: [] })
+    }
+    /** Members that have failed in this call. */
+    const failures = new Map<PeerId, string>()
+    while (left.size > 0) {
+      for (const [member, searches] of Map.groupBy(left, ([, { members }]) => members.shift())) {
+        const cids = searches.map(([cid]) => cid).filter(cid => left.has(cid))
+        if (member !== undefined)
+          yield* this.#readFrom(member, cids, { left, failures, ahead, isUnverified: isUnverified || !!order.onlyOthers, signal })
+        else for (const [cid, { obstacles }] of searches) if (left.delete(cid)) yield verdictOf(cid, obstacles)
+      }
+    }
+  }
+
+  async *find(given: readonly Cid[], { peer, signal }: KuboOfPeer = {}): AsyncIterable<FoundBlock | MissingBlock> {
+    using _permit = this.#admit(given.length)
+    const member = this.#member(peer)
+    const cids: Cid[] = []
+    const refusals: MissingBlock[] = []
+    for (const cid of new Set(given.map(blockCid))) {
+      const refusal = this.#refusalOf(cid)
+      if (refusal) refusals.push(refusal)
+      else cids.push(cid)
+    }
+    try {
+      for await (const item of this.#parts.kubos.ask(member.id, { action: 'find', cids, ahead: 0 }, { signal })) {
+        if ('links' in item) yield item
+        else if ('kind' in item && item.kind !== 'damaged') yield item
+        else
+          yield {
+            cid: item.cid,
+            kind: 'damaged',
+            reason: `the Kubo of ${nameOf(member)} has it damaged: remove it there by "ipfs block rm"`
+          }
+      }
+    } catch (error) {
+      throw named(error, member)
+    }
+    yield* refusals
+  }
+
+  async write(given: readonly Block[], { peer, signal }: KuboOfPeer = {}): Promise<readonly MissingBlock[]> {
+    using _permit = this.#admit(0)
+    const member = this.#member(peer)
+    const refusals = given.map(({ cid }) => this.#refusalOf(blockCid(cid)))
+    const blocks = given.filter((_, at) => refusals[at] === undefined)
+    try {
+      await Array.fromAsync(this.#parts.kubos.ask(member.id, { action: 'write', cids: [], ahead: 0 }, { blocks, signal }))
+    } catch (error) {
+      throw named(error, member)
+    }
+    return refusals.filter(refusal => refusal !== undefined)
+  }
+
+  /** The other members that are up. */
+  others(): readonly PeerId[] {
+    const { self, members } = this.#parts
+    return members().flatMap(({ id, isAlive }) => (isAlive && id !== self ? id : []))
+  }
+
+  /** Those of the blocks that the Kubo of one member has. @param cids in version 1 */
+  async *sizesAt(peer: PeerId, cids: readonly Cid[], { signal }: Abortable): AsyncIterable<SizedBlock> {
+    yield* this.#parts.kubos.ask(peer, { action: 'find', cids, ahead: 0, isSizeOnly: true }, { signal })
+  }
+
+  /** Those of the blocks that one member has intact, and that are not denied. @param cids in version 1 */
+  async *readAt(peer: PeerId, cids: readonly Cid[], { signal }: Abortable): AsyncIterable<Block> {
+    using _permit = this.#admit(cids.length)
+    for await (const block of this.#parts.kubos.ask(peer, { action: 'read', cids, ahead: 0 }, { signal }))
+      if ('bytes' in block && (this.#refusalOf(block.cid) ?? flawOf(block)) === undefined) yield block
+  }
+
+  /** The nearest of a few likely members that have the block, if that is distant. */
+  async farHolder({ cid, root }: WantedBlock, { signal }: Abortable): Promise<PeerId | undefined> {
+    const { self, kubos, clock } = this.#parts
+    const probe = async (peer: PeerId, cids: readonly Cid[], { signal }: Abortable) => {
+      const startedMs = clock.monotonicMs()
+      const found = await Array.fromAsync(kubos.ask(peer, { action: 'find', cids, ahead: 0 }, { signal }))
+      if (found.filter(item => 'links' in item).length < cids.length) throw new Error('it lacks the block')
+      return { peer, ms: clock.monotonicMs() - startedMs }
+    }
+    const members = (await this.#ordersOf(new Set([root]))).get(root) ?? []
+    const others = members.filter(member => member.id !== self && this.#absenceOf(member) === undefined).slice(0, probedMax)
+    using race = new Limit([signal])
+    const nearest = await Promise.any(others.map(({ id }) => probe(id, [cid], race))).catch(() => undefined)
+    race.abort(new Error('another member has answered'))
+    if (nearest === undefined || nearest.ms < farMs) return undefined
+    // A busy Kubo or process can be a little late too.
+    return nearest.ms >= 3 * farMs || (await probe(nearest.peer, [], { signal })).ms >= farMs ? nearest.peer : undefined
+  }
+
+  async *#readFrom(
+    member: KnownPeer,
+    cids: readonly Cid[],
+    call: { left: Map<Cid, Search>; failures: Map<PeerId, string>; ahead: number; isUnverified: boolean; signal: AbortSignal | undefined }
+  ): AsyncIterable<Block | MissingBlock> {
+    const { kubos, clock } = this.#parts
+    const { left, failures, ahead, isUnverified, signal } = call
+    let failure = failures.get(member.id) ?? this.#absenceOf(member)
+    // What follows a denied or damaged block may lie below it.
+    let isAheadWelcome = true
+    try {
+      const isAsked = failure === undefined && cids.length > 0
+      for await (const block of isAsked ? kubos.ask(member.id, { action: 'read', cids, ahead }, { signal }) : []) {
+        const search = left.get(block.cid)
+        if (!('bytes' in block) || (search === undefined && !isAheadWelcome)) continue
+        // Verified here, so that another copy is tried if this one has rotted.
+        const flaw = this.#refusalOf(block.cid) ?? (isUnverified ? undefined : flawOf(block))
+        if (flaw !== undefined) isAheadWelcome = false
+        if (flaw?.kind === 'damaged') search?.obstacles.push({ kind: 'damaged', reason: `the copy of ${nameOf(member)} is damaged` })
+        else if (left.delete(block.cid) || flaw === undefined) yield flaw ?? block
+      }
+    } catch (error) {
+      if (signal?.aborted || !(error instanceof ClusterError)) throw error
+      if (isFault(error, 'timeout')) this.#silentSinceMs.set(member.id, clock.monotonicMs())
+      failure = messageOf(error)
+      failures.set(member.id, failure)
+    }
+    if (failure === undefined) return
+    const reason = `${nameOf(member)} may have it, but cannot be asked: ${failure}`
+    for (const cid of cids) left.get(cid)?.obstacles.push({ kind: 'unreachable', reason })
+  }
+
+  /** For each root the members: its holders first, among equals this peer first, and the others in turn. */
+  async #ordersOf(
+    roots: ReadonlySet<Cid>,
+    { onlyOthers = false, first: preferred }: ReadOrder = {}
+  ): Promise<ReadonlyMap<Cid, readonly KnownPeer[]>> {
+    const { self, pinset, members } = this.#parts
+    const others = members().filter(({ id }) => id !== self)
+    const first = this.#turn++ % Math.max(1, others.length)
+    const all = [...members().filter(({ id }) => id === self && !onlyOthers), ...others.slice(first), ...others.slice(0, first)]
+    const orderOf = async (root: Cid) => {
+      const pin = await pinset.get(root)
+      const rankOf = ({ id }: KnownPeer) => (id === preferred ? 2 : Number(pin && holds(id, pin)) || 0)
+      return [root, all.toSorted((a, b) => rankOf(b) - rankOf(a))] as const
+    }
+    return new Map(await Promise.all([...roots].map(orderOf)))
+  }
+
+  #absenceOf({ id, isAlive }: KnownPeer): string | undefined {
+    const { self, clock } = this.#parts
+    if (!isAlive && id !== self) return 'it is down'
+    if (clock.monotonicMs() - (this.#silentSinceMs.get(id) ?? Number.NEGATIVE_INFINITY) < silentMs) return 'it has just been silent'
+    this.#silentSinceMs.delete(id)
+    return undefined
+  }
+
+  #refusalOf(cid: Cid): MissingBlock | undefined {
+    if (inlineBytes(cid) !== undefined) return { cid, kind: 'unsupported', reason: 'its CID contains it, so no Kubo stores it' }
+    return this.#parts.pinset.denyRuleOf(cid) === undefined ? undefined : { cid, kind: 'denied', reason: 'it was taken down' }
+  }
+
+  #member(peer: PeerId = this.#parts.self): KnownPeer {
+    const member = this.#parts.members().find(({ id }) => id === peer)
+    if (member === undefined) throw invalid(`${peer} is not a member of this cluster: "flotilla peers ls" lists the members`)
+    return member
+  }
+
+  #admit(blocks: number): Disposable {
+    if (blocks > wantedMax) throw invalid(`one call can ask for at most ${wantedMax} blocks`)
+    this.#parts.requireState()
+    if (this.#running >= transfersMax)
+      throw new ClusterError({ code: 'overloaded', retryAfterMs: 1_000 }, `this peer is moving ${transfersMax} batches of blocks already`)
+    this.#running++
+    return { [Symbol.dispose]: () => void this.#running-- }
+  }
+}
+
+function verdictOf(cid: Cid, obstacles: Search['obstacles']): MissingBlock {
+  if (obstacles.length === 0) return { cid, kind: 'absent', reason: 'no peer has it' }
+  const kind = obstacles.some(({ kind }) => kind === 'unreachable') ? 'unreachable' : 'damaged'
+  const reasons = obstacles.slice(0, 3).map(({ reason }) => reason)
+  return { cid, kind, reason: reasons.join('; ') }
+}
+
+function named(error: unknown, member: KnownPeer): unknown {
+  return error instanceof ClusterError ? new ClusterError(error.fault, `${nameOf(member)}: ${error.message}`, { cause: error }) : error
+}
+
+function nameOf({ id, name }: KnownPeer): string {
+  return `peer ${name || id}`
+}

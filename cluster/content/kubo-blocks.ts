@@ -1,0 +1,151 @@
+/** The blocks in the Kubo of any member: this peer's directly, another's over the carrier, so that content shares no queue with consensus. */
+import { once } from 'node:events'
+import type { Duplex } from 'node:stream'
+import { blockFindingJson } from '../../src/api/json/blocks.ts'
+import { type Codec, field, type Json, object, objectOf, optional } from '../../src/api/json/fields.ts'
+import { choice, cid, count, flag, list } from '../../src/api/json/values.ts'
+import { examine } from '../../src/blocks/links.ts'
+import type { Block, FoundBlock, MissingBlock, SizedBlock } from '../../src/blocks/types.ts'
+import { decodeBlocks, encodeBlocks } from '../../src/client/block-stream.ts'
+import { ClusterError, invalid } from '../../src/errors.ts'
+import { blockBuffer, recycle } from '../../src/runtime/chunks.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import { type Abortable, Limit, type Tasks } from '../../src/runtime/lifetime.ts'
+import { unjoined } from '../../src/runtime/unjoined.ts'
+import { Watchdog } from '../../src/runtime/watchdog.ts'
+import type { Cid, PeerId } from '../../src/types.ts'
+import type { BlockBatches } from '../kubo/block-batches.ts'
+import type { Carrier } from '../net/carrier.ts'
+
+export interface KuboBlocksParts {
+  readonly self: PeerId
+  readonly kubo: Pick<BlockBatches, 'read' | 'sizes' | 'write'>
+  readonly carrier: Pick<Carrier, 'open' | 'serve'>
+  readonly tasks: Pick<Tasks, 'run'>
+  readonly clock: Pick<Clock, 'every'>
+}
+
+export interface BlockRequest {
+  readonly action: (typeof actions)[number]
+  /** To read or to find, in version 1. */
+  readonly cids: readonly Cid[]
+  readonly ahead: number
+  /** With `find`: only the sizes are wanted. It is no action of its own, because version 0.3.0 takes an unknown one for `read`. */
+  readonly isSizeOnly?: boolean
+}
+
+type Note = FoundBlock | MissingBlock | SizedBlock
+type Item = Block | Note
+
+const service = 'blocks'
+const actions = ['read', 'find', 'write'] as const
+const requestJson = object<BlockRequest>({
+  action: field('action', choice(actions, 'read')),
+  cids: field('cids', list(cid)),
+  ahead: field('ahead', count),
+  isSizeOnly: optional('size_only', flag)
+})
+const sizedJson = object<SizedBlock>({ cid: field('cid', cid), size: optional('size', count) })
+const noteJson: Pick<Codec<Note, Json>, 'read' | 'write'> = {
+  read: (json, name) => ('size' in objectOf(json, name) ? sizedJson : blockFindingJson).read(json, name),
+  write: note => ('links' in note || 'kind' in note ? blockFindingJson.write(note) : sizedJson.write(note))
+}
+/** Time for the next item. A write has only one, after Kubo has synced thousands of files. */
+export const silenceMs = { read: 25_000, find: 25_000, write: 240_000 } as const
+
+export class KuboBlocks {
+  readonly #parts: KuboBlocksParts
+
+  constructor(parts: KuboBlocksParts) {
+    this.#parts = parts
+  }
+
+  /** Serves the other members until the result is disposed of. What may be read is decided by the member that has the client. */
+  start(): Disposable {
+    const { carrier, tasks } = this.#parts
+    return carrier.serve(service, stream => tasks.run('blocks for a member', signal => this.#serve(stream, signal)))
+  }
+
+  /**
+   * `read` yields the blocks that the Kubo has, not verified. `find` yields what they are: intact with their links, or not usable.
+   * @throws ClusterError if the member or its Kubo fails; `timeout` if they are silent. The time that the caller takes does not count
+   */
+  async *ask(
+    peer: PeerId,
+    request: BlockRequest,
+    { blocks = [], signal }: { blocks?: readonly Block[] } & Abortable
+  ): AsyncGenerator<Item> {
+    const { self, clock } = this.#parts
+    const ms = silenceMs[request.action]
+    using limit = new Limit([signal])
+    using watchdog = new Watchdog(clock, ms, () => limit.abort(new ClusterError({ code: 'timeout' }, `no answer for ${ms / 1_000} s`)))
+    try {
+      yield* watchdog.watch(
+        peer === self ? this.#local(request, blocks, limit.signal) : this.#remote(peer, [request, ...blocks], limit.signal)
+      )
+    } catch (error) {
+      throw limit.signal.aborted ? limit.signal.reason : error
+    }
+  }
+
+  async *#local({ action, cids, ahead, isSizeOnly }: BlockRequest, blocks: readonly Block[], signal: AbortSignal): AsyncGenerator<Item> {
+    const { kubo } = this.#parts
+    if (action === 'write') return await kubo.write(blocks, { signal })
+    if (isSizeOnly) return yield* kubo.sizes(cids, { signal })
+    for await (const block of kubo.read(cids, { ahead, signal })) yield action === 'read' ? block : examine(block)
+  }
+
+  async *#remote(peer: PeerId, sent: readonly (BlockRequest | Block)[], signal: AbortSignal): AsyncGenerator<Item> {
+    const stream = await this.#parts.carrier.open(peer, service, { signal })
+    using _closing = closedOnAbort(stream, signal)
+    await send(stream, encodeBlocks(sent, requestJson), signal)
+    yield* decodeBlocks(recycled(stream), noteJson, blockBuffer)
+  }
+
+  async #serve(stream: Duplex, stop: AbortSignal): Promise<void> {
+    using limit = new Limit([stop])
+    const { signal } = limit
+    using _closing = closedOnAbort(stream, signal)
+    const closed = once(stream, 'close').catch(() => {})
+    stream.once('close', () => limit.abort(new Error('the member has left')))
+    const local = this.#local.bind(this)
+    async function* answer() {
+      const [request, ...blocks] = await Array.fromAsync(decodeBlocks(stream.iterator({ destroyOnReturn: false }), requestJson))
+      if (request === undefined || 'bytes' in request) throw invalid('the stream of blocks begins without a request')
+      yield* local(request, blocks as Block[], signal) // a member sends one request
+    }
+    // If the stream breaks, the member that has asked reports it.
+    await send(stream, encodeBlocks(answer(), noteJson, { isErrorNoted: true }), signal, { isRecycled: true }).then(
+      () => closed,
+      () => {}
+    )
+  }
+}
+
+/** Writes with backpressure, and ends this direction. */
+async function send(stream: Duplex, chunks: AsyncIterable<Uint8Array>, signal: AbortSignal, { isRecycled = false } = {}): Promise<void> {
+  for await (const chunk of chunks) {
+    if (stream.destroyed) throw stream.errored ?? signal.reason
+    if (!stream.write(chunk, () => isRecycled && recycle(chunk))) await once(stream, 'drain', { signal })
+  }
+  stream.end()
+}
+
+/** The chunks of a stream, each valid until the next ones are read. */
+async function* recycled(stream: Duplex): AsyncIterable<readonly Uint8Array[]> {
+  for await (const chunks of unjoined(stream)) {
+    yield chunks
+    chunks.forEach(recycle)
+  }
+}
+
+function closedOnAbort(stream: Duplex, signal: AbortSignal): Disposable {
+  const close = () => void stream.destroy()
+  signal.addEventListener('abort', close)
+  return {
+    [Symbol.dispose]() {
+      signal.removeEventListener('abort', close)
+      close()
+    }
+  }
+}

@@ -1,0 +1,136 @@
+/** Changes the agreed row of the backups: their reports, how often they are expected, and which saved states this cluster has seen. */
+import { randomBytes } from 'node:crypto'
+import type { SavedKind, SavedState } from '../../../src/api/backup.ts'
+import type { Signed } from '../../../src/api/cluster-api.ts'
+import { ClusterError, invalid } from '../../../src/errors.ts'
+import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { formatDuration } from '../../../src/text/codec.ts'
+import type { BackupReport } from '../../../src/types.ts'
+import type { Consensus } from '../../consensus/consensus.ts'
+import type { EmitEvent } from '../../health/events.ts'
+import type { Capabilities } from '../../peers/capabilities.ts'
+import { decodeResult, encodeOperation } from '../../state/operations.ts'
+import type { Pinset } from '../../state/pinset.ts'
+import { type AgreedBackups, originsMax, type Restore, restoresMax } from './backup-table.ts'
+
+export interface LedgerParts {
+  readonly consensus: Pick<Consensus, 'propose' | 'readBarrier' | 'status'>
+  readonly pinset: Pick<Pinset, 'backups'>
+  readonly capabilities: Pick<Capabilities, 'has' | 'require'>
+  /** Cluster time, in whole Unix milliseconds. */
+  readonly nowMs: () => number
+  /** @throws ClusterError `not_ready` */
+  readonly requireState: () => void
+  readonly emit: EmitEvent
+}
+
+type Source = Pick<SavedState, 'origins' | 'takenAt' | 'prefix'>
+
+const attemptsMax = 10
+const withinMsMin = 60_000
+const withinMsMax = 400 * 86_400_000
+
+export class Ledger {
+  readonly #parts: LedgerParts
+
+  constructor(parts: LedgerParts) {
+    this.#parts = parts
+  }
+
+  async report({ scope, ...run }: BackupReport, { author, signal }: Signed = {}): Promise<void> {
+    if (!/^(folder|s3:\/\/[\w.-]{0,63})$/i.test(run.target)) throw invalid('the target of a backup is "folder", or s3:// and a bucket')
+    if (scope === 'limited') return
+    const endedAt = this.#parts.nowMs()
+    const last = { ...run, isComplete: run.isComplete && run.missingPins === 0, endedAt }
+    // Runs to two targets may overlap.
+    const completeAt = (before: number | null) => (last.isComplete ? Math.max(before ?? 0, endedAt - run.durationMs) : before)
+    await this.change(row => ({ ...row, last, completeAt: completeAt(row.completeAt) }), { signal })
+    this.#parts.emit('backup ended', `${last.isComplete ? 'a complete' : 'an incomplete'} backup has ended`, { author })
+  }
+
+  async expect(withinMs: number | null, { author, signal }: Signed = {}): Promise<void> {
+    if (withinMs !== null && !(withinMs >= withinMsMin && withinMs <= withinMsMax))
+      throw invalid('a backup can be expected within a minute at least, and 400 days at most')
+    const expected = { withinMs: withinMs && Math.round(withinMs), since: this.#parts.nowMs() }
+    await this.change(row => ({ ...row, expected }), { signal })
+    const text = withinMs === null ? 'no backups are expected' : `a backup is expected every ${formatDuration(withinMs)}`
+    this.#parts.emit('backups expected', text, { author })
+  }
+
+  /** {@link SavedState.origins} for a state that is read afterwards. */
+  async origins(options: Abortable): Promise<readonly string[]> {
+    const { pinset, capabilities, consensus, requireState } = this.#parts
+    requireState()
+    if (pinset.backups === null && capabilities.has('backups')) await this.change(row => row, options)
+    // COMPAT(0.2.0): while a member has that version, the row cannot be agreed.
+    if (pinset.backups === null) return [consensus.status().clusterId]
+    const { origin, restores } = pinset.backups
+    return [...new Set([origin, ...restores.toReversed().flatMap(({ origins }) => origins)])].slice(0, originsMax)
+  }
+
+  /** {@link SavedState.continues}. Published pinsets are completed last, and only by a restore that has left nothing to do. */
+  continues(): readonly string[] {
+    const restores = this.#parts.pinset.backups?.restores ?? []
+    return [...new Set(restores.toReversed().flatMap(({ kind, origins }) => (kind === 'list' ? origins : [])))].slice(0, originsMax)
+  }
+
+  /** Whether this cluster is the saved one, or an ancestor of it. */
+  isOrigin({ origins }: Source): boolean {
+    const { pinset, consensus } = this.#parts
+    return origins.some(one => one === pinset.backups?.origin || one === consensus.status().clusterId)
+  }
+
+  /** Whether this cluster once had an item of a saved state, so that it lacks it on purpose. `undefined`: it no longer knows. */
+  hasHad(kind: SavedKind, item: { readonly prefix?: string; readonly createdAt: number }, source: Source): boolean | undefined {
+    if (this.isOrigin(source)) return true
+    const matches = (this.#parts.pinset.backups?.restores ?? []).filter(
+      restore =>
+        restore.kind === kind &&
+        item.createdAt <= restore.until &&
+        (item.prefix ?? '').startsWith(restore.prefix) &&
+        restore.origins.some(one => source.origins.includes(one))
+    )
+    return matches.length > 0 && (matches.some(({ isMerged }) => !isMerged) || undefined)
+  }
+
+  /** Records that all items of `kind` in a saved state were offered to this cluster. */
+  async complete(kind: SavedKind, { origins, prefix, takenAt }: Source, options: Abortable): Promise<void> {
+    // These belong to no prefix.
+    if (prefix !== '' && (kind === 'list' || kind === 'deny_rule')) return
+    const added = { origins, kind, prefix, until: takenAt, isMerged: false }
+    await this.change(row => ({ ...row, restores: withRestore(row.restores, added) }), options)
+  }
+
+  /** Agrees on `edit` of the row as it is then. @throws ClusterError `older_peers`, `conflict`, `no_leader`, `not_ready` */
+  async change(edit: (row: AgreedBackups) => AgreedBackups, { signal }: Abortable): Promise<void> {
+    const { consensus, pinset, capabilities, requireState } = this.#parts
+    requireState()
+    for (let attempt = 0; attempt < attemptsMax; attempt++) {
+      await consensus.readBarrier({ signal })
+      capabilities.require('backups', 'the cluster keeps track of backups')
+      const before = pinset.backups ?? firstRow()
+      const change = { ...edit(before), revision: before.revision + 1 }
+      const { result } = await consensus.propose(encodeOperation({ type: 'backups', change }), { signal })
+      if (decodeResult(result).status === 'done') return
+    }
+    throw new ClusterError({ code: 'conflict' }, `others have changed the record of the backups ${attemptsMax} times meanwhile: try again`)
+  }
+}
+
+function firstRow(): AgreedBackups {
+  return { revision: 0, origin: randomBytes(16).toString('hex'), expected: null, completeAt: null, last: null, restores: [], lists: null }
+}
+
+/** If there are too many, those of all prefixes become one. That errs on the side of leaving a token out, which the restore reports. */
+function withRestore(restores: readonly Restore[], added: Restore): readonly Restore[] {
+  const isLike = (one: Restore, other: Restore) => one.kind === other.kind && one.origins[0] === other.origins[0]
+  const joined = (all: readonly Restore[], into: Restore, isPart: (one: Restore) => boolean) => [
+    ...all.filter(one => !isPart(one)),
+    { ...into, until: Math.max(into.until, ...all.filter(isPart).map(one => one.until)) }
+  ]
+  const all = joined(restores, added, one => isLike(one, added) && one.prefix === added.prefix && !one.isMerged)
+  const oldest = all.length > restoresMax ? all.find(({ prefix }) => prefix !== '') : undefined
+  if (oldest === undefined) return all.slice(-restoresMax)
+  const merged = { ...oldest, prefix: '', isMerged: true }
+  return joined(all, merged, one => isLike(one, oldest) && (one.prefix !== '' || one.isMerged)).slice(-restoresMax)
+}

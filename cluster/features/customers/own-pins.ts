@@ -1,0 +1,429 @@
+/**
+ * The cluster as the owner of a token with a prefix sees it: only requests whose names begin with the prefix, and their pins. Changes are
+ * passed on with the scope of the token, see `request-edits.ts`.
+ */
+import type { AgreedPin, ClusterApi, ListOptions, PinCall, ReadOptions, StatusesOptions, UnpinCall } from '../../../src/api/cluster-api.ts'
+import { type TokenScope, underPrefix } from '../../../src/api/customers.ts'
+import type { Change, FeedOptions, FeedPage } from '../../../src/api/feed.ts'
+import { pagesOf } from '../../../src/api/pin-page.ts'
+import type { TrashFilter } from '../../../src/api/trash.ts'
+import { ClusterError, isFault } from '../../../src/errors.ts'
+import { ownRequests, type Requested, requestsOf } from '../../../src/pin-requests.ts'
+import { batches } from '../../../src/runtime/batches.ts'
+import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import type { Cid, ClusterEvent, IpfsPath, Pin, PinFilter, PinQuery, PinStatus, PinsPage, ShownPin } from '../../../src/types.ts'
+import type { Owners } from '../../pins/owners.ts'
+import { hasExpired, notPinned, shareOf } from '../../pins/request-edits.ts'
+import { withMatched } from '../../state/pin-match.ts'
+import { ownOverview, withoutAddress } from './own-overview.ts'
+import { ownShortPage } from './own-short-page.ts'
+import type { OwnShortages } from './own-shortage.ts'
+
+export interface OwnPinsParts {
+  /** The whole cluster. */
+  readonly api: ClusterApi
+  readonly owners: Pick<Owners, 'isUnder'>
+  readonly pinsUnder: (prefix: string) => Promise<number>
+  readonly shortages: Pick<OwnShortages, 'of' | 'candidates' | 'select'>
+  /** Cluster time, in Unix milliseconds. */
+  readonly nowMs: () => number
+}
+
+/** Pins read at a time. */
+const pageMax = 100
+const statusPageMax = 1_000
+
+export class OwnPins implements ClusterApi {
+  readonly #parts: OwnPinsParts
+  readonly #scope: TokenScope
+
+  constructor(parts: OwnPinsParts, scope: TokenScope) {
+    this.#parts = parts
+    this.#scope = scope
+  }
+
+  // ---- changes ----
+
+  pin(target: Cid | IpfsPath, options: PinCall = {}): Promise<AgreedPin> {
+    return this.#parts.api.pin(target, { ...options, scope: this.#scope }).catch(throwVisible)
+  }
+
+  unpin(target: Cid | IpfsPath, options?: UnpinCall): Promise<Pin> {
+    return this.#parts.api.unpin(target, this.#scoped(options))
+  }
+
+  changePins(...[changes, options]: Parameters<ClusterApi['changePins']>): ReturnType<ClusterApi['changePins']> {
+    return this.#parts.api.changePins(changes, this.#scoped(options))
+  }
+
+  requests(...[cid, options]: Parameters<ClusterApi['requests']>): ReturnType<ClusterApi['requests']> {
+    return this.#parts.api.requests(cid, this.#scoped(options))
+  }
+
+  trash(query: Parameters<ClusterApi['trash']>[0] = {}): ReturnType<ClusterApi['trash']> {
+    return this.#parts.api.trash(this.#scoped(this.#named(query)))
+  }
+
+  restoreTrash(options: Parameters<ClusterApi['restoreTrash']>[0] = {}): ReturnType<ClusterApi['restoreTrash']> {
+    return this.#parts.api.restoreTrash(this.#scoped(this.#named(options)))
+  }
+
+  /** @throws ClusterError `unauthorized` if the call names another owner */
+  #scoped<Options extends object>(options: Options | undefined): Options & { readonly scope: TokenScope } {
+    const { owner = this.#scope.name, ...rest } = { ...options } as Options & { readonly owner?: string | undefined }
+    if (owner !== this.#scope.name) this.#refuse()
+    return { ...(rest as Options), scope: this.#scope }
+  }
+
+  async recover(cid: Cid, options?: { local?: boolean | undefined } & Abortable): Promise<PinStatus> {
+    const pin = await this.allocation(cid, options)
+    return visibleStatus(await this.#parts.api.recover(cid, options), pin)
+  }
+
+  /** If other owners want the content too, the fetch continues. */
+  async cancel(cid: Cid, options?: { local?: boolean | undefined } & Abortable): Promise<PinStatus> {
+    const before = await this.#agreed(cid, options)
+    const share = before && this.#shareOf(before)
+    if (before === undefined || share === undefined) throw notPinned(cid)
+    const { api } = this.#parts
+    const requests = requestsOf(before)
+    const isShared = ownRequests(requests, this.#scope.prefix).length < requests.length
+    return visibleStatus(isShared ? await api.status(cid, options) : await api.cancel(cid, options), share)
+  }
+
+  async *recoverAll(options: { local?: boolean | undefined } & Abortable = {}): AsyncIterable<PinStatus> {
+    const failed = ['pin_error', 'unexpectedly_unpinned'] as const
+    for await (const { cid } of this.statuses({ ...options, filter: failed })) yield this.recover(cid, options)
+  }
+
+  // ---- names ----
+
+  names: ClusterApi['names'] = options => this.#parts.api.names(this.#scoped(options))
+  name: ClusterApi['name'] = (name, options) => this.#parts.api.name(name, this.#scoped(options))
+  checkName: ClusterApi['checkName'] = (name, options) => this.#parts.api.checkName(name, this.#scoped(options))
+  setName: ClusterApi['setName'] = (name, target, options) => this.#parts.api.setName(name, target, this.#scoped(options))
+  rollBackName: ClusterApi['rollBackName'] = (name, options) => this.#parts.api.rollBackName(name, this.#scoped(options))
+  changeName: ClusterApi['changeName'] = (name, options) => this.#parts.api.changeName(name, this.#scoped(options))
+  removeName: ClusterApi['removeName'] = (name, options) => this.#parts.api.removeName(name, this.#scoped(options))
+  importName: ClusterApi['importName'] = (label, key, options) => this.#parts.api.importName(label, key, this.#scoped(options))
+  exportName: ClusterApi['exportName'] = (name, options) => this.#parts.api.exportName(name, this.#scoped(options))
+
+  // ---- pins ----
+
+  async allocation(cid: Cid, options?: ReadOptions): Promise<Pin> {
+    const pin = await this.#own(cid, options)
+    if (pin === undefined) throw notPinned(cid)
+    return pin
+  }
+
+  async *allocations(options: PinFilter & ReadOptions = {}): AsyncIterable<Pin> {
+    for await (const pin of this.#parts.api.allocations(this.#scoped(this.#named(options))))
+      yield options.owner === undefined ? pin : withMatched(pin)
+  }
+
+  async findPins(query: PinQuery & ListOptions = {}): Promise<PinsPage> {
+    const scoped = this.#scoped(query)
+    const page = query.shortage === undefined ? await this.#parts.api.findPins(scoped) : await this.#shortPage(query)
+    const pins = page.pins.map(pin => ({ ...pin, copies: visibleCopies(pin.copies) }))
+    return { ...page, pins: query.owner === undefined ? pins : pins.map(withMatched) }
+  }
+
+  async #withCopies(cids: readonly Cid[], { signal }: Abortable): Promise<readonly ShownPin[]> {
+    const agreed = await Promise.all(cids.map(cid => this.#agreed(cid, { signal })))
+    const byCid = new Map(agreed.flatMap(pin => (pin === undefined ? [] : [[pin.cid, pin] as const])))
+    const visible: ShownPin[] = []
+    for await (const { cid, peers } of this.#parts.api.statuses({ cids: [...byCid.keys()], isRecorded: true, signal })) {
+      const pin = byCid.get(cid)
+      const share = pin && this.#shareOf(pin)
+      if (pin === undefined || share === undefined) continue
+      const size = requestsOf(pin).find(request => request.size !== undefined)?.size ?? null
+      visible.push({ ...share, size, copies: new Map([...peers].filter(([, { status }]) => status !== 'remote')) })
+    }
+    return visible
+  }
+
+  /** A name to look for may lack the prefix, as when the pin was made. */
+  #named<Filter extends Pick<PinFilter, 'name'> & Pick<TrashFilter, 'namePrefix'>>(filter: Filter): Filter {
+    const { prefix } = this.#scope
+    return {
+      ...filter,
+      ...(filter.name && { name: underPrefix(prefix, filter.name) }),
+      ...(filter.namePrefix !== undefined && { namePrefix: underPrefix(prefix, filter.namePrefix) })
+    }
+  }
+
+  pinPages(options?: ReadOptions): ReturnType<ClusterApi['pinPages']> {
+    return pagesOf(this.allocations(options))
+  }
+
+  async exportState(options: ReadOptions = {}): ReturnType<ClusterApi['exportState']> {
+    const whole = await this.#parts.api.exportState(options)
+    for await (const _ of whole.pins) break
+    const { reader: _, ...rest } = options
+    return { index: whole.index, pins: this.allocations(rest) }
+  }
+
+  async *requested({ user: _, ...options }: Parameters<ClusterApi['requested']>[0] = {}): AsyncIterable<Requested> {
+    const { prefix } = this.#scope
+    const name = options.name === undefined ? undefined : underPrefix(prefix, options.name)
+    // A pin comes once for each of its requests, of which an owner may have a thousand.
+    const shares = new WeakMap<Pin, Pin | undefined>()
+    for await (const { pin: agreed, request } of this.#parts.api.requested({ ...options, name, scope: this.#scope })) {
+      if (!request.name.startsWith(prefix) || hasExpired(request, this.#parts.nowMs())) continue
+      if (!shares.has(agreed)) shares.set(agreed, this.#shareOf(agreed))
+      const pin = shares.get(agreed)
+      const own = pin === undefined ? [] : requestsOf(pin)
+      // The owner sees its ordinary request as the base request.
+      const seen = own.find(({ key }) => key === request.key) ?? own.find(({ key }) => key === '')
+      if (pin !== undefined && seen !== undefined) yield { pin, request: seen }
+    }
+  }
+
+  // ---- copies ----
+
+  async status(cid: Cid, options?: { local?: boolean | undefined } & ReadOptions): Promise<PinStatus> {
+    const agreed = await this.#agreed(cid, options)
+    const pin = agreed && this.#shareOf(agreed)
+    // A hold may be that of another owner.
+    const { heldUntil: _, ...status } = await this.#parts.api.status(cid, options)
+    // Without any pin, a peer may still be removing its copy, and the owner may be waiting for that.
+    if (agreed === undefined) return { ...status, peers: visibleCopies(status.peers) }
+    return pin === undefined ? hidden(status, this.#parts.nowMs()) : visibleStatus(status, pin)
+  }
+
+  async *statuses(options: StatusesOptions = {}): AsyncIterable<PinStatus> {
+    const { cids, isRecorded, filter, consistency, signal, reader, ...rest } = options
+    await this.#enter({ consistency, signal, reader })
+    if (cids !== undefined && !isRecorded) {
+      for (const cid of cids) yield await this.status(cid, { ...rest, signal })
+      return
+    }
+    const { api } = this.#parts
+    if (cids === undefined && isRecorded) {
+      for await (const status of api.statuses({ ...rest, isRecorded, signal })) {
+        const pin = await this.#own(status.cid, { signal })
+        if (pin !== undefined) yield visibleStatus(status, pin)
+      }
+      return
+    }
+    const wanted = filter && new Set(filter)
+    for await (const pins of batches(cids ? this.#read(cids, signal) : this.allocations({ signal }), statusPageMax)) {
+      const page = new Map(pins.map(pin => [pin.cid, pin]))
+      for await (const status of api.statuses({ ...rest, cids: [...page.keys()], isRecorded: true, signal })) {
+        const pin = page.get(status.cid)
+        const peers = cids || !wanted ? status.peers : new Map([...status.peers].filter(([, one]) => wanted.has(one.status)))
+        if (pin !== undefined && peers.size > 0) yield visibleStatus({ ...status, peers }, pin)
+      }
+    }
+  }
+
+  async *follow(...[cid, options]: Parameters<ClusterApi['follow']>): ReturnType<ClusterApi['follow']> {
+    const signal = options?.signal
+    // Behind a load balancer, another peer may have acknowledged the request a moment ago.
+    if ((await this.#own(cid, { signal })) === undefined) await this.allocation(cid, { consistency: 'linearizable', signal })
+    try {
+      for await (const step of this.#parts.api.follow(cid, { ...options, scope: this.#scope }))
+        yield { ...step, ...(step.copies && { copies: step.copies.map(visibleError) }) }
+    } catch (error) {
+      throwVisible(error)
+    }
+  }
+
+  async explain(cid: Cid, options?: Abortable): ReturnType<ClusterApi['explain']> {
+    await this.allocation(cid, options)
+    const placement = await this.#parts.api.explain(cid, options)
+    return { ...placement, peers: placement.peers.map(peer => ({ ...peer, freeBytes: null })) }
+  }
+
+  // ---- the cluster ----
+
+  async id(options?: Abortable): ReturnType<ClusterApi['id']> {
+    const info = await this.#parts.api.id(options)
+    return { ...info, ipfs: visibleError(info.ipfs) }
+  }
+
+  version(options?: Abortable): Promise<string> {
+    return this.#parts.api.version(options)
+  }
+
+  async overview(options?: Abortable): ReturnType<ClusterApi['overview']> {
+    const { api, shortages, pinsUnder, nowMs } = this.#parts
+    const count = await shortages.of(this.#scope.prefix, options)
+    return ownOverview(await api.overview(options), { pins: await pinsUnder(this.#scope.prefix), count, nowMs: nowMs() })
+  }
+
+  async shortage(options?: Abortable): ReturnType<ClusterApi['shortage']> {
+    return (await this.#parts.shortages.of(this.#scope.prefix, options))?.shortage ?? null
+  }
+
+  #shortPage(query: PinQuery & Abortable): Promise<PinsPage> {
+    const { prefix } = this.#scope
+    const shown = (cids: readonly Cid[], options: Abortable) => this.#withCopies(cids, options)
+    return ownShortPage({ prefix, shortages: this.#parts.shortages, page: some => this.findPins(some), shown }, query)
+  }
+
+  /** Hidden, because the counts cover the pins of all owners. */
+  async activity(): ReturnType<ClusterApi['activity']> {
+    return []
+  }
+
+  /** Only events that tokens of this prefix have caused. */
+  async *events(options?: Parameters<ClusterApi['events']>[0]): ReturnType<ClusterApi['events']> {
+    for await (const event of this.#parts.api.events(options)) if (this.#isOwnEvent(event)) yield event
+  }
+
+  #isOwnEvent({ author }: ClusterEvent): boolean {
+    return author !== undefined && this.#parts.owners.isUnder(author.name, this.#scope.prefix)
+  }
+
+  async *feed(options: FeedOptions = {}): AsyncIterable<FeedPage> {
+    for await (const { items, ...page } of this.#parts.api.feed({ ...options, scope: this.#scope })) {
+      const visible: Change[] = []
+      for (const item of items) {
+        const own = await this.#ownChange(item, options)
+        if (own !== undefined) visible.push(own)
+      }
+      yield { ...page, items: visible }
+    }
+  }
+
+  async #ownChange(item: Change, { search }: FeedOptions): Promise<Change | undefined> {
+    const isOwn = 'cid' in item && item.name.startsWith(this.#scope.prefix)
+    switch (item.kind) {
+      case 'pin': {
+        const { kind, cid, name } = item
+        const pin = item.pin && this.#shareOf(item.pin)
+        if (pin) return { kind, cid, name: search && isOwn ? name : pin.name, pin }
+        return isOwn ? { kind, cid, name, pin: null } : undefined
+      }
+      case 'copy': {
+        const pin = await this.#own(item.cid)
+        return pin && { ...item, copy: visibleError(item.copy), name: search && isOwn ? item.name : pin.name }
+      }
+      case 'event':
+        return this.#isOwnEvent(item.event) ? item : undefined
+      case 'reset':
+        return item
+      case 'peers':
+      case 'problems':
+        return undefined
+    }
+  }
+
+  peers = this.#refuse
+  removePeer = this.#refuse
+  leave = this.#refuse
+  invite = this.#refuse
+  invitations = this.#refuse
+  revokeInvitation = this.#refuse
+  setDuty = this.#refuse
+  plan = this.#refuse
+  balance = this.#refuse
+  planBalance = this.#refuse
+  startBalance = this.#refuse
+  stopBalance = this.#refuse
+  addToken = this.#refuse
+  tokens = this.#refuse
+  token = this.#refuse
+  changeToken = this.#refuse
+  rotateToken = this.#refuse
+  removeCustomer = this.#refuse
+  removeToken = this.#refuse
+  trackName = this.#refuse
+  publish = this.#refuse
+  publications = this.#refuse
+  unpublish = this.#refuse
+  outsideCopies = this.#refuse
+  answerFollower = this.#refuse
+  repositories = this.#refuse
+  collectGarbage = this.#refuse
+  importPins = this.#refuse
+  emptyTrash = this.#refuse
+  previewDeny = this.#refuse
+  deny = this.#refuse
+  denyRules = this.#refuse
+  removeDenyRule = this.#refuse
+  resolve = this.#refuse
+  saveState = this.#refuse
+  restoreState = this.#refuse
+  reportBackup = this.#refuse
+  // No block says whose it is, and no quota counts blocks without a pin.
+  readBlocks = this.#refuse
+  findBlocks = this.#refuse
+  writeBlocks = this.#refuse
+  expectBackups = this.#refuse
+  secretStatus = this.#refuse
+  replaceSecret = this.#refuse
+  endOldSecret = this.#refuse
+
+  #refuse(): never {
+    throw new ClusterError(
+      { code: 'unauthorized', isKnown: true },
+      'this token is for some of the pins, and this call is about the whole cluster'
+    )
+  }
+
+  // ---- the owner's share ----
+
+  /** Fails as a list of the whole cluster would, and waits for a list slot. */
+  async #enter(options: ReadOptions): Promise<void> {
+    for await (const _ of this.#parts.api.allocations({ ...options, limit: 0 }));
+  }
+
+  async *#read(cids: readonly Cid[], signal: AbortSignal | undefined): AsyncGenerator<Pin, void, undefined> {
+    for (let at = 0; at < cids.length; at += pageMax) {
+      signal?.throwIfAborted()
+      const pins = await Promise.all(cids.slice(at, at + pageMax).map(cid => this.#own(cid, { signal })))
+      for (const pin of pins) if (pin !== undefined) yield pin
+    }
+  }
+
+  async #own(cid: Cid, options?: ReadOptions): Promise<Pin | undefined> {
+    const pin = await this.#agreed(cid, options)
+    return pin && this.#shareOf(pin)
+  }
+
+  async #agreed(cid: Cid, { consistency, signal }: ReadOptions = {}): Promise<Pin | undefined> {
+    try {
+      return await this.#parts.api.allocation(cid, { consistency, signal })
+    } catch (error) {
+      if (isFault(error, 'not_pinned')) return undefined
+      throw error
+    }
+  }
+
+  #shareOf(pin: Pin): Pin | undefined {
+    return shareOf(pin, this.#scope.prefix, this.#parts.nowMs(), this.#parts.owners.isUnder)
+  }
+}
+
+function visibleStatus(status: PinStatus, { name, metadata, origins, timestamp }: Pin): PinStatus {
+  return { ...status, name, metadata, origins, created: timestamp, peers: visibleCopies(status.peers) }
+}
+
+function visibleCopies(copies: PinStatus['peers']): PinStatus['peers'] {
+  return new Map([...copies].map(([id, copy]) => [id, visibleError(copy)]))
+}
+
+function visibleError<T extends { readonly error: string }>(item: T): T {
+  return item.error === '' ? item : { ...item, error: withoutAddress(item.error) }
+}
+
+function throwVisible(error: unknown): never {
+  if (!(error instanceof ClusterError) || withoutAddress(error.message) === error.message) throw error
+  throw new ClusterError(error.fault, withoutAddress(error.message), { cause: error })
+}
+
+/** As if the CID were not pinned. */
+function hidden({ cid, peers }: PinStatus, nowMs: number): PinStatus {
+  const unpinned = { status: 'unpinned', timestamp: nowMs, error: '', attemptCount: 0, priorityPin: false, progress: null } as const
+  return {
+    cid,
+    name: '',
+    allocations: [],
+    origins: [],
+    metadata: {},
+    created: nowMs,
+    peers: new Map([...peers].map(([id, { peerName, ipfsId, ipfsAddresses }]) => [id, { peerName, ipfsId, ipfsAddresses, ...unpinned }]))
+  }
+}

@@ -1,0 +1,140 @@
+/**
+ * Quotas of pins and bytes for tokens. They count the pins that have a request under the prefix of the token, regardless of its author;
+ * `usage.ts` has the counts. On this peer, calls under one prefix are serialized. Between peers the log decides, see `state/tokens.ts`.
+ */
+
+import type { UploadLimit } from '../../../src/api/cluster-api.ts'
+import type { TokenScope } from '../../../src/api/customers.ts'
+import { type ClusterError, refused } from '../../../src/errors.ts'
+import type { Clock } from '../../../src/runtime/clock.ts'
+import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
+import { Mutexes } from '../../../src/runtime/mutexes.ts'
+import type { Cid } from '../../../src/types.ts'
+import type { Sizes } from '../../copies/sizes.ts'
+import type { Pinset } from '../../state/pinset.ts'
+import { lastPinOf, type Quota } from '../../state/tokens.ts'
+import { UploadLimits } from './upload-limits.ts'
+import type { Usage, Use } from './usage.ts'
+
+export interface QuotasParts {
+  readonly pinset: Pick<Pinset, 'tokens'>
+  readonly usage: Pick<Usage, 'of' | 'bytesOf' | 'measure'>
+  readonly sizes: Pick<Sizes, 'estimate'>
+  /** Removes expired requests under a prefix. @returns how many */
+  readonly expire: (options: Abortable & { readonly prefix: string }) => Promise<number>
+  readonly clock: Pick<Clock, 'monotonicMs'>
+}
+
+/** A CID that an owner is about to get. */
+export interface Addition {
+  readonly cid: Cid
+  /** Bytes of the content; `null` if they are unknown, or are not counted. */
+  readonly size: number | null
+  /** A CID of the owner that this one replaces, and that is therefore not counted. It is `cid` if a direct pin becomes recursive. */
+  readonly replaces?: Cid | undefined
+}
+
+/** Permission for one log entry. The next call under the same prefix waits until it is disposed of. */
+interface Permit extends Disposable {
+  /** `undefined` if no limit applies. */
+  readonly quota: Quota | undefined
+  /** For each addition, why it is refused. */
+  readonly refusals: readonly (ClusterError | undefined)[]
+}
+
+/** Pins of unknown size that one call asks their holders about, and the timeout for that. */
+const measureMax = 20
+const measureMs = 1_000
+
+const unlimited: Permit = { quota: undefined, refusals: [], [Symbol.dispose]: () => {} }
+
+export class Quotas {
+  readonly #parts: QuotasParts
+  readonly #locks = new Mutexes<string>()
+  readonly #uploads: UploadLimits
+
+  constructor(parts: QuotasParts) {
+    this.#parts = parts
+    this.#uploads = new UploadLimits(parts)
+  }
+
+  /** The pins under `prefix`, their bytes, and how many of them have no size yet and are missing from `bytes`. */
+  async use(prefix: string): Promise<Pick<Use, 'pins' | 'bytes' | 'unsized'>> {
+    const { pins, bytes, unsized } = await this.#parts.usage.of(prefix)
+    return { pins, bytes, unsized }
+  }
+
+  /** The estimate that a new request of this token is stored with. Without a limit of bytes, Kubo is not asked. */
+  async sizeOf({ bytesMax }: TokenScope, ...call: Parameters<Sizes['estimate']>): Promise<number | null> {
+    return bytesMax === null ? null : this.#parts.sizes.estimate(...call)
+  }
+
+  /** Checks the additions in their order. Each counts for those after it. */
+  async enter(scope: TokenScope, additions: readonly Addition[], { signal }: Abortable): Promise<Permit> {
+    if (!hasQuota(scope) || additions.length === 0) return unlimited
+    const { prefix } = scope
+    using held = new DisposableStack()
+    held.use(await this.#locks.lock(prefix, { signal }))
+    let checked = await this.#check(scope, additions, { signal })
+    // The owner no longer sees expired requests, so it could not remove them, and the leader does only at intervals.
+    if (checked.refusals.some(Boolean) && (await this.#parts.expire({ prefix, signal })) > 0)
+      checked = await this.#check(scope, additions, { signal })
+    const lock = held.move()
+    return { ...checked, [Symbol.dispose]: () => lock.dispose() }
+  }
+
+  /** The limit for one upload. */
+  async beginUpload(
+    { name, prefix, bytesMax }: Pick<TokenScope, 'name' | 'prefix' | 'bytesMax'>,
+    { signal }: Abortable = {}
+  ): Promise<UploadLimit> {
+    await this.#parts.expire({ prefix, signal })
+    const use = await this.#parts.usage.of(prefix, { signal })
+    return this.#uploads.begin({ name, prefix, bytesMax: bytesMax ?? Number.MAX_SAFE_INTEGER }, use)
+  }
+
+  /** Notes that an upload has repeated a pin of the owner, and so has left nothing unpinned. */
+  async repeated({ prefix, bytesMax }: TokenScope, cid: Cid): Promise<void> {
+    if (bytesMax !== null) this.#uploads.credit(prefix, (await this.#parts.usage.bytesOf(prefix, [cid]))[0] ?? 0)
+  }
+
+  async #check(scope: TokenScope, additions: readonly Addition[], { signal }: Abortable): Promise<Omit<Permit, typeof Symbol.dispose>> {
+    const { pinset, usage } = this.#parts
+    const { prefix } = scope
+    // Read before the counts, which then include all pins up to it. A later one makes the entry a conflict.
+    const quota = { prefix, lastPin: lastPinOf(pinset.tokens, prefix) }
+    let use = await usage.of(prefix, { signal })
+    if (scope.bytesMax !== null && use.unsized > 0) {
+      // Without an answer in time, the sizes stay unknown.
+      await usage.measure(prefix, { max: measureMax, signal: deadline(measureMs, signal) }).catch(() => signal?.throwIfAborted())
+      use = await usage.of(prefix, { signal })
+    }
+    const replaced = additions.flatMap(({ replaces }) => replaces ?? [])
+    const sizes = replaced.length === 0 ? [] : await usage.bytesOf(prefix, replaced)
+    let { pins, bytes } = use
+    const refusals = additions.map(({ cid, size, replaces }) => {
+      const freed = replaces && sizes[replaced.indexOf(replaces)]
+      const rest = { pins: pins - Number(freed !== undefined), bytes: bytes - (freed ?? 0) }
+      const refusal = refusalOf(rest, scope, size)
+      // Another pin that is replaced stays until its owner removes it. So it makes room once, and repeating that gains nothing.
+      const counted = replaces === cid ? rest : { pins, bytes }
+      if (refusal === undefined) [pins, bytes] = [counted.pins + 1, counted.bytes + (size ?? 0)]
+      return refusal
+    })
+    return { quota, refusals }
+  }
+}
+
+export function hasQuota({ pinsMax, bytesMax }: TokenScope): boolean {
+  return pinsMax !== null || bytesMax !== null
+}
+
+function refusalOf({ pins, bytes }: Pick<Use, 'pins' | 'bytes'>, scope: TokenScope, size: number | null): ClusterError | undefined {
+  const { name, pinsMax, bytesMax } = scope
+  if (pinsMax !== null && pins >= pinsMax)
+    return refused(`the token ${name} allows ${pinsMax} pins, and there are ${pins}: remove some first`)
+  if (bytesMax === null || (bytes < bytesMax && bytes + (size ?? 0) <= bytesMax)) return undefined
+  const more = size === null ? '' : `, and this one has ${size}`
+  const way = (size ?? 0) > bytesMax ? 'ask for a higher limit' : 'remove some first'
+  return refused(`the token ${name} allows ${bytesMax} bytes, and its pins have ${bytes}${more}: ${way}`)
+}

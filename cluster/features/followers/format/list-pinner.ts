@@ -1,0 +1,114 @@
+/**
+ * Pins the blocks of the current lists in Kubo, on every peer of a publisher and on every follower, so that a list survives the loss of the
+ * others. These pins are not in the pinset. Their roots are stored before they are pinned, and only stored roots are ever unpinned.
+ */
+import { decode, encode } from 'cborg'
+import { z } from 'zod'
+import { messageOf } from '../../../../src/errors.ts'
+import type { Abortable } from '../../../../src/runtime/lifetime.ts'
+import type { Log } from '../../../../src/runtime/log.ts'
+import type { Worker } from '../../../../src/runtime/worker.ts'
+import { parseCid } from '../../../../src/text/codec.ts'
+import type { Cid } from '../../../../src/types.ts'
+import type { Kubo } from '../../../kubo/kubo.ts'
+import { key } from '../../../state/keys.ts'
+import type { Store } from '../../../state/store.ts'
+
+export interface ListPinnerParts {
+  readonly store: Pick<Store, 'get' | 'write'>
+  /** Roots of the current lists, each with the name of its pinset. */
+  readonly lists: () => Iterable<readonly [Cid, string]>
+  /** Roots of lists that have not been read since the start. They stay pinned, but are not pinned anew: their blocks may never arrive. */
+  readonly unread?: () => Iterable<Cid>
+  readonly kubo: Pick<Kubo, 'hasPin' | 'pin' | 'unpin'>
+  readonly log: Log
+}
+
+const row = key('p/lists')
+const roots = z.array(z.string().transform(parseCid))
+const retryMs = 30_000
+
+export class ListPinner {
+  readonly worker: Worker = { name: 'list pins', intervalMs: 1_000, work: signal => this.#work(signal) }
+  readonly #parts: ListPinnerParts
+  /** Roots that this class has pinned, or may have. `undefined` until loaded from the store. */
+  #owned: ReadonlySet<Cid> | undefined
+  /** Roots that Kubo has. Some may have been pinned by hand. */
+  readonly #held = new Set<Cid>()
+  /** The root of a list that is being built, or is not yet agreed. */
+  #next: Cid | null = null
+  /** The roots that the last pass retained. `undefined` while a pass runs, and after one that failed. */
+  #reconciled: readonly Cid[] | undefined
+
+  constructor(parts: ListPinnerParts) {
+    this.#parts = parts
+  }
+
+  /** Whether no pin of an ended list is left in Kubo. */
+  get isTidy(): boolean {
+    const retained = this.#retained()
+    return this.#reconciled?.every(cid => retained.has(cid)) ?? false
+  }
+
+  /** Registers a root that Kubo is about to pin by an import. It stays until {@link settle}, and then for as long as it is agreed. */
+  async expect(root: Cid): Promise<void> {
+    this.#next = root
+    await this.#write(new Set([...(await this.#read()), root]))
+  }
+
+  /** The expected root is agreed by now, or never will be. */
+  settle(): void {
+    this.#next = null
+  }
+
+  async #work(signal: AbortSignal): Promise<number | undefined> {
+    try {
+      await this.#reconcile({ signal })
+      return undefined
+    } catch (error) {
+      signal.throwIfAborted()
+      this.#parts.log.info({ reason: messageOf(error) }, 'a published list is not in Kubo yet')
+      return retryMs
+    }
+  }
+
+  async #reconcile({ signal }: Abortable): Promise<void> {
+    const { lists, kubo } = this.#parts
+    const [wanted, retained] = [new Map(lists()), this.#retained()]
+    this.#reconciled = undefined
+    for (const [cid, name] of wanted) {
+      if (this.#held.has(cid)) continue
+      const pin = { cid, mode: 'recursive' } as const
+      if (!(await kubo.hasPin(pin, { signal }))) {
+        await this.#write(new Set([...(await this.#read()), cid]))
+        await kubo.pin({ ...pin, name: `published list ${name}` }, { signal })
+      }
+      this.#held.add(cid)
+    }
+    for (const cid of await this.#read()) {
+      if (retained.has(cid) || cid === this.#next) continue
+      await kubo.unpin(cid, { signal })
+      this.#held.delete(cid)
+      await this.#write(new Set([...(await this.#read())].filter(other => other !== cid)))
+    }
+    this.#reconciled = [...retained]
+  }
+
+  #retained(): ReadonlySet<Cid> {
+    const { lists, unread } = this.#parts
+    return new Set([...new Map(lists()).keys(), ...(unread?.() ?? [])])
+  }
+
+  async #read(): Promise<ReadonlySet<Cid>> {
+    if (this.#owned === undefined) {
+      const value = await this.#parts.store.get(row)
+      this.#owned ??= new Set(value ? roots.parse(decode(value)) : [])
+    }
+    return this.#owned
+  }
+
+  async #write(owned: ReadonlySet<Cid>): Promise<void> {
+    this.#owned = owned
+    await this.#parts.store.write([{ type: 'put', key: row, value: encode([...owned]) }], { sync: true })
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * A follower: a volunteer that holds a share of the pins that clusters publish, in its own Kubo and without any rights in those clusters. It
+ * uses the same store and tracker as a peer, so the user's manual pins are safe.
+ */
+import { join } from 'node:path'
+import { logFailures, Tasks } from '../../../../src/runtime/lifetime.ts'
+import { Informer } from '../../../health/informer.ts'
+import { Kubo, type KuboSettings } from '../../../kubo/kubo.ts'
+import { openStore } from '../../../state/open-store.ts'
+import { KuboTracker } from '../../../tracker/tracker.ts'
+import { ListPinner } from '../format/list-pinner.ts'
+import { ChosenPins } from './chosen-pins.ts'
+import type { FollowStatus } from './follow.ts'
+import { KuboCheck } from './kubo-check.ts'
+import { type FollowerInputs, ListScheduler } from './list-scheduler.ts'
+import { PublisherCalls } from './publisher-call.ts'
+import { Sources } from './sources.ts'
+
+export { exceptedTarget, versionsOf } from './exceptions.ts'
+export type { ExceptionStatus, Follow, FollowStatus, NotHeldReason } from './follow.ts'
+export type { WantedFollow } from './list-scheduler.ts'
+
+export interface FollowerParts extends FollowerInputs {
+  /** Called if the store has failed: the owner has to dispose of the follower. */
+  readonly onFatal: (error: unknown) => void
+}
+
+export interface FollowerSettings {
+  readonly folder: string
+  readonly kubo: Pick<KuboSettings, 'api' | 'authorization'>
+}
+
+export interface Follower extends AsyncDisposable {
+  readonly status: readonly FollowStatus[]
+  /** Why Kubo does not answer. Empty if it does. */
+  readonly kuboError: string
+  /** What the version of Kubo lacks. Empty if nothing. */
+  readonly kuboWarning: string
+  /** Bytes that Kubo may store in all (`Datastore.StorageMax`). `null` while it is unknown. */
+  readonly kuboMaxBytes: number | null
+  /** Polls all lists now. Call it after the settings have changed. */
+  hurry(): void
+}
+
+const kuboLimits = { requestTimeoutMs: 60_000, pinTimeoutMs: 120_000, unpinTimeoutMs: 600_000 }
+const trackerSettings = {
+  concurrentPins: 10,
+  recoverIntervalMs: 3_600_000,
+  priorityMaxAgeMs: 86_400_000,
+  priorityMaxRetries: 5,
+  takesOver: false,
+  areAllNamed: true
+}
+
+/** @throws ClusterError `cannot_start` */
+export async function startFollower(parts: FollowerParts, settings: FollowerSettings): Promise<Follower> {
+  const { clock, log, onFatal } = parts
+  await using opened = new AsyncDisposableStack()
+  const store = opened.use(await openStore(join(settings.folder, 'data'), { engine: 'auto', log, onFailure: onFatal }))
+  const chosen = await ChosenPins.open(store)
+  const kubo = opened.use(new Kubo({ ...kuboLimits, ...settings.kubo }))
+  const tracker: KuboTracker = opened.use(
+    new KuboTracker(
+      {
+        ...{ kubo, store, clock, log },
+        wanted: options => chosen.wanted(options),
+        wantedPin: async cid => chosen.desired(cid),
+        isSpare: async cid => chosen.desired(cid) === undefined,
+        space: () => informer.watchSpace(),
+        supplierSources: { bitswap: kubo.bitswap, batches: kubo.batches, localBlocks: kubo.localBlocks },
+        prefetchSources: { kubo: kubo.batches, localBlocks: kubo.localBlocks, bytesMax: cid => chosen.sizeOf(cid) }
+      },
+      trackerSettings
+    )
+  )
+  const informer: Informer = new Informer({ kubo, reservedBytes: () => tracker.missingBytes, clock, log }, { intervalMs: 30_000 })
+  const calls = opened.use(new PublisherCalls())
+  const sources = opened.use(new Sources(kubo))
+  const tasks = opened.use(new Tasks(logFailures(log)))
+  const pinner: ListPinner = new ListPinner({ store, kubo, log, lists: () => lists.roots(), unread: () => lists.unreadRoots() })
+  const lists = new ListScheduler({ ...parts, chosen, kubo, tracker, informer, calls, sources, pinner, tasks })
+  const check = new KuboCheck({ kubo, log }, { hasLogin: Boolean(settings.kubo.authorization) })
+  tasks.spawn(clock, informer.worker)
+  await lists.begin()
+  opened.use(tracker.onEveryChange(cid => lists.onProgress(cid)))
+  tracker.start()
+  tasks.spawn(clock, lists.worker, pinner.worker, check.worker)
+  const owned = opened.move()
+  return {
+    get status() {
+      return lists.status
+    },
+    get kuboError() {
+      return check.refusal || tracker.kuboError || informer.identity.error
+    },
+    get kuboWarning() {
+      return check.warning
+    },
+    get kuboMaxBytes() {
+      return informer.maxBytes
+    },
+    hurry: () => lists.pollNow(),
+    [Symbol.asyncDispose]: () => owned.disposeAsync()
+  }
+}

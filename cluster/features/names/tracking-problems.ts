@@ -1,0 +1,19 @@
+/** Detects tracked names whose sources do not resolve, or whose new versions are too large or cannot be fetched. */
+import { namesOf } from '../../health/name-lists.ts'
+import { type DetectedProblem, detected } from '../../health/problem.ts'
+import type { Report } from '../../health/report.ts'
+
+export function trackedNamesBehind(section: Report['trackedNames']): DetectedProblem[] {
+  const first = section?.examples[0]
+  if (section === undefined || first === undefined) return []
+  const { behind, examples } = section
+  const labels = examples.map(({ label }) => label)
+  const subject =
+    behind === 1 ? `The tracked name ${first.label}` : `Of ${behind} tracked names (${namesOf(labels, behind)}), ${first.label}`
+  const advice = [
+    'The versions that are pinned stay, and the leader tries again',
+    'To correct the source or raise the limit, repeat "flotilla name track" with --name and --max-bytes'
+  ]
+  const what = `${subject} cannot follow its source: ${first.reason}`
+  return [detected('name-behind-source', { urgency: 'act', figures: { names: behind } }, what, ...advice)]
+}

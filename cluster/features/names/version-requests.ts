@@ -1,0 +1,54 @@
+/** Keeps callers from removing the pin request of the version that a name serves. */
+import { currentVersion } from '../../../src/api/names.ts'
+import { ClusterError, refused } from '../../../src/errors.ts'
+import { isVersion, type PinRequest } from '../../../src/pin-requests.ts'
+import type { Author, Cid, Pin } from '../../../src/types.ts'
+import type { Edit } from '../../pins/request-edits.ts'
+import type { Pinset } from '../../state/pinset.ts'
+import { versionKey } from './name-table.ts'
+
+/** Whether a request is that of the version which a name serves. */
+export function isServed({ names, index }: Pick<Pinset, 'names' | 'index'>, pin: Pin, { key, name: label }: PinRequest): boolean {
+  if (!isVersion({ key })) return false
+  requireApplied(pin, index)
+  const name = names.byLabel(label)
+  const current = name && currentVersion(name)
+  return current?.cid === pin.cid && versionKey(label, current.number) === key
+}
+
+/**
+ * Whether a name has the version of a request. The trash and imports also bring back requests of versions that were dropped.
+ * @param pin as the caller has read it
+ */
+export function isListed(
+  { names, index }: Pick<Pinset, 'names' | 'index'>,
+  pin: Pin | undefined,
+  { cid, key }: { readonly cid: Cid; readonly key: string }
+): boolean {
+  if (pin !== undefined) requireApplied(pin, index)
+  return Iterator.from(names.all()).some(({ label, versions }) =>
+    versions.some(one => one.cid === cid && versionKey(label, one.number) === key)
+  )
+}
+
+/** A read can see a batch in the store just before the names in memory have it, and that batch may have changed a name. */
+function requireApplied({ cid, version }: Pin, index: number): void {
+  if (version > index) throw new ClusterError({ code: 'conflict' }, `pin ${cid} has been changed meanwhile`)
+}
+
+/**
+ * At the IPFS proxy, a removal goes ahead without the requests of current versions: scripts for Kubo unpin the old content before they
+ * publish the new. Other callers would take a success to mean that the content is gone.
+ *
+ * @throws ClusterError `refused`
+ */
+export function sparing(edit: Edit, isSpared: (request: PinRequest) => boolean, author: Author | undefined): Edit {
+  const spared = edit.removed.filter(isSpared)
+  if (spared[0] === undefined) return edit
+  if (author?.port !== 'proxy' || spared.length === edit.removed.length) throw stillServed(spared[0])
+  return { requests: [...edit.requests, ...spared], removed: edit.removed.filter(request => !spared.includes(request)) }
+}
+
+function stillServed({ name }: PinRequest): ClusterError {
+  return refused(`this pin is the current version of the name ${name}: deploy another, roll back, or "flotilla name rm" it`)
+}

@@ -1,0 +1,46 @@
+/** Refuses pins of content that was taken down, for all ports. */
+import { type DenyRule, takenDown } from '../../../src/api/takedown.ts'
+import type { ClusterError } from '../../../src/errors.ts'
+import type { Cid, Pin } from '../../../src/types.ts'
+import type { Pinset } from '../../state/pinset.ts'
+
+export class Denials {
+  readonly #pinset: Pick<Pinset, 'denyRules' | 'denyRuleOf' | 'denyRuleAgainst'>
+  readonly #listeners = new Set<(rule: DenyRule) => void>()
+
+  constructor(pinset: Pick<Pinset, 'denyRules' | 'denyRuleOf' | 'denyRuleAgainst'>) {
+    this.#pinset = pinset
+  }
+
+  /** Without rules, callers on a hot path need not await anything. */
+  get hasRules(): boolean {
+    return this.#pinset.denyRules.size > 0
+  }
+
+  ruleOf(cid: Cid): DenyRule | undefined {
+    return this.#pinset.denyRuleOf(cid)
+  }
+
+  /**
+   * Why `pin` is not allowed; `undefined` if nothing is known against it.
+   * @param contained a block that the pin is known to contain
+   */
+  async refusalOf(pin: Pick<Pin, 'cid' | 'mode'>, contained?: Cid): Promise<ClusterError | undefined> {
+    const rule = (contained && this.#pinset.denyRuleOf(contained)) ?? (await this.#pinset.denyRuleAgainst(pin))
+    if (rule === undefined) return undefined
+    for (const listener of this.#listeners) listener(rule)
+    return takenDown(pin.cid, rule.cid)
+  }
+
+  /** @throws ClusterError `refused`, see {@link refusalOf} */
+  async requireAllowed(pin: Pick<Pin, 'cid' | 'mode'>, contained?: Cid): Promise<void> {
+    const refusal = await this.refusalOf(pin, contained)
+    if (refusal !== undefined) throw refusal
+  }
+
+  /** Called with the rule of each refusal: an upload has left its blocks in Kubo. Must neither throw nor wait. */
+  onRefused(listener: (rule: DenyRule) => void): Disposable {
+    this.#listeners.add(listener)
+    return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
+  }
+}

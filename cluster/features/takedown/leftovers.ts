@@ -1,0 +1,289 @@
+/**
+ * Removes the blocks below a denied one, unless something else keeps them. They are listed on disk before the denied block goes, because
+ * nothing leads to them afterwards.
+ */
+
+import type { DenyRule } from '../../../src/api/takedown.ts'
+import { isRaw } from '../../../src/blocks/cids.ts'
+import { ClusterError, messageOf, refused } from '../../../src/errors.ts'
+import { batches } from '../../../src/runtime/batches.ts'
+import type { Clock } from '../../../src/runtime/clock.ts'
+import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { Recent } from '../../../src/runtime/recent.ts'
+import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
+import { asDagPb, cidBytes, cidFromBytes, multihashOf } from '../../../src/text/codec.ts'
+import type { Cid } from '../../../src/types.ts'
+import type { LocalBlocks } from '../../kubo/local-blocks.ts'
+import { key, keyText, prefixRange } from '../../state/keys.ts'
+import type { Pinset } from '../../state/pinset.ts'
+import type { Store } from '../../state/store.ts'
+import type { Tracker } from '../../tracker/tracker-api.ts'
+import type { LocalIndex } from '../block-index/block-index.ts'
+import { type BlockRemover, mendingOf, partlyIndexed, type Slice } from './block-remover.ts'
+import { blockKey } from './deny-table.ts'
+import type { Keepers } from './keepers.ts'
+import type { SavedBlock } from './saved-block.ts'
+
+export interface LeftoversParts {
+  readonly store: Pick<Store, 'rows' | 'write'>
+  readonly pinset: Pick<Pinset, 'denyRules'>
+  readonly blocks: Pick<LocalBlocks, 'has' | 'walk' | 'mfsRoot'>
+  readonly index: Pick<LocalIndex, 'status' | 'copiesWith' | 'partlyIndexed'>
+  readonly tracker: Pick<Tracker, 'operations'>
+  readonly keepers: Pick<Keepers, 'below' | 'inManualPins'>
+  readonly remover: Pick<BlockRemover, 'begin' | 'awaitIndex' | 'obstacle'>
+  readonly saved: Pick<SavedBlock, 'save' | 'putBack' | 'discard'>
+  /** Pins the content here that other holders still have to fetch, see `GarbageCollector.keepAwaited`. */
+  readonly keepAwaited: (options: Abortable) => Promise<void>
+  /** Resolves once this peer has applied everything that was committed before the call. */
+  readonly readBarrier: (options: Abortable) => Promise<void>
+  /** Called with the key of a rule whose list has become shorter. */
+  readonly onProgress: (rule: string) => void
+  readonly clock: Clock
+}
+
+interface Leftover {
+  readonly cid: Cid
+  /** The rows that name the block, with the keys of their rules. */
+  readonly rows: { readonly row: Uint8Array; readonly rule: string }[]
+}
+
+/** Blocks that no manual pin had when they were searched. */
+interface Plan {
+  /** By `blockKey`. */
+  readonly blocks: Map<string, Leftover>
+  /** On the monotonic clock. Then the search is too old. */
+  readonly untilMs: number
+  /** The root of MFS that was searched last. */
+  mfsRoot: Cid | undefined
+  /** Unfinished pins that were searched, with the number of nodes that they had. */
+  readonly searched: Recent<Cid, number>
+  /** Manual pins that were searched. */
+  readonly searchedManual: Recent<Cid, true>
+}
+
+const prefix = 'p/denied/'
+const planMax = 50_000
+const planMsMin = 600_000
+const retryMs = 5_000
+const idleMs = 86_400_000
+
+export class Leftovers {
+  readonly #wakeup = new Wakeup()
+  readonly worker: Worker = {
+    name: 'blocks below denied ones',
+    intervalMs: idleMs,
+    dutyCycle: 0.5,
+    wakeup: this.#wakeup,
+    work: signal => this.#work(signal)
+  }
+  readonly #parts: LeftoversParts
+  /** Keys of the rules whose lists have become shorter in this run. */
+  readonly #advanced = new Set<string>()
+  #plan: Plan | undefined
+  /** No slice begins before this time of the monotonic clock, also if the worker is woken. */
+  #restsUntilMs = Number.NEGATIVE_INFINITY
+  /** How often pins were agreed, and how often that had happened when the last complete `keepAwaited` began. */
+  #pinnings = 0
+  #keptPinnings = 0
+  #error = ''
+
+  constructor(parts: LeftoversParts) {
+    this.#parts = parts
+  }
+
+  /** Why no block can be removed now. Empty if one can. */
+  get error(): string {
+    return this.#error
+  }
+
+  /** Lists the blocks below that of `rule` on disk. Call {@link wake} when that block is gone. */
+  async record(rule: DenyRule, options: Abortable): Promise<void> {
+    const { store, blocks } = this.#parts
+    const multihash = multihashOf(rule.cid)
+    // The raw CID of a file or a folder names the same block, and hides its links.
+    const root = isRaw(rule.cid) ? asDagPb(rule.cid) : rule.cid
+    for await (const batch of batches(blocks.walk(root, options), 1_000)) {
+      const below = batch.filter(cid => cid !== root && multihashOf(cid)[0] !== 0).map(cidBytes)
+      const writes = below.map(value => ({ type: 'put', key: key(prefix, Buffer.concat([multihash, value])), value }) as const)
+      await store.write(writes, { sync: true })
+    }
+  }
+
+  wake(): void {
+    this.#wakeup.wake()
+  }
+
+  /** Call it when pins were added or changed. Their content may be here only, without a pin in Kubo. */
+  onPinned(): void {
+    this.#pinnings++
+  }
+
+  async remainFor({ cid }: DenyRule): Promise<boolean> {
+    const gte = key(prefix, multihashOf(cid))
+    for await (const _ of this.#parts.store.rows({ gte, lt: Buffer.concat([gte, Uint8Array.of(0xff)]) }, { limit: 1 })) return true
+    return false
+  }
+
+  /** One slice. @returns the pause after it */
+  async #work(signal: AbortSignal): Promise<number | undefined> {
+    const { clock } = this.#parts
+    const restLeftMs = () => Math.max(0, this.#restsUntilMs - clock.monotonicMs())
+    if (restLeftMs() > 0) return restLeftMs()
+    try {
+      if (this.#plan === undefined || clock.monotonicMs() > this.#plan.untilMs) this.#plan = await this.#newPlan({ signal })
+      const plan = this.#plan
+      if (plan !== undefined) await this.#removeSome(plan, { signal })
+      if (plan?.blocks.size === 0) this.#plan = undefined
+      this.#error = ''
+      return plan && restLeftMs()
+    } catch (error) {
+      if (!(error instanceof ClusterError)) throw error
+      this.#error = messageOf(error)
+      return Math.max(retryMs, restLeftMs())
+    } finally {
+      for (const rule of this.#advanced) this.#parts.onProgress(rule)
+      this.#advanced.clear()
+    }
+  }
+
+  /** `undefined` if nothing is left. */
+  async #newPlan(options: Abortable): Promise<Plan | undefined> {
+    const { store, keepers, saved, clock } = this.#parts
+    const startMs = clock.monotonicMs()
+    const blocks = new Map<string, Leftover>()
+    for await (const [row, value] of store.rows(prefixRange(prefix), { limit: planMax })) {
+      const cid = cidFromBytes(value)
+      const leftover = blocks.get(blockKey(cid)) ?? { cid, rows: [] }
+      leftover.rows.push({ row: Buffer.from(row), rule: keyText(row.subarray(prefix.length, row.length - value.length)) })
+      blocks.set(blockKey(cid), leftover)
+    }
+    if (blocks.size === 0) return undefined
+    await saved.putBack(options)
+    // A garbage collection may have taken them.
+    for (const [block, leftover] of blocks)
+      if (!this.#isDenied(leftover) || !(await this.#parts.blocks.has(leftover.cid, options))) await this.#drop(blocks, [block])
+    const searchedManual = new Recent<Cid, true>(100_000)
+    if (blocks.size > 0) {
+      await this.#keepAwaited(options)
+      for await (const { keys } of keepers.inManualPins(blocks, { searched: searchedManual, ...options })) await this.#drop(blocks, keys)
+    }
+    const nowMs = clock.monotonicMs()
+    const untilMs = nowMs + Math.max(planMsMin, 10 * (nowMs - startMs))
+    return { blocks, untilMs, mfsRoot: undefined, searched: new Recent(20_000), searchedManual }
+  }
+
+  async #keepAwaited(options: Abortable): Promise<void> {
+    const pinnings = this.#pinnings
+    await this.#parts.keepAwaited(options)
+    this.#keptPinnings = pinnings
+  }
+
+  async #removeSome(plan: Plan, options: Abortable): Promise<void> {
+    const { blocks, remover, saved, readBarrier, clock } = this.#parts
+    if (plan.blocks.size === 0) return
+    await saved.putBack(options)
+    if (remover.obstacle !== '') throw refused(remover.obstacle)
+    await readBarrier(options)
+    if (this.#keptPinnings !== this.#pinnings) await this.#keepAwaited(options)
+    const mfsRoot = await this.#searchAgain(plan, options)
+    if (plan.blocks.size === 0) return
+    await this.#requireIndex(options)
+    using slice = await remover.begin(options)
+    using ending = new DisposableStack()
+    ending.defer(() => {
+      if (plan.blocks.size > 0) this.#restsUntilMs = clock.monotonicMs() + slice.restMs
+    })
+    await this.#requireIndex(options)
+    for (const [block, leftover] of plan.blocks) {
+      if (slice.isOver) break
+      // An upload may have been pinned meanwhile.
+      if (!this.#parts.index.status?.isCurrent) break
+      const isGarbage =
+        this.#isDenied(leftover) && !(await this.#isInCopy(leftover.cid, options)) && (await blocks.has(leftover.cid, options))
+      if (isGarbage && (await this.#remove(leftover.cid, { plan, slice, mfsRoot }, options)) === 'mfs changed') break
+      await this.#drop(plan.blocks, [block])
+    }
+  }
+
+  /** Removes a block, and puts it back unless it is known afterwards that nothing needs it. */
+  async #remove(
+    cid: Cid,
+    { plan, slice, mfsRoot }: { readonly plan: Plan; readonly slice: Slice; readonly mfsRoot: Cid },
+    options: Abortable
+  ): Promise<'done' | 'mfs changed'> {
+    const { blocks, saved } = this.#parts
+    await saved.save(cid, options)
+    let isNeeded = true
+    try {
+      const outcome = await slice.remove(cid, mfsRoot)
+      if (outcome === 'mfs changed' || (await blocks.mfsRoot(options)) !== mfsRoot) return 'mfs changed'
+      // A raw block has one CID, so Kubo's own check holds.
+      isNeeded = outcome === 'removed' && !isRaw(cid) && (await this.#isInNewPin(cid, plan, options))
+      return 'done'
+    } finally {
+      await (isNeeded ? saved.putBack(options) : saved.discard())
+    }
+  }
+
+  /**
+   * Whether a pin has a block that was just removed. Kubo has pinned every upload that began before the removal, and a later one stores the
+   * block again. An upload is a manual pin before it is a copy, so in this order it is found as one of them.
+   */
+  async #isInNewPin(cid: Cid, plan: Plan, options: Abortable): Promise<boolean> {
+    for await (const { keys } of this.#parts.keepers.inManualPins(plan.blocks, { searched: plan.searchedManual, ...options })) {
+      // The row of the removed block stays until it is back.
+      const others = [...keys].filter(key => key !== blockKey(cid))
+      await this.#drop(plan.blocks, others)
+      if (keys.has(blockKey(cid))) return true
+    }
+    await this.#requireIndex(options)
+    return this.#isInCopy(cid, options)
+  }
+
+  /** Takes out of the plan what MFS and unfinished pins have now. @returns the root of MFS */
+  async #searchAgain(plan: Plan, options: Abortable): Promise<Cid> {
+    const { blocks, keepers, tracker } = this.#parts
+    for (const [cid, { status, progress }] of [...tracker.operations()]) {
+      const nodes = progress?.nodes ?? 0
+      if (status.startsWith('unpin') || plan.searched.get(cid) === nodes) continue
+      await this.#drop(plan.blocks, await keepers.below(cid, plan.blocks, { ...options, isStrict: false }))
+      plan.searched.set(cid, nodes)
+    }
+    const mfsRoot = await blocks.mfsRoot(options)
+    if (mfsRoot !== plan.mfsRoot) await this.#drop(plan.blocks, await keepers.below(mfsRoot, plan.blocks, options))
+    plan.mfsRoot = mfsRoot
+    return mfsRoot
+  }
+
+  /** @throws ClusterError `refused` unless the index knows the blocks of all copies */
+  async #requireIndex(options: Abortable): Promise<void> {
+    const { index, remover } = this.#parts
+    if (!(await remover.awaitIndex(options))) throw refused('its pins are not all indexed yet')
+    if (partlyIndexed(index) > 0) throw refused(`they may be needed by pins that are damaged or cannot be read${mendingOf(index)}`)
+  }
+
+  #isDenied({ rows }: Leftover): boolean {
+    return rows.some(({ rule }) => this.#parts.pinset.denyRules.has(rule))
+  }
+
+  async #isInCopy(cid: Cid, options: Abortable): Promise<boolean> {
+    for await (const _ of this.#parts.index.copiesWith(multihashOf(cid), options)) return true
+    return false
+  }
+
+  /** Forgets blocks, because they are gone or have to stay. */
+  async #drop(blocks: Plan['blocks'], keys: Iterable<string>): Promise<void> {
+    const rows = [...keys].flatMap(block => {
+      const found = blocks.get(block)?.rows ?? []
+      blocks.delete(block)
+      return found
+    })
+    if (rows.length === 0) return
+    await this.#parts.store.write(
+      rows.map(({ row }) => ({ type: 'delete', key: row })),
+      { sync: false }
+    )
+    for (const { rule } of rows) this.#advanced.add(rule)
+  }
+}

@@ -1,0 +1,186 @@
+/** The calls for deny rules: add, remove, list with the state on each member, and the preview. */
+import { z } from 'zod'
+import type { Signed } from '../../../src/api/cluster-api.ts'
+import {
+  type ContainingPin,
+  type DenyPreview,
+  type DenyRule,
+  denyRulesMax,
+  denyStateOf,
+  denyStates,
+  keeperKinds,
+  type ListedDenyRule,
+  type PeerDenyState
+} from '../../../src/api/takedown.ts'
+import { refused } from '../../../src/errors.ts'
+import { batches } from '../../../src/runtime/batches.ts'
+import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
+import { multihashOf } from '../../../src/text/codec.ts'
+import type { Cid, PeerId } from '../../../src/types.ts'
+import type { Consensus } from '../../consensus/consensus.ts'
+import type { EmitEvent } from '../../health/events.ts'
+import { bytes, endpoint, tuple } from '../../net/endpoint.ts'
+import type { Rpc } from '../../net/rpc.ts'
+import type { Owners } from '../../pins/owners.ts'
+import { keyText } from '../../state/keys.ts'
+import { decodeResult, encodeOperation } from '../../state/operations.ts'
+import type { Pinset } from '../../state/pinset.ts'
+import { pinOfRow } from '../../state/trash.ts'
+import type { BlockSearch, SearchedMember } from '../block-index/index-api.ts'
+import { reaches } from './deny-table.ts'
+import type { LocalDenyState, Purger } from './purger.ts'
+import { requireDeniable, requireReason } from './refusals.ts'
+
+export interface RulesParts {
+  readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
+  readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
+  readonly pinset: Pick<Pinset, 'get' | 'denyRules' | 'denyRuleOf' | 'trash'>
+  readonly capabilities: { require(feature: 'deny', what: string): void }
+  readonly members: () => readonly { readonly id: PeerId; readonly name: string; readonly isAlive: boolean }[]
+  readonly search: BlockSearch
+  readonly owners: Pick<Owners, 'ownersOf'>
+  readonly purger: Pick<Purger, 'stateOf'>
+  /** @throws ClusterError `not_ready` */
+  readonly requireState: () => void
+  /** Cluster time, in whole Unix milliseconds. */
+  readonly nowMs: () => number
+  readonly emit: EmitEvent
+}
+
+const pageMax = 200
+/** For a list this short, each member asks its Kubo instead of answering from its last check. */
+const freshMax = 20
+
+const statesOf = endpoint('deny/states', {
+  request: tuple({ multihashes: z.array(bytes).max(pageMax), isFresh: z.boolean() }),
+  response: z.array(
+    tuple({
+      state: z.enum(denyStates),
+      detail: z.string(),
+      keptBy: z.array(tuple({ kind: z.enum(keeperKinds), name: z.string() })),
+      checkedAt: z.number().nullable()
+    })
+  ),
+  timeoutMs: 5_000
+})
+
+export class Rules {
+  readonly #parts: RulesParts
+
+  constructor(parts: RulesParts) {
+    this.#parts = parts
+  }
+
+  start(): void {
+    const { rpc, purger } = this.#parts
+    statesOf.serve(rpc, ({ multihashes, isFresh }, context) => {
+      const signal = deadline(3_000, context.signal)
+      return Promise.all(multihashes.map(multihash => purger.stateOf(keyText(multihash), { isFresh, signal })))
+    })
+  }
+
+  async add(cid: Cid, { reason, author, signal }: { readonly reason: string } & Signed): Promise<DenyRule> {
+    const { pinset, capabilities, nowMs, emit } = this.#parts
+    requireDeniable(cid)
+    requireReason(reason)
+    await this.#enter({ signal })
+    capabilities.require('deny', 'content can be denied')
+    const before = pinset.denyRuleOf(cid)
+    if (before === undefined && pinset.denyRules.size >= denyRulesMax)
+      throw refused(`there are ${denyRulesMax} deny rules, and no more are possible: "flotilla deny rm" removes one`)
+    const rule = { cid, createdAt: nowMs(), createdBy: (author?.name ?? '').slice(0, 200).toWellFormed(), ...before, reason }
+    await this.#agree(cid, rule, { signal })
+    emit('content denied', before === undefined ? `${cid} was denied` : `the reason for which ${rule.cid} is denied was replaced`, {
+      author
+    })
+    return rule
+  }
+
+  async remove(cid: Cid, { author, signal }: Signed = {}): Promise<void> {
+    const { pinset, capabilities, emit } = this.#parts
+    await this.#enter({ signal })
+    const rule = pinset.denyRuleOf(cid)
+    if (rule === undefined) throw refused(`there is no deny rule for ${cid}: "flotilla deny ls" lists them`)
+    capabilities.require('deny', 'a deny rule can be removed')
+    await this.#agree(cid, null, { signal })
+    emit('deny rule removed', `${rule.cid} is no longer denied`, { author })
+  }
+
+  async *list({ cid, signal }: { readonly cid?: Cid | undefined } & Abortable = {}): AsyncIterable<ListedDenyRule> {
+    const { rpc, pinset, members, requireState } = this.#parts
+    requireState()
+    const rules = cid === undefined ? [...pinset.denyRules.values()] : [pinset.denyRuleOf(cid) ?? []].flat()
+    rules.sort((one, other) => other.createdAt - one.createdAt || (one.cid < other.cid ? -1 : 1))
+    const peers = members()
+    // Each page would wait for them again.
+    const silent = new Set(peers.filter(({ id, isAlive }) => !isAlive && id !== rpc.self).map(({ id }) => id))
+    for await (const page of batches(rules, pageMax)) {
+      const request = { multihashes: page.map(rule => multihashOf(rule.cid)), isFresh: rules.length <= freshMax }
+      const answers = await Promise.all(
+        peers.map(({ id }) =>
+          silent.has(id) ? undefined : statesOf.callOr(rpc, id, request, { signal, fallback: () => void silent.add(id) })
+        )
+      )
+      for (const [at, rule] of page.entries()) {
+        const states = peers.map(({ id: peer, name: peerName }, member): PeerDenyState => {
+          const { state, detail, keptBy, checkedAt } = answers[member]?.[at] ?? unanswered
+          return { peer, peerName, state, detail, keptBy, checkedAt }
+        })
+        yield { ...rule, state: denyStateOf(states), peers: states }
+      }
+    }
+  }
+
+  async *preview(cid: Cid, { waitMs, signal }: { readonly waitMs?: number | undefined } & Abortable = {}): AsyncIterable<DenyPreview> {
+    requireDeniable(cid)
+    await this.#enter({ signal })
+    let pins: ContainingPin[] = []
+    let found = 0
+    let members: readonly SearchedMember[] = []
+    for await (const item of this.#parts.search.search(cid, { ...(waitMs !== undefined && { waitMs }), signal })) {
+      const pin = item.kind === 'root' ? await this.#described(item.cid, cid) : undefined
+      if (pin !== undefined) {
+        pins.push(pin)
+        found++
+      }
+      if (item.kind !== 'root') members = item.members
+      else if (pins.length < pageMax) continue
+      yield { pins, found, ...gapsOf(members), done: item.kind === 'end' }
+      pins = []
+    }
+  }
+
+  /** `undefined` if the copy is only waiting for its removal, or is that of a direct pin of another block. */
+  async #described(cid: Cid, block: Cid): Promise<ContainingPin | undefined> {
+    const { pinset, owners } = this.#parts
+    const pin = await pinset.get(cid)
+    const agreed = pin !== undefined && reaches(pin, block)
+    const pins = agreed ? [pin] : (await pinset.trash.held(cid)).map(pinOfRow).filter(held => reaches(held, block))
+    const name = pins.at(-1)?.name
+    return name === undefined ? undefined : { cid, name, owners: [...new Set(pins.flatMap(pin => owners.ownersOf(pin)))], isHeld: !agreed }
+  }
+
+  async #agree(cid: Cid, rule: DenyRule | null, options: Abortable): Promise<void> {
+    const operation = encodeOperation({ type: 'deny', change: { multihash: multihashOf(cid), rule } })
+    decodeResult((await this.#parts.consensus.propose(operation, options)).result)
+  }
+
+  /** The barrier makes visible what was just changed through another peer. */
+  async #enter(options: Abortable): Promise<void> {
+    this.#parts.requireState()
+    await this.#parts.consensus.readBarrier(options)
+  }
+}
+
+const unanswered: LocalDenyState = { state: 'unknown', detail: 'it does not answer', keptBy: [], checkedAt: null }
+
+function gapsOf(members: readonly SearchedMember[]): Pick<DenyPreview, 'unindexed' | 'unsearched'> {
+  const gaps = { unindexed: 0, unsearched: [] as string[] }
+  for (const member of members) {
+    if (member.state !== 'answered' || member.index.error !== '') gaps.unsearched.push(member.name || member.peer)
+    if (member.state !== 'answered') continue
+    const { isCurrent, waiting, failed, damaged } = member.index
+    gaps.unindexed += (isCurrent ? 0 : Math.max(1, waiting)) + failed + damaged
+  }
+  return gaps
+}

@@ -1,0 +1,56 @@
+/** What the overview says about the content that the Kubos keep for `flotilla.unpin_delay`, and about that setting. */
+
+import { formatDuration } from '../../../src/text/codec.ts'
+import { formatSize } from '../../../src/text/size.ts'
+import type { HeldSpace, PeerHealth } from '../../../src/types.ts'
+import { namedPeersMax } from '../../health/name-lists.ts'
+import type { ReportOf } from '../../health/problem.ts'
+import type { Report } from '../../health/report.ts'
+
+/** @param pins removals whose content is held */
+export function heldSpace(pins: number, peers: readonly PeerHealth[], reportOf: ReportOf): HeldSpace {
+  const space = { pins, copies: 0, bytes: 0, isComplete: true }
+  for (const { id, role, lagEntries, recordsAgeMs } of peers) {
+    const report = role === 'unreachable' ? undefined : reportOf(id)
+    const { copies = 0, bytes = 0, unsized = 0 } = report?.held ?? {}
+    space.copies += copies
+    space.bytes += bytes
+    // A copy is counted once its peer has applied the removal, and has run the operation for it.
+    space.isComplete &&= unsized === 0 && lagEntries === 0 && recordsAgeMs !== null && report?.counts.unpinning === 0
+  }
+  return space
+}
+
+/** For a Kubo that runs out of space. */
+export function adviceForHeld(held: Report['held']): readonly string[] {
+  if (held === undefined) return []
+  const size = held.bytes === 0 ? '' : ` (${held.unsized > 0 ? 'at least ' : ''}${formatSize(held.bytes)})`
+  return [
+    `It keeps the content of ${removedPins(held.copies)}${size}: "flotilla trash empty --all" and then "flotilla ipfs gc" free that space for good`
+  ]
+}
+
+export function heldNotes(peers: readonly PeerHealth[], reportOf: ReportOf): readonly string[] {
+  // Such a peer shows no pinned copies, and looks as if its disk could be wiped.
+  const drained = peers.flatMap(({ id, name, duty }) => {
+    const copies = duty === 'drained' ? reportOf(id)?.held?.copies : undefined
+    return copies ? `${name} is drained, but held content does not move: its Kubo still keeps that of ${removedPins(copies)}.` : []
+  })
+  return [...delayNotes(peers, reportOf), ...drained]
+}
+
+function removedPins(count: number): string {
+  return `${count} removed ${count === 1 ? 'pin' : 'pins'}`
+}
+
+/** The longest delay applies, but a peer knows it only once it has had a report of a member that has it. */
+function delayNotes(peers: readonly PeerHealth[], reportOf: ReportOf): readonly string[] {
+  const delays = peers.flatMap(({ id, name }) => (reportOf(id) ? [{ name, ms: reportOf(id)?.unpinDelayMs ?? 0 }] : []))
+  const longestMs = Math.max(0, ...delays.map(({ ms }) => ms))
+  const names = delays.filter(({ ms }) => ms < longestMs).map(({ name }) => name)
+  if (names.length === 0) return []
+  const listed = `${names.slice(0, namedPeersMax).join(', ')}${names.length > namedPeersMax ? ' and others' : ''}`
+  return [
+    `flotilla.unpin_delay is shorter than ${formatDuration(longestMs)} on ${listed}. The longest applies, but not on a peer that starts while all peers with that setting are down: set the same on all.`
+  ]
+}

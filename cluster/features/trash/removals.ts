@@ -1,0 +1,80 @@
+/** Decides what the trash records of removed requests, and whether a removal may go ahead if the trash cannot take it. */
+import { randomInt } from 'node:crypto'
+import type { RemovalReason } from '../../../src/api/trash.ts'
+import { refused } from '../../../src/errors.ts'
+import { isStaged, withRequests } from '../../../src/pin-requests.ts'
+import type { Author, Cid, Pin } from '../../../src/types.ts'
+import type { Edit } from '../../pins/request-edits.ts'
+import { numberKey } from '../../state/keys.ts'
+import type { Pinset } from '../../state/pinset.ts'
+import { encodePin } from '../../state/record.ts'
+import type { Removal } from '../../state/trash.ts'
+
+/** Whether every member supports a feature, see `peers/features.ts`. */
+export interface CapabilityGates {
+  has(feature: 'changes' | 'trash'): boolean
+  /** @throws ClusterError `older_peers` */
+  require(feature: 'changes' | 'trash' | 'deny', what: string): void
+}
+
+export interface RemovalCause {
+  readonly reason: RemovalReason
+  readonly author?: Author | undefined
+  /** With the reason `denied`: the CID of the rule. Nothing is held then. */
+  readonly deniedCid?: Cid
+}
+
+export interface RemovalsParts {
+  readonly pinset: Pick<Pinset, 'trashCounts'>
+  readonly capabilities: CapabilityGates
+  /** `flotilla.unpin_delay`, in milliseconds. */
+  readonly delayMs: () => number
+  /** Cluster time, in whole Unix milliseconds. */
+  readonly nowMs: () => number
+}
+
+/** Held rows are never purged early. With this many, removals are refused instead. */
+export const heldRowsMax = 10_000_000
+const serialBytes = 6
+const textMax = 200
+
+export class Removals {
+  readonly #parts: RemovalsParts
+  /** Makes stamps unique. It begins at random, so that those of other peers differ. */
+  #serial = randomInt(2 ** 47)
+
+  constructor(parts: RemovalsParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * @returns `undefined` if nothing is removed, or if a member has a version without the trash
+   * @throws ClusterError `older_peers` or `refused` if the content would have to be held, and cannot be
+   */
+  of(before: Pin, edit: Edit, { reason, author, deniedCid }: RemovalCause): Removal | undefined {
+    const { pinset, capabilities, delayMs, nowMs } = this.#parts
+    // The row of a takedown is what remembers that the CID contains denied content.
+    const removed = deniedCid === undefined ? edit.removed.filter(request => !isStaged(request)) : edit.removed
+    if (removed.length === 0) return undefined
+    const holdMs = deniedCid === undefined ? delayMs() : 0
+    if (deniedCid !== undefined) capabilities.require('deny', 'pins can be taken down')
+    if (holdMs > 0) capabilities.require('trash', 'the pin was not removed: flotilla.unpin_delay needs the trash, which can be used')
+    else if (!capabilities.has('trash')) return undefined
+    if (holdMs > 0 && pinset.trashCounts.held >= heldRowsMax)
+      throw refused(`the content of ${heldRowsMax} removed pins is held, and no more can be: "flotilla trash empty" ends that`)
+    const at = nowMs()
+    const serial = Buffer.allocUnsafe(serialBytes)
+    serial.writeUIntBE(this.#serial++, 0, serialBytes)
+    return {
+      stamp: numberKey('', at, serial),
+      by: (author?.name ?? '').slice(0, textMax).toWellFormed(),
+      address: author?.address ?? '',
+      port: author?.port ?? '',
+      reason,
+      heldUntil: holdMs > 0 ? at + Math.round(holdMs) : null,
+      count: removed.length,
+      record: edit.requests.length === 0 && removed.length === edit.removed.length ? null : encodePin(withRequests(before, removed)),
+      ...(deniedCid && { deniedCid })
+    }
+  }
+}

@@ -1,0 +1,161 @@
+/**
+ * Tokens: secrets with limited rights, which all ports of all peers accept. A program sends one in the header `Authorization: Bearer …`, or as
+ * the password of Basic authentication with any user name.
+ */
+import { invalid, tryParse } from '../errors.ts'
+import type { Secret } from '../secret.ts'
+
+/** What a caller may do. Each right includes those before it. */
+export const rights = ['read', 'pin', 'administer'] as const
+export type Right = (typeof rights)[number]
+
+export interface TokenOptions {
+  /** Default: `pin`. */
+  readonly may?: Right | undefined
+  /** The client sees and changes only pins whose names begin with this prefix. Empty, the default: all pins. */
+  readonly prefix?: string | undefined
+  /** Validity in milliseconds. Default: until the token is removed. */
+  readonly forMs?: number | undefined
+  /** Quota on the number of pins under the prefix. A call with this token that would exceed it is refused. */
+  readonly pinsMax?: number | undefined
+  /** Quota on the bytes of these pins, as far as their sizes are known. Uploads end at it, pinned or not. */
+  readonly bytesMax?: number | undefined
+  /** The most copies that a request of this token gets. */
+  readonly copiesMax?: number | undefined
+}
+
+/** A change of a token. What is absent stays as it is, and `null` lifts a limit. Existing pins are not affected. */
+export interface TokenEdit {
+  readonly may?: Right | undefined
+  /** Validity in milliseconds from now, also for a token that has expired. `null`: until the token is removed. */
+  readonly forMs?: number | null | undefined
+  readonly pinsMax?: number | null | undefined
+  readonly bytesMax?: number | null | undefined
+  readonly copiesMax?: number | null | undefined
+  /** Ends the previous secret now, before its grace period is over. */
+  readonly endsGrace?: boolean | undefined
+}
+
+export interface RotateOptions {
+  /** The previous secret stays valid for this many milliseconds, at most 30 days. Default: it ends at once. */
+  readonly graceMs?: number | undefined
+}
+
+/** The prefix and the limits that apply to the calls of a token. `null`: no limit. */
+export interface TokenScope {
+  readonly name: string
+  readonly prefix: string
+  readonly pinsMax: number | null
+  readonly bytesMax: number | null
+  readonly copiesMax?: number | null
+}
+
+/** The limits of a token, and what is used of them. Times are Unix milliseconds. */
+export interface TokenAllowance {
+  /** `null`: it does not expire. */
+  readonly expireAt: number | null
+  /** `null`: no limit. */
+  readonly pinsMax: number | null
+  readonly bytesMax: number | null
+  readonly copiesMax?: number | null
+  /** Pins whose names begin with the prefix, and their known bytes. `null` for a token without a prefix. */
+  readonly pins: number | null
+  readonly bytes: number | null
+  /** Those of the pins whose size is not known yet, and is therefore missing in `bytes`. */
+  readonly unsizedPins?: number | null
+  /** Until then the secret before the last rotation is valid too. `null`: only the present secret is. */
+  readonly graceUntil?: number | null
+}
+
+/** A token without its secret. */
+export interface ListedToken extends TokenAllowance {
+  readonly name: string
+  readonly may: Right
+  readonly prefix: string
+  readonly createdAt: number
+  /** The user or the token that made it; empty if the port needed neither. */
+  readonly createdBy: string
+  readonly isExpired: boolean
+  /** Approximate time of the last use that the reachable peers have seen since they started. `null` if there was none. */
+  readonly lastUsedAt: number | null
+  /** The token has ended, and the removal of its pins is running or was interrupted. */
+  readonly isRemoving?: boolean
+  /** Who else can see and remove its pins, or whose pins it can, as sentences. Absent if there are none. */
+  readonly warnings?: readonly string[]
+  /** Information that is no cause for concern, as sentences. Absent if there is none. */
+  readonly notes?: readonly string[]
+}
+
+/** A new token with its secret, which only its creator receives. */
+export interface MadeToken extends ListedToken {
+  readonly token: Secret<string>
+}
+
+/** The result of revoking a token. */
+export interface RemovedToken {
+  /** Names of members that did not confirm it. They accept the token until they reach the others again. */
+  readonly unconfirmed: readonly string[]
+}
+
+/** A token after a change. Members that did not confirm the change follow once they reach the others again. */
+export interface ChangedToken extends ListedToken, RemovedToken {}
+
+/** A token with its new secret. */
+export interface RotatedToken extends MadeToken, RemovedToken {}
+
+/** Progress of the removal of a token together with its pins. */
+export interface CustomerRemoval extends RemovedToken {
+  readonly prefix: string
+  /** Pins under the prefix when the call began, including those that are left out. */
+  readonly pins: number
+  /** Pins whose requests this call has moved into the trash. */
+  readonly removed: number
+  /** Pins with requests that stay, because they belong to a token with a longer prefix. */
+  readonly leftOut: number
+  /** When the token ended, in Unix milliseconds. */
+  readonly since: number
+  /** Set with `done`: when the last pin was removed. Restoring the trash under the prefix from `since` to this time brings the pins back. */
+  readonly until?: number | undefined
+  readonly done: boolean
+}
+
+/** What the caller may do. A token also gets its limits, unless the peer has a version that does not report them. */
+export interface CallerRights extends Partial<TokenAllowance> {
+  /** The user, or the name of the token; empty if the port needs neither. */
+  readonly name: string
+  readonly may: Right
+  /** The caller sees and changes only pins whose names begin with this prefix. Empty: all pins. */
+  readonly prefix: string
+}
+
+/** Each token begins with this text, so that people and programs recognise it. */
+export const tokenStart = 'flotilla_'
+
+/** A leading hyphen is refused, because the CLI would read the name as an option. @throws ClusterError `invalid` */
+export function requireTokenName(name: string): void {
+  if (!/^[\w@][\w.@-]{0,63}$/.test(name))
+    throw invalid(
+      `a token cannot have the name "${name}": expected 1 to 64 letters, digits, "@", "_", dots and hyphens, beginning with one of the first four`
+    )
+}
+
+export function allows(own: Right, needed: Right): boolean {
+  return rights.indexOf(own) >= rights.indexOf(needed)
+}
+
+/** The token in an `Authorization` header. `undefined` if there is none: then the header may have a password, or a secret of Kubo. */
+export function tokenIn(authorization: string | undefined): string | undefined {
+  const [, scheme = '', given = ''] = /^(basic|bearer) +(\S+)$/i.exec(authorization ?? '') ?? []
+  const text = scheme.toLowerCase() === 'basic' ? passwordIn(given) : given
+  return text.startsWith(tokenStart) ? text : undefined
+}
+
+function passwordIn(credentials: string): string {
+  const text = tryParse(() => atob(credentials)) ?? ''
+  return text.slice(text.indexOf(':') + 1)
+}
+
+/** The name of a pin created by a token with this prefix. Most tools do not know the prefix, so it is prepended if missing. */
+export function underPrefix(prefix: string, name: string): string {
+  return name.startsWith(prefix) ? name : `${prefix}${name}`
+}

@@ -1,0 +1,137 @@
+/**
+ * Published pinsets: lists of pins that the cluster signs, so that anyone can hold copies. The link that a follower enters has the IPNS
+ * name of the list and addresses of the publisher: `k51…@archive.example:9098,https://other.example`.
+ */
+
+import { invalid } from '../errors.ts'
+import { withoutLogin } from '../secret.ts'
+
+export interface PublishOptions {
+  /** Only pins whose names begin with it. Default: all pins. */
+  readonly prefix?: string | undefined
+  /** Only pins with these metadata. */
+  readonly metadata?: Readonly<Record<string, string>> | undefined
+  /** Whether the list has the names of the pins. Default: it does not, because old lists stay readable for ever. */
+  readonly hasNames?: boolean | undefined
+  /** Where followers reach the gateway ports of the cluster, such as `https://archive.example`. Default: from the addresses of the peers. */
+  readonly addresses?: readonly string[] | undefined
+}
+
+/** A published pinset. Times are Unix milliseconds. */
+export interface Publication {
+  readonly name: string
+  /** What a follower passes to `flotilla follow`. */
+  readonly link: string
+  readonly prefix: string
+  readonly metadata: Readonly<Record<string, string>>
+  readonly hasNames: boolean
+  readonly createdAt: number
+  readonly createdBy: string
+  /** When the current list was signed; `null`: there is none yet. */
+  readonly publishedAt: number | null
+  /** Pins in the current list. */
+  readonly pins: number
+  /** Bytes of these pins. */
+  readonly bytes: number
+  /** Pins that are not in the list yet, because their sizes are not known. */
+  readonly waiting: number
+  /** Why the list cannot be rebuilt at the moment. Empty if it can. */
+  readonly error: string
+  /** Progress of a full rebuild of the list. */
+  readonly progress?: { readonly done: number; readonly pins: number } | null
+  /** Copies that followers hold, as far as the answering peer knows. */
+  readonly copies: OutsideCopies
+}
+
+/** Copies that followers hold. They count only while the follower passes random block checks. */
+export interface OutsideCopies {
+  /** Followers that reported recently, including those that have not passed a check yet. */
+  readonly followers: number
+  /** Followers whose copies count. */
+  readonly proven: number
+  /** Followers whose copies do not count now, because they have not reported for an hour. */
+  readonly silent: number
+  /** Followers that failed a block check. */
+  readonly failed: number
+  /** Space that the followers claim to offer, in bytes. */
+  readonly space: number
+  /** The lowest number of copies of any pin. */
+  readonly least: number
+  /** Pins of which no follower has a copy: they are in this cluster alone. */
+  readonly alone: number
+  /** The first few of these. */
+  readonly aloneNamed: readonly string[]
+  /** When the latest report came, in Unix milliseconds; `null`: there was none since this peer started. */
+  readonly reportedAt: number | null
+  /** The answering peer has just started, so the counts may be incomplete: more followers may report within 80 seconds. */
+  readonly isSettling?: boolean
+}
+
+/** Copies of one pin that followers hold. */
+export interface CopiesOutside {
+  readonly copies: number
+  /** When the latest report of a follower came, in Unix milliseconds. */
+  readonly reportedAt: number | null
+}
+
+export interface Link {
+  /** The IPNS name of the list. */
+  readonly ipns: string
+  /** URLs without a slash at the end. */
+  readonly addresses: readonly string[]
+}
+
+/** An Ed25519 key as an IPNS name: 62 digits of base 36. */
+const ipnsName = /^k51[0-9a-z]{59}$/
+export const linkAddressesMax = 16
+/** The path that followers call, on the gateway port. */
+export const followersPath = '/followers/v1'
+
+export function isIpnsName(text: string): boolean {
+  return ipnsName.test(text)
+}
+
+export function linkText({ ipns, addresses }: Link): string {
+  return addresses.length === 0 ? ipns : `${ipns}@${addresses.map(address => address.replace(/^http:\/\//, '')).join()}`
+}
+
+/** @returns `undefined` if the text has no IPNS name, and so may be a domain @throws ClusterError `invalid` for a wrong address */
+export function linkIn(text: string): Link | undefined {
+  const [ipns = '', list = '', ...more] = text
+    .trim()
+    .replace(/^\/ipns\/|^ipns:\/\//, '')
+    .split('@')
+  if (!isIpnsName(ipns) || more.length > 0) return undefined
+  const given = list.split(',').filter(address => address !== '')
+  if (given.length > linkAddressesMax) throw invalid(`a link has at most ${linkAddressesMax} addresses`)
+  return { ipns, addresses: given.map(publisherAddress) }
+}
+
+/** An address of a publisher as people type it, as a URL. @throws ClusterError `invalid` */
+export function publisherAddress(text: string): string {
+  const hasScheme = /^https?:\/\//i.test(text)
+  const url = URL.parse(hasScheme ? text : `http://${text}`)
+  if (
+    url === null ||
+    // The first segment of a multiaddress, or another scheme, would be parsed as a host name.
+    (!hasScheme && /^\/|:\/|^https?\//i.test(text)) ||
+    url.hostname === '' ||
+    url.username !== '' ||
+    url.search !== '' ||
+    url.hash !== '' ||
+    /[\s,@]/.test(text) ||
+    text.length > 300
+  )
+    throw invalid(
+      `"${withoutLogin(text).slice(0, 120)}" is no address of a publisher: expected text like archive.example:9098 or https://archive.example${text.includes('@') ? ', without a login' : ''}`
+    )
+  return `${url.origin}${url.pathname.replace(/\/+$/, '')}`
+}
+
+/** The name must be usable as a command-line argument and as a file name. @throws ClusterError `invalid` */
+export function requirePublicationName(name: string): void {
+  if (!/^[\w][\w.-]{0,63}$/.test(name))
+    throw invalid(
+      `a published pinset cannot have the name "${name.slice(0, 120)}": expected 1 to 64 letters, digits, "_", dots and hyphens, beginning with one of the first three`
+    )
+}

@@ -1,0 +1,43 @@
+/** The query options of `POST /add`, and the lines of its response. */
+
+import type { Cid, PeerId, PinOptions } from '../../types.ts'
+import type { Staging } from '../names.ts'
+import { computed, field, object, omitEmpty, omitNull, optional } from './fields.ts'
+import { queryOf, writePinOptions } from './options.ts'
+import { cid, count, nullable, peerId, text, textList } from './values.ts'
+
+export interface AddOptions extends Omit<PinOptions, 'mode' | 'pinUpdate'> {
+  /** Wraps all files in one folder, and pins only that folder. */
+  readonly isWrapped?: boolean | undefined
+  /** Default: 0. */
+  readonly cidVersion?: 0 | 1 | undefined
+  /** Pins by a temporary request, for the next version of a name. */
+  readonly staging?: Staging | undefined
+}
+
+/** A file or a folder of an upload. */
+export interface AddedFile {
+  /** Path in the upload; empty for the wrapping folder. */
+  readonly name: string
+  /** `null` while the file is being uploaded. */
+  readonly cid: Cid | null
+  /** Cumulative size in bytes. */
+  readonly size: number | null
+  /** For a pinned item: its holders; empty means every peer. */
+  readonly allocations: readonly PeerId[]
+}
+
+export const addedFileJson = object<AddedFile, 'bytes'>({
+  name: field('name', text),
+  cid: field('cid', nullable(cid)),
+  // Only the progress lines of `proxy/rest/add.ts` have it.
+  bytes: computed(optional('bytes', count), () => undefined),
+  size: omitNull('size', count),
+  allocations: omitEmpty('allocations', textList(peerId))
+})
+
+export function writeAddOptions({ isWrapped, cidVersion, staging, ...pin }: AddOptions): URLSearchParams {
+  const own = queryOf({ 'stream-channels': true, 'wrap-with-directory': isWrapped, 'cid-version': cidVersion })
+  const staged = queryOf({ staging: staging?.id, 'staging-name': staging?.label, 'staging-keep': staging?.keep })
+  return new URLSearchParams([...writePinOptions(pin), ...own, ...staged])
+}

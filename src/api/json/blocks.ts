@@ -1,0 +1,47 @@
+/** Questions about blocks, and their answers, as JSON of the REST API. */
+import { type FoundBlock, type MissingBlock, missingKinds, type WantedBlock } from '../../blocks/types.ts'
+import type { Cid } from '../../types.ts'
+import { converted, field, object, optional } from './fields.ts'
+import { choice, cid, list, text } from './values.ts'
+
+export const wantedBlockJson = object<{ readonly cid: Cid; readonly root?: Cid }>({ cid: field('cid', cid), root: optional('root', cid) })
+
+export const wantedBlocksJson = converted(
+  object<{ readonly blocks: readonly { readonly cid: Cid; readonly root?: Cid }[] }>({ blocks: field('blocks', list(wantedBlockJson)) }),
+  {
+    read: ({ blocks }): readonly WantedBlock[] => blocks.map(({ cid, root = cid }) => ({ cid, root })),
+    write: blocks => ({ blocks })
+  }
+)
+
+export const blockCidsJson = converted(object<{ readonly cids: readonly Cid[] }>({ cids: field('cids', list(cid)) }), {
+  read: ({ cids }) => cids,
+  write: cids => ({ cids })
+})
+
+const kind = choice(missingKinds, 'unreachable')
+
+export const missingBlockJson = object<MissingBlock>({
+  cid: field('cid', cid),
+  kind: field('missing', kind),
+  reason: field('reason', text)
+})
+
+export const blockFindingJson = converted(
+  object<Pick<FoundBlock, 'cid'> & Partial<FoundBlock & MissingBlock>>({
+    cid: field('cid', cid),
+    links: optional('links', list(cid)),
+    kind: optional('missing', kind),
+    reason: optional('reason', text)
+  }),
+  {
+    read: ({ cid, links, kind = 'unreachable', reason = '' }): FoundBlock | MissingBlock =>
+      links ? { cid, links } : { cid, kind, reason },
+    write: finding => finding
+  }
+)
+
+export const refusedBlocksJson = converted(
+  object<{ readonly refused: readonly MissingBlock[] }>({ refused: field('refused', list(missingBlockJson)) }),
+  { read: ({ refused }) => refused, write: refused => ({ refused }) }
+)

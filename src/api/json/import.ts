@@ -1,0 +1,17 @@
+/** The progress of an import as JSON. ipfs-cluster does not have it. */
+import type { ImportProgress } from '../../types.ts'
+import { field, object, optional } from './fields.ts'
+import { cid, count, flag, textList, texts } from './values.ts'
+
+/** A line of the response to `POST /state/import`. */
+export const importProgressJson = object<ImportProgress>({
+  pins: field('pins', count),
+  added: field('added', count),
+  replaced: field('replaced', count),
+  unchanged: field('unchanged', count),
+  extended: optional('extended', count),
+  expired: optional('expired', count),
+  expiredFirst: optional('expired_first', textList(cid)),
+  unknownFields: optional('unknown_fields', texts),
+  done: field('done', flag)
+})

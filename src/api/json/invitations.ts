@@ -1,0 +1,29 @@
+/** Invitations as JSON of the REST API. */
+import { Secret } from '../../secret.ts'
+import { latin1Bytes } from '../../text/bytes.ts'
+import { invitationStates, type ListedInvitation, type MadeInvitation } from '../../types.ts'
+import { type Codec, field, object, optional } from './fields.ts'
+import { secretText } from './secret.ts'
+import { choice, orEmpty, parsed, peerId, text, time } from './values.ts'
+
+const secretBase64Url: Codec<Secret<Uint8Array>> = {
+  ...parsed(text => new Secret<Uint8Array>(latin1Bytes(atob(text.replaceAll('-', '+').replaceAll('_', '/'))))),
+  write: token => Buffer.from(token.reveal()).toString('base64url')
+}
+
+export const invitationJson = object<ListedInvitation>({
+  id: field('id', text),
+  state: field('state', choice(invitationStates, 'open')),
+  createdAt: field('created', time),
+  expireAt: field('expire_at', time),
+  madeBy: field('made_by', peerId),
+  peer: field('peer', orEmpty(peerId)),
+  usedBy: field('used_by', orEmpty(peerId))
+})
+
+/** Contains the secret token, so it is only for the caller that created the invitation. */
+export const newInvitationJson = object<MadeInvitation>({
+  ...invitationJson.fields,
+  token: field('token', secretBase64Url),
+  line: optional('line', secretText)
+})

@@ -1,0 +1,34 @@
+/** A peer with its Kubo, and its version, as JSON of ipfs-cluster. */
+import { type KuboIdentity, type PeerInfo, type PeerLinks, serviceNames } from '../../types.ts'
+import { computed, converted, field, object, omitNull, optional } from './fields.ts'
+import { multiaddr, partialRecord, peerId, text, textList, texts } from './values.ts'
+
+export const kuboJson = object<KuboIdentity>({
+  id: omitNull('id', text),
+  addresses: field('addresses', texts),
+  error: field('error', text)
+})
+
+const linksJson = object<PeerLinks>({ peers: field('peers', textList(peerId)), kubos: field('kubos', texts) })
+
+/** `ID` of ipfs-cluster. */
+export const peerInfoJson = object<PeerInfo, 'commit'>({
+  id: field('id', peerId),
+  addresses: field('addresses', textList(multiaddr)),
+  clusterPeers: field('cluster_peers', textList(peerId)),
+  clusterPeersAddresses: field('cluster_peers_addresses', textList(multiaddr)),
+  version: field('version', text),
+  commit: computed(field('commit', text), () => ''),
+  rpcProtocolVersion: field('rpc_protocol_version', text),
+  error: field('error', text),
+  ipfs: field('ipfs', { ...kuboJson, read: (json, name) => kuboJson.read(json ?? {}, name) }),
+  name: field('peername', text),
+  links: optional('links', linksJson),
+  services: optional('services', partialRecord([...serviceNames, 'public'], textList(multiaddr)))
+})
+
+/** `Version` of ipfs-cluster. */
+export const versionJson = converted(object<{ version: string }>({ version: field('version', text) }), {
+  read: ({ version }) => version,
+  write: version => ({ version })
+})

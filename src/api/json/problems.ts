@@ -1,0 +1,39 @@
+/** Problems as data, and the activity of the last day. ipfs-cluster has neither. */
+import { type ActivitySlot, type Help, type Problem, type ProblemCode, urgencies } from '../../types.ts'
+import { type Codec, converted, field, type Json, object, optional } from './fields.ts'
+import { choice, integer, list, number, peerId, record, text, textList, timeOrZero } from './values.ts'
+
+/** Any text is accepted, because a newer peer may know more codes. */
+export const problemCode = converted(text, { read: code => code as ProblemCode, write: code => code })
+
+const helpJson = object<Help>({ text: field('text', text), command: optional('command', text) })
+
+/** An item of `problem_details` of `GET /health/overview`. */
+export const problemJson: Codec<Problem, Json> = {
+  ...object<Problem>({
+    id: field('id', text),
+    code: field('code', problemCode),
+    urgency: field('urgency', choice(urgencies, 'act')),
+    since: field('since', timeOrZero),
+    peers: field('peers', textList(peerId)),
+    figures: field('figures', record(number)),
+    text: field('text', text),
+    help: field('help', list(helpJson)),
+    removedBy: optional('removed_by', text)
+  }),
+  // On the wire, `since` comes last.
+  write: ({ since, removedBy, ...problem }) => ({
+    ...problem,
+    ...(removedBy !== undefined && { removed_by: removedBy }),
+    since: timeOrZero.write(since)
+  })
+}
+
+/** An item of `GET /health/activity`. */
+export const activitySlotJson = object<ActivitySlot>({
+  start: field('time', { ...timeOrZero, schema: text.schema }),
+  pins: field('pins', integer),
+  copies: field('copies', integer)
+})
+
+export const activityJson = list(activitySlotJson)

@@ -1,0 +1,35 @@
+/** Sizes of the Kubo repositories, and results of garbage collection, as JSON. */
+import type { Collected, RepositorySize } from '../../types.ts'
+import { type Described, field, object } from './fields.ts'
+import { cid, nullable, parsed, peerId, text } from './values.ts'
+
+/** Decimal text, because sizes can be as large as 2^64 - 1. */
+const size = parsed(BigInt, ({ z }) => z.string().regex(/^\d+$/))
+
+/** A line of `GET /ipfs/repositories`. */
+export const repositorySizeJson = object<RepositorySize>({
+  peer: field('peer', peerId),
+  repoBytes: field('repo_bytes', size),
+  maxBytes: field('max_bytes', size),
+  objects: field('objects', size),
+  error: field('error', text)
+})
+
+/** A line of `POST /ipfs/garbage`. */
+export const collectedJson = object<Collected>({
+  peer: field('peer', peerId),
+  cid: field('cid', nullable(cid)),
+  error: field('error', text)
+})
+
+/** `POST /ipfs/gc` of ipfs-cluster, which `proxy/rest/garbage.ts` streams. */
+export const collectionJson: Described = {
+  schema(tools) {
+    const { z } = tools
+    const keys = z.array(z.object({ key: cid.schema(tools).nullable(), error: z.string().optional() }))
+    const peer = z.object({ peer: peerId.schema(tools), peername: z.string(), keys, error: z.string().optional() })
+    return z
+      .object({ peer_map: z.record(z.string(), peer) })
+      .meta({ id: 'Collection', description: 'The blocks that each peer has removed.' })
+  }
+}

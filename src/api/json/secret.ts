@@ -1,0 +1,17 @@
+/** The progress of a rotation of the network secret as JSON of the REST API, and secrets that a response must reveal. */
+import { Secret } from '../../secret.ts'
+import { type PeerSecret, type SecretStatus, secretsKnown } from '../../types.ts'
+import { type Codec, field, object } from './fields.ts'
+import { choice, flag, list, parsed, peerId, text } from './values.ts'
+
+/** Writes the secret in plain text. */
+export const secretText: Codec<Secret<string>> = { ...parsed(text => new Secret(text)), write: secret => secret.reveal() }
+
+export const peerSecretJson = object<PeerSecret>({
+  id: field('id', peerId),
+  name: field('name', text),
+  knows: field('knows', choice(secretsKnown, 'unknown')),
+  hindrance: field('hindrance', text)
+})
+
+export const secretStatusJson = object<SecretStatus>({ isReplacing: field('replacing', flag), peers: field('peers', list(peerSecretJson)) })

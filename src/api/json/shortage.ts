@@ -1,0 +1,42 @@
+/**
+ * The count of under-replicated pins as JSON, and what may be concluded from it. The absence of a problem proves nothing: the counts may be
+ * hidden, missing or older than the latest pins.
+ */
+import type { Overview, Shortage } from '../../types.ts'
+import { converted, field, object, optional } from './fields.ts'
+import { count, nullable } from './values.ts'
+
+const countsJson = object<Record<Exclude<keyof Shortage, 'failed'>, number | null> & Pick<Shortage, 'failed'>>({
+  ageMs: field('age_ms', nullable(count)),
+  pins: field('pins', nullable(count)),
+  short: field('short', nullable(count)),
+  unreachable: field('unreachable', nullable(count)),
+  arriving: field('arriving', nullable(count)),
+  failed: optional('failed', count)
+})
+
+/** `GET /health/pins`. */
+export const shortageJson = converted(countsJson, {
+  read: ({ ageMs, pins, short, unreachable, arriving, ...rest }): Shortage | null =>
+    ageMs === null ? null : { ageMs, pins: pins ?? 0, short: short ?? 0, unreachable: unreachable ?? 0, arriving: arriving ?? 0, ...rest },
+  write: shortage => shortage ?? { ageMs: null, pins: null, short: null, unreachable: null, arriving: null }
+})
+
+type Totals = Pick<Overview, 'pins' | 'copies'>
+
+/** Whether the count covers the pins and the unfinished copies that the peers report now. */
+function isCurrent(shortage: Shortage | null, { pins, copies }: Totals): shortage is Shortage {
+  if (shortage === null || shortage.pins < pins) return false
+  const { pinning = 0, pin_queued: queued = 0, pin_error: failed = 0 } = copies
+  return shortage.short > 0 || pinning + queued + failed === 0
+}
+
+/** Whether every pin is known to have all the copies that were asked for. */
+export function hasAllCopies(shortage: Shortage | null, totals: Totals): boolean {
+  return isCurrent(shortage, totals) && shortage.short === 0
+}
+
+/** Whether every pin is known to have a copy that can be reached. */
+export function isAllReadable(shortage: Shortage | null, totals: Totals): boolean {
+  return isCurrent(shortage, totals) && shortage.unreachable + shortage.arriving === 0
+}

@@ -1,0 +1,73 @@
+/** The CIDs of blocks. They are always in version 1, whose text is several times faster to read and write than that of version 0. */
+import { textOfCid } from '../text/base32.ts'
+import { cidBytes, multihashOf } from '../text/codec.ts'
+import type { Cid } from '../types.ts'
+
+export const rawCodec = 0x55
+/** The empty block, which its CID contains. */
+export const emptyCid = 'bafkqaaa' as Cid
+
+/** The CID in version 1: the key of a block in a walk. */
+export function blockCid(cid: Cid): Cid {
+  return cid.startsWith('Q') ? blockCidOf(cidBytes(cid)) : cid
+}
+
+/** @param bytes a CID of either version @throws Error if they are none */
+export function blockCidOf(bytes: Uint8Array): Cid {
+  const isV0 = bytes.length === 34 && bytes[0] === 0x12 && bytes[1] === 0x20
+  const text = textOfCid(isV0 ? withCodec(0x70, bytes) : bytes)
+  if (text === undefined) throw new Error('a CID is malformed')
+  return text as Cid
+}
+
+/** A raw block has no links. */
+export function isRaw(cid: Cid): boolean {
+  const bytes = cidBytes(cid)
+  return bytes[0] === 1 && bytes[1] === rawCodec
+}
+
+/** The same bytes without links. Kubo stores a block by its hash alone, so it finds it under this CID too. */
+export function rawCid(cid: Cid): Cid {
+  return cid.startsWith('bafk') ? cid : blockCidOf(withCodec(rawCodec, multihashOf(cid)))
+}
+
+/** @param codec below 128 */
+export function withCodec(codec: number, multihash: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(2 + multihash.length)
+  bytes[0] = 1
+  bytes[1] = codec
+  bytes.set(multihash, 2)
+  return bytes
+}
+
+/** The codes of the codec and the hash function, and the digest, which must not be changed. */
+export function partsOf(cid: Cid): { readonly codec: number; readonly hash: number; readonly digest: Uint8Array } {
+  const bytes = cidBytes(blockCid(cid))
+  const codec = varintAt(bytes, 1)
+  const hash = varintAt(bytes, codec.end)
+  return { codec: codec.value, hash: hash.value, digest: bytes.subarray(varintAt(bytes, hash.end).end) }
+}
+
+/** The bytes of a block that its CID contains, by the identity hash. No Kubo stores such a block, and no source is asked for it. */
+export function inlineBytes(cid: Cid): Uint8Array | undefined {
+  // The usual prefixes of raw, dag-pb and dag-cbor with SHA-256.
+  if (/^baf(kr|yb|yr)ei/.test(cid)) return undefined
+  const { hash, digest } = partsOf(cid)
+  return hash === 0 ? digest : undefined
+}
+
+/** The length of the CID with which `bytes` begin, if it is well-formed. */
+export function cidLength(bytes: Uint8Array): number {
+  if (bytes[0] === 0x12) return 34
+  const digest = varintAt(bytes, varintAt(bytes, varintAt(bytes, 1).end).end)
+  return digest.end + digest.value
+}
+
+function varintAt(bytes: Uint8Array, start: number): { readonly value: number; readonly end: number } {
+  let value = 0
+  for (let at = start, factor = 1; ; factor *= 128) {
+    const byte = bytes[at++] ?? 0
+    value += (byte & 127) * factor
+    if (byte < 128 || at - start === 8) return { value, end: at }
+  }
+}

@@ -1,0 +1,186 @@
+/** Three members with a carrier in memory. Real Kubos are in test/e2e/rescue.test.ts. */
+import assert from 'node:assert/strict'
+import { type Duplex, duplexPair } from 'node:stream'
+import { test } from 'node:test'
+import { BlockTransfer, silentMs, transfersMax } from '../../../cluster/content/block-transfer.ts'
+import { KuboBlocks } from '../../../cluster/content/kubo-blocks.ts'
+import type { Accept } from '../../../cluster/net/carrier.ts'
+import type { CarrierStream } from '../../../cluster/net/carrier-stream.ts'
+import { ClusterSink, clusterSource } from '../../../src/blocks/cluster-ends.ts'
+import type { Block } from '../../../src/blocks/types.ts'
+import { walk } from '../../../src/blocks/walk.ts'
+import { ClusterError, isFault } from '../../../src/errors.ts'
+import { aborted, Tasks } from '../../../src/runtime/lifetime.ts'
+import type { Cid, PeerId, Pin } from '../../../src/types.ts'
+import { Dags, MemorySink } from '../../support/dags.ts'
+import { ManualClock } from '../../support/manual-clock.ts'
+
+const [a, b, c] = ['a', 'b', 'c'] as PeerId[] as [PeerId, PeerId, PeerId]
+
+function open(holders: readonly PeerId[]) {
+  const [clock, dags, services] = [new ManualClock(), new Dags(), new Map<PeerId, Accept>()]
+  const tasks = new Tasks((_name, error) => assert.fail(String(error)))
+  const state = {
+    asked: [] as PeerId[],
+    down: new Set<PeerId>(),
+    denied: new Set<Cid>(),
+    /** Runs in a holder before each block that it sends. */
+    before: async (_peer: PeerId, _sent: number, _signal: AbortSignal) => {}
+  }
+  const [kubos] = [a, b, c].map(self => {
+    const kubo = {
+      async *read(cids: readonly Cid[], { ahead = 0, signal }: { ahead?: number; signal?: AbortSignal | undefined }) {
+        state.asked.push(self)
+        const wanted = holders.includes(self) ? cids.map(cid => ({ cid, root: cid })) : []
+        let sent = 0
+        for await (const block of dags.read(wanted, { ahead })) {
+          await state.before(self, sent++, signal as AbortSignal)
+          yield block
+        }
+      },
+      async *sizes() {},
+      write: async () => {}
+    }
+    const carrier = {
+      serve(_service: string, accept: Accept) {
+        services.set(self, accept)
+        return { [Symbol.dispose]() {} }
+      },
+      async open(peer: PeerId): Promise<Duplex> {
+        const [near, far] = duplexPair()
+        near.once('close', () => far.destroy())
+        await services.get(peer)?.(far as CarrierStream, { from: self, signal: tasks.signal })
+        return near
+      }
+    }
+    const blocks = new KuboBlocks({ self, kubo, carrier, tasks, clock })
+    blocks.start()
+    return blocks
+  })
+  const transfer = new BlockTransfer({
+    self: a,
+    kubos: kubos as KuboBlocks,
+    pinset: {
+      get: async () => ({ type: 'pin', allocations: holders }) as Pin,
+      denyRuleOf: cid => (state.denied.has(cid) ? { cid, reason: '', createdAt: 0, createdBy: '' } : undefined)
+    },
+    members: () => [a, b, c].map(id => ({ id, name: id, ipfsId: null, ipfsAddresses: [], isAlive: !state.down.has(id) })),
+    requireState() {},
+    clock
+  })
+  const read = async (cids: readonly Cid[], ahead = 0) => {
+    const wanted = cids.map(cid => ({ cid, root: cid }))
+    const items = await clock.settle(Array.fromAsync(transfer.read(wanted, { ahead })))
+    return items.map(item => ('bytes' in item ? item.cid : `${item.kind}: ${item.reason}`))
+  }
+  return { clock, dags, state, transfer, read, [Symbol.asyncDispose]: () => tasks[Symbol.asyncDispose]() }
+}
+
+test('only a holder is asked, and if its Kubo dies half-way, the next one sends the rest', async () => {
+  await using world = open([b, c])
+  const cids = Array.from({ length: 10 }, () => world.dags.leaf())
+  world.state.before = async (peer, sent) => {
+    if (peer === b && sent === 4) throw new ClusterError({ code: 'kubo_unreachable' }, 'Kubo has died')
+  }
+  assert.deepEqual(await world.read(cids), cids)
+  assert.deepEqual([world.state.asked, world.dags.sentBlocks], [[b, c], 11])
+})
+
+test('a silent holder costs its time limit once, its call is aborted, and later it is asked again', async () => {
+  await using world = open([b])
+  const cid = world.dags.leaf()
+  const signals: AbortSignal[] = []
+  world.state.before = (_peer, _sent, signal) => {
+    signals.push(signal)
+    return aborted(signal)
+  }
+  assert.deepEqual(await world.read([cid]), ['unreachable: peer b may have it, but cannot be asked: no answer for 25 s'])
+  assert.deepEqual(await world.read([cid]), ['unreachable: peer b may have it, but cannot be asked: it has just been silent'])
+  assert.deepEqual(
+    signals.map(({ aborted }) => aborted),
+    [true]
+  )
+  world.state.before = async () => {}
+  await world.clock.advance(silentMs)
+  assert.deepEqual(await world.read([cid]), [cid])
+})
+
+test('a block is absent only if every member says so', async () => {
+  await using world = open([a])
+  const cid = new Dags().leaf()
+  assert.deepEqual(await world.read([cid]), ['absent: no peer has it'])
+  world.state.down.add(c)
+  assert.deepEqual(await world.read([cid]), ['unreachable: peer c may have it, but cannot be asked: it is down'])
+})
+
+test('reading ahead ends at a denied block', async () => {
+  await using world = open([b])
+  const denied = world.dags.chain(3)
+  const top = world.dags.node([denied])
+  assert.equal((await world.read([top], 10)).length, 5)
+  world.state.denied.add(denied)
+  assert.deepEqual(await world.read([top], 10), [top])
+})
+
+test('a holder is far only if no other answers soon, and the calls to the others end then', async () => {
+  await using world = open([a, b, c])
+  const { clock, dags, state, transfer } = world
+  const cid = dags.leaf()
+  const signals: AbortSignal[] = []
+  const farHolder = (ms: number) => {
+    state.before = (peer, _sent, signal) => {
+      if (peer === b) signals.push(signal)
+      return peer === b ? aborted(signal) : clock.sleep(ms)
+    }
+    return clock.settle(transfer.farHolder({ cid, root: cid }, {}))
+  }
+  assert.deepEqual([await farHolder(5), await farHolder(400)], [undefined, c])
+  await clock.advance(1)
+  assert.deepEqual([state.asked.includes(a), ...signals.map(({ aborted }) => aborted)], [false, true, true])
+})
+
+test('calls beyond the limit are refused until one has ended', async () => {
+  await using world = open([a])
+  const cid = world.dags.leaf()
+  const calls = Array.from({ length: transfersMax }, () => world.transfer.read([{ cid, root: cid }])[Symbol.asyncIterator]())
+  for (const call of calls) await call.next()
+  await assert.rejects(world.read([cid]), error => isFault(error, 'overloaded'))
+  await calls[0]?.return?.()
+  assert.deepEqual(await world.read([cid]), [cid])
+})
+
+test('a walk outlasts a restart of the answering peer, and fails if the peer stays away or is too old', async () => {
+  const [clock, dags] = [new ManualClock(), new Dags()]
+  const root = { cid: dags.tree(5, 2) }
+  const run = (failures: number, code: 'not_ready' | 'older_peers') => {
+    const fail = () => (failures-- > 0 ? Promise.reject(new ClusterError({ code }, code)) : undefined)
+    const api = {
+      async *readBlocks(wanted: Parameters<Dags['read']>[0]) {
+        await fail()
+        yield* dags.read(wanted, { ahead: 0 })
+      }
+    }
+    return clock.settle(Array.fromAsync(walk([root], { sources: [clusterSource(api, { clock })], sink: new MemorySink(), clock })))
+  }
+  assert.deepEqual(await run(6, 'not_ready'), [{ root, missing: [] }])
+  await assert.rejects(run(9, 'not_ready'), /not_ready/)
+  await assert.rejects(run(3, 'older_peers'), /older_peers/)
+})
+
+test('a write that has failed is repeated, and one that fails for good is thrown by flush', async () => {
+  const [clock, dags, written] = [new ManualClock(), new Dags(), [] as Block[]]
+  const errors = [new ClusterError({ code: 'outcome_unknown' }, 'broken')]
+  const api = {
+    async *findBlocks() {},
+    writeBlocks: async (blocks: readonly Block[]) => (errors.length > 0 ? Promise.reject(errors.pop()) : written.push(...blocks))
+  }
+  const sink = new ClusterSink(api, { clock })
+  const store = async () => {
+    await Array.fromAsync(walk([{ cid: dags.tree(2, 1) }], { sources: [dags], sink }))
+    await sink.flush()
+  }
+  await clock.settle(store())
+  assert.equal(written.length, 3)
+  errors.push(new ClusterError({ code: 'kubo_error', status: 500, kuboCode: 0 }, 'no space left'))
+  await assert.rejects(store(), /no space left/)
+})

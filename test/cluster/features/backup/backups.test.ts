@@ -1,0 +1,441 @@
+/** Saving and restoring the agreed state beside the pins, from the command's functions down to a real store. Names: test/model and test/e2e. */
+import assert from 'node:assert/strict'
+import { readFile } from 'node:fs/promises'
+import { test } from 'node:test'
+import { type OpenStateOptions, openState, reportBackup, saveState } from '../../../../cli/backup/saved-state.ts'
+import { backupProblems, backupStatus } from '../../../../cluster/features/backup/backup-problems.ts'
+import { restoresMax } from '../../../../cluster/features/backup/backup-table.ts'
+import { Ledger } from '../../../../cluster/features/backup/ledger.ts'
+import { Restoration, type RestoreParts } from '../../../../cluster/features/backup/restore.ts'
+import { saveState as readState } from '../../../../cluster/features/backup/save.ts'
+import { SigningKey } from '../../../../cluster/features/ipns/keys.ts'
+import { newName } from '../../../../cluster/features/names/name-edits.ts'
+import { classifyRows } from '../../../../cluster/state/agreed-rows.ts'
+import { type AgreedToken, digestOf, removingHash } from '../../../../cluster/state/tokens.ts'
+import { emptied, type SavedName } from '../../../../src/api/backup.ts'
+import type { ClusterApi } from '../../../../src/api/cluster-api.ts'
+import { savedStateJson } from '../../../../src/api/json/saved-state.ts'
+import { ClusterError, isFault } from '../../../../src/errors.ts'
+import { Secret } from '../../../../src/secret.ts'
+import { multihashOf } from '../../../../src/text/codec.ts'
+import type { Cid } from '../../../../src/types.ts'
+import { testCid } from '../../../support/cids.ts'
+import { MemoryCluster } from '../../../support/memory-cluster.ts'
+import { examplePin } from '../../../support/pins.ts'
+import { PinsetWorld } from '../../../support/pinset-world.ts'
+
+const dayMs = 86_400_000
+const startMs = Date.parse('2026-05-11T10:00:00Z')
+const passphrase = new Secret('correct horse battery')
+const seed = new Uint8Array(32).fill(7)
+const ann: AgreedToken = {
+  ...{ name: 'ann', hash: 'a'.repeat(64), may: 'pin', prefix: 'ann/', expireAt: startMs + 90 * dayMs, pinsMax: 5, bytesMax: 1e9 },
+  ...{ createdAt: startMs - 1, createdBy: 'boss', copiesMax: 2, previous: { hash: 'b'.repeat(64), until: startMs + dayMs } }
+}
+const bob: AgreedToken = { ...ann, name: 'bob', hash: 'c'.repeat(64), prefix: 'bob/' }
+const rule = { cid: testCid('phishing'), reason: 'case 7', createdAt: startMs - 2, createdBy: 'boss' }
+const books = {
+  ...{ name: 'books', seed, prefix: 'ann/', metadata: { tier: 'gold' }, hasNames: true, addresses: ['https://archive.example'] },
+  ...{ createdAt: startMs - 3, createdBy: 'boss', list: null }
+}
+
+/** A cluster of one store. All have the same id, as those with the same `init_peerset` do. */
+class Cluster implements AsyncDisposable {
+  readonly world: PinsetWorld
+  readonly api: Pick<ClusterApi, 'saveState' | 'restoreState' | 'reportBackup' | 'expectBackups'>
+  readonly ledger: Ledger
+  readonly parts: RestoreParts
+  nowMs = startMs
+  hasOlderPeer = false
+  /** What a search for a denied block finds. */
+  search = { found: 0, unindexed: 0 }
+
+  private constructor(world: PinsetWorld) {
+    this.world = world
+    let last: Promise<unknown> = Promise.resolve()
+    const apply = async (data: Uint8Array) => {
+      const { writes, committed, results } = await world.pinset.apply([{ index: ++world.index, data }])
+      await world.store.write(world.state.current.writes(writes), { sync: false })
+      committed()
+      return { index: world.index, result: results[0] }
+    }
+    const self = this
+    const shared = {
+      pinset: world.pinset,
+      consensus: {
+        propose: (data: Uint8Array) => (last = last.then(() => apply(data))),
+        readBarrier: async () => {},
+        status: () => ({ clusterId: 'same' })
+      },
+      capabilities: {
+        has: () => !this.hasOlderPeer,
+        require: () => this.hasOlderPeer && assert.fail(new ClusterError({ code: 'older_peers' }, 'upgrade tern'))
+      },
+      rules: {
+        async *preview() {
+          yield { pins: [], ...self.search, unsearched: [], done: true }
+        }
+      },
+      ...{ nowMs: () => this.nowMs, requireState: () => {}, emit: () => {} }
+    } as unknown as RestoreParts & Pick<PinsetWorld, 'pinset'>
+    const ledger = new Ledger(shared)
+    this.ledger = ledger
+    this.parts = shared
+    this.api = {
+      saveState: options => readState({ ...shared, ledger }, options),
+      restoreState: (page, options) => new Restoration({ ...shared, ledger }, page, options).run(),
+      reportBackup: report => ledger.report(report),
+      expectBackups: withinMs => ledger.expect(withinMs)
+    }
+  }
+
+  static async empty(): Promise<Cluster> {
+    return new Cluster(await PinsetWorld.open())
+  }
+
+  static async filled(): Promise<Cluster> {
+    const cluster = await Cluster.empty()
+    for (const token of [ann, bob, { ...bob, name: 'gone', hash: removingHash }]) await cluster.setToken(token.name, token)
+    await cluster.setRule(rule)
+    await cluster.world.apply({ type: 'publication', change: { verb: 'add', publication: books } })
+    return cluster
+  }
+
+  get pinset() {
+    return this.world.pinset
+  }
+
+  get contents(): string {
+    const { tokens, denyRules, publications } = this.pinset
+    return [...[...tokens.byName.keys()].sort(), ...[...denyRules.values()].map(({ reason }) => reason), ...publications.keys()].join(', ')
+  }
+
+  get problems(): readonly string[] {
+    return backupProblems(backupStatus(this.pinset.backups, this.nowMs), this.nowMs).map(({ code }) => code)
+  }
+
+  setToken(name: string, token: AgreedToken | null): Promise<void> {
+    const before = this.pinset.tokens.byName.get(name)
+    return this.world.apply({ type: 'token', change: { verb: 'swap', name, basedOn: before ? digestOf(before) : null, token } })
+  }
+
+  setRule(set: typeof rule | null): Promise<void> {
+    return this.world.apply({ type: 'deny', change: { multihash: multihashOf(rule.cid), rule: set } })
+  }
+
+  async revokeAll(): Promise<void> {
+    await this.setToken('ann', null)
+    await this.setRule(null)
+    await this.world.apply({ type: 'publication', change: { verb: 'remove', name: 'books' } })
+  }
+
+  async save(options: Parameters<typeof saveState>[1] = {}): Promise<unknown> {
+    return JSON.parse(JSON.stringify((await saveState(this.api, options)).document))
+  }
+
+  async restore(document: unknown, options: OpenStateOptions = {}, { hasFailed = false } = {}) {
+    const state = await openState(document, options)
+    const both = [
+      await state.restoreBefore(this.api),
+      await state.restoreAfter(this.api, { isRestored: async (_: Cid) => true, hasFailed })
+    ]
+    return { text: both.flatMap(({ lines }) => lines).join('\n'), isWhole: both.every(({ isWhole }) => isWhole) }
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.world[Symbol.asyncDispose]()
+  }
+}
+
+function withPassphrase(text: string): Disposable {
+  process.env.FLOTILLA_BACKUP_PASSPHRASE = text
+  return { [Symbol.dispose]: () => void delete process.env.FLOTILLA_BACKUP_PASSPHRASE }
+}
+
+test('for every kind of agreed row, the reference says whether a backup saves it', async () => {
+  // Rows that share a letter, such as those of the trash, are one kind. Indexes are derived, and not agreed.
+  const decided = {
+    s: 'pins',
+    b: 'tokens',
+    D: 'deny rules',
+    h: 'published pinsets',
+    N: 'names',
+    z: 'the trash',
+    i: 'invitations',
+    f: 'invitations',
+    a: 'removed peers',
+    o: 'cordon',
+    y: 'idempotency keys',
+    e: 'quota counters',
+    L: 'a balance',
+    B: 'the record of backups'
+  }
+  const isAgreed = (letter: string) => {
+    try {
+      return Boolean(classifyRows([{ key: Buffer.from(`${letter}/x`), value: null, index: 1 }]))
+    } catch (error) {
+      return !String(error).includes('of a kind that this version does not know')
+    }
+  }
+  const letters = Array.from({ length: 94 }, (_, at) => String.fromCharCode(33 + at)).filter(isAgreed)
+  assert.deepEqual(letters, Object.keys(decided).sort(), 'decide whether a backup saves the new kind: cluster/content/backups/')
+  const page = await readFile(new URL('../../../../docs/reference/backup-state.md', import.meta.url), 'utf8')
+  for (const words of Object.values(decided)) assert.match(page, new RegExp(`^\\| [^|]*${words}[^|]* \\| (yes|no) \\|`, 'm'))
+})
+
+test('an empty cluster gets tokens, rules and lists as they were, once; keys are saved only under the passphrase', async () => {
+  await using old = await Cluster.filled()
+  await using next = await Cluster.empty()
+  const document = await old.save({ passphrase })
+  for (const form of ['base64', 'hex'] as const)
+    assert.ok(!JSON.stringify(document).includes(Buffer.from(seed).toString(form).slice(0, 20)))
+  await assert.rejects(next.restore(document), /has encrypted keys: give --passphrase-file, or --without-keys/)
+  {
+    using _ = withPassphrase('wrong horse battery')
+    await assert.rejects(next.restore(document), /passphrase does not open the keys/)
+  }
+  using _ = withPassphrase(passphrase.reveal())
+  assert.match(
+    (await next.restore(document, { isTrial: true })).text,
+    /^Would restore: 1 deny rule, 2 tokens\.\nWould restore: 1 published/
+  )
+  assert.equal(next.world.index, 0)
+
+  assert.match((await next.restore(document)).text, /revoked after 2026-05-11T10:00:00Z are valid again/)
+  assert.deepEqual([...next.pinset.tokens.byName.values()], [ann, bob])
+  assert.deepEqual([...next.pinset.denyRules.values()], [rule])
+  assert.deepEqual([...next.pinset.publications.values()], [books])
+  assert.deepEqual(await next.restore(document), {
+    text: 'Already there: 1 deny rule, 2 tokens.\nAlready there: 1 published pinset.',
+    isWhole: true
+  })
+})
+
+test('without a passphrase both commands say that keys are missing, and a list gets a new link, once', async () => {
+  await using old = await Cluster.filled()
+  await using next = await Cluster.empty()
+  const { document, notes } = await saveState(old.api, {})
+  assert.match(notes.join(), /^1 private key left out/)
+  const { text, isWhole } = await next.restore(document)
+  const id = new SigningKey(next.pinset.publications.get('books')?.seed ?? seed).ipnsName
+  assert.notEqual(id, new SigningKey(seed).ipnsName)
+  assert.ok(isWhole && text.includes(`its followers need the new link ${id}@`), text)
+  assert.match((await next.restore(document)).text, /Already there: 1 published pinset/)
+})
+
+test('what was revoked after the backup stays so: in the saved cluster, in a restored one, and in one restored from that', async () => {
+  await using first = await Cluster.filled()
+  await using second = await Cluster.empty()
+  await using third = await Cluster.empty()
+  const document = await first.save()
+  await second.restore(document)
+  for (const cluster of [first, second]) await cluster.revokeAll()
+  await second.setToken('bob', { ...bob, hash: 'd'.repeat(64) })
+  second.nowMs += dayMs
+  await third.restore(await second.save())
+  for (const cluster of [first, second, third]) {
+    const before = cluster.contents
+    const { text, isWhole } = await cluster.restore(document)
+    assert.deepEqual([cluster.contents, isWhole], [before, true])
+    assert.equal(text.match(/was left out, because it was removed/g)?.length, 3, text)
+    await cluster.restore(document, { bringBackRemoved: true })
+    assert.match(cluster.contents, /^ann, bob, .*case 7, books$/)
+  }
+  assert.equal(second.pinset.tokens.byName.get('bob')?.hash, 'd'.repeat(64), 'a rotated secret never comes back')
+})
+
+test('a prefix saves and restores only its own tokens, and a whole restore can follow', async () => {
+  await using old = await Cluster.filled()
+  await using next = await Cluster.empty()
+  await using other = await Cluster.empty()
+  await other.restore(await old.save({ prefix: 'bob/', passphrase }))
+  assert.equal(other.contents, 'bob')
+  const document = await old.save()
+  await next.restore(document, { isOneCid: true })
+  assert.equal(next.contents, 'case 7')
+  await next.restore(document, { prefix: 'ann/' })
+  assert.equal(next.contents, 'ann, case 7')
+  await next.setToken('ann', null)
+  await next.restore(document)
+  assert.equal(next.contents, 'bob, case 7, books')
+})
+
+test('another running cluster loses nothing: its token, its key and its pins stay, and the restore fails', async () => {
+  await using old = await Cluster.filled()
+  await using other = await Cluster.empty()
+  const own = { ...ann, hash: 'e'.repeat(64), createdAt: 5 }
+  await other.setToken('ann', own)
+  await other.world.apply({
+    type: 'publication',
+    change: { verb: 'add', publication: { ...books, seed: seed.map(() => 1), createdAt: 5 } }
+  })
+  await other.world.merge(examplePin)
+  const document = await old.save()
+  for (const [search, reason] of [
+    [{ found: 1, unindexed: 0 }, /would take down pins/],
+    [{ found: 0, unindexed: 1 }, /not all pins of this cluster could be searched/]
+  ] as const) {
+    other.search = search
+    const { text, isWhole } = await other.restore(document, { bringBackRemoved: true })
+    for (const words of [reason, /token ann is another one here/, /pinset books has another key here/]) assert.match(text, words)
+    assert.deepEqual([isWhole, other.contents, other.pinset.tokens.byName.get('ann')], [false, 'ann, bob, books', own])
+  }
+  other.search = { found: 0, unindexed: 0 }
+  await other.restore(document, { bringBackRemoved: true })
+  assert.equal(other.contents, 'ann, bob, case 7, books')
+})
+
+test('a deny rule that could not be added is tried again, and a restore is at its end only when nothing is left to do', async () => {
+  await using old = await Cluster.filled()
+  await using next = await Cluster.empty()
+  const continues = async () => (await saveState(next.api, {})).continues
+  await next.world.merge(examplePin)
+  const document = await old.save()
+  next.search = { found: 0, unindexed: 1 }
+  for (const _ of [1, 2]) assert.deepEqual([(await next.restore(document)).isWhole, await continues()], [false, []])
+  next.search = { found: 0, unindexed: 0 }
+  await next.restore(document, { prefix: 'ann/' })
+  await next.restore(document, {}, { hasFailed: true })
+  assert.deepEqual([next.contents, await continues()], ['ann, bob, case 7, books', []])
+  await next.restore(document)
+  assert.deepEqual(await continues(), [old.pinset.backups?.origin])
+})
+
+test('customers are restored one by one, and a cluster that no longer knows what it has had says so', async () => {
+  await using old = await Cluster.filled()
+  await using next = await Cluster.empty()
+  const document = await old.save()
+  for (let at = 0; at < 40; at++) await next.restore(document, { prefix: `${at}/` })
+  await next.restore(document, { prefix: 'ann/' })
+  assert.deepEqual([next.contents, next.pinset.backups?.restores.length], ['ann, case 7', 1 + 2 * 41])
+  const entry = next.pinset.backups?.restores.find(({ kind }) => kind === 'token') ?? assert.fail()
+  const restores = Array.from({ length: restoresMax }, (_, at) => ({ ...entry, prefix: `${at}/` }))
+  await next.ledger.change(row => ({ ...row, restores }), {})
+  await next.restore(document, { prefix: 'other/' })
+  for (const _ of [1, 2]) {
+    const { text, isWhole } = await next.restore(document)
+    assert.ok(!isWhole && /token bob was left out, because too many prefixes/.test(text), text)
+  }
+})
+
+test('an earlier state brings back no secret that a later one has revoked or rotated', async () => {
+  await using old = await Cluster.filled()
+  await using next = await Cluster.empty()
+  await old.setToken('cat', { ...bob, name: 'cat', hash: 'f'.repeat(64), prefix: 'cat/' })
+  const document = await old.save()
+  await old.setToken('ann', null)
+  const whole = { id: 'S2', document: await old.save(), hadAllTokens: true }
+  await old.setToken('bob', { ...bob, hash: 'd'.repeat(64) })
+  const later = [{ id: 'S3', document: await old.save({ prefix: 'bob/' }), hadAllTokens: true }, whole]
+  const { text, isWhole } = await next.restore(document, { later })
+  assert.match(text, /token ann is not restored, because the snapshot S2 .*token bob is not restored, because the snapshot S3 has another/s)
+  assert.deepEqual([isWhole, next.contents], [false, 'cat, case 7, books'])
+  assert.ok((await old.restore(document, { later })).isWhole, 'a cluster that has the new secret lacks nothing')
+  await next.restore(document, { later, bringBackRemoved: true })
+  assert.equal(next.contents, 'ann, bob, cat, case 7, books')
+})
+
+test('a name whose content was missing gets its version from the next restore', async () => {
+  await using next = await Cluster.empty()
+  const { names, table } = new MemoryCluster().named
+  const parts = { ...next.parts, names, pinset: Object.create(next.pinset, { names: { value: table } }), ledger: next.ledger }
+  const api = { restoreState: (...[page, options]: Parameters<ClusterApi['restoreState']>) => new Restoration(parts, page, options).run() }
+  const made = { createdAt: startMs - 1, createdBy: '' }
+  const { id: _, key: __, record: ___, revision: ____, ...blank } = newName('books', made)
+  const versions = [{ number: 1, cid: testCid('site'), path: '', message: '', ...made }]
+  const name: SavedName = { ...blank, ipns: new SigningKey(seed).ipnsName, versions, current: 1, lastNumber: 1 }
+  const document = { version: 1, ...savedStateJson.write({ ...emptied({ origins: ['a'], takenAt: startMs, prefix: '' }), names: [name] }) }
+  const restore = async (isThere: boolean) => {
+    const { isWhole } = await (await openState(document, {})).restoreAfter(api, { isRestored: async () => isThere })
+    return [isWhole, table.byLabel('books')?.current, Boolean(table.byLabel('books')?.record)]
+  }
+  assert.deepEqual(await restore(false), [false, null, false])
+  assert.deepEqual(await restore(false), [false, null, false])
+  assert.deepEqual(await restore(true), [true, 1, true])
+})
+
+test('lists go on above every number that the lost cluster can have signed, also if its numbers were ahead of the clock', async () => {
+  await using old = await Cluster.filled()
+  await using next = await Cluster.empty()
+  const sequence = 2 * (startMs / 1_000)
+  const list = { root: testCid('list'), record: Uint8Array.of(1), sequence, signedAt: startMs, pins: 0, bytes: 0, waiting: 0 }
+  await old.world.apply({ type: 'publication', change: { verb: 'list', name: 'books', basedOn: 0, list } })
+  next.nowMs += 7 * dayMs
+  await next.restore(await old.save())
+  assert.ok((next.pinset.backups?.lists?.sequence ?? 0) > sequence + 7 * 86_400)
+})
+
+test('a page with one bad item changes nothing, and its error has no key', async () => {
+  await using next = await Cluster.empty()
+  const page = { ...emptied({ origins: ['a'], takenAt: startMs, prefix: '' }), tokens: [ann] }
+  const { seed: _, list: __, ...options } = books
+  for (const bad of [
+    { tokens: [ann, { ...bob, may: 'administer' as const }] },
+    { denyRules: [{ ...rule, reason: '' }] },
+    { lists: [{ ...options, ipns: 'k51another', sequence: 1, key: new Secret(seed) }] },
+    { origins: [] }
+  ])
+    await assert.rejects(next.api.restoreState({ ...page, ...bad }), error => isFault(error, 'invalid'))
+  assert.equal(next.world.index, 0)
+})
+
+test('damaged keys and later formats get one sentence', async () => {
+  await using old = await Cluster.filled()
+  const document = (await old.save({ passphrase })) as { readonly keys: object }
+  using _ = withPassphrase(passphrase.reveal())
+  for (const [keys, words] of [
+    [{ n: 2 ** 30 }, /keys in this backup are damaged/],
+    [{ nonce: '' }, /keys in this backup are damaged/],
+    [{ version: 2 }, /format 2.*upgrade flotilla/]
+  ] as const)
+    await assert.rejects(openState({ ...document, keys: { ...document.keys, ...keys } }, {}), words)
+  await assert.rejects(openState({ ...document, version: 2 }, {}), /upgrade flotilla/)
+})
+
+test('beside a member of 0.2.0 the state is saved without a new operation, and a report is only a note', async () => {
+  await using old = await Cluster.filled()
+  old.hasOlderPeer = true
+  const { index } = old.world
+  const document = await old.save()
+  const run = { startedAt: 0, scope: 'whole', isComplete: true, pins: 1, missingPins: 0, target: '/backup' } as const
+  assert.match((await reportBackup(old.api, run)) ?? '', /does not know of this backup: upgrade tern/)
+  await assert.rejects(old.restore(document), /upgrade tern/)
+  assert.equal(old.world.index, index)
+  old.hasOlderPeer = false
+  await old.revokeAll()
+  await old.restore(document)
+  assert.equal(old.contents, 'bob, gone')
+})
+
+test('health warns when backups stop or are incomplete, and only then', async () => {
+  await using cluster = await Cluster.empty()
+  const run = { durationMs: 60_000, scope: 'whole', isComplete: true, pins: 9, missingPins: 0, target: 'folder' } as const
+  const after = async (days: number, step?: () => Promise<void>) => {
+    await step?.()
+    cluster.nowMs += days * dayMs
+    const { ageMs } = backupStatus(cluster.pinset.backups, cluster.nowMs)
+    return `${ageMs === null ? 'none' : Math.floor(ageMs / dayMs)} ${cluster.problems}`.trim()
+  }
+  const { reportBackup, expectBackups } = cluster.api
+  assert.equal(await after(99, () => cluster.save().then()), 'none')
+  assert.equal(await after(1, () => reportBackup(run)), '1')
+  assert.equal(await after(2, () => reportBackup({ ...run, scope: 'limited' })), '3 backups-stopped')
+  assert.equal(await after(1, () => reportBackup({ ...run, missingPins: 1 })), '4 backup-incomplete')
+  assert.equal(await after(1, () => reportBackup({ ...run, isComplete: false })), '5 backup-incomplete')
+  assert.equal(await after(99, () => expectBackups(null)), '104')
+  await expectBackups(8 * dayMs)
+  assert.equal(await after(7, () => reportBackup(run)), '7')
+  assert.equal(await after(2), '9 backups-stopped')
+})
+
+test('the cluster learns of a target only its bucket', async () => {
+  await using cluster = await Cluster.empty()
+  const shown = async (target: string) => {
+    await reportBackup(cluster.api, { startedAt: 0, scope: 'whole', isComplete: false, pins: 1, missingPins: 0, target })
+    return cluster.pinset.backups?.last?.target
+  }
+  assert.deepEqual(
+    [await shown('s3://archive/secret-path'), await shown('s3://key:secret@archive/x'), await shown('/mnt/secret')],
+    ['s3://archive', 's3://', 'folder']
+  )
+})

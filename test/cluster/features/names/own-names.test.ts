@@ -1,0 +1,53 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { withOwnNames } from '../../../../cluster/content/resolve-path.ts'
+import { type AgreedName, NameTable } from '../../../../cluster/features/names/name-table.ts'
+import { OwnNames } from '../../../../cluster/features/names/own-names.ts'
+import { Names } from '../../../../cluster/kubo/kubo-names.ts'
+import type { Cid, IpfsPath } from '../../../../src/types.ts'
+import { testCid } from '../../../support/cids.ts'
+
+const peerId = '12D3KooWRBy97UB99e3J6hiPesre1MZeuNQvfan4gBziswrRJsNK'
+const id = 'k51qzi5uqu5dlvj2baxnqndepeb86cbk3ng7n3i46uzyxzyqj2xjonzllnv0v8'
+
+function namesWith(...rows: readonly (Partial<AgreedName> & { readonly label: string })[]): OwnNames {
+  const table = new NameTable()
+  const versions = [2, 1].map(number => ({ number, cid: testCid(number), path: '/docs', message: '', createdAt: 0, createdBy: '' }))
+  const plain = { id: null, domains: [], versions, current: 1, lastNumber: 2, record: null, removedAt: null }
+  // The other fields are not read.
+  for (const row of rows) table.apply({ label: row.label, name: { ...plain, ...row } as AgreedName, revision: 1 })
+  return new OwnNames({ names: () => table, isOfCustomer: label => label.startsWith('ann-') })
+}
+
+test('the label of a customer is not public, and no label stands for a domain', () => {
+  const names = namesWith(
+    { label: 'books' },
+    { label: 'ann-books', id, domains: ['ann.example'] },
+    { label: 'bank.example' },
+    { label: 'new', current: null },
+    { label: 'removed', removedAt: 1 }
+  )
+  const found = ['books', 'ann-books', id, peerId, 'ann.example', 'bank.example', 'new', 'removed'].filter(text => names.find(text))
+  assert.deepEqual(found, ['books', id, peerId, 'ann.example'])
+  assert.deepEqual(names.find('books')?.current, { number: 1, root: testCid(1), path: ['docs'] })
+})
+
+test('a DNSLink to a name of the cluster leads to its versions, without asking Kubo for its record', async () => {
+  const names = namesWith({ label: 'books', id })
+  const asked: string[] = []
+  const json = async (path: string) => asked.push(path) && { Path: `/ipns/${id}/en` }
+  const resolution = await new Names({ json } as never).resolve('site.example', { ownName: text => names.find(text) })
+  assert.ok(resolution.kind === 'found')
+  assert.deepEqual([resolution.root, resolution.path, asked.length], [testCid(1), ['docs', 'en'], 1])
+  assert.deepEqual(resolution.own?.versions[0], { number: 2, root: testCid(2), path: ['docs', 'en'] })
+})
+
+test('Kubo is asked for the path of the current version, also behind a DNSLink, and for other names as they are', async () => {
+  const own = namesWith({ label: 'books', id, domains: ['books.example'] })
+  const json = async (call: string) => ({ Path: call.includes('linked.example') ? `/ipns/${id}` : '/nowhere' })
+  const kubo = { names: new Names({ json } as never), resolve: async (path: string) => path as Cid }
+  const paths = withOwnNames({ kubo, ownName: name => own.find(name), hasNames: () => true })
+  const asked = (name: string) => paths.resolve(`/ipns/${name}/a.html` as IpfsPath)
+  for (const name of ['books', id, 'books.example', 'linked.example']) assert.equal(await asked(name), `/ipfs/${testCid(1)}/docs/a.html`)
+  for (const name of ['other', 'other.example']) assert.equal(await asked(name), `/ipns/${name}/a.html`)
+})
