@@ -1,6 +1,7 @@
 /** Passes each call of `ClusterApi` to the part that answers it. */
 
-import type { ClusterApi, OfOwner, Signed } from '../src/api/cluster-api.ts'
+import type { OfOwner, Signed } from '../src/api/call-options.ts'
+import type { ClusterApi } from '../src/api/cluster-api.ts'
 import { formatInvitation, reachable } from '../src/api/json/invitation-line.ts'
 import { invalid } from '../src/errors.ts'
 import { ownRequests, requestsOf } from '../src/pin-requests.ts'

@@ -1,14 +1,6 @@
 /** `flotilla token`: makes, changes, lists and removes tokens with limited rights. */
 
-import {
-  type CallerRights,
-  type CustomerRemoval,
-  type ListedToken,
-  type RemovedToken,
-  type Right,
-  requireTokenName,
-  rights
-} from '../../src/api/customers.ts'
+import { type CallerRights, type CustomerRemoval, type ListedToken, type RemovedToken, requireTokenName } from '../../src/api/customers.ts'
 import {
   callerJson,
   changedTokenJson,
@@ -18,6 +10,7 @@ import {
   rotatedTokenJson,
   tokenJson
 } from '../../src/api/json/tokens.ts'
+import { type Right, rights } from '../../src/api/rights.ts'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
 import { invalid } from '../../src/errors.ts'
 import { formatTime } from '../../src/text/time.ts'

@@ -1,5 +1,5 @@
 /** Decides whether a pin has enough copies. Every pin needs at least one, and members that share a Kubo count as one copy. */
-import type { WaitLevel } from '../../src/api/cluster-api.ts'
+import type { WaitLevel } from '../../src/api/core.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { CopyProgress, PeerId, Pin, PinProgress } from '../../src/types.ts'
 import { reasons, type Unavailability } from '../health/availability.ts'

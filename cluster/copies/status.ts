@@ -1,6 +1,6 @@
 /** The status of one or many pins on all peers, as the peers observe it now. */
 
-import type { StatusesOptions } from '../../src/api/cluster-api.ts'
+import type { StatusesOptions } from '../../src/api/core.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'

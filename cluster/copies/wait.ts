@@ -1,5 +1,5 @@
 /** Waits until a pin has enough copies, or until it is certain that it will not get them, and reports the progress meanwhile. */
-import type { FollowOptions } from '../../src/api/cluster-api.ts'
+import type { FollowOptions } from '../../src/api/core.ts'
 import { takenDown } from '../../src/api/takedown.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { hasRequests, mostCopies, ownRequests, requestsOf } from '../../src/pin-requests.ts'

@@ -2,7 +2,7 @@
  * The event history: what peers have decided or noticed, and why. Every peer stores its own latest events, also across restarts. The peer
  * that gets a request merges those of all members.
  */
-import type { EventsOptions } from '../../src/api/cluster-api.ts'
+import type { EventsOptions } from '../../src/api/core.ts'
 import { invalid, isFault } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'

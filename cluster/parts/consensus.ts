@@ -1,6 +1,6 @@
 /** Builds consensus, and what this peer says while it cannot serve. */
 import { randomBytes, randomInt } from 'node:crypto'
-import type { ReadOptions } from '../../src/api/cluster-api.ts'
+import type { ReadOptions } from '../../src/api/call-options.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'

@@ -1,5 +1,5 @@
 /** The scheduling state that operators set for a member: cordoned, drained, in maintenance, or none. It is agreed, and placement obeys it. */
-import type { Signed } from '../../src/api/cluster-api.ts'
+import type { Signed } from '../../src/api/call-options.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
 import type { MachineDuty, PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'

@@ -3,7 +3,7 @@
  * checks here whenever a peer wants to join. The log and the state contain only the hash of an invitation's token.
  */
 import { createHash, randomBytes } from 'node:crypto'
-import type { InviteOptions } from '../../src/api/cluster-api.ts'
+import type { InviteOptions } from '../../src/api/core.ts'
 import { cannotStart, invalid, refused } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Secret } from '../../src/secret.ts'

@@ -7,7 +7,7 @@
  * leader repairs that pin (`upkeep.ts`).
  */
 
-import type { Signed } from '../../src/api/cluster-api.ts'
+import type { Signed } from '../../src/api/call-options.ts'
 import { refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'

@@ -6,7 +6,7 @@
  * Changes that the earlier call has applied are not repeated.
  */
 import { createHash } from 'node:crypto'
-import type { OfOwner, Scoped, Signed } from '../../src/api/cluster-api.ts'
+import type { OfOwner, Scoped, Signed } from '../../src/api/call-options.ts'
 import { ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'

@@ -7,7 +7,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util'
-import type { ReadOptions } from '../../src/api/cluster-api.ts'
+import type { ReadOptions } from '../../src/api/call-options.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
 import {
   hasRequests,

@@ -2,7 +2,7 @@
  * Limits how many lists are sent to clients at the same time. Each takes hundreds of kilobytes and, if there are many pins, seconds of CPU
  * time. Further lists queue for a slot. If the queue is full, clients are asked to retry later.
  */
-import type { ListOptions, Reader } from '../../src/api/cluster-api.ts'
+import type { ListOptions, Reader } from '../../src/api/call-options.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Log } from '../../src/runtime/log.ts'

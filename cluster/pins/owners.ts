@@ -1,6 +1,5 @@
 /** Says who owns a request: the token under whose prefix its name is. */
-import type { OfOwner } from '../../src/api/cluster-api.ts'
-import type { TokenScope } from '../../src/api/customers.ts'
+import type { OfOwner, TokenScope } from '../../src/api/call-options.ts'
 import type { OwnedRequest } from '../../src/api/trash.ts'
 import { refused } from '../../src/errors.ts'
 import { type PinRequest, requestId, requestsOf } from '../../src/pin-requests.ts'

@@ -2,7 +2,9 @@
  * Changes pins and their requests, for all ports: reads the pin, has `request-edits.ts` decide, chooses the holders, and has the change
  * agreed in one step. It changes only the pinset; the trackers then change Kubo.
  */
-import type { AgreedPin, OfOwner, PinCall, Scoped, Signed, UnpinCall } from '../../src/api/cluster-api.ts'
+
+import type { OfOwner, Scoped, Signed } from '../../src/api/call-options.ts'
+import type { AgreedPin, PinCall, UnpinCall } from '../../src/api/core.ts'
 import { ClusterError, invalid, isFault, refused } from '../../src/errors.ts'
 import {
   hasRequests,

@@ -6,8 +6,9 @@
  * pinning the CID again replaces, and any number of requests at the pinning service. For callers without a prefix it is the base request.
  */
 import { randomBytes } from 'node:crypto'
-import type { PinCall, UnpinCall } from '../../src/api/cluster-api.ts'
-import { type TokenScope, underPrefix } from '../../src/api/customers.ts'
+import type { TokenScope } from '../../src/api/call-options.ts'
+import type { PinCall, UnpinCall } from '../../src/api/core.ts'
+import { underPrefix } from '../../src/api/customers.ts'
 import { ClusterError, invalid, refused } from '../../src/errors.ts'
 import {
   isStaged,

@@ -5,7 +5,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { z } from 'zod'
-import type { CollectOptions, RepositoriesOptions, Which } from '../../src/api/cluster-api.ts'
+import type { CollectOptions, RepositoriesOptions, Which } from '../../src/api/core.ts'
 import { messageOf } from '../../src/errors.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline, unlessAborted } from '../../src/runtime/lifetime.ts'

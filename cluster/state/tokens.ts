@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto'
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
-import { type Right, rights } from '../../src/api/customers.ts'
+import { type Right, rights } from '../../src/api/rights.ts'
 import { key, prefixRange } from './keys.ts'
 import type { Rows, WriteOp } from './store.ts'
 

@@ -4,7 +4,7 @@
  *
  * While all slots are taken and others wait, a response is cut off if its reader has stalled, or its client has far more than its share.
  */
-import type { Reader } from '../../src/api/cluster-api.ts'
+import type { Reader } from '../../src/api/call-options.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Client } from './clients.ts'

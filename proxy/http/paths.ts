@@ -1,7 +1,7 @@
 /** Registers a path with its handlers, and refuses all other methods. */
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyReply } from 'fastify'
-import type { Consistency, Reader } from '../../src/api/cluster-api.ts'
+import type { Consistency, Reader } from '../../src/api/call-options.ts'
 import { type Query, readConsistency } from '../../src/api/json/options.ts'
 import { SocketReader } from './reader.ts'
 import { type ErrorForm, refuse, restErrors } from './reply.ts'

@@ -1,7 +1,7 @@
 /** Backpressure of a response: how fast its client reads. The cluster uses it to decide how long a list may wait for a stalled client. */
 import type { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
-import type { Reader } from '../../src/api/cluster-api.ts'
+import type { Reader } from '../../src/api/call-options.ts'
 import { resetConnection } from './closing.ts'
 
 export class SocketReader implements Reader {

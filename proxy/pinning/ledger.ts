@@ -1,6 +1,7 @@
 /** Creates, finds, replaces and removes the pin requests of the users of the pinning service. */
 import { randomBytes } from 'node:crypto'
-import type { ClusterApi, PinCall, ServiceRequest } from '../../src/api/cluster-api.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import type { PinCall, ServiceRequest } from '../../src/api/core.ts'
 import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
 import { isPlacedByHand, isServiceRequestOf, type PinRequest, type Requested, requestId, requestsOf } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'

@@ -1,5 +1,7 @@
 /** One page of the requests that match a filter, newest first. The cost of a call is bounded, however many requests there are. */
-import type { ClusterApi, Reader } from '../../src/api/cluster-api.ts'
+
+import type { Reader } from '../../src/api/call-options.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
 import { isServiceRequestOf, type Requested, requestsOf } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'

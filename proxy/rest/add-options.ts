@@ -1,7 +1,7 @@
 /** Options of `POST /add`: the command for Kubo, and the options of the pin. Names and defaults are those of ipfs-cluster. */
 
 import { z } from 'zod'
-import type { PinCall } from '../../src/api/cluster-api.ts'
+import type { PinCall } from '../../src/api/core.ts'
 import { addedFileJson } from '../../src/api/json/add.ts'
 import type { Query } from '../../src/api/json/options.ts'
 import { stagingKey } from '../../src/api/names.ts'

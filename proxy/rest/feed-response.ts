@@ -5,7 +5,7 @@
 
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import type { Reader } from '../../src/api/cluster-api.ts'
+import type { Reader } from '../../src/api/call-options.ts'
 import type { Change, FeedPage } from '../../src/api/feed.ts'
 import { changeToJson, cursorLineJson, endLineJson } from '../../src/api/json/feed.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'

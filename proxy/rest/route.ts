@@ -2,8 +2,9 @@
 import type { FastifyReply } from 'fastify'
 import type { z } from 'zod'
 import type { Caller, ClusterApi } from '../../src/api/cluster-api.ts'
-import type { CallerRights, Right } from '../../src/api/customers.ts'
+import type { CallerRights } from '../../src/api/customers.ts'
 import type { Described, Json } from '../../src/api/json/fields.ts'
+import type { Right } from '../../src/api/rights.ts'
 import type { Method, RouteCall } from '../http/paths.ts'
 
 export interface RestCall<Query extends z.ZodObject = z.ZodObject> extends RouteCall {

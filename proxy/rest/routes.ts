@@ -2,8 +2,8 @@
 
 import type { FastifyInstance } from 'fastify'
 import type { Caller, ClusterApi } from '../../src/api/cluster-api.ts'
-import { allows, type Right } from '../../src/api/customers.ts'
 import type { Json } from '../../src/api/json/fields.ts'
+import { allows, type Right } from '../../src/api/rights.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Callers } from '../http/callers.ts'
 import { addPath, type Handler, withRawBodies } from '../http/paths.ts'

@@ -4,7 +4,8 @@
  */
 import type { IncomingMessage } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { AgreedPin, ClusterApi, PinCall, UploadLimit } from '../../src/api/cluster-api.ts'
+import type { ClusterApi, UploadLimit } from '../../src/api/cluster-api.ts'
+import type { AgreedPin, PinCall } from '../../src/api/core.ts'
 import { stagingKey } from '../../src/api/names.ts'
 import { invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'

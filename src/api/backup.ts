@@ -1,7 +1,9 @@
 /** What a backup saves beside pins and content, and what the cluster knows of its backups. docs/reference/backup-state.md has the rules. */
 import type { Secret } from '../secret.ts'
-import type { Right } from './customers.ts'
+import type { BackupReport } from '../types.ts'
+import type { Signed } from './call-options.ts'
 import type { Name, NameVersion } from './names.ts'
+import type { Right } from './rights.ts'
 import type { DenyRule } from './takedown.ts'
 
 export const savedKinds = ['token', 'deny_rule', 'list', 'name'] as const
@@ -150,4 +152,29 @@ export function joinedPages(first: SavedState, others: readonly SavedState[]): S
     lists: pages.flatMap(page => page.lists),
     names: pages.flatMap(page => page.names)
   }
+}
+
+export interface BackupApi {
+  /**
+   * What a backup saves beside the pins: tokens, deny rules, published pinsets and names, as of one moment. No change is missing that was
+   * agreed before the call. The last page has `done`.
+   * @throws ClusterError `no_leader`, `not_ready`
+   */
+  saveState(options?: SaveStateOptions & Signed): AsyncIterable<SavedPage>
+
+  /**
+   * Adds the items of one page of {@link saveState} that the cluster lacks, and tells what became of each. It replaces and removes nothing,
+   * and is idempotent. Restore published pinsets only after the pins: followers drop what a list lacks.
+   * @throws ClusterError `invalid` before anything is changed; `older_peers`, `no_leader`, `not_ready`
+   */
+  restoreState(page: SavedState, options?: RestoreStateOptions & Signed): Promise<readonly RestoredItem[]>
+
+  /** Records the end of a backup for {@link overview}. A limited one is ignored. @throws ClusterError `older_peers`, `no_leader`, `not_ready` */
+  reportBackup(report: BackupReport, options?: Signed): Promise<void>
+
+  /**
+   * Sets how long the cluster waits for the end of the next backup before that is a problem. `null`: no backups are expected.
+   * @throws ClusterError `invalid`; as {@link reportBackup}
+   */
+  expectBackups(withinMs: number | null, options?: Signed): Promise<void>
 }

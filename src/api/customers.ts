@@ -3,11 +3,10 @@
  * the password of Basic authentication with any user name.
  */
 import { invalid, tryParse } from '../errors.ts'
+import type { Abortable } from '../runtime/lifetime.ts'
 import type { Secret } from '../secret.ts'
-
-/** What a caller may do. Each right includes those before it. */
-export const rights = ['read', 'pin', 'administer'] as const
-export type Right = (typeof rights)[number]
+import type { Signed } from './call-options.ts'
+import type { Right } from './rights.ts'
 
 export interface TokenOptions {
   /** Default: `pin`. */
@@ -39,15 +38,6 @@ export interface TokenEdit {
 export interface RotateOptions {
   /** The previous secret stays valid for this many milliseconds, at most 30 days. Default: it ends at once. */
   readonly graceMs?: number | undefined
-}
-
-/** The prefix and the limits that apply to the calls of a token. `null`: no limit. */
-export interface TokenScope {
-  readonly name: string
-  readonly prefix: string
-  readonly pinsMax: number | null
-  readonly bytesMax: number | null
-  readonly copiesMax?: number | null
 }
 
 /** The limits of a token, and what is used of them. Times are Unix milliseconds. */
@@ -139,10 +129,6 @@ export function requireTokenName(name: string): void {
     )
 }
 
-export function allows(own: Right, needed: Right): boolean {
-  return rights.indexOf(own) >= rights.indexOf(needed)
-}
-
 /** The token in an `Authorization` header. `undefined` if there is none: then the header may have a password, or a secret of Kubo. */
 export function tokenIn(authorization: string | undefined): string | undefined {
   const [, scheme = '', given = ''] = /^(basic|bearer) +(\S+)$/i.exec(authorization ?? '') ?? []
@@ -158,4 +144,45 @@ function passwordIn(credentials: string): string {
 /** The name of a pin created by a token with this prefix. Most tools do not know the prefix, so it is prepended if missing. */
 export function underPrefix(prefix: string, name: string): string {
   return name.startsWith(prefix) ? name : `${prefix}${name}`
+}
+
+export interface CustomersApi {
+  /**
+   * Makes a token with limited rights, valid at all ports of all peers.
+   * @param name unique among the tokens of the cluster
+   * @throws ClusterError `older_peers` while a member has a version without tokens; `refused` if the name is taken; `invalid`, `no_leader`,
+   *   `not_ready`
+   */
+  addToken(name: string, options?: TokenOptions & Signed): Promise<MadeToken>
+
+  /** All tokens by name, without their secrets. @throws ClusterError `no_leader`, `not_ready` */
+  tokens(options?: Abortable): Promise<readonly ListedToken[]>
+
+  /** @throws ClusterError `refused` if there is no such token; `no_leader`, `not_ready` */
+  token(name: string, options?: Abortable): Promise<ListedToken>
+
+  /**
+   * Changes the right, the expiry or the limits of a token in one step. They apply from its next call on, also on open connections. Returns
+   * when the reachable members have confirmed it.
+   * @throws ClusterError `refused` if there is no such token, or it is being removed; `older_peers`, `invalid`, `no_leader`, `not_ready`
+   */
+  changeToken(name: string, options: TokenEdit & Signed): Promise<ChangedToken>
+
+  /** Gives a token a new secret, and ends the previous one, also in open feeds. @throws ClusterError as {@link changeToken} */
+  rotateToken(name: string, options?: RotateOptions & Signed): Promise<RotatedToken>
+
+  /**
+   * Revokes a token with a prefix, and then moves its requests into the trash. Those of other owners stay, also under a longer prefix.
+   * Yields progress; the last item has `done`. If the call is interrupted, the token stays listed, and a repeated call continues.
+   *
+   * @param options.isTrial a dry run: only checks whether it is possible, and counts the pins
+   * @throws ClusterError `refused` if there is no such token, or another one has the same prefix; `older_peers`, `no_leader`, `not_ready`
+   */
+  removeCustomer(name: string, options?: { readonly isTrial?: boolean | undefined } & Signed): AsyncIterable<CustomerRemoval>
+
+  /**
+   * Revokes a token on all peers. Returns when the reachable members have confirmed it. Its pins stay.
+   * @throws ClusterError `refused` if there is no such token; `no_leader`, `not_ready`
+   */
+  removeToken(name: string, options?: Signed): Promise<RemovedToken>
 }

@@ -4,6 +4,7 @@
  */
 import type { Abortable } from '../runtime/lifetime.ts'
 import type { Cid, ClusterEvent, Overview, PeerHealth, PeerId, PeerStatus, Pin } from '../types.ts'
+import type { Scoped } from './call-options.ts'
 
 export const changeKinds = ['pin', 'copy', 'peers', 'problems', 'event'] as const
 export type ChangeKind = (typeof changeKinds)[number]
@@ -91,4 +92,13 @@ export interface FeedFilter {
 export interface FeedOptions extends FeedFilter, Abortable {
   /** {@link FeedPage.place} of the last page that the reader got, or the index of an export. Default: from now on. */
   readonly since?: string | undefined
+}
+
+export interface FeedApi {
+  /**
+   * The change feed, until the caller stops reading. A reader can resume after its last page, also on another peer. Delivery is at least
+   * once: where the peer cannot guarantee that, an item of the kind `reset` says which lists to read again.
+   * @throws ClusterError `not_ready`, also later if this peer cannot continue
+   */
+  feed(options?: FeedOptions & Scoped): AsyncIterable<FeedPage>
 }

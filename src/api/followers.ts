@@ -4,7 +4,10 @@
  */
 
 import { invalid } from '../errors.ts'
+import type { Abortable } from '../runtime/lifetime.ts'
 import { withoutLogin } from '../secret.ts'
+import type { Cid } from '../types.ts'
+import type { Signed } from './call-options.ts'
 
 export interface PublishOptions {
   /** Only pins whose names begin with it. Default: all pins. */
@@ -134,4 +137,32 @@ export function requirePublicationName(name: string): void {
     throw invalid(
       `a published pinset cannot have the name "${name.slice(0, 120)}": expected 1 to 64 letters, digits, "_", dots and hyphens, beginning with one of the first three`
     )
+}
+
+export interface FollowersApi {
+  /**
+   * Publishes pins as a list that the cluster signs, so that anyone can hold copies. Publishing an existing name replaces its options and
+   * keeps its link. The first list is ready once the sizes of all pins have been looked up, usually within seconds.
+   * @throws ClusterError `older_peers` while a member has a version without this feature; `refused` if no peer has a port for followers;
+   * `invalid`, `no_leader`, `not_ready`
+   */
+  publish(name: string, options?: PublishOptions & Signed): Promise<Publication>
+
+  /** All published pinsets by name, with what their followers hold. @throws ClusterError `not_ready` */
+  publications(options?: Abortable): Promise<readonly Publication[]>
+
+  /**
+   * Stops publishing a pinset. The pins stay, also at followers.
+   * @throws ClusterError `refused` if there is none; `no_leader`, `not_ready`
+   */
+  unpublish(name: string, options?: Signed): Promise<void>
+
+  /** Copies of a pin that followers hold. `null` if the pin is in no published list. */
+  outsideCopies(cid: Cid, options?: Abortable): Promise<CopiesOutside | null>
+
+  /**
+   * Handles a message from a follower of a published list. Not available in the REST API: followers call the gateway port.
+   * @throws ClusterError `invalid`; `refused` if the list is not published here
+   */
+  answerFollower(message: Uint8Array, options?: Abortable): Promise<Uint8Array>
 }

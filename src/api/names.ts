@@ -6,6 +6,8 @@ import { type ClusterError, invalid, refused, tryParse } from '../errors.ts'
 import { stagedKeyPrefix } from '../pin-requests.ts'
 import type { Secret } from '../secret.ts'
 import type { Cid, IpfsPath, PinProgress } from '../types.ts'
+import type { ReadOptions, Scoped, Signed } from './call-options.ts'
+import type { Right } from './rights.ts'
 
 export interface Name {
   /** A customer's label begins with its prefix. */
@@ -185,4 +187,63 @@ export function stagingKey(id: string): string {
 
 function quoted(text: string): string {
   return JSON.stringify(text.length > 220 ? `${text.slice(0, 220)}…` : text)
+}
+
+/** Options of a call that changes a name. */
+export interface NameCall extends Scoped, Signed {
+  /** The caller's right, set by the cluster. Not available over HTTP. Default: `administer` */
+  readonly may?: Right | undefined
+}
+
+/**
+ * The calls about names. `name` is a label, which may lack the caller's prefix, or an IPNS name. Changes can fail with ClusterError
+ * `invalid`, `refused`, `unauthorized`, `no_leader`, `not_ready`, and `older_peers` while a member has a version without names.
+ */
+export interface NamesApi {
+  /** By label. @param options.withRemoved also removed names, whose keys are kept @throws ClusterError `not_ready` */
+  names(options?: { readonly withRemoved?: boolean | undefined } & Scoped & ReadOptions): AsyncIterable<Name>
+
+  /** `null` if there is none, or it was removed. @throws ClusterError `not_ready` */
+  name(name: string, options?: Scoped & ReadOptions): Promise<Name | null>
+
+  /**
+   * A dry run of {@link setName} before the content exists: fails as that would for the label, the options or the caller's rights.
+   * @returns the name as it is now; `null` if it would be created
+   */
+  checkName(name: string, options?: SetNameOptions & NameCall): Promise<Name | null>
+
+  /**
+   * Pins `target`, waits for the minimum of copies, and then makes it the current version in one agreed step. A missing name is created
+   * with a new key. Nothing is changed if the call fails, or if the caller stops reading before the last item.
+   *
+   * @param target of a path under `/ipfs/`, the root is pinned; one under `/ipns/` is resolved once
+   * @throws ClusterError also as {@link ClusterApi.pin} and {@link ClusterApi.follow}
+   */
+  setName(name: string, target: Cid | IpfsPath, options?: SetNameOptions & NameCall): AsyncIterable<NameProgress>
+
+  /**
+   * Makes a kept version the current one, with a higher sequence number. Later versions stay.
+   * @param options.to its number. Default: the one before the current
+   * @throws ClusterError `refused` also if that version is no longer pinned
+   */
+  rollBackName(name: string, options?: { readonly to?: number | undefined } & NameCall): Promise<Name>
+
+  /** Changes domains and settings. Versions beyond a lower `keep` go into the trash. */
+  changeName(name: string, options: NameEdit & NameCall): Promise<Name>
+
+  /**
+   * Stops serving a name, frees its domains, and moves its versions into the trash. Its key is kept.
+   * @param options.forgetsKey also deletes the key for good, also that of a name which was removed before
+   * @returns the name as it was
+   */
+  removeName(name: string, options?: { readonly forgetsKey?: boolean | undefined } & NameCall): Promise<Name>
+
+  /** Creates a name with an existing key, and without a version. For a name that has this key, it raises the sequence number. */
+  importName(label: string, key: NameKey, options?: ImportNameOptions & NameCall): Promise<Name>
+
+  /** The private key, also of a removed name. Only for administrators, and for the customer who owns the name. */
+  exportName(name: string, options?: NameCall): Promise<NameKey>
+
+  /** Creates or changes a name whose versions the leader takes from `source`, which is `/ipns/…`. Returns before the first version. */
+  trackName(label: string, source: IpfsPath, options?: TrackNameOptions & NameCall): Promise<Name>
 }

@@ -1,7 +1,9 @@
 /** Deny rules, which take content down. A rule names a multihash, so it covers every version and codec of a CID. Times are Unix milliseconds. */
 import { ClusterError } from '../errors.ts'
+import type { Abortable } from '../runtime/lifetime.ts'
 import { multihashOf } from '../text/codec.ts'
 import type { Cid, PeerId } from '../types.ts'
+import type { Signed } from './call-options.ts'
 
 export const denyRulesMax = 50_000
 /** In UTF-16 code units. */
@@ -89,4 +91,37 @@ export function takenDown(root: Cid, denied: Cid): ClusterError {
     { code: 'refused', isDenied: true },
     `${subject} was taken down by the operator of this cluster, so it cannot be pinned`
   )
+}
+
+export interface TakedownApi {
+  /**
+   * A dry run of {@link deny}: finds the pins that contain `cid`, with their owners. The members first index their pins, which can take
+   * hours the first time. Progress is yielded at least once a second; the last item has `done`.
+   * @param options.waitMs after this time it searches what is indexed so far. Default: no limit
+   * @throws ClusterError `invalid` as {@link deny}; `no_leader`, `not_ready`
+   */
+  previewDeny(cid: Cid, options?: { readonly waitMs?: number | undefined } & Abortable): AsyncIterable<DenyPreview>
+
+  /**
+   * Takes content down, and returns once the rule is agreed. From then on gateways answer 410 for `cid`. In the background, pins that
+   * contain it go into the trash without a hold, and every Kubo removes its blocks; {@link denyRules} shows how far that is. A repeated
+   * call replaces the reason.
+   *
+   * @throws ClusterError `invalid` for an inline CID, the empty file and the empty folder; `refused` if there are too many rules;
+   * `older_peers` while a member has a version without deny rules; `no_leader`, `not_ready`
+   */
+  deny(cid: Cid, options: { readonly reason: string } & Signed): Promise<DenyRule>
+
+  /**
+   * The deny rules, the newest first, with their state on each member.
+   * @param options.cid only the rule for this CID, in any version
+   * @throws ClusterError `not_ready` before the first item
+   */
+  denyRules(options?: { readonly cid?: Cid | undefined } & Abortable): AsyncIterable<ListedDenyRule>
+
+  /**
+   * Lifts the rule for `cid`, in any version. The pins that it took down stay in the trash, and can then be restored.
+   * @throws ClusterError `refused` if there is no such rule; `no_leader`, `not_ready`
+   */
+  removeDenyRule(cid: Cid, options?: Signed): Promise<void>
 }

@@ -1,5 +1,6 @@
 /** Pin requests as their owners and operators see them, and the trash, which keeps removed requests. Times are Unix milliseconds. */
 import type { Author, Cid, Multiaddr } from '../types.ts'
+import type { OfOwner, ReadOptions, Signed } from './call-options.ts'
 
 /** One owner's wish to keep a CID pinned. */
 export interface OwnedRequest {
@@ -79,4 +80,22 @@ export interface RestoreOutcome {
   readonly content: ContentState | null
   /** Empty unless it failed. */
   readonly error: string
+}
+
+export interface TrashApi {
+  /** Removed and expired requests, the latest removal first. @throws ClusterError `invalid`, `not_ready` before the first item */
+  trash(query?: TrashQuery & OfOwner & ReadOptions): AsyncIterable<TrashedRequest>
+
+  /**
+   * Brings requests back from the trash, as they were. Yields one outcome for each request that the options select; without a filter, that
+   * is all of them. Other requests for the same CIDs stay as they are.
+   * @throws ClusterError `invalid`, `no_leader`, `not_ready`
+   */
+  restoreTrash(options?: RestoreOptions & OfOwner & Signed): AsyncIterable<RestoreOutcome>
+
+  /**
+   * Purges requests from the trash for good, and ends the hold on their content. Yields the number so far; the last item is the total.
+   * @throws ClusterError `invalid`, `no_leader`, `not_ready`
+   */
+  emptyTrash(options?: TrashFilter & OfOwner & Signed): AsyncIterable<number>
 }

@@ -4,20 +4,19 @@
  */
 
 import type { RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from '../api/backup.ts'
+import type { BalanceOptions } from '../api/balance.ts'
+import type { OfOwner, ReadOptions } from '../api/call-options.ts'
+import type { ClusterApi } from '../api/cluster-api.ts'
 import type {
-  BalanceOptions,
-  ClusterApi,
   CollectOptions,
   EventsOptions,
   FollowOptions,
   InviteOptions,
-  OfOwner,
   PinCall,
-  ReadOptions,
   RepositoriesOptions,
   RequestCall,
   StatusesOptions
-} from '../api/cluster-api.ts'
+} from '../api/core.ts'
 import type {
   CallerRights,
   ChangedToken,

@@ -1,6 +1,6 @@
 /** What users and operators ask of the cluster, through the API of any peer. A call may fail, but its answer must be true. */
 import type { Peer } from '../../cluster/peer.ts'
-import type { PinCall } from '../../src/api/cluster-api.ts'
+import type { PinCall } from '../../src/api/core.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
 import type { Pin } from '../../src/types.ts'

@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import type { AgreedPin, ClusterApi } from '../../src/api/cluster-api.ts'
+import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import type { AgreedPin } from '../../src/api/core.ts'
 import { PinCursor } from '../../src/api/pin-page.ts'
 import { isFault } from '../../src/errors.ts'
 import { parseCid } from '../../src/text/codec.ts'

@@ -8,26 +8,21 @@ import { asSeen, hasExpired, merged, notPinned, pinned, rolledBack, shareOf, unp
 import { criteriaOf } from '../../cluster/state/listing.ts'
 import { selected, withMatched } from '../../cluster/state/pin-match.ts'
 import type { RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from '../../src/api/backup.ts'
+import type { BalanceOptions } from '../../src/api/balance.ts'
+import type { Consistency, OfOwner, ReadOptions, Scoped, Signed } from '../../src/api/call-options.ts'
+import type { Access, ClusterApi } from '../../src/api/cluster-api.ts'
 import type {
-  Access,
   AgreedPin,
-  BalanceOptions,
-  ClusterApi,
   CollectOptions,
-  Consistency,
   EventsOptions,
   FollowOptions,
   InviteOptions,
-  OfOwner,
   PinCall,
-  ReadOptions,
   RepositoriesOptions,
-  Scoped,
-  Signed,
   StatusesOptions,
   UnpinCall,
   Which
-} from '../../src/api/cluster-api.ts'
+} from '../../src/api/core.ts'
 import type { ListedToken, MadeToken, RemovedToken, TokenOptions } from '../../src/api/customers.ts'
 import type { FeedOptions, FeedPage } from '../../src/api/feed.ts'
 import { type CopiesOutside, linkText, type Publication, type PublishOptions, requirePublicationName } from '../../src/api/followers.ts'

@@ -1,6 +1,6 @@
 /** The trash of the cluster in memory: a list, in which nothing is held or purged by time. */
 import type { Owners } from '../../cluster/pins/owners.ts'
-import type { OfOwner } from '../../src/api/cluster-api.ts'
+import type { OfOwner } from '../../src/api/call-options.ts'
 import type { TrashedRequest, TrashQuery } from '../../src/api/trash.ts'
 import { type PinRequest, requestId } from '../../src/pin-requests.ts'
 import type { Author, Pin } from '../../src/types.ts'

@@ -1,7 +1,7 @@
 /** `flotilla peers`: lists members, makes invitations, and removes members. */
 
 import { existsSync } from 'node:fs'
-import type { InviteOptions } from '../../../src/api/cluster-api.ts'
+import type { InviteOptions } from '../../../src/api/core.ts'
 import { formatInvitation, reachable } from '../../../src/api/json/invitation-line.ts'
 import { invitationJson } from '../../../src/api/json/invitations.ts'
 import { peerInfoJson } from '../../../src/api/json/peers.ts'

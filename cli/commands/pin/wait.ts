@@ -1,5 +1,5 @@
 /** What commands print about a new pin, immediately or after waiting for its copies. */
-import type { WaitLevel } from '../../../src/api/cluster-api.ts'
+import type { WaitLevel } from '../../../src/api/core.ts'
 import { pinToJson } from '../../../src/api/json/pins.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError } from '../../../src/errors.ts'

@@ -1,6 +1,6 @@
 /** The options by which all `flotilla trash` commands select requests. */
 import type { Argv } from 'yargs'
-import type { OfOwner } from '../../../src/api/cluster-api.ts'
+import type { OfOwner } from '../../../src/api/call-options.ts'
 import { hasFilter } from '../../../src/api/json/trash.ts'
 import type { TrashFilter } from '../../../src/api/trash.ts'
 import { invalid, isFault } from '../../../src/errors.ts'

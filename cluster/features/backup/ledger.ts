@@ -1,7 +1,7 @@
 /** Changes the agreed row of the backups: their reports, how often they are expected, and which saved states this cluster has seen. */
 import { randomBytes } from 'node:crypto'
 import type { SavedKind, SavedState } from '../../../src/api/backup.ts'
-import type { Signed } from '../../../src/api/cluster-api.ts'
+import type { Signed } from '../../../src/api/call-options.ts'
 import { ClusterError, invalid } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { formatDuration } from '../../../src/text/codec.ts'

@@ -14,7 +14,7 @@ import {
   type SavedToken,
   savedPageMax
 } from '../../../src/api/backup.ts'
-import type { Signed } from '../../../src/api/cluster-api.ts'
+import type { Signed } from '../../../src/api/call-options.ts'
 import { linkText, requirePublicationName } from '../../../src/api/followers.ts'
 import { currentVersion, parseDomain, pathOfVersion } from '../../../src/api/names.ts'
 import { type DenyRule, denyRulesMax } from '../../../src/api/takedown.ts'

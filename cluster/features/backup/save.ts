@@ -1,7 +1,7 @@
 /** Reads the agreed state beside the pins for a backup. */
 
 import { type SavedList, type SavedName, type SavedPage, type SaveStateOptions, savedPages, stateUnder } from '../../../src/api/backup.ts'
-import type { Signed } from '../../../src/api/cluster-api.ts'
+import type { Signed } from '../../../src/api/call-options.ts'
 import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import { Secret } from '../../../src/secret.ts'
 import type { Pinset } from '../../state/pinset.ts'

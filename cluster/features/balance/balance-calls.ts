@@ -1,5 +1,6 @@
 /** The calls that plan, start and stop a balance. Any peer answers them; the leader moves the copies (`balancer.ts`). */
-import type { BalanceOptions, Signed } from '../../../src/api/cluster-api.ts'
+import type { BalanceOptions } from '../../../src/api/balance.ts'
+import type { Signed } from '../../../src/api/call-options.ts'
 import { ClusterError, refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'

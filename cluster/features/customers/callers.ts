@@ -3,8 +3,11 @@
  * rights.
  */
 import { createHash } from 'node:crypto'
-import type { Access, Caller, ClusterApi, PinCall, UnpinCall } from '../../../src/api/cluster-api.ts'
-import { allows, type Right, type TokenAllowance, type TokenScope } from '../../../src/api/customers.ts'
+import type { TokenScope } from '../../../src/api/call-options.ts'
+import type { Access, Caller, ClusterApi } from '../../../src/api/cluster-api.ts'
+import type { PinCall, UnpinCall } from '../../../src/api/core.ts'
+import type { TokenAllowance } from '../../../src/api/customers.ts'
+import { allows, type Right } from '../../../src/api/rights.ts'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { Author, Port } from '../../../src/types.ts'

@@ -2,7 +2,9 @@
  * Removes a token together with its pins. The token ends first, so that nothing is added meanwhile. Then its requests go into the trash, and
  * its row is removed last. So an interrupted removal shows in the list of tokens, and the same call finishes it, on any peer.
  */
-import type { ClusterApi, Signed } from '../../../src/api/cluster-api.ts'
+
+import type { Signed } from '../../../src/api/call-options.ts'
+import type { ClusterApi } from '../../../src/api/cluster-api.ts'
 import type { CustomerRemoval } from '../../../src/api/customers.ts'
 import { ClusterError, refused } from '../../../src/errors.ts'
 import { ownRequests, requestId, requestsOf } from '../../../src/pin-requests.ts'

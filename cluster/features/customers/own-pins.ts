@@ -2,8 +2,11 @@
  * The cluster as the owner of a token with a prefix sees it: only requests whose names begin with the prefix, and their pins. Changes are
  * passed on with the scope of the token, see `request-edits.ts`.
  */
-import type { AgreedPin, ClusterApi, ListOptions, PinCall, ReadOptions, StatusesOptions, UnpinCall } from '../../../src/api/cluster-api.ts'
-import { type TokenScope, underPrefix } from '../../../src/api/customers.ts'
+
+import type { ListOptions, ReadOptions, TokenScope } from '../../../src/api/call-options.ts'
+import type { ClusterApi } from '../../../src/api/cluster-api.ts'
+import type { AgreedPin, PinCall, StatusesOptions, UnpinCall } from '../../../src/api/core.ts'
+import { underPrefix } from '../../../src/api/customers.ts'
 import type { Change, FeedOptions, FeedPage } from '../../../src/api/feed.ts'
 import { pagesOf } from '../../../src/api/pin-page.ts'
 import type { TrashFilter } from '../../../src/api/trash.ts'

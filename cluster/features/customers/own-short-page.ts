@@ -1,5 +1,5 @@
 /** Pages of an owner's pins that have too few copies. A few come from the last count. Many are filtered from the owner's other pages. */
-import type { ListOptions } from '../../../src/api/cluster-api.ts'
+import type { ListOptions } from '../../../src/api/call-options.ts'
 import { ClusterError, invalid } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { tryCid } from '../../../src/text/codec.ts'

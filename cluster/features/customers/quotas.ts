@@ -3,8 +3,8 @@
  * `usage.ts` has the counts. On this peer, calls under one prefix are serialized. Between peers the log decides, see `state/tokens.ts`.
  */
 
+import type { TokenScope } from '../../../src/api/call-options.ts'
 import type { UploadLimit } from '../../../src/api/cluster-api.ts'
-import type { TokenScope } from '../../../src/api/customers.ts'
 import { type ClusterError, refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'

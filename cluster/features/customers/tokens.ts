@@ -5,7 +5,7 @@
 
 import { createHash, randomBytes } from 'node:crypto'
 import { z } from 'zod'
-import type { Signed } from '../../../src/api/cluster-api.ts'
+import type { Signed } from '../../../src/api/call-options.ts'
 import {
   type ChangedToken,
   type ListedToken,

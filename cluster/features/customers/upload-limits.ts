@@ -5,8 +5,9 @@
  *
  * Uploaded bytes that do not become pins stay in Kubo until it collects garbage. A leaky bucket for each prefix bounds them on this peer.
  */
+
+import type { TokenScope } from '../../../src/api/call-options.ts'
 import type { UploadLimit } from '../../../src/api/cluster-api.ts'
-import type { TokenScope } from '../../../src/api/customers.ts'
 import { refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Use } from './usage.ts'

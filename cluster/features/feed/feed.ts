@@ -1,5 +1,5 @@
 /** The feed of changes. It runs a broadcaster from the first reader until the last one leaves, and applies each reader's filter. */
-import type { Scoped } from '../../../src/api/cluster-api.ts'
+import type { Scoped } from '../../../src/api/call-options.ts'
 import type { FeedOptions, FeedPage, ResetItem } from '../../../src/api/feed.ts'
 import { unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Pinset } from '../../state/pinset.ts'

@@ -4,16 +4,20 @@
  *
  * New content is first pinned by a staged request, which expires. So a call that dies at any moment leaves either the old version or the new.
  */
-import type { AgreedPin, NameCall, NamesApi, PinCall, Scoped, Signed } from '../../../src/api/cluster-api.ts'
+
+import type { Scoped, Signed } from '../../../src/api/call-options.ts'
+import type { AgreedPin, PinCall } from '../../../src/api/core.ts'
 import { underPrefix } from '../../../src/api/customers.ts'
 import {
   currentVersion,
   defaultTrackedBytes,
   type ImportNameOptions,
   type Name,
+  type NameCall,
   type NameEdit,
   type NameKey,
   type NameProgress,
+  type NamesApi,
   type NameVersion,
   namesMax,
   newStagingId,

@@ -1,5 +1,5 @@
 /** Serves a table of pins page by page, with the size of each pin and the status of each copy. */
-import type { ListOptions } from '../../../src/api/cluster-api.ts'
+import type { ListOptions } from '../../../src/api/call-options.ts'
 import { invalid } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { type CidPattern, matchesCid, tryCidPattern } from '../../../src/text/cid-pattern.ts'

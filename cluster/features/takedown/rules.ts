@@ -1,6 +1,6 @@
 /** The calls for deny rules: add, remove, list with the state on each member, and the preview. */
 import { z } from 'zod'
-import type { Signed } from '../../../src/api/cluster-api.ts'
+import type { Signed } from '../../../src/api/call-options.ts'
 import {
   type ContainingPin,
   type DenyPreview,

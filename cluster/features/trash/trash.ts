@@ -1,5 +1,5 @@
 /** Lists, restores and purges the requests in the trash. `removals.ts` puts them there, and `state/trash.ts` has the rows. */
-import type { OfOwner, Scoped, Signed } from '../../../src/api/cluster-api.ts'
+import type { OfOwner, Scoped, Signed } from '../../../src/api/call-options.ts'
 import type { ContentState, RestoreOptions, RestoreOutcome, TrashedRequest, TrashFilter, TrashQuery } from '../../../src/api/trash.ts'
 import { ClusterError, invalid } from '../../../src/errors.ts'
 import { ownRequests, type PinRequest, requestId, requestsOf } from '../../../src/pin-requests.ts'

@@ -3,11 +3,12 @@
  * client: to this peer first, with failover to the other members.
  */
 
-import { allows, type CallerRights, type Right } from '../../../src/api/customers.ts'
+import type { CallerRights } from '../../../src/api/customers.ts'
 import type { Change } from '../../../src/api/feed.ts'
 import type { Publication } from '../../../src/api/followers.ts'
 import { trailerLineHeader } from '../../../src/api/json/fault.ts'
 import { hasAllCopies } from '../../../src/api/json/shortage.ts'
+import { allows, type Right } from '../../../src/api/rights.ts'
 import type { TrashedRequest } from '../../../src/api/trash.ts'
 import type { ClientCalls } from '../../../src/client/client-calls.ts'
 import type { FeedNews } from '../../../src/client/resuming-feed.ts'

@@ -1,6 +1,6 @@
 /** The application shell: routing, navigation, keyboard shortcuts, dropped files and the connection status. */
 
-import type { Right } from '../../../src/api/customers.ts'
+import type { Right } from '../../../src/api/rights.ts'
 import { messageOf } from '../../../src/errors.ts'
 import { accessPage } from './access.ts'
 import { addDialog, addFiles, droppedFiles } from './add-pins.ts'

@@ -1,6 +1,7 @@
 /** Creates, changes, rotates and removes tokens, and removes a customer with their pins. */
 
-import { type CustomerRemoval, type ListedToken, type MadeToken, type Right, rights, type TokenEdit } from '../../../src/api/customers.ts'
+import type { CustomerRemoval, ListedToken, MadeToken, TokenEdit } from '../../../src/api/customers.ts'
+import { type Right, rights } from '../../../src/api/rights.ts'
 import { messageOf } from '../../../src/errors.ts'
 import { asSentence, button, choice, codeBlock, field, formDialog, openDialog, select, toast, tryChange } from './components.ts'
 import { type Child, h } from './dom.ts'

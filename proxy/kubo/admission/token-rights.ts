@@ -3,7 +3,7 @@
  * reviewed. Only a token that may administer has access to all of Kubo.
  */
 import type { Caller } from '../../../src/api/cluster-api.ts'
-import { allows } from '../../../src/api/customers.ts'
+import { allows } from '../../../src/api/rights.ts'
 import { flagOf } from '../commands/call.ts'
 import { commandIn } from '../commands/read-call.ts'
 import { table } from '../commands/table.ts'

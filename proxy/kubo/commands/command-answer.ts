@@ -2,7 +2,7 @@
  * The answer of a command in Kubo's form: Kubo's headers, and values as Go encodes them. An error before the first value is a status, and a later one is a
  * trailer.
  */
-import type { Reader } from '../../../src/api/cluster-api.ts'
+import type { Reader } from '../../../src/api/call-options.ts'
 import { retryAfterSeconds } from '../../../src/api/json/fault.ts'
 import { ClusterError, type Fault, isFault, messageOf } from '../../../src/errors.ts'
 import { type Header, headerText, type ResponseWriter } from '../http/response-writer.ts'

@@ -1,5 +1,6 @@
 /** What the function of a command gets, and the steps that several commands share. */
-import type { ClusterApi, WaitLevel } from '../../../src/api/cluster-api.ts'
+import type { ClusterApi } from '../../../src/api/cluster-api.ts'
+import type { WaitLevel } from '../../../src/api/core.ts'
 import { type ClusterError, ignoreNotPinned, isFault, messageOf, tryParse } from '../../../src/errors.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'

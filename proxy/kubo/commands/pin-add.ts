@@ -1,5 +1,5 @@
 /** `pin/add` and `pin/update`, with Kubo's arguments and answers. The pins are made in the cluster. */
-import type { AgreedPin, PinCall } from '../../../src/api/cluster-api.ts'
+import type { AgreedPin, PinCall } from '../../../src/api/core.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
 import { hasRequests, isVersion, primaryRequest, requestId } from '../../../src/pin-requests.ts'
 import { deadline, unlessAborted } from '../../../src/runtime/lifetime.ts'

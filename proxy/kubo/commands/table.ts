@@ -2,7 +2,7 @@
  * The commands that the cluster answers, one row each: what a command takes, when the cluster answers it, how, and which function runs it. Routing, strict
  * mode and the page `docs/reference/ipfs-proxy.md` read this table, and no other code tells commands apart by name. `../README.md` says how to add a command.
  */
-import type { Right } from '../../../src/api/customers.ts'
+import type { Right } from '../../../src/api/rights.ts'
 import type { Arguments } from './arguments.ts'
 import type { Call, Options } from './call.ts'
 import type { CommandContext } from './context.ts'

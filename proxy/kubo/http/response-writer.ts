@@ -4,7 +4,7 @@
  */
 import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
-import type { Reader } from '../../../src/api/cluster-api.ts'
+import type { Reader } from '../../../src/api/call-options.ts'
 import { resetLater } from '../../http/closing.ts'
 import { SocketReader, waitForDrain } from '../../http/reader.ts'
 import { brokenChunk } from './body.ts'

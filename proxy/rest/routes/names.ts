@@ -1,6 +1,7 @@
 /** Routes for names. A label may have slashes, which a reverse proxy may decode in a path, so it travels in the query. Keys travel in bodies. */
 import { z } from 'zod'
-import type { ClusterApi, ReadOptions } from '../../../src/api/cluster-api.ts'
+import type { ReadOptions } from '../../../src/api/call-options.ts'
+import type { ClusterApi } from '../../../src/api/cluster-api.ts'
 import { checkedNameJson, nameJson, nameKeyJson, nameProgressJson } from '../../../src/api/json/names.ts'
 import { defaultKeep, keyFileBytesMax, type Name, type NameSettings, parseDomain, type SetNameOptions } from '../../../src/api/names.ts'
 import { invalid } from '../../../src/errors.ts'

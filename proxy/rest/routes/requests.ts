@@ -3,7 +3,8 @@
  * requests of all owners.
  */
 import { z } from 'zod'
-import type { ClusterApi, ReadOptions } from '../../../src/api/cluster-api.ts'
+import type { ReadOptions } from '../../../src/api/call-options.ts'
+import type { ClusterApi } from '../../../src/api/cluster-api.ts'
 import { pinJson, pinToJson } from '../../../src/api/json/pins.ts'
 import { requestJson } from '../../../src/api/json/trash.ts'
 import { list } from '../../../src/api/json/values.ts'

@@ -1,7 +1,6 @@
 /** Routes for tokens with limited rights. */
 
 import { z } from 'zod'
-import { rights } from '../../../src/api/customers.ts'
 import {
   callerJson,
   changedTokenJson,
@@ -12,6 +11,7 @@ import {
   tokenJson
 } from '../../../src/api/json/tokens.ts'
 import { list } from '../../../src/api/json/values.ts'
+import { rights } from '../../../src/api/rights.ts'
 import { invalid } from '../../../src/errors.ts'
 import { parseDuration } from '../../../src/text/codec.ts'
 import { sendLines } from '../../http/reply.ts'

@@ -2,9 +2,8 @@
 
 import { invalid } from '../../errors.ts'
 import { formatTime, lastMs } from '../../text/time.ts'
-import type { ImportOptions, PinFilter, PinOptions, PinType, Status } from '../../types.ts'
-import { statuses } from '../../types.ts'
-import type { Consistency } from '../cluster-api.ts'
+import { type ImportOptions, type PinFilter, type PinOptions, type PinType, type Status, statuses } from '../../types.ts'
+import type { Consistency } from '../call-options.ts'
 import { pinTypes } from './pins.ts'
 
 /** A parsed query string. Repeated keys have a list of values. */

@@ -15,7 +15,7 @@ import {
   type SavedToken,
   savedKinds
 } from '../backup.ts'
-import { rights } from '../customers.ts'
+import { rights } from '../rights.ts'
 import { denyRuleJson } from './deny.ts'
 import { type Codec, field, object, optional, wrongType } from './fields.ts'
 import { nameJson, nameVersionJson } from './names.ts'

@@ -1,14 +1,6 @@
 /** Tokens as JSON of the REST API. */
-import {
-  type CallerRights,
-  type ChangedToken,
-  type CustomerRemoval,
-  type ListedToken,
-  type MadeToken,
-  type RemovedToken,
-  type RotatedToken,
-  rights
-} from '../customers.ts'
+import type { CallerRights, ChangedToken, CustomerRemoval, ListedToken, MadeToken, RemovedToken, RotatedToken } from '../customers.ts'
+import { rights } from '../rights.ts'
 import { type Codec, type Field, field, object, optional } from './fields.ts'
 import { secretText } from './secret.ts'
 import { choice, count, flag, nullable, orEmpty, text, texts, time } from './values.ts'

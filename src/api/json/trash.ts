@@ -1,5 +1,5 @@
 /** Pin requests and the trash as JSON of the REST API. */
-import type { OfOwner } from '../cluster-api.ts'
+import type { OfOwner } from '../call-options.ts'
 import {
   contentStates,
   type OwnedRequest,

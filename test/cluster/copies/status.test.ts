@@ -5,7 +5,7 @@ import { countCopies, type KnownPeer } from '../../../cluster/copies/enough-copi
 import { waitForCopies } from '../../../cluster/copies/wait.ts'
 import { unavailabilityOf } from '../../../cluster/health/availability.ts'
 import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
-import type { FollowOptions, WaitLevel } from '../../../src/api/cluster-api.ts'
+import type { FollowOptions, WaitLevel } from '../../../src/api/core.ts'
 import { isFault } from '../../../src/errors.ts'
 import type { Cid, PeerId, Pin, PinProgress, Status } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ListLimiter, type ListLimiterSettings } from '../../../cluster/pins/list-limits.ts'
-import type { Reader } from '../../../src/api/cluster-api.ts'
+import type { Reader } from '../../../src/api/call-options.ts'
 import { isFault } from '../../../src/errors.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import { collect, streamOf } from '../../support/stream.ts'

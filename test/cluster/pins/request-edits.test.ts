@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { expired, merged, pinned, rolledBack, shareOf, unpinned } from '../../../cluster/pins/request-edits.ts'
-import type { PinCall } from '../../../src/api/cluster-api.ts'
+import type { PinCall } from '../../../src/api/core.ts'
 import { isFault } from '../../../src/errors.ts'
 import { optionsOf, type PinRequest, requestId, requestsOf, withRequests } from '../../../src/pin-requests.ts'
 import type { Pin } from '../../../src/types.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type CutOffReason, type Refusal, requestsMax, type SlotSettings, Slots } from '../../../proxy/gateway/slots.ts'
-import type { Reader } from '../../../src/api/cluster-api.ts'
+import type { Reader } from '../../../src/api/call-options.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 
 class TestRequest implements Reader {

@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { z } from 'zod'
-import type { Signed } from '../../../../src/api/cluster-api.ts'
+import type { Signed } from '../../../../src/api/call-options.ts'
 import {
   type CopiesOutside,
   linkAddressesMax,

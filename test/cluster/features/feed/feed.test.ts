@@ -6,7 +6,7 @@ import { ChangeRecorder } from '../../../../cluster/features/feed/change-recorde
 import { Feed } from '../../../../cluster/features/feed/feed.ts'
 import type { PinChange } from '../../../../cluster/state/draft.ts'
 import type { LocalStatus } from '../../../../cluster/tracker/tracker-api.ts'
-import type { Scoped } from '../../../../src/api/cluster-api.ts'
+import type { Scoped } from '../../../../src/api/call-options.ts'
 import type { Change, FeedOptions, FeedPage } from '../../../../src/api/feed.ts'
 import { systemClock } from '../../../../src/runtime/clock.ts'
 import type { Cid, ClusterEvent, Overview, PeerId, Pin } from '../../../../src/types.ts'
