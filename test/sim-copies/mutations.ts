@@ -330,25 +330,25 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'takes-a-root-for-the-restored-content',
-    file: 'copies/restored-content',
+    file: 'features/trash/restored-content',
     line: 'await kubo.missing(pin, { signal })',
     wrong: "await kubo.missing({ ...pin, mode: 'direct' }, { signal })"
   },
   {
     name: 'takes-silence-for-gone-content',
-    file: 'copies/restored-content',
+    file: 'features/trash/restored-content',
     line: "findings[at] === 'no'",
     wrong: "findings[at] !== 'yes'"
   },
   {
     name: 'leaves-restored-content-without-a-pin',
-    file: 'copies/restored-content',
+    file: 'features/trash/restored-content',
     line: 'await tracker.keep(pin, options)',
     wrong: 'null'
   },
   {
     name: 'shows-a-damaged-restored-copy-as-pinned',
-    file: 'copies/restored-content',
+    file: 'features/trash/restored-content',
     line: 'await isRecorded(pin.cid)',
     wrong: 'false'
   },
@@ -372,13 +372,13 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'replaces-the-holder-before-the-copy-is-made',
-    file: 'upkeep/balancer',
+    file: 'features/balance/balancer',
     line: '[...pin.allocations, move.to]',
     wrong: 'pin.allocations.map(id => (id === move.from ? move.to : id))'
   },
   {
     name: 'ends-a-move-whose-fetch-was-interrupted',
-    file: 'upkeep/balancer',
+    file: 'features/balance/balancer',
     line: "(await view.copy(move.to, pin, { signal })).status === 'pinned'",
     wrong: 'true'
   },
