@@ -1,11 +1,12 @@
 /**
  * The exports of the package: the typed client of the REST API, its types and its errors.
  *
- * `TypedClusterApi` is the interface that flotilla itself uses. `ClusterApi`, `Overview` and `PeerHealth` are looser than the internal types
- * of those names, because programs implement them in test doubles: members added after the first release must be optional. Other programs
+ * `TypedClusterApi` is the interface that flotilla itself uses. `ClusterApi`, `Caller`, `Access`, `Overview` and `PeerHealth` are looser than
+ * the internal types of those names, because programs implement them in test doubles: members added later must be optional. Other programs
  * call those members without `?.`, and only `any` allows both, since an optional member of any other type is possibly undefined.
  */
-import type { ClusterApi as FullApi } from './api/cluster-api.ts'
+import type { Access as FullAccess, ClusterApi as FullApi, Caller as FullCaller } from './api/cluster-api.ts'
+import type { ClusterError } from './errors.ts'
 import type { PeerHealth as FullHealth, Overview as FullOverview } from './types.ts'
 
 export type * from './api/backup.ts'
@@ -56,6 +57,28 @@ export type TypedClusterApi = FullApi
 export interface ClusterApi extends Omit<Pick<FullApi, FirstMethods>, 'overview'>, Untyped<FullApi, FirstMethods> {
   /** The state of the whole cluster, with problems as sentences. Works without a quorum. */
   overview(...options: Parameters<FullApi['overview']>): Promise<Overview>
+}
+
+/** The calls of 0.2.0, which first exported `Caller`. */
+type CallerMethods =
+  | FirstMethods
+  | ('invite' | 'invitations' | 'revokeInvitation' | 'addToken' | 'tokens' | 'removeToken' | 'publish')
+  | ('publications' | 'unpublish' | 'outsideCopies' | 'answerFollower' | 'setDuty' | 'plan' | 'changePins')
+  | ('findPins' | 'explain' | 'requested' | 'recover' | 'cancel' | 'recoverAll' | 'events')
+  | ('feed' | 'secretStatus' | 'replaceSecret' | 'endOldSecret' | 'shortage' | 'activity')
+
+/** An authenticated caller and its rights. */
+export interface Caller extends Omit<FullCaller, 'api'> {
+  /** The cluster, as this caller may see and change it. Methods added after 0.2.0 are optional and `any`. */
+  readonly api: Pick<FullApi, CallerMethods> & Untyped<FullApi, CallerMethods>
+}
+
+export interface Access {
+  /** The caller that presents a token, or the reason why the token is refused. */
+  holder(...presented: Parameters<FullAccess['holder']>): Caller | ClusterError
+
+  /** A caller without a token, with all rights. */
+  user(...author: Parameters<FullAccess['user']>): Caller
 }
 
 type LaterFields = 'inspectionAgeMs' | 'recordsAgeMs'

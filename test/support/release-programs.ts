@@ -61,6 +61,26 @@ export const typed: Promise<string | null> = client.overview().then(({ peers }) 
 export const double: ClusterApi = { ...first, findPins: async () => ({ pins: [] }), plan: () => [], tokens: undefined }
 export const names: Promise<string[]> = double.findPins({ search: 'a' }).then((page: { pins: Pin[] }) => page.pins.map(({ name }) => name))
 `,
+  'an own Caller and Access of 0.2.0, which lack the later calls': `${nouns}
+import type { Access, Author, Caller, TypedClusterApi } from 'flotilla'
+type Second =
+  | ('invite' | 'invitations' | 'revokeInvitation' | 'addToken' | 'tokens' | 'removeToken' | 'publish')
+  | ('publications' | 'unpublish' | 'outsideCopies' | 'answerFollower' | 'setDuty' | 'plan' | 'changePins')
+  | ('findPins' | 'explain' | 'requested' | 'recover' | 'cancel' | 'recoverAll' | 'events')
+  | ('feed' | 'secretStatus' | 'replaceSecret' | 'endOldSecret' | 'shortage' | 'activity')
+declare const api: Pick<TypedClusterApi, keyof typeof first | Second>, author: Author
+export const caller: Caller = { author, may: 'read', prefix: '', api }
+export class Guest implements Caller { author = author; may = 'read' as const; prefix = ''; api = api }
+export const access: Access = { holder: (token, address) => ({ ...caller, prefix: token + address, api }), user: () => new Guest() }
+`,
+  'an own Caller of 0.3.0, and a program that uses its calls': `
+import type { Access, Author, Caller, Cid, ClusterApi, FlotillaClient, OwnedRequest } from 'flotilla'
+declare const cid: Cid, client: FlotillaClient, author: Author, access: Access
+export const caller: Caller = { author, may: 'read', prefix: '', api: client }
+export const api: ClusterApi = access.user(author).api
+export const requests: Promise<readonly OwnedRequest[]> = caller.api.requests(cid)
+export const names = caller.api.tokens().then(tokens => tokens.map(({ name }) => name))
+`,
   'a test double with what came later': `${nouns}
 import type { Cid, PinPlacement, SecretStatus } from 'flotilla'
 declare const placement: PinPlacement, secret: SecretStatus
