@@ -9,10 +9,11 @@ import { buildOnce, cache } from './optional-programs.ts'
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../..')
 
-/** The commits of the releases. Both report their version as 0.1.0. */
+/** The commits of the releases. The first two both report their version as 0.1.0. */
 export const releases = {
   '0.1.0': 'db92149749ccb11aa318128e0c258ac94e8bd38c',
-  '0.2.0': '24a1c79ed6874df561853905596d44207e986522'
+  '0.2.0': '24a1c79ed6874df561853905596d44207e986522',
+  '0.3.0': '0630ecc1780505c1eb5e161df5e7a6de5be982c0'
 } as const
 /** The last release: its clusters must be upgradable one peer at a time. */
 export const released = releases['0.2.0']
