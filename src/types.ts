@@ -617,33 +617,6 @@ export interface BalancedPeer {
   readonly losses: number
 }
 
-/** Numbers of the pins that a balance leaves where they are. */
-export interface UnmovedPins {
-  readonly everywhere: number
-  readonly byHand: number
-  /** Made before {@link BalancePlan.movesSince}. */
-  readonly older: number
-  /** Short of copies, sharded, or with a holder that is down or drained. */
-  readonly other: number
-}
-
-export interface BalancePlan {
-  /** Nothing has to move, and no pin was read. */
-  readonly isEven: boolean
-  readonly copies: number
-  readonly bytes: number
-  /** The surplus: what the full peers have above the share at which all would be even. */
-  readonly bytesMax: number
-  /** The numbers of the moves come from a sample of the pins. */
-  readonly isEstimate: boolean
-  readonly peers: readonly BalancedPeer[]
-  /** Members that take no part. The reason is the end of a sentence that begins with the name. */
-  readonly leftOut: readonly { readonly peer: PeerId; readonly peerName: string; readonly reason: string }[]
-  readonly unmoved: UnmovedPins
-  /** Of earlier pins it is not known whether they were placed by hand. Unix milliseconds; `null` if they move too. */
-  readonly movesSince: number | null
-}
-
 /** The last four are ends. `uneven`: no further pin may move or fits. `stopped`: by an operator. `interrupted`: by a fault or a drain. */
 export const balanceStates = ['running', 'stopping', 'even', 'uneven', 'stopped', 'interrupted'] as const
 export type BalanceState = (typeof balanceStates)[number]
@@ -810,4 +783,23 @@ export interface StateExport {
   readonly index: number
   /** In the order of CID bytes. Reading to the end, or leaving the loop, releases the snapshot. */
   readonly pins: AsyncIterable<Pin>
+}
+
+/** One owner's wish to keep a CID pinned. */
+export interface OwnedRequest {
+  readonly cid: Cid
+  /** Unique among the requests of the CID. */
+  readonly id: string
+  /** The token under whose prefix the name is. Without one: the user that made the request, or empty. */
+  readonly owner: string
+  readonly name: string
+  readonly metadata: Readonly<Record<string, string>>
+  readonly origins: readonly Multiaddr[]
+  readonly replicationMin: number
+  readonly replicationMax: number
+  /** `null` if it never expires. */
+  readonly expireAt: number | null
+  readonly createdAt: number
+  /** The user or the token that made it; empty if the port needed neither. */
+  readonly createdBy: string
 }

@@ -5,17 +5,18 @@ import {
   isPostponed,
   joinedPages,
   type RestoredItem,
+  restoredItemJson,
   type SavedKind,
   type SavedName,
   type SavedSigner,
   type SavedState,
   type SavedToken,
   savedPages,
+  savedStateJson,
   stateUnder
 } from '../../src/api/backup.ts'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { type Json, objectOf } from '../../src/api/json/fields.ts'
-import { restoredItemJson, savedStateJson } from '../../src/api/json/saved-state.ts'
 import { currentVersion } from '../../src/api/names.ts'
 import { invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'

@@ -1,8 +1,8 @@
 /** Private keys, encrypted by a passphrase with scrypt and AES-256-GCM. docs/reference/backup-state.md describes the format. */
 import { createCipheriv, createDecipheriv, randomBytes, scrypt } from 'node:crypto'
 import { z } from 'zod'
+import { privateKeyJson } from '../../src/api/backup.ts'
 import type { Json } from '../../src/api/json/fields.ts'
-import { privateKeyJson } from '../../src/api/json/saved-state.ts'
 import { record } from '../../src/api/json/values.ts'
 import { invalid } from '../../src/errors.ts'
 import type { Secret } from '../../src/secret.ts'

@@ -1,7 +1,6 @@
 /** `flotilla publish`: publishes pins, so that anybody can hold copies. */
 
-import { linkIn, type Publication, publisherAddress, requirePublicationName } from '../../src/api/followers.ts'
-import { publicationJson } from '../../src/api/json/publications.ts'
+import { linkIn, type Publication, publicationJson, publisherAddress, requirePublicationName } from '../../src/api/followers.ts'
 import { invalid } from '../../src/errors.ts'
 import { withPositional } from '../arguments.ts'
 import { command } from '../command.ts'

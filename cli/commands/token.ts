@@ -1,15 +1,19 @@
 /** `flotilla token`: makes, changes, lists and removes tokens with limited rights. */
 
-import { type CallerRights, type CustomerRemoval, type ListedToken, type RemovedToken, requireTokenName } from '../../src/api/customers.ts'
 import {
+  type CallerRights,
+  type CustomerRemoval,
   callerJson,
   changedTokenJson,
   customerRemovalJson,
+  type ListedToken,
   newTokenJson,
+  type RemovedToken,
   removedTokenJson,
+  requireTokenName,
   rotatedTokenJson,
   tokenJson
-} from '../../src/api/json/tokens.ts'
+} from '../../src/api/customers.ts'
 import { type Right, rights } from '../../src/api/rights.ts'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
 import { invalid } from '../../src/errors.ts'

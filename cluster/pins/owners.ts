@@ -1,9 +1,8 @@
 /** Says who owns a request: the token under whose prefix its name is. */
 import type { OfOwner, TokenScope } from '../../src/api/call-options.ts'
-import type { OwnedRequest } from '../../src/api/trash.ts'
 import { refused } from '../../src/errors.ts'
 import { type PinRequest, requestId, requestsOf } from '../../src/pin-requests.ts'
-import type { Cid, Pin } from '../../src/types.ts'
+import type { Cid, OwnedRequest, Pin } from '../../src/types.ts'
 import type { OwnerView } from '../state/pin-match.ts'
 import type { Tokens } from '../state/tokens.ts'
 import { type IsUnder, shareOf } from './request-edits.ts'

@@ -1,10 +1,17 @@
 /** What a backup saves beside pins and content, and what the cluster knows of its backups. docs/reference/backup-state.md has the rules. */
-import type { Secret } from '../secret.ts'
+
+import { invalid } from '../errors.ts'
+import { Secret } from '../secret.ts'
+import { latin1Bytes } from '../text/bytes.ts'
 import type { BackupReport } from '../types.ts'
 import type { Signed } from './call-options.ts'
-import type { Name, NameVersion } from './names.ts'
-import type { Right } from './rights.ts'
-import type { DenyRule } from './takedown.ts'
+import { component, describeFields } from './descriptions.ts'
+import { runFields } from './json/backup-status.ts'
+import { type Codec, field, object, optional, wrongType } from './json/fields.ts'
+import { choice, flag, list, nullable, parsed, storedText, text, textMap, texts, time, whole } from './json/values.ts'
+import { type Name, type NameVersion, nameJson, nameVersionJson } from './names.ts'
+import { type Right, rights } from './rights.ts'
+import { type DenyRule, denyRuleJson } from './takedown.ts'
 
 export const savedKinds = ['token', 'deny_rule', 'list', 'name'] as const
 export type SavedKind = (typeof savedKinds)[number]
@@ -178,3 +185,113 @@ export interface BackupApi {
    */
   expectBackups(withinMs: number | null, options?: Signed): Promise<void>
 }
+
+// ---- JSON ----
+
+const hash = parsed(given => {
+  if (!/^[0-9a-f]{64}$/.test(given)) throw invalid('expected 64 hexadecimal digits')
+  return given
+})
+
+/** Base64. The error does not quote it. */
+export const privateKeyJson: Codec<Secret<Uint8Array>> = {
+  schema: text.schema,
+  write: key => btoa(String.fromCharCode(...key.reveal())),
+  read(json, name) {
+    const given = text.read(json, name)
+    if (given.length > 16_384 || given.length % 4 !== 0 || !/^[\w+/]+={0,2}$/.test(given) || given.includes('_'))
+      throw wrongType(name, 'a key in base64')
+    return new Secret(latin1Bytes(atob(given)))
+  }
+}
+
+export const savedTokenJson = object<SavedToken>({
+  name: field('name', storedText),
+  hash: field('hash', hash),
+  may: field('may', choice(rights, 'read')),
+  prefix: field('prefix', storedText),
+  expireAt: field('expires', nullable(time)),
+  pinsMax: field('max_pins', nullable(whole)),
+  bytesMax: field('max_bytes', nullable(whole)),
+  copiesMax: optional('max_copies', whole),
+  createdAt: field('created', time),
+  createdBy: field('created_by', storedText),
+  previous: optional('previous', object<NonNullable<SavedToken['previous']>>({ hash: field('hash', hash), until: field('until', time) }))
+})
+component(savedTokenJson, 'SavedToken', 'A token in a backup.', {
+  hash: 'SHA-256 of its secret',
+  previous: 'the secret before the last rotation, and the end of its grace period'
+})
+
+const signerJson = object<SavedSigner>({
+  ipns: field('ipns', text),
+  sequence: field('sequence', nullable(whole)),
+  key: optional('key', privateKeyJson)
+})
+
+export const savedListJson = object<SavedList>({
+  name: field('name', storedText),
+  prefix: field('prefix', storedText),
+  metadata: field('metadata', textMap),
+  hasNames: field('names', flag),
+  addresses: field('addresses', texts),
+  createdAt: field('created', time),
+  createdBy: field('created_by', storedText),
+  ...signerJson.fields
+})
+component(savedListJson, 'SavedList', 'A published pinset in a backup.', {
+  sequence: 'that of its last record',
+  key: 'its private key in base64, only if asked for; without it a restore makes a new one'
+})
+
+const { id: _id, validUntil: _validUntil, ...nameFields } = nameJson.fields
+const { state: _state, ...versionFields } = nameVersionJson.fields
+
+export const savedNameJson = object<SavedName>({
+  ...nameFields,
+  versions: field('versions', list(object<SavedName['versions'][number]>(versionFields))),
+  lastNumber: field('last_number', whole),
+  ...signerJson.fields
+})
+component(savedNameJson, 'SavedName', 'A name in a backup.', {
+  ipns: 'empty for a tracked name',
+  last_number: 'that of the newest version that there ever was',
+  key: 'as for a published pinset'
+})
+
+export const savedStateJson = object<SavedState>({
+  origins: field('origins', list(storedText)),
+  continues: optional('continues', list(storedText)),
+  takenAt: field('taken', time),
+  prefix: field('prefix', storedText),
+  tokens: field('tokens', list(savedTokenJson)),
+  denyRules: field('deny_rules', list(denyRuleJson)),
+  lists: field('lists', list(savedListJson)),
+  names: field('names', list(savedNameJson))
+})
+component(savedStateJson, 'SavedState', 'The agreed state beside the pins, or one page of it.', {
+  origins: 'identifies the saved cluster, and those from which it was restored',
+  prefix: 'only what belongs to it was saved'
+})
+
+export const savedPageJson = object<SavedPage>({ ...savedStateJson.fields, done: field('done', flag) })
+describeFields(savedPageJson, { done: 'the last page' })
+
+export const restoredItemJson = object<RestoredItem>({
+  kind: field('kind', choice(savedKinds, 'name')),
+  name: field('name', text),
+  status: field('status', choice(restoredStatuses, 'conflict')),
+  detail: field('detail', text)
+})
+component(restoredItemJson, 'RestoredItem', 'What became of one item of a saved state.', {
+  status:
+    '`present`: the cluster has it; `superseded`: it was changed or removed on purpose since; `conflict`: it could not be restored as it was',
+  detail: 'what differs from the backup, and the way on'
+})
+
+export const backupReportJson = object<BackupReport>({ scope: field('scope', choice(['whole', 'limited'], 'limited')), ...runFields })
+component(backupReportJson, 'BackupReport', 'How a backup has ended.', {
+  scope: '`limited`: only a part of the cluster was saved, and the report is ignored',
+  missing_pins: 'pins whose content was not saved',
+  target: '`folder`, or `s3://` and the bucket'
+})

@@ -1,12 +1,43 @@
 /** A balance moves copies from full peers to empty ones. */
 
 import type { Abortable } from '../runtime/lifetime.ts'
-import type { BalancePlan, BalanceStatus } from '../types.ts'
+import type { BalancedPeer, BalanceStatus, PeerId } from '../types.ts'
 import type { Signed } from './call-options.ts'
+import { component, describeFields } from './descriptions.ts'
+import { amountFields, balancedPeerJson, balanceStatusJson, peerFields } from './json/balance-status.ts'
+import { converted, field, object } from './json/fields.ts'
+import { count, flag, list, nullable, text, time } from './json/values.ts'
 
 export interface BalanceOptions {
   /** Also moves pins of which it is not known whether they were placed by hand: those of earlier releases, and imported ones. */
   readonly includesOlder?: boolean | undefined
+}
+
+/** Numbers of the pins that a balance leaves where they are. */
+export interface UnmovedPins {
+  readonly everywhere: number
+  readonly byHand: number
+  /** Made before {@link BalancePlan.movesSince}. */
+  readonly older: number
+  /** Short of copies, sharded, or with a holder that is down or drained. */
+  readonly other: number
+}
+
+export interface BalancePlan {
+  /** Nothing has to move, and no pin was read. */
+  readonly isEven: boolean
+  readonly copies: number
+  readonly bytes: number
+  /** The surplus: what the full peers have above the share at which all would be even. */
+  readonly bytesMax: number
+  /** The numbers of the moves come from a sample of the pins. */
+  readonly isEstimate: boolean
+  readonly peers: readonly BalancedPeer[]
+  /** Members that take no part. The reason is the end of a sentence that begins with the name. */
+  readonly leftOut: readonly { readonly peer: PeerId; readonly peerName: string; readonly reason: string }[]
+  readonly unmoved: UnmovedPins
+  /** Of earlier pins it is not known whether they were placed by hand. Unix milliseconds; `null` if they move too. */
+  readonly movesSince: number | null
 }
 
 export interface BalanceApi {
@@ -30,3 +61,40 @@ export interface BalanceApi {
   /** The running balance, or else the last one. `null` if there was none. */
   balance(options?: Abortable): Promise<BalanceStatus | null>
 }
+
+// ---- JSON ----
+
+export const unmovedJson = object<UnmovedPins>({
+  everywhere: field('everywhere', count),
+  byHand: field('by_hand', count),
+  older: field('older', count),
+  other: field('other', count)
+})
+describeFields(unmovedJson, {
+  everywhere: 'pins on every peer',
+  by_hand: 'pins with `user-allocations`',
+  older: 'pins from before `moves_since`',
+  other: 'pins that are short of copies, sharded, or have a holder that is down or drained'
+})
+
+export const balancePlanJson = object<BalancePlan>({
+  isEven: field('is_even', flag),
+  ...amountFields,
+  isEstimate: field('is_estimate', flag),
+  peers: field('peers', list(balancedPeerJson)),
+  leftOut: field('left_out', list(object<BalancePlan['leftOut'][number]>({ ...peerFields, reason: field('reason', text) }))),
+  unmoved: field('unmoved', unmovedJson),
+  movesSince: field('moves_since', nullable(time))
+})
+component(balancePlanJson, 'BalancePlan', 'What a balance would move.', {
+  is_estimate: 'the numbers of the moves come from a sample of the pins',
+  left_out: 'members that take no part',
+  unmoved: 'pins that stay',
+  moves_since: 'earlier pins stay, because they may have been placed by hand; `null`: they move too'
+})
+
+export const lastBalanceJson = converted(object<{ last: BalanceStatus | null }>({ last: field('balance', nullable(balanceStatusJson)) }), {
+  read: ({ last }) => last,
+  write: last => ({ last })
+})
+component(lastBalanceJson, 'LastBalance', 'The running balance, or else the last one; `null` if there was none.')

@@ -55,3 +55,12 @@ export interface ReadOptions extends ListOptions {
  * `linearizable`: every change that was acknowledged by any peer before the call; it needs a leader, and costs one round trip to it.
  */
 export type Consistency = 'local' | 'linearizable'
+
+/** A temporary request that keeps an upload until it becomes a version. It expires, and never goes into the trash. */
+export interface Staging {
+  readonly label: string
+  /** From {@link newStagingId}. */
+  readonly id: string
+  /** What the name will keep. With it, the copies of the pin call are the name's future ones too: 0 is the default, not the stored value. */
+  readonly keep?: number | undefined
+}

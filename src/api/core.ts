@@ -17,6 +17,7 @@ import type {
   MachineDuty,
   MadeInvitation,
   Overview,
+  OwnedRequest,
   PeerId,
   PeerInfo,
   Pin,
@@ -33,10 +34,8 @@ import type {
   Status,
   WishedChange
 } from '../types.ts'
-import type { ListOptions, OfOwner, ReadOptions, Scoped, Signed } from './call-options.ts'
-import type { Staging } from './names.ts'
+import type { ListOptions, OfOwner, ReadOptions, Scoped, Signed, Staging } from './call-options.ts'
 import type { PinPage } from './pin-page.ts'
-import type { OwnedRequest } from './trash.ts'
 
 export interface CoreApi {
   /** The answering peer. Works at any time, also without a quorum or Kubo. */

@@ -6,7 +6,11 @@ import { invalid, tryParse } from '../errors.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import type { Secret } from '../secret.ts'
 import type { Signed } from './call-options.ts'
-import type { Right } from './rights.ts'
+import { component } from './descriptions.ts'
+import { type Codec, type Field, field, object, optional } from './json/fields.ts'
+import { secretText } from './json/secret.ts'
+import { choice, count, flag, nullable, orEmpty, text, texts, time } from './json/values.ts'
+import { type Right, rights } from './rights.ts'
 
 export interface TokenOptions {
   /** Default: `pin`. */
@@ -186,3 +190,105 @@ export interface CustomersApi {
    */
   removeToken(name: string, options?: Signed): Promise<RemovedToken>
 }
+
+// ---- JSON ----
+
+/** A field that can be `null`, which is not the same as being absent. */
+function ifPresent<T>(name: string, codec: Codec<T | null>): Field<T | null | undefined> {
+  return {
+    name,
+    read: json => (json === undefined ? undefined : codec.read(json, name)),
+    write: value => (value === undefined ? undefined : codec.write(value)),
+    schema: tools => codec.schema(tools).optional()
+  }
+}
+
+const laterAllowance = {
+  copiesMax: ifPresent('max_copies', nullable(count)),
+  unsizedPins: ifPresent('unsized_pins', nullable(count)),
+  graceUntil: ifPresent('grace_until', orEmpty(time))
+}
+
+export const tokenJson = object<ListedToken>({
+  name: field('name', text),
+  may: field('may', choice(rights, 'read')),
+  prefix: field('prefix', text),
+  createdAt: field('created', time),
+  createdBy: field('created_by', text),
+  expireAt: field('expire_at', orEmpty(time)),
+  isExpired: field('expired', flag),
+  pinsMax: field('max_pins', nullable(count)),
+  bytesMax: field('max_bytes', nullable(count)),
+  pins: field('pins', nullable(count)),
+  bytes: field('bytes', nullable(count)),
+  lastUsedAt: field('last_used', orEmpty(time)),
+  ...laterAllowance,
+  isRemoving: optional('removing', flag),
+  warnings: optional('warnings', texts),
+  notes: optional('notes', texts)
+})
+component(tokenJson, 'Token', 'A token, without its secret.', {
+  may: 'what the client may do; each right includes those before it',
+  prefix: 'the prefix of the names of its pins; empty: all pins',
+  created_by: 'the user or the token that made it',
+  expire_at: 'empty: it does not expire',
+  pins: 'pins under the prefix',
+  bytes: 'bytes of these pins, as far as they are known',
+  max_copies: 'most copies of each new pin',
+  unsized_pins: 'those of the pins whose size is not known yet',
+  grace_until: 'until when the secret before the last rotation is valid too; empty: it is not',
+  removing: 'the token has ended, and the removal of its pins is running or was interrupted',
+  warnings: 'who else can see and remove its pins, or whose pins it can, in sentences',
+  notes: 'what is worth knowing but no cause for concern, in sentences',
+  last_used: 'about when, as far as the peers that answer know; empty: not since they started'
+})
+
+/** Contains the secret, so it is only for the caller that created the token. */
+export const newTokenJson = object<MadeToken>({ ...tokenJson.fields, token: field('token', secretText) })
+component(newTokenJson, 'MadeToken', 'A new token.', { token: 'the secret, which no other answer has' })
+
+export const removedTokenJson = object<RemovedToken>({ unconfirmed: field('unconfirmed', texts) })
+component(removedTokenJson, 'RemovedToken', 'What became of a token that was removed.', {
+  unconfirmed: 'members that did not confirm it, and may accept the token until they reach the others'
+})
+
+export const changedTokenJson = object<ChangedToken>({ ...tokenJson.fields, ...removedTokenJson.fields })
+component(changedTokenJson, 'ChangedToken', 'A token after a change.')
+
+export const rotatedTokenJson = object<RotatedToken>({ ...newTokenJson.fields, ...removedTokenJson.fields })
+component(rotatedTokenJson, 'RotatedToken', 'A token with its new secret.')
+
+export const customerRemovalJson = object<CustomerRemoval>({
+  prefix: field('prefix', text),
+  pins: field('pins', count),
+  removed: field('removed', count),
+  leftOut: field('left_out', count),
+  since: field('since', time),
+  until: optional('until', time),
+  ...removedTokenJson.fields,
+  done: field('done', flag)
+})
+component(customerRemovalJson, 'CustomerRemoval', 'Progress of the removal of a token with its pins.', {
+  pins: 'pins under the prefix when the call began',
+  removed: 'pins whose requests this call has moved into the trash',
+  left_out: 'pins with requests that stay, because they belong to a token with a longer prefix',
+  since: 'when the token ended',
+  until:
+    'only with `done`: when the last pin was removed. Restoring the trash under the prefix from `since` to this time brings the pins back'
+})
+
+export const callerJson = object<CallerRights>({
+  name: field('name', text),
+  may: field('may', choice(rights, 'read')),
+  prefix: field('prefix', text),
+  expireAt: ifPresent('expire_at', orEmpty(time)),
+  pinsMax: ifPresent('max_pins', nullable(count)),
+  bytesMax: ifPresent('max_bytes', nullable(count)),
+  pins: ifPresent('pins', nullable(count)),
+  bytes: ifPresent('bytes', nullable(count)),
+  ...laterAllowance
+})
+component(callerJson, 'Caller', 'What the caller may do. Only a token has limits and usage, as in Token.', {
+  name: 'the user, or the name of the token; empty if the port needs neither',
+  prefix: 'the prefix of the names of its pins; empty: all pins'
+})

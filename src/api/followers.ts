@@ -3,11 +3,15 @@
  * name of the list and addresses of the publisher: `k51…@archive.example:9098,https://other.example`.
  */
 
-import { invalid } from '../errors.ts'
+import { invalid, tryParse } from '../errors.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import { withoutLogin } from '../secret.ts'
+import { parseCid } from '../text/codec.ts'
 import type { Cid } from '../types.ts'
 import type { Signed } from './call-options.ts'
+import { component, describeFields } from './descriptions.ts'
+import { type Codec, converted, field, object, objectOf, optional } from './json/fields.ts'
+import { cid, count, flag, number, orEmpty, parsed, text, textList, textMap, time } from './json/values.ts'
 
 export interface PublishOptions {
   /** Only pins whose names begin with it. Default: all pins. */
@@ -165,4 +169,90 @@ export interface FollowersApi {
    * @throws ClusterError `invalid`; `refused` if the list is not published here
    */
   answerFollower(message: Uint8Array, options?: Abortable): Promise<Uint8Array>
+}
+
+// ---- JSON ----
+
+const flagOrMissing: Codec<boolean | undefined> = { ...flag, write: isSet => isSet ?? false }
+
+export const followerCopiesJson = object<OutsideCopies>({
+  followers: field('followers', count),
+  proven: field('proven', count),
+  silent: field('silent', count),
+  failed: field('failed', count),
+  space: field('space', number),
+  least: field('least', count),
+  alone: field('alone', count),
+  aloneNamed: field('alone_named', textList(parsed<string>(parseCid, cid.schema))),
+  reportedAt: field('reported', orEmpty(time)),
+  isSettling: field('settling', flagOrMissing)
+})
+describeFields(followerCopiesJson, {
+  followers: 'followers that reported in the last three days',
+  proven: 'those that have recently passed a random block check: only their copies count',
+  silent: 'others that had passed it, but have not reported for an hour: their copies do not count',
+  failed: 'those that failed it',
+  space: 'bytes that they all give, as they say',
+  least: 'copies of the pin with the fewest',
+  alone: 'pins of which no follower has a copy',
+  alone_named: 'the first few of these',
+  reported: 'when the latest report came; empty: none came since the answering peer started',
+  settling: 'whether the answering peer has just started, so that more followers may report within 80 seconds'
+})
+
+const progressJson = object<{ done: number; pins: number }>({ done: field('done', count), pins: field('pins', count) })
+
+export const publicationJson = object<Publication>({
+  name: field('name', text),
+  link: field('link', text),
+  prefix: field('prefix', text),
+  metadata: field('metadata', textMap),
+  hasNames: field('names', flag),
+  createdAt: field('created', time),
+  createdBy: field('created_by', text),
+  publishedAt: field('published', orEmpty(time)),
+  pins: field('pins', count),
+  bytes: field('bytes', number),
+  waiting: field('waiting', count),
+  error: field('error', text),
+  progress: optional('progress', progressJson),
+  copies: field('copies', followerCopiesJson)
+})
+component(publicationJson, 'Publication', 'A published pinset.', {
+  link: 'what a follower types: `flotilla follow LINK`',
+  prefix: 'the beginning of the names of its pins; empty: all pins',
+  metadata: 'metadata that its pins have',
+  names: 'whether the list has the names of the pins',
+  created_by: 'the user or the token that published it',
+  published: 'when the present list was signed; empty: there is none yet',
+  pins: 'pins in the present list',
+  waiting: 'pins that are left out until their sizes are known',
+  error: 'why the list cannot be renewed now; empty: it can',
+  progress: 'how many of all pins are done, while a list is made from all of them',
+  copies: 'copies that followers hold, as far as the answering peer knows'
+})
+
+/** `null`: the pin is in no published list. */
+export const outsideCopiesJson = converted(
+  object<CopiesOutside & { isListed: boolean }>({
+    isListed: field('listed', flag),
+    copies: field('copies', count),
+    reportedAt: field('reported', orEmpty(time))
+  }),
+  {
+    read: ({ isListed, ...copies }) => (isListed ? copies : null),
+    write: copies => ({ isListed: copies !== null, copies: 0, reportedAt: null, ...copies })
+  }
+)
+component(outsideCopiesJson, 'OutsideCopies', 'Copies of a pin that followers hold.', {
+  listed: 'whether the pin is in a published list',
+  copies: 'followers that hold it, and have recently passed a random block check',
+  reported: 'when the latest report of a follower came; empty: none came since the answering peer started'
+})
+
+/** Parses the query option `metadata`. @throws ClusterError `invalid` */
+export function metadataIn(text: string): Readonly<Record<string, string>> {
+  const value = tryParse(() => objectOf(JSON.parse(text), 'metadata'))
+  if (value && Object.values(value).every(each => typeof each === 'string')) return value as Readonly<Record<string, string>>
+  throw invalid('expected a JSON object with texts, such as {"owner":"ann"}')
 }

@@ -4,9 +4,15 @@
  */
 import { type ClusterError, invalid, refused, tryParse } from '../errors.ts'
 import { stagedKeyPrefix } from '../pin-requests.ts'
-import type { Secret } from '../secret.ts'
+import { Secret } from '../secret.ts'
+import { latin1Bytes } from '../text/bytes.ts'
 import type { Cid, IpfsPath, PinProgress } from '../types.ts'
 import type { ReadOptions, Scoped, Signed } from './call-options.ts'
+import { component, describeFields } from './descriptions.ts'
+import { type Codec, converted, field, object } from './json/fields.ts'
+import { durationText, queryOf } from './json/options.ts'
+import { pinProgressJson } from './json/pins.ts'
+import { choice, cid, count, flag, integer, list, nullable, orEmpty, parsed, text, texts, time } from './json/values.ts'
 import type { Right } from './rights.ts'
 
 export interface Name {
@@ -111,15 +117,6 @@ export interface NameProgress {
   /** With `name`: `false` if the target was the current version already. */
   readonly isNewVersion: boolean
   readonly done: boolean
-}
-
-/** A temporary request that keeps an upload until it becomes a version. It expires, and never goes into the trash. */
-export interface Staging {
-  readonly label: string
-  /** From {@link newStagingId}. */
-  readonly id: string
-  /** What the name will keep. With it, the copies of the pin call are the name's future ones too: 0 is the default, not the stored value. */
-  readonly keep?: number | undefined
 }
 
 /** A private key as `ipfs key export` writes it: `libp2p-protobuf-cleartext`, or for an import also `pem-pkcs8-cleartext`. */
@@ -246,4 +243,109 @@ export interface NamesApi {
 
   /** Creates or changes a name whose versions the leader takes from `source`, which is `/ipns/…`. Returns before the first version. */
   trackName(label: string, source: IpfsPath, options?: TrackNameOptions & NameCall): Promise<Name>
+}
+
+// ---- JSON ----
+
+export const nameVersionJson = object<NameVersion>({
+  number: field('number', count),
+  cid: field('cid', cid),
+  path: field('path', text),
+  message: field('message', text),
+  createdAt: field('created', time),
+  createdBy: field('created_by', text),
+  state: field('state', choice(versionStates, 'unpinned'))
+})
+component(nameVersionJson, 'NameVersion', 'A version of a name.', {
+  path: 'what is served below the CID; usually empty',
+  state: '`unpinned` if its request was removed, `denied` if its content was taken down'
+})
+
+export const trackingJson = object<Tracking>({
+  source: field(
+    'source',
+    parsed(path => path as IpfsPath)
+  ), // the peer has checked it
+  bytesMax: field('max_bytes', count)
+})
+describeFields(trackingJson, { max_bytes: 'larger versions are not pinned' })
+
+export const nameJson = object<Name>({
+  label: field('label', text),
+  id: field('id', orEmpty(text)),
+  domains: field('domains', texts),
+  keep: field('keep', count),
+  current: field('current', nullable(count)),
+  versions: field('versions', list(nameVersionJson)),
+  sequence: field('sequence', nullable(count)),
+  validUntil: field('valid_until', orEmpty(time)),
+  ttlMs: field('ttl_ms', nullable(count)),
+  replicationMin: field('replication_factor_min', integer),
+  replicationMax: field('replication_factor_max', integer),
+  tracking: field('tracking', nullable(trackingJson)),
+  createdAt: field('created', time),
+  createdBy: field('created_by', text),
+  removedAt: field('removed', orEmpty(time))
+})
+component(nameJson, 'Name', 'A name that the cluster keeps, with its versions.', {
+  label: "a customer's label begins with its prefix",
+  id: 'the IPNS name, in base 36; empty for a tracked name',
+  keep: 'how many versions stay pinned',
+  current: 'the number of the version that is served; `null` before the first',
+  versions: 'the newest first',
+  sequence: 'the highest number that the key is known to have signed',
+  valid_until: 'when the signed record expires; empty if there is none',
+  ttl_ms: '`null`: the default',
+  replication_factor_min: "copies of each new version; 0: the configuration's",
+  tracking: 'the name of somebody else that this one follows',
+  removed: 'when it was removed; only its key is left then'
+})
+
+export const nameProgressJson = object<NameProgress>({
+  copies: field('copies', nullable(pinProgressJson)),
+  name: field('name', nullable(nameJson)),
+  isNewVersion: field('new_version', flag),
+  done: field('done', flag)
+})
+component(nameProgressJson, 'NameProgress', 'The copies of a new version, and at last the name.', {
+  new_version: '`false` if the target was the current version already'
+})
+
+export const checkedNameJson = converted(object<{ readonly name: Name | null }>({ name: field('name', nullable(nameJson)) }), {
+  read: ({ name }) => name,
+  write: (name: Name | null) => ({ name })
+})
+
+const base64Key: Codec<NameKey> = {
+  ...parsed(text => new Secret<Uint8Array>(latin1Bytes(atob(text)))),
+  write: key => btoa(String.fromCharCode(...key.reveal()))
+}
+
+export const nameKeyJson = converted(object<{ readonly key: NameKey }>({ key: field('key', base64Key) }), {
+  read: ({ key }) => key,
+  write: (key: NameKey) => ({ key })
+})
+
+/** The label is in the query, because a reverse proxy may decode its slashes in a path. */
+export function writeNameOptions(
+  name: string,
+  options: NameSettings & SetNameOptions,
+  more: Parameters<typeof queryOf>[0] = {}
+): URLSearchParams {
+  const query = queryOf({
+    keep: options.keep,
+    domains: options.domains,
+    'replication-min': options.replicationMin,
+    'replication-max': options.replicationMax,
+    ttl: durationText(options.ttlMs),
+    lifetime: durationText(options.lifetimeMs),
+    message: options.message,
+    sequence: options.sequence,
+    staging: options.staging,
+    'must-exist': options.mustExist,
+    ...more
+  })
+  // An empty one is refused by the peer, and must not be left out.
+  query.set('name', name)
+  return query
 }

@@ -1,7 +1,12 @@
 /** The search for pins, page by page. */
 
-import type { PinQuery, PinsPage } from '../types.ts'
+import type { PinQuery, PinsPage, ShownPin } from '../types.ts'
 import type { ListOptions, Scoped } from './call-options.ts'
+import { component, describeFields } from './descriptions.ts'
+import { type Codec, describedObject, field, object, optional } from './json/fields.ts'
+import { queryOf, timeText } from './json/options.ts'
+import { copiesJson, pinFields, pinFromJson, pinToJson } from './json/pins.ts'
+import { count, flag, integer, list, nullable, number, text, texts } from './json/values.ts'
 
 export interface SearchApi {
   /**
@@ -11,4 +16,51 @@ export interface SearchApi {
    * @throws ClusterError `invalid`; `not_ready`
    */
   findPins(query?: PinQuery & Scoped & ListOptions): Promise<PinsPage>
+}
+
+// ---- JSON ----
+
+const observedJson = object<Pick<ShownPin, 'size' | 'copies' | 'owners' | 'ownerCount'>>({
+  size: field('size', nullable({ ...number, schema: ({ z }) => z.number().min(0) })),
+  copies: field('peer_map', copiesJson),
+  owners: optional('owners', texts),
+  ownerCount: optional('owner_count', count)
+})
+
+export const pinWithCopiesJson: Codec<ShownPin> = {
+  ...describedObject([...pinFields, ...Object.values(observedJson.fields)]),
+  read: (json, name) => ({ ...pinFromJson(json), ...observedJson.read(json, name) }),
+  write: pin => ({ ...pinToJson(pin), ...observedJson.write(pin) })
+}
+describeFields(pinWithCopiesJson, {
+  size: 'bytes that a holder has measured, or until then those that the root states; `null` if no holder knows',
+  peer_map: 'the status of each copy, by the id of its peer',
+  owners: 'the first three owners of the pin; empty text stands for callers without a name; not for a token with a prefix',
+  owner_count: 'the number of all its owners'
+})
+
+/** Echoes the filters that older peers ignore, so that a client can distinguish its unfiltered page from a filtered one. */
+export const pinsPageJson = object<PinsPage & Partial<Readonly<Record<'shortage' | 'cid' | 'owner', string | undefined>>>>({
+  pins: field('pins', list(pinWithCopiesJson)),
+  total: field('total', { ...integer, schema: count.schema }),
+  isTotalExact: field('total_is_exact', flag),
+  next: field('next', nullable(text)),
+  shortage: optional('shortage', text),
+  cid: optional('cid', text),
+  owner: optional('owner', text)
+})
+component(pinsPageJson, 'PinsPage', 'A part of the pins that match, as a table shows them.', {
+  total: 'number of all pins that match, on all pages',
+  total_is_exact: '`false`: there are at least `total`',
+  next: 'the `cursor` of the next page; `null` behind the last one',
+  shortage: 'the option of this name; a peer of version 0.2.0 ignores it, and leaves it out',
+  cid: 'the option of this name, likewise',
+  owner: 'the option of this name, likewise'
+})
+
+export function writePinQuery(query: PinQuery): URLSearchParams {
+  const { owner, search, metadata, peer, status, shortage, cid, after, before, order, limit, cursor } = query
+  const rest = queryOf({ peer, status, shortage, cid, after: timeText(after), before: timeText(before), order, limit, cursor })
+  const entries = Object.entries(metadata ?? {}).map(([key, value]): [string, string] => [`meta-${key}`, value])
+  return new URLSearchParams([...queryOf({ owner, search }), ...entries, ...rest])
 }

@@ -4,6 +4,9 @@ import type { Abortable } from '../runtime/lifetime.ts'
 import { multihashOf } from '../text/codec.ts'
 import type { Cid, PeerId } from '../types.ts'
 import type { Signed } from './call-options.ts'
+import { component, describeFields } from './descriptions.ts'
+import { field, object } from './json/fields.ts'
+import { choice, cid, count, flag, list, orEmpty, peerId, storedText, text, texts, time } from './json/values.ts'
 
 export const denyRulesMax = 50_000
 /** In UTF-16 code units. */
@@ -125,3 +128,73 @@ export interface TakedownApi {
    */
   removeDenyRule(cid: Cid, options?: Signed): Promise<void>
 }
+
+// ---- JSON ----
+
+export const denyReasonJson = object<Pick<DenyRule, 'reason'>>({ reason: field('reason', storedText) })
+describeFields(denyReasonJson, { reason: 'up to 500 characters, which only administrators see' })
+
+export const denyRuleJson = object<DenyRule>({
+  cid: field('cid', cid),
+  reason: field('reason', text),
+  createdAt: field('created', time),
+  createdBy: field('created_by', text)
+})
+component(denyRuleJson, 'DenyRule', 'A CID that was taken down.', {
+  cid: 'as it was first given; the rule covers all its versions',
+  created_by: 'the user or the token that added the rule'
+})
+
+export const keeperJson = object<Keeper>({ kind: field('kind', choice(keeperKinds, 'pin')), name: field('name', text) })
+component(keeperJson, 'Keeper', 'What keeps a denied block in a Kubo.', {
+  name: 'for the kind `pin` the CID of a manual pin, for `mfs` a path'
+})
+
+const state = choice(denyStates, 'unknown')
+
+export const peerDenyStateJson = object<PeerDenyState>({
+  peer: field('peer', peerId),
+  peerName: field('peername', text),
+  state: field('state', state),
+  detail: field('detail', text),
+  keptBy: field('kept_by', list(keeperJson)),
+  checkedAt: field('checked', orEmpty(time))
+})
+component(peerDenyStateJson, 'PeerDenyState', 'Whether the Kubo of one member still has a denied block.', {
+  detail: 'why the state is `pending` or `unknown`',
+  kept_by: 'why the state is `kept`',
+  checked: 'when Kubo was last asked for the block; empty if it was not since the peer started'
+})
+
+export const listedDenyRuleJson = object<ListedDenyRule>({
+  ...denyRuleJson.fields,
+  state: field('state', state),
+  peers: field('peers', list(peerDenyStateJson))
+})
+component(listedDenyRuleJson, 'ListedDenyRule', 'A deny rule, and how far each member has enforced it.', {
+  state: 'the first of `kept`, `unknown`, `pending` and `removed` that any member has'
+})
+
+export const containingPinJson = object<ContainingPin>({
+  cid: field('cid', cid),
+  name: field('name', text),
+  owners: field('owners', texts),
+  isHeld: field('held', flag)
+})
+component(containingPinJson, 'ContainingPin', 'A pin that a deny rule would take down.', {
+  held: 'the pin is removed already, and the trash holds its content'
+})
+
+export const denyPreviewJson = object<DenyPreview>({
+  pins: field('pins', list(containingPinJson)),
+  found: field('found', count),
+  unindexed: field('unindexed', count),
+  unsearched: field('unsearched', texts),
+  done: field('done', flag)
+})
+component(denyPreviewJson, 'DenyPreview', 'One step of the search for the pins that contain a CID.', {
+  pins: 'found since the line before',
+  found: 'number of pins found so far',
+  unindexed: 'copies that the members have not indexed yet, in which the CID may be too',
+  unsearched: 'names of the members that could not be searched'
+})

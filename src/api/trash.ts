@@ -1,25 +1,11 @@
 /** Pin requests as their owners and operators see them, and the trash, which keeps removed requests. Times are Unix milliseconds. */
-import type { Author, Cid, Multiaddr } from '../types.ts'
+import type { Author, Cid, OwnedRequest } from '../types.ts'
 import type { OfOwner, ReadOptions, Signed } from './call-options.ts'
-
-/** One owner's wish to keep a CID pinned. */
-export interface OwnedRequest {
-  readonly cid: Cid
-  /** Unique among the requests of the CID. */
-  readonly id: string
-  /** The token under whose prefix the name is. Without one: the user that made the request, or empty. */
-  readonly owner: string
-  readonly name: string
-  readonly metadata: Readonly<Record<string, string>>
-  readonly origins: readonly Multiaddr[]
-  readonly replicationMin: number
-  readonly replicationMax: number
-  /** `null` if it never expires. */
-  readonly expireAt: number | null
-  readonly createdAt: number
-  /** The user or the token that made it; empty if the port needed neither. */
-  readonly createdBy: string
-}
+import { component, describeFields } from './descriptions.ts'
+import { converted, field, object, optional } from './json/fields.ts'
+import { authorJson } from './json/monitoring.ts'
+import { requestJson } from './json/requests.ts'
+import { choice, cid, count, flag, nullable, orEmpty, text, textList, texts, time } from './json/values.ts'
 
 /** `denied`: a deny rule took the pin down. A position in this list is stored, so the order must not change. */
 export const removalReasons = ['removed', 'expired', 'denied'] as const
@@ -98,4 +84,85 @@ export interface TrashApi {
    * @throws ClusterError `invalid`, `no_leader`, `not_ready`
    */
   emptyTrash(options?: TrashFilter & OfOwner & Signed): AsyncIterable<number>
+}
+
+// ---- JSON ----
+
+export const trashedJson = object<TrashedRequest>({
+  entry: field('entry', text),
+  ...requestJson.fields,
+  removedAt: field('removed', time),
+  removedBy: field('removed_by', authorJson),
+  reason: field('reason', choice(removalReasons, 'removed')),
+  heldUntil: field('held_until', orEmpty(time)),
+  deniedCid: optional('denied_cid', cid)
+})
+component(trashedJson, 'TrashedRequest', 'A request that was removed or has expired.', {
+  entry: 'unique in the trash, where a CID can be many times',
+  denied_cid: 'the CID of the deny rule that took the pin down, or ended its hold',
+  removed: 'the time of the removal',
+  removed_by: 'who removed it, from which address and through which port',
+  held_until: 'the Kubos keep the content until then; empty: they do not, or no longer'
+})
+
+export const restoreOutcomeJson = object<RestoreOutcome>({
+  result: field('result', choice(restoreResults, 'failed')),
+  content: field('content', nullable(choice(contentStates, 'unknown'))),
+  error: field('error', text),
+  request: field('request', trashedJson)
+})
+component(restoreOutcomeJson, 'RestoreOutcome', 'What became of one request in the trash.', {
+  result: '`exists`: its owner has pinned the CID again; only a `restored` request leaves the trash',
+  content: '`present`: a Kubo has every block; `gone`: none has; `unknown`: not all have answered; `null` unless it was restored',
+  error: 'why it has failed'
+})
+
+export const purgedJson = converted(object<{ readonly purged: number }>({ purged: field('purged', count) }), {
+  read: ({ purged }) => purged,
+  write: (purged: number) => ({ purged })
+})
+describeFields(purgedJson, { purged: 'requests so far; the last line has the total' })
+
+type Owned = Pick<OfOwner, 'owner'>
+
+export const trashFilterJson = object<TrashFilter & Owned>({
+  cids: optional('cids', textList(cid)),
+  entries: optional('entries', texts),
+  namePrefix: optional('name_prefix', text),
+  owner: optional('owner', text),
+  removedBy: optional('removed_by', text),
+  since: optional('since', time),
+  until: optional('until', time)
+})
+
+export const trashQueryJson = object<TrashQuery & Owned>({
+  ...trashFilterJson.fields,
+  cursor: optional('cursor', text),
+  limit: optional('limit', count)
+})
+component(trashQueryJson, 'TrashQuery', 'Selects requests in the trash. A request must match all given fields.', {
+  cids: 'an empty list selects nothing',
+  entries: 'values of `entry`; an empty list selects nothing',
+  owner: 'a token with a prefix',
+  removed_by: 'a user or a token; empty: callers that needed neither, and expiry',
+  since: 'the earliest time of the removal',
+  until: 'the latest time of the removal',
+  cursor: 'the last `entry` of the page before'
+})
+
+/** A call that changes the trash has a filter, or says that it means all of it. */
+export interface WholeTrash {
+  readonly isAll?: boolean | undefined
+}
+
+export const purgeJson = object<TrashFilter & Owned & WholeTrash>({ ...trashFilterJson.fields, isAll: optional('all', flag) })
+component(purgeJson, 'TrashSelection', 'A filter, or `all`.', { all: 'instead of a filter: every request that the caller sees' })
+
+export const restoreJson = object<RestoreOptions & Owned & WholeTrash>({ ...purgeJson.fields, withExpired: optional('expired', flag) })
+component(restoreJson, 'RestoreSelection', 'A filter, or `all`.', {
+  expired: 'also restores requests whose expiry has passed; they come back without one'
+})
+
+export function hasFilter(options: TrashFilter & Owned): boolean {
+  return Object.keys(trashFilterJson.write(options)).length > 0
 }

@@ -3,8 +3,18 @@
  * the fault that the peer threw. It runs in Node.js (`client.ts`) and in browsers (`browser.ts`).
  */
 
-import type { RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from '../api/backup.ts'
-import type { BalanceOptions } from '../api/balance.ts'
+import {
+  backupReportJson,
+  type RestoredItem,
+  type RestoreStateOptions,
+  restoredItemJson,
+  type SavedPage,
+  type SavedState,
+  type SaveStateOptions,
+  savedPageJson,
+  savedStateJson
+} from '../api/backup.ts'
+import { type BalanceOptions, type BalancePlan, balancePlanJson, lastBalanceJson } from '../api/balance.ts'
 import type { OfOwner, ReadOptions } from '../api/call-options.ts'
 import type { ClusterApi } from '../api/cluster-api.ts'
 import type {
@@ -17,68 +27,78 @@ import type {
   RequestCall,
   StatusesOptions
 } from '../api/core.ts'
-import type {
-  CallerRights,
-  ChangedToken,
-  CustomerRemoval,
-  ListedToken,
-  MadeToken,
-  RemovedToken,
-  RotatedToken,
-  RotateOptions,
-  TokenEdit,
-  TokenOptions
+import {
+  type CallerRights,
+  type ChangedToken,
+  type CustomerRemoval,
+  callerJson,
+  changedTokenJson,
+  customerRemovalJson,
+  type ListedToken,
+  type MadeToken,
+  newTokenJson,
+  type RemovedToken,
+  type RotatedToken,
+  type RotateOptions,
+  removedTokenJson,
+  rotatedTokenJson,
+  type TokenEdit,
+  type TokenOptions,
+  tokenJson
 } from '../api/customers.ts'
-import type { Change, FeedOptions, FeedPage } from '../api/feed.ts'
-import type { CopiesOutside, Publication, PublishOptions } from '../api/followers.ts'
+import { type Change, type FeedOptions, type FeedPage, pagesFromJson, writeFeedOptions } from '../api/feed.ts'
+import { type CopiesOutside, outsideCopiesJson, type Publication, type PublishOptions, publicationJson } from '../api/followers.ts'
 import { type AddedFile, type AddOptions, addedFileJson, writeAddOptions } from '../api/json/add.ts'
-import { balancePlanJson, balanceStatusJson, lastBalanceJson } from '../api/json/balance.ts'
+import { balanceStatusJson } from '../api/json/balance-status.ts'
 import { blockCidsJson, blockFindingJson, missingBlockJson, refusedBlocksJson, wantedBlocksJson } from '../api/json/blocks.ts'
 import { outcomeJson, requestedChangeToJson } from '../api/json/changes.ts'
-import { denyPreviewJson, denyRuleJson, listedDenyRuleJson, resolvedJson } from '../api/json/deny.ts'
 import { indexHeader } from '../api/json/fault.ts'
-import { pagesFromJson, writeFeedOptions } from '../api/json/feed.ts'
 import type { Codec, Json } from '../api/json/fields.ts'
 import { importProgressJson } from '../api/json/import.ts'
 import { invitationJson, newInvitationJson } from '../api/json/invitations.ts'
 import { type Alert, alertJson, type ConnectionGraph, eventJson, graphJson, type Metric, metricJson } from '../api/json/monitoring.ts'
-import { checkedNameJson, nameJson, nameKeyJson, nameProgressJson, writeNameOptions } from '../api/json/names.ts'
 import { durationText, queryOf, writeImportOptions, writePinFilter, writePinOptions } from '../api/json/options.ts'
 import { overviewJson } from '../api/json/overview.ts'
 import { peerInfoJson, versionJson } from '../api/json/peers.ts'
-import { pinsPageJson, writePinQuery } from '../api/json/pin-query.ts'
-import { pinJson, pinProgressJson, pinStatusJson } from '../api/json/pins.ts'
+import { pinJson, pinProgressJson, pinStatusJson, resolvedJson } from '../api/json/pins.ts'
 import { placementJson, planJson } from '../api/json/placement.ts'
 import { activityJson } from '../api/json/problems.ts'
-import { outsideCopiesJson, publicationJson } from '../api/json/publications.ts'
 import { collectedJson, repositorySizeJson } from '../api/json/repositories.ts'
-import { backupReportJson, restoredItemJson, savedPageJson, savedStateJson } from '../api/json/saved-state.ts'
+import { requestJson } from '../api/json/requests.ts'
 import { secretStatusJson } from '../api/json/secret.ts'
 import { shortageJson } from '../api/json/shortage.ts'
+import { list, texts } from '../api/json/values.ts'
 import {
-  callerJson,
-  changedTokenJson,
-  customerRemovalJson,
-  newTokenJson,
-  removedTokenJson,
-  rotatedTokenJson,
-  tokenJson
-} from '../api/json/tokens.ts'
+  checkedNameJson,
+  type ImportNameOptions,
+  type Name,
+  type NameEdit,
+  type NameKey,
+  type NameProgress,
+  nameJson,
+  nameKeyJson,
+  nameProgressJson,
+  type SetNameOptions,
+  type TrackNameOptions,
+  writeNameOptions
+} from '../api/names.ts'
+import { type PinPage, pagesOf } from '../api/pin-page.ts'
+import { pinsPageJson, writePinQuery } from '../api/search.ts'
+import { type DenyPreview, type DenyRule, denyPreviewJson, denyRuleJson, type ListedDenyRule, listedDenyRuleJson } from '../api/takedown.ts'
 import {
   hasFilter,
   purgedJson,
   purgeJson,
-  requestJson,
+  type RestoreOptions,
+  type RestoreOutcome,
   restoreJson,
   restoreOutcomeJson,
+  type TrashedRequest,
+  type TrashFilter,
+  type TrashQuery,
   trashedJson,
   trashQueryJson
-} from '../api/json/trash.ts'
-import { list, texts } from '../api/json/values.ts'
-import type { ImportNameOptions, Name, NameEdit, NameKey, NameProgress, SetNameOptions, TrackNameOptions } from '../api/names.ts'
-import { type PinPage, pagesOf } from '../api/pin-page.ts'
-import type { DenyPreview, DenyRule, ListedDenyRule } from '../api/takedown.ts'
-import type { OwnedRequest, RestoreOptions, RestoreOutcome, TrashedRequest, TrashFilter, TrashQuery } from '../api/trash.ts'
+} from '../api/trash.ts'
 import type { Block, FoundBlock, KuboOfPeer, MissingBlock, ReadBlocksOptions, WantedBlock } from '../blocks/types.ts'
 import { ClusterError, invalid, isFault } from '../errors.ts'
 import { exportBytes } from '../pin-files/lines.ts'
@@ -89,7 +109,6 @@ import { formatTime } from '../text/time.ts'
 import type {
   ActivitySlot,
   BackupReport,
-  BalancePlan,
   BalanceStatus,
   ChangeOutcome,
   Cid,
@@ -101,6 +120,7 @@ import type {
   MachineDuty,
   MadeInvitation,
   Overview,
+  OwnedRequest,
   PeerId,
   PeerInfo,
   Pin,

@@ -1,9 +1,9 @@
 /** One sequence: the reference model, the parties' ways into the cluster, and the ids and times that the cluster has chosen. */
 import assert from 'node:assert/strict'
-import type { OwnedRequest, TrashedRequest } from '../../src/api/trash.ts'
+import type { TrashedRequest } from '../../src/api/trash.ts'
 import { FlotillaClient } from '../../src/client/node-client.ts'
 import { ClusterError } from '../../src/errors.ts'
-import type { PinOptions } from '../../src/types.ts'
+import type { OwnedRequest, PinOptions } from '../../src/types.ts'
 import { hourMs, type ModelCluster, peerNumbers } from './cluster.ts'
 import { cidOf, fileOf } from './node.ts'
 import {

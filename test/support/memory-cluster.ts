@@ -8,7 +8,7 @@ import { asSeen, hasExpired, merged, notPinned, pinned, rolledBack, shareOf, unp
 import { criteriaOf } from '../../cluster/state/listing.ts'
 import { selected, withMatched } from '../../cluster/state/pin-match.ts'
 import type { RestoredItem, RestoreStateOptions, SavedPage, SavedState, SaveStateOptions } from '../../src/api/backup.ts'
-import type { BalanceOptions } from '../../src/api/balance.ts'
+import type { BalanceOptions, BalancePlan } from '../../src/api/balance.ts'
 import type { Consistency, OfOwner, ReadOptions, Scoped, Signed } from '../../src/api/call-options.ts'
 import type { Access, ClusterApi } from '../../src/api/cluster-api.ts'
 import type {
@@ -28,15 +28,7 @@ import type { FeedOptions, FeedPage } from '../../src/api/feed.ts'
 import { type CopiesOutside, linkText, type Publication, type PublishOptions, requirePublicationName } from '../../src/api/followers.ts'
 import { type PinPage, pagesOf } from '../../src/api/pin-page.ts'
 import type { DenyPreview, DenyRule, ListedDenyRule } from '../../src/api/takedown.ts'
-import type {
-  ContentState,
-  OwnedRequest,
-  RestoreOptions,
-  RestoreOutcome,
-  TrashedRequest,
-  TrashFilter,
-  TrashQuery
-} from '../../src/api/trash.ts'
+import type { ContentState, RestoreOptions, RestoreOutcome, TrashedRequest, TrashFilter, TrashQuery } from '../../src/api/trash.ts'
 import type { Block, FoundBlock, KuboOfPeer, MissingBlock, ReadBlocksOptions, WantedBlock } from '../../src/blocks/types.ts'
 import { ClusterError, tryParse } from '../../src/errors.ts'
 import {
@@ -56,7 +48,6 @@ import { type Moment, momentOf } from '../../src/text/moment.ts'
 import type {
   ActivitySlot,
   BackupReport,
-  BalancePlan,
   BalanceStatus,
   ChangeOutcome,
   Cid,
@@ -69,6 +60,7 @@ import type {
   MachineDuty,
   MadeInvitation,
   Overview,
+  OwnedRequest,
   PeerId,
   PeerInfo,
   PeerServices,

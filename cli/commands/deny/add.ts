@@ -1,8 +1,7 @@
 /** `flotilla deny add`: shows what contains the CIDs, asks, adds the rules, and reports whether the blocks are gone. */
 
-import { containingPinJson, listedDenyRuleJson } from '../../../src/api/json/deny.ts'
 import type { Json } from '../../../src/api/json/fields.ts'
-import { denyReasonMax, type ListedDenyRule } from '../../../src/api/takedown.ts'
+import { containingPinJson, denyReasonMax, type ListedDenyRule, listedDenyRuleJson } from '../../../src/api/takedown.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { blockKey, type Finding, gapsOf, inParallel, isComplete, TakedownSearch } from '../../../src/client/takedown-steps.ts'
 import { ClusterError, invalid, refused } from '../../../src/errors.ts'

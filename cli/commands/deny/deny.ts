@@ -1,7 +1,6 @@
 /** `flotilla deny ls|rm`, and the group of the commands that take content down. */
 
-import { denyRuleJson, listedDenyRuleJson } from '../../../src/api/json/deny.ts'
-import type { ListedDenyRule } from '../../../src/api/takedown.ts'
+import { denyRuleJson, type ListedDenyRule, listedDenyRuleJson } from '../../../src/api/takedown.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { blockKey, inParallel, rulesFor } from '../../../src/client/takedown-steps.ts'
 import { refused } from '../../../src/errors.ts'

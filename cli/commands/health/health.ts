@@ -2,8 +2,8 @@
 
 import { get, type IncomingMessage } from 'node:http'
 import { get as getSecurely } from 'node:https'
+import { backupStatusJson } from '../../../src/api/json/backup-status.ts'
 import { problemJson } from '../../../src/api/json/problems.ts'
-import { backupStatusJson } from '../../../src/api/json/saved-state.ts'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import type { Multiaddr, Overview, Problem } from '../../../src/types.ts'

@@ -1,7 +1,6 @@
 /** `flotilla name`: lists, rolls back, changes, removes and tracks names. */
 
-import { nameJson, nameVersionJson } from '../../../src/api/json/names.ts'
-import { currentVersion, defaultTrackedBytes, type Name, noSuchName } from '../../../src/api/names.ts'
+import { currentVersion, defaultTrackedBytes, type Name, nameJson, nameVersionJson, noSuchName } from '../../../src/api/names.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid } from '../../../src/errors.ts'
 import { isPath } from '../../../src/text/codec.ts'

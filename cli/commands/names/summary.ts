@@ -1,8 +1,7 @@
 /** What the commands print about one name: its content, the addresses that open it, and the DNS records of its domains. */
 
 import type { Json } from '../../../src/api/json/fields.ts'
-import { nameJson } from '../../../src/api/json/names.ts'
-import { currentVersion, type Name } from '../../../src/api/names.ts'
+import { currentVersion, type Name, nameJson } from '../../../src/api/names.ts'
 import { type DnsRecord, dnsRecords, gatewayAddresses } from '../../../src/client/name-addresses.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { type CommonOptions, contactedHost } from '../../connection.ts'

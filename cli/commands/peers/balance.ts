@@ -1,9 +1,10 @@
 /** `flotilla peers balance`: shows the plan of a balance, starts it and follows it; or stops it. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { balancePlanJson, balanceStatusJson } from '../../../src/api/json/balance.ts'
+import { type BalancePlan, balancePlanJson } from '../../../src/api/balance.ts'
+import { balanceStatusJson } from '../../../src/api/json/balance-status.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
-import type { BalancedPeer, BalancePlan, BalanceStatus, Transfer } from '../../../src/types.ts'
+import type { BalancedPeer, BalanceStatus, Transfer } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'

@@ -1,7 +1,7 @@
 /** `flotilla pin rm`: removes pins or single requests. It first says whose requests these are, and afterwards how to undo it. */
 
 import { pinToJson } from '../../../src/api/json/pins.ts'
-import type { OwnedRequest, TrashedRequest } from '../../../src/api/trash.ts'
+import type { TrashedRequest } from '../../../src/api/trash.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError, invalid, isFault } from '../../../src/errors.ts'
 import { listedInFile } from '../../../src/pin-files/pin-files.ts'
@@ -10,7 +10,7 @@ import { batches } from '../../../src/runtime/batches.ts'
 import { isPath, tryCid } from '../../../src/text/codec.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
-import type { Cid, IpfsPath, Pin } from '../../../src/types.ts'
+import type { Cid, IpfsPath, OwnedRequest, Pin } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'

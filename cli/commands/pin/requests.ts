@@ -1,12 +1,11 @@
 /** `flotilla pin requests` and `flotilla pin edit`: shows who wants a CID, and changes one request. */
 
-import { requestJson } from '../../../src/api/json/trash.ts'
-import type { OwnedRequest } from '../../../src/api/trash.ts'
+import { requestJson } from '../../../src/api/json/requests.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, isFault, refused } from '../../../src/errors.ts'
 import { hasRequests, type Replication, requestId, requestsOf, storedForm } from '../../../src/pin-requests.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
-import type { Cid, Pin } from '../../../src/types.ts'
+import type { Cid, OwnedRequest, Pin } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { counted, momentOf, printJson, printLines, tableOf } from '../../output.ts'

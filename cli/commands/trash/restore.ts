@@ -1,7 +1,6 @@
 /** Restores the selected requests, and reports each one that is not back with its content. */
 
-import { restoreOutcomeJson } from '../../../src/api/json/trash.ts'
-import type { ContentState, RestoreOutcome, RestoreResult } from '../../../src/api/trash.ts'
+import { type ContentState, type RestoreOutcome, type RestoreResult, restoreOutcomeJson } from '../../../src/api/trash.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { refused } from '../../../src/errors.ts'
 import { counted, Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine } from '../../output.ts'

@@ -1,8 +1,7 @@
 /** The options by which all `flotilla trash` commands select requests. */
 import type { Argv } from 'yargs'
 import type { OfOwner } from '../../../src/api/call-options.ts'
-import { hasFilter } from '../../../src/api/json/trash.ts'
-import type { TrashFilter } from '../../../src/api/trash.ts'
+import { hasFilter, type TrashFilter } from '../../../src/api/trash.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
 import { type Listed, listedInFile } from '../../../src/pin-files/pin-files.ts'
 import { batches } from '../../../src/runtime/batches.ts'

@@ -1,7 +1,6 @@
 /** `flotilla trash ls|restore|empty`: lists removed and expired requests, brings them back, and purges them. */
 
-import { purgedJson, trashedJson } from '../../../src/api/json/trash.ts'
-import type { TrashedRequest } from '../../../src/api/trash.ts'
+import { purgedJson, type TrashedRequest, trashedJson } from '../../../src/api/trash.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'

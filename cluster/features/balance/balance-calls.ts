@@ -1,10 +1,10 @@
 /** The calls that plan, start and stop a balance. Any peer answers them; the leader moves the copies (`balancer.ts`). */
-import type { BalanceOptions } from '../../../src/api/balance.ts'
+import type { BalanceOptions, BalancePlan } from '../../../src/api/balance.ts'
 import type { Signed } from '../../../src/api/call-options.ts'
 import { ClusterError, refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
-import type { BalancePlan, BalanceStatus, Cid, Collected, PeerId, Pin, RepositorySize } from '../../../src/types.ts'
+import type { BalanceStatus, Cid, Collected, PeerId, Pin, RepositorySize } from '../../../src/types.ts'
 import type { CopiesView } from '../../copies/view.ts'
 import type { EmitEvent } from '../../health/events.ts'
 import type { Report } from '../../health/report.ts'

@@ -5,8 +5,10 @@
  * Kubo frees nothing before a garbage collection, so a disk that gives is judged by its use at the start and by what has moved since. A
  * pin counts with its whole size. If pins share blocks, less moves than was counted, never more.
  */
+
+import type { UnmovedPins } from '../../../src/api/balance.ts'
 import { isPlacedByHand, requestsOf } from '../../../src/pin-requests.ts'
-import type { PeerId, Pin, UnmovedPins } from '../../../src/types.ts'
+import type { PeerId, Pin } from '../../../src/types.ts'
 import { type Candidate, isInService, keepsSpread } from '../../placement/allocator.ts'
 import type { Disk, Move } from './balance-table.ts'
 

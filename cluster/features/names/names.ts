@@ -5,7 +5,7 @@
  * New content is first pinned by a staged request, which expires. So a call that dies at any moment leaves either the old version or the new.
  */
 
-import type { Scoped, Signed } from '../../../src/api/call-options.ts'
+import type { Scoped, Signed, Staging } from '../../../src/api/call-options.ts'
 import type { AgreedPin, PinCall } from '../../../src/api/core.ts'
 import { underPrefix } from '../../../src/api/customers.ts'
 import {
@@ -27,7 +27,6 @@ import {
   pathOfVersion,
   requireLabel,
   type SetNameOptions,
-  type Staging,
   stagingKey,
   type TrackNameOptions
 } from '../../../src/api/names.ts'

@@ -1,5 +1,7 @@
 /** The running balance, and the dialog that shows the plan of one and starts it. */
-import type { BalancedPeer, BalancePlan } from '../../../src/types.ts'
+
+import type { BalancePlan } from '../../../src/api/balance.ts'
+import type { BalancedPeer } from '../../../src/types.ts'
 import { gauge, gaugeList, gaugeWidth } from './capacity-gauge.ts'
 import { actionButton, asSentence, button, dialogFooter, errorLine, openDialog, section, tryChange } from './components.ts'
 import { type Child, h, nodesOf } from './dom.ts'

@@ -1,9 +1,8 @@
 /** Who owns a pin, as the pages show it, and the field that chooses an owner. */
 
-import type { OwnedRequest } from '../../../src/api/trash.ts'
 import { isFault } from '../../../src/errors.ts'
 import { requestId, requestsOf, storedForm } from '../../../src/pin-requests.ts'
-import type { Pin, ShownPin } from '../../../src/types.ts'
+import type { OwnedRequest, Pin, ShownPin } from '../../../src/types.ts'
 import { type Child, h, update } from './dom.ts'
 import { joinNames, plural, sanitize, someNames } from './format.ts'
 import { live, may } from './live.ts'

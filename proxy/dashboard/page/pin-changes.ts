@@ -1,9 +1,8 @@
 /** Recovers pins, and edits their requests. */
 
-import type { OwnedRequest } from '../../../src/api/trash.ts'
 import { refused } from '../../../src/errors.ts'
 import { optionsOf } from '../../../src/pin-requests.ts'
-import type { Pin, PinOptions } from '../../../src/types.ts'
+import type { OwnedRequest, Pin, PinOptions } from '../../../src/types.ts'
 import { button, formDialog, openDialog, toast, tryChange } from './components.ts'
 import { h } from './dom.ts'
 import { plural, sanitize } from './format.ts'

@@ -1,9 +1,9 @@
 /** The page of one pin: its copies, why they are on these peers, who wants it, and its history. */
 
-import type { OwnedRequest, TrashedRequest } from '../../../src/api/trash.ts'
+import type { TrashedRequest } from '../../../src/api/trash.ts'
 import { isFault } from '../../../src/errors.ts'
 import { tryCid } from '../../../src/text/codec.ts'
-import type { Cid, PeerStatus, Pin, PinPlacement } from '../../../src/types.ts'
+import type { Cid, OwnedRequest, PeerStatus, Pin, PinPlacement } from '../../../src/types.ts'
 import { addDialog } from './add-pins.ts'
 import { gauge, gaugeLabel, gaugeList } from './capacity-gauge.ts'
 import { actionButton, copyButton, pageHeader, section, skeleton, toast, tryChange } from './components.ts'

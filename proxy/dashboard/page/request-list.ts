@@ -1,6 +1,5 @@
 /** The list of a pin's requests, on its page. */
-import type { OwnedRequest } from '../../../src/api/trash.ts'
-import type { Pin } from '../../../src/types.ts'
+import type { OwnedRequest, Pin } from '../../../src/types.ts'
 import { actionButton, section, type TableRow, table } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { formatDateTime, plural, sanitize } from './format.ts'

@@ -1,9 +1,9 @@
 /** Removes requests, and offers Undo if the trash has taken them. */
 
-import type { OwnedRequest, TrashedRequest } from '../../../src/api/trash.ts'
+import type { TrashedRequest } from '../../../src/api/trash.ts'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import { hasRequests, optionsOf } from '../../../src/pin-requests.ts'
-import type { Pin } from '../../../src/types.ts'
+import type { OwnedRequest, Pin } from '../../../src/types.ts'
 import { asSentence, toast, tryChange } from './components.ts'
 import { plural, sanitize } from './format.ts'
 import { live } from './live.ts'

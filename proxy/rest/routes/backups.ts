@@ -1,7 +1,13 @@
 /** Routes for what a backup saves beside pins and content, and for what the cluster knows of its backups. */
 import { z } from 'zod'
-import { defaultBackupWithinMs, savedKinds } from '../../../src/api/backup.ts'
-import { backupReportJson, restoredItemJson, savedPageJson, savedStateJson } from '../../../src/api/json/saved-state.ts'
+import {
+  backupReportJson,
+  defaultBackupWithinMs,
+  restoredItemJson,
+  savedKinds,
+  savedPageJson,
+  savedStateJson
+} from '../../../src/api/backup.ts'
 import { list as listOf } from '../../../src/api/json/values.ts'
 import { invalid } from '../../../src/errors.ts'
 import { parseDuration } from '../../../src/text/codec.ts'

@@ -1,7 +1,7 @@
 /** Routes for deny rules. The reason travels in a body, because a query ends up in the logs of reverse proxies. */
 import { z } from 'zod'
-import { denyPreviewJson, denyReasonJson, denyRuleJson, listedDenyRuleJson, resolvedJson } from '../../../src/api/json/deny.ts'
-import { denyReasonMax } from '../../../src/api/takedown.ts'
+import { resolvedJson } from '../../../src/api/json/pins.ts'
+import { denyPreviewJson, denyReasonJson, denyReasonMax, denyRuleJson, listedDenyRuleJson } from '../../../src/api/takedown.ts'
 import { invalid } from '../../../src/errors.ts'
 import { isPath, parseCid, parseDuration, parseTarget } from '../../../src/text/codec.ts'
 import { sendLines } from '../../http/reply.ts'

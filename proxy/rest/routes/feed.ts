@@ -1,8 +1,7 @@
 /** `GET /changes`: the change feed. */
 
 import { z } from 'zod'
-import { type ChangeKind, changeKinds } from '../../../src/api/feed.ts'
-import { feedLineJson } from '../../../src/api/json/feed.ts'
+import { type ChangeKind, changeKinds, feedLineJson } from '../../../src/api/feed.ts'
 import { first } from '../../../src/api/json/options.ts'
 import { invalid } from '../../../src/errors.ts'
 import { parseCid } from '../../../src/text/codec.ts'

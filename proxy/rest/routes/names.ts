@@ -2,8 +2,18 @@
 import { z } from 'zod'
 import type { ReadOptions } from '../../../src/api/call-options.ts'
 import type { ClusterApi } from '../../../src/api/cluster-api.ts'
-import { checkedNameJson, nameJson, nameKeyJson, nameProgressJson } from '../../../src/api/json/names.ts'
-import { defaultKeep, keyFileBytesMax, type Name, type NameSettings, parseDomain, type SetNameOptions } from '../../../src/api/names.ts'
+import {
+  checkedNameJson,
+  defaultKeep,
+  keyFileBytesMax,
+  type Name,
+  type NameSettings,
+  nameJson,
+  nameKeyJson,
+  nameProgressJson,
+  parseDomain,
+  type SetNameOptions
+} from '../../../src/api/names.ts'
 import { invalid } from '../../../src/errors.ts'
 import { Secret } from '../../../src/secret.ts'
 import { isPath, parseDuration, parseTarget } from '../../../src/text/codec.ts'

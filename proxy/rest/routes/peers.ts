@@ -1,7 +1,8 @@
 /** Routes for membership: members, invitations, duties, and the network secret. */
 
 import { z } from 'zod'
-import { balancePlanJson, balanceStatusJson, lastBalanceJson } from '../../../src/api/json/balance.ts'
+import { balancePlanJson, lastBalanceJson } from '../../../src/api/balance.ts'
+import { balanceStatusJson } from '../../../src/api/json/balance-status.ts'
 import { describedObject, field } from '../../../src/api/json/fields.ts'
 import { invitationJson, newInvitationJson } from '../../../src/api/json/invitations.ts'
 import { peerInfoJson, versionJson } from '../../../src/api/json/peers.ts'

@@ -2,10 +2,10 @@
 
 import { z } from 'zod'
 import { recordsAgeHeader } from '../../../src/api/json/fault.ts'
-import { pinsPageJson } from '../../../src/api/json/pin-query.ts'
 import { pinJson, pinProgressJson, pinStatusJson, pinStatusToJson, pinToJson } from '../../../src/api/json/pins.ts'
 import { placementJson } from '../../../src/api/json/placement.ts'
 import { pinStatusLine } from '../../../src/api/json/status-line.ts'
+import { pinsPageJson } from '../../../src/api/search.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
 import { parseCid, parseTarget } from '../../../src/text/codec.ts'
 import { recordsAgeMs } from '../../../src/text/records-age.ts'

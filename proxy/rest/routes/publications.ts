@@ -1,7 +1,7 @@
 /** Routes for published pinsets. */
 
 import { z } from 'zod'
-import { metadataIn, outsideCopiesJson, publicationJson } from '../../../src/api/json/publications.ts'
+import { metadataIn, outsideCopiesJson, publicationJson } from '../../../src/api/followers.ts'
 import { list as listOf } from '../../../src/api/json/values.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import { lazy } from '../lazy-schema.ts'

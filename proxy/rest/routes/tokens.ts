@@ -9,7 +9,7 @@ import {
   removedTokenJson,
   rotatedTokenJson,
   tokenJson
-} from '../../../src/api/json/tokens.ts'
+} from '../../../src/api/customers.ts'
 import { list } from '../../../src/api/json/values.ts'
 import { rights } from '../../../src/api/rights.ts'
 import { invalid } from '../../../src/errors.ts'

@@ -10,12 +10,12 @@ import {
   purgeJson,
   restoreJson,
   restoreOutcomeJson,
+  type TrashFilter,
   trashedJson,
   trashFilterJson,
   trashQueryJson,
   type WholeTrash
-} from '../../../src/api/json/trash.ts'
-import type { TrashFilter } from '../../../src/api/trash.ts'
+} from '../../../src/api/trash.ts'
 import { invalid } from '../../../src/errors.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import { sendLines } from '../../http/reply.ts'

@@ -1,7 +1,8 @@
 /** The query options of `POST /add`, and the lines of its response. */
 
 import type { Cid, PeerId, PinOptions } from '../../types.ts'
-import type { Staging } from '../names.ts'
+import type { Staging } from '../call-options.ts'
+import { component } from '../descriptions.ts'
 import { computed, field, object, omitEmpty, omitNull, optional } from './fields.ts'
 import { queryOf, writePinOptions } from './options.ts'
 import { cid, count, nullable, peerId, text, textList } from './values.ts'
@@ -34,6 +35,13 @@ export const addedFileJson = object<AddedFile, 'bytes'>({
   bytes: computed(optional('bytes', count), () => undefined),
   size: omitNull('size', count),
   allocations: omitEmpty('allocations', textList(peerId))
+})
+component(addedFileJson, 'Added', 'A file or a folder of an upload.', {
+  name: 'path in the upload; empty for the folder around all files',
+  cid: '`null` while the file arrives',
+  bytes: 'bytes that have arrived',
+  size: 'bytes with everything inside',
+  allocations: 'the holders of a pin; missing if every peer is one'
 })
 
 export function writeAddOptions({ isWrapped, cidVersion, staging, ...pin }: AddOptions): URLSearchParams {

@@ -1,10 +1,12 @@
 /** Questions about blocks, and their answers, as JSON of the REST API. */
 import { type FoundBlock, type MissingBlock, missingKinds, type WantedBlock } from '../../blocks/types.ts'
 import type { Cid } from '../../types.ts'
+import { component } from '../descriptions.ts'
 import { converted, field, object, optional } from './fields.ts'
 import { choice, cid, list, text } from './values.ts'
 
 export const wantedBlockJson = object<{ readonly cid: Cid; readonly root?: Cid }>({ cid: field('cid', cid), root: optional('root', cid) })
+component(wantedBlockJson, 'WantedBlock', undefined, { root: 'a pin that contains the block; its holders are asked first' })
 
 export const wantedBlocksJson = converted(
   object<{ readonly blocks: readonly { readonly cid: Cid; readonly root?: Cid }[] }>({ blocks: field('blocks', list(wantedBlockJson)) }),
@@ -26,6 +28,7 @@ export const missingBlockJson = object<MissingBlock>({
   kind: field('missing', kind),
   reason: field('reason', text)
 })
+component(missingBlockJson, 'MissingBlock', 'A block that cannot be had or stored.')
 
 export const blockFindingJson = converted(
   object<Pick<FoundBlock, 'cid'> & Partial<FoundBlock & MissingBlock>>({
@@ -40,6 +43,11 @@ export const blockFindingJson = converted(
     write: finding => finding
   }
 )
+component(blockFindingJson, 'BlockFinding', 'A block that a Kubo has, or cannot take.', {
+  cid: 'in version 1',
+  links: 'the CIDs that it links to, if the Kubo has it intact',
+  missing: 'instead of `links`: why the block cannot be used'
+})
 
 export const refusedBlocksJson = converted(
   object<{ readonly refused: readonly MissingBlock[] }>({ refused: field('refused', list(missingBlockJson)) }),

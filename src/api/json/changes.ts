@@ -3,6 +3,7 @@ import { invalid, messageOf } from '../../errors.ts'
 import { parseDuration } from '../../text/codec.ts'
 import { typedCid } from '../../text/typed-cid.ts'
 import type { ChangeOutcome, PinOptions, WishedChange } from '../../types.ts'
+import { component } from '../descriptions.ts'
 import { type Codec, describedObject, field, type Json, object, objectOf, optional } from './fields.ts'
 import {
   choice,
@@ -47,6 +48,12 @@ export const requestedChangeJson = describedObject([
   optional('request', text),
   ...optionFields
 ])
+component(requestedChangeJson, 'WishedChange', 'One of many changes.', {
+  expire_in: 'time after which the pin ends, such as `48h30m`',
+  pin: 'the CID to pin; each line has this or `unpin`',
+  unpin: 'the CID whose pin is removed',
+  request: 'the id of the one request that is changed or removed'
+})
 
 const resultJson = object<Omit<ChangeOutcome, 'cid' | 'change'>>({
   isDone: field('done', flag),
@@ -65,6 +72,12 @@ export const outcomeJson: Codec<ChangeOutcome, Json> = {
   },
   write: ({ cid, change, isDone, isRepeated, fault, error }) => ({ [change]: cid, done: isDone, repeated: isRepeated, fault, error })
 }
+component(outcomeJson, 'ChangeOutcome', 'What became of one of many changes.', {
+  repeated: 'an earlier call with the same key has made the change',
+  fault: 'the kind of the error',
+  error: 'why the change was not made',
+  pin: '`null` if the line could not be read'
+})
 
 export function requestedChangeToJson({ cid, options, request }: WishedChange): Json {
   // A peer of 0.2.0 refuses a line with this field, so it cannot remove more than was asked.

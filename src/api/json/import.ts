@@ -1,5 +1,6 @@
 /** The progress of an import as JSON. ipfs-cluster does not have it. */
 import type { ImportProgress } from '../../types.ts'
+import { component } from '../descriptions.ts'
 import { field, object, optional } from './fields.ts'
 import { cid, count, flag, textList, texts } from './values.ts'
 
@@ -14,4 +15,11 @@ export const importProgressJson = object<ImportProgress>({
   expiredFirst: optional('expired_first', textList(cid)),
   unknownFields: optional('unknown_fields', texts),
   done: field('done', flag)
+})
+component(importProgressJson, 'ImportProgress', undefined, {
+  pins: 'pins that are agreed so far: the sum of the next three',
+  extended: 'those among `replaced` that only got more requests, such as that of another owner',
+  expired: 'pins that were left out, because they have ended',
+  expired_first: 'the first three of them',
+  unknown_fields: 'fields of the pins that this version does not know, and has left out'
 })

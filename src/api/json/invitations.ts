@@ -2,6 +2,7 @@
 import { Secret } from '../../secret.ts'
 import { latin1Bytes } from '../../text/bytes.ts'
 import { invitationStates, type ListedInvitation, type MadeInvitation } from '../../types.ts'
+import { component } from '../descriptions.ts'
 import { type Codec, field, object, optional } from './fields.ts'
 import { secretText } from './secret.ts'
 import { choice, orEmpty, parsed, peerId, text, time } from './values.ts'
@@ -20,10 +21,19 @@ export const invitationJson = object<ListedInvitation>({
   peer: field('peer', orEmpty(peerId)),
   usedBy: field('used_by', orEmpty(peerId))
 })
+component(invitationJson, 'Invitation', undefined, {
+  id: 'not secret, and of no use to join',
+  peer: 'the only peer that may use it; empty: any',
+  used_by: 'the peer that has used it'
+})
 
 /** Contains the secret token, so it is only for the caller that created the invitation. */
 export const newInvitationJson = object<MadeInvitation>({
   ...invitationJson.fields,
   token: field('token', secretBase64Url),
   line: optional('line', secretText)
+})
+component(newInvitationJson, 'MadeInvitation', undefined, {
+  token: 'the secret of the invitation, which no other answer has',
+  line: 'the text for `flotilla init --join`, if asked for: treat it as a password'
 })

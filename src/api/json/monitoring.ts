@@ -1,5 +1,6 @@
 /** Metrics, alerts, events and the connection graph, with their JSON. Apart from events, it is that of ipfs-cluster. */
 import { type Author, type ClusterEvent, eventKinds, type PeerId, type ProblemMark, ports } from '../../types.ts'
+import { component } from '../descriptions.ts'
 import { computed, converted, field, object, optional } from './fields.ts'
 import { problemCode } from './problems.ts'
 import { choice, flag, number, peerId, record, text, textMap, texts, time, timeOrZero } from './values.ts'
@@ -45,8 +46,14 @@ export const metricJson = object<Metric, 'valid' | 'partitionable'>({
   partitionable: computed(field('partitionable', flag), ({ name }) => name.startsWith('tag:')),
   receivedAt: field('received_at', nanoseconds)
 })
+component(metricJson, 'Metric', undefined, {
+  value: 'a number or a JSON document, depending on the name',
+  expire: 'nanoseconds since 1970',
+  received_at: 'nanoseconds since 1970'
+})
 
 export const alertJson = object<Alert, 'valid' | 'partitionable'>({ ...metricJson.fields, triggeredAt: field('triggered_at', time) })
+component(alertJson, 'Alert')
 
 export const graphJson = object<ConnectionGraph, 'trust'>({
   answeredBy: field('cluster_id', peerId),
@@ -57,6 +64,7 @@ export const graphJson = object<ConnectionGraph, 'trust'>({
   trust: computed(field('cluster_trust_links', record(flag)), ({ names }) => Object.fromEntries(Object.keys(names).map(id => [id, true]))),
   kubos: field('cluster_to_ipfs', textMap)
 })
+component(graphJson, 'Graph', 'Which peers and which of their Kubos are connected.', { cluster_id: 'the peer that answers' })
 
 export const authorJson = object<Author>({
   name: field('name', text),
@@ -75,4 +83,9 @@ export const eventJson = object<ClusterEvent>({
   id: optional('id', text),
   author: optional('author', authorJson),
   problem: optional('problem', problemJson)
+})
+component(eventJson, 'Event', 'What a peer has decided or noticed.', {
+  kind: '`decision`, or `alert_begins` and `alert_ends` for a problem',
+  id: 'the same whichever peer is asked',
+  author: 'who asked for the change'
 })

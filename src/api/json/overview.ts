@@ -1,10 +1,11 @@
 /** The state of the whole cluster as JSON. ipfs-cluster does not have it. */
 
 import { type HeldSpace, type IndexProgress, machineDuties, type Overview, type PeerHealth, statuses, type Transfer } from '../../types.ts'
-import { balanceStatusJson } from './balance.ts'
+import { component } from '../descriptions.ts'
+import { backupStatusJson } from './backup-status.ts'
+import { balanceStatusJson } from './balance-status.ts'
 import { field, object, optional } from './fields.ts'
 import { problemJson } from './problems.ts'
-import { backupStatusJson } from './saved-state.ts'
 import { choice, count, flag, list, nullable, number, partialRecord, peerId, text, textMap, texts } from './values.ts'
 
 const indexProgressJson = object<IndexProgress>({
@@ -20,6 +21,13 @@ export const transferJson = object<Transfer>({
   bytes: field('bytes', number),
   bytesPerSecond: optional('bytes_per_second', number),
   leftMs: optional('left_ms', number)
+})
+component(transferJson, 'Transfer', 'The progress of fetching many pins.', {
+  pins: 'pins that are done',
+  pins_left: 'pins that wait or are being fetched; absent if their number is not known',
+  bytes: 'bytes done, including blocks that Kubo had before',
+  bytes_per_second: 'the recent rate; absent while nothing arrives',
+  left_ms: 'the estimated time left; absent while nothing arrives, and if the rest is unknown'
 })
 
 export const peerHealthJson = object<PeerHealth>({
@@ -46,12 +54,29 @@ export const peerHealthJson = object<PeerHealth>({
   fetching: optional('fetching', transferJson),
   hasHiddenCounts: optional('counts_hidden', flag)
 })
+component(peerHealthJson, 'PeerHealth', undefined, {
+  lag_entries: 'agreed changes that the peer has not applied yet',
+  state_hash: 'the same on all peers with the same `applied_index`',
+  kubo_error: 'why its Kubo does not answer',
+  inspection_age_ms: 'within this time, the blocks of all its pins were checked',
+  records_age_ms: 'time since its records were compared with its Kubo',
+  counts_hidden: 'set for a token with a prefix: `queued`, `pinning`, `failed` and `pinned` are then 0, and mean nothing',
+  silent_ms: 'time since its last message',
+  fetching: 'since its queue was last empty; absent unless it has been fetching for some seconds',
+  held_bytes: 'the size of the content of removed pins that its Kubo keeps'
+})
 
 export const heldSpaceJson = object<HeldSpace>({
   pins: field('pins', count),
   copies: field('copies', count),
   bytes: field('bytes', number),
   isComplete: field('is_complete', flag)
+})
+component(heldSpaceJson, 'HeldSpace', 'Content of removed pins that the Kubos keep for `flotilla.unpin_delay`.', {
+  pins: 'removals whose content is held',
+  copies: 'copies that are kept for that reason alone',
+  bytes: 'the sum of their sizes, including blocks that they share with other pins',
+  is_complete: '`false`: there are at least that many copies and bytes'
 })
 
 /** `GET /health/overview`. */
@@ -72,4 +97,12 @@ export const overviewJson = object<Overview>({
   held: optional('held', heldSpaceJson),
   backup: optional('backup', backupStatusJson),
   balance: optional('balance', balanceStatusJson)
+})
+component(overviewJson, 'Overview', 'The state of the whole cluster.', {
+  pins: 'number of agreed pins',
+  copies: 'number of copies in each status',
+  moves: 'pins that get new holders in a repair, a drain or a balance',
+  problems: 'what is wrong, in sentences, the worst first; empty if nothing is',
+  problem_details: 'the same problems as data, in the same order',
+  notes: 'what is worth knowing but no problem, in sentences'
 })

@@ -1,5 +1,6 @@
 /** A peer with its Kubo, and its version, as JSON of ipfs-cluster. */
 import { type KuboIdentity, type PeerInfo, type PeerLinks, serviceNames } from '../../types.ts'
+import { component, describeFields } from '../descriptions.ts'
 import { computed, converted, field, object, omitNull, optional } from './fields.ts'
 import { multiaddr, partialRecord, peerId, text, textList, texts } from './values.ts'
 
@@ -8,6 +9,7 @@ export const kuboJson = object<KuboIdentity>({
   addresses: field('addresses', texts),
   error: field('error', text)
 })
+describeFields(kuboJson, { id: 'missing while the Kubo does not answer' })
 
 const linksJson = object<PeerLinks>({ peers: field('peers', textList(peerId)), kubos: field('kubos', texts) })
 
@@ -26,9 +28,17 @@ export const peerInfoJson = object<PeerInfo, 'commit'>({
   links: optional('links', linksJson),
   services: optional('services', partialRecord([...serviceNames, 'public'], textList(multiaddr)))
 })
+component(peerInfoJson, 'Peer', 'A member and its Kubo.', {
+  cluster_peers: 'the members that this peer knows',
+  error: 'why the peer does not answer',
+  ipfs: 'its Kubo',
+  links: { description: 'the peers and the Kubos to which they are connected', isOurs: true },
+  services: { description: 'the addresses on which the open ports for clients listen', isOurs: true }
+})
 
 /** `Version` of ipfs-cluster. */
 export const versionJson = converted(object<{ version: string }>({ version: field('version', text) }), {
   read: ({ version }) => version,
   write: version => ({ version })
 })
+component(versionJson, 'Version')

@@ -12,6 +12,7 @@ import { authorOf, isPlacedByHand, withAuthor, withPlacedMark } from '../../pin-
 import { parsePeerId } from '../../text/codec.ts'
 import { formatTime } from '../../text/time.ts'
 import {
+  type Cid,
   type CopyProgress,
   type FetchProgress,
   type PeerStatus,
@@ -21,6 +22,7 @@ import {
   type PinType,
   statuses
 } from '../../types.ts'
+import { component } from '../descriptions.ts'
 import { type Codec, converted, describedObject, field, type Json, object, objectOf, omitEmpty, omitNull, optional } from './fields.ts'
 import {
   choice,
@@ -79,6 +81,24 @@ export const pinJson: Codec<Pin, Json> = {
   read: pinFromJson,
   write: pinToJson
 }
+component(pinJson, 'Pin', 'A pin, as the peers have agreed on it.', {
+  replication_factor_min: 'number of copies below which the cluster chooses new holders; -1 is every peer',
+  replication_factor_max: 'number of copies if there are enough peers; -1 is every peer',
+  user_allocations: 'the preferred peers, only in the answer to the call that named them',
+  expire_at: 'the end of the pin; the time in year 1 means never',
+  pin_update: 'the pin whose options were taken over',
+  origins: 'addresses of nodes that have the content',
+  type: '`pin`; the others only come from imports',
+  allocations: 'the holders; without any, every peer is one',
+  max_depth: '-1 is recursive, 0 is direct',
+  timestamp: 'the time of the request',
+  version: { description: 'grows with every change', isOurs: true },
+  created_by: { description: 'the user or the token that made the pin, or last changed it', isOurs: true },
+  matched: {
+    description: 'in a list by name, metadata or owner: the ids of the requests that match; the pin is shown with only these',
+    isOurs: true
+  }
+})
 
 export const fetchProgressJson = object<FetchProgress>({
   nodes: field('nodes', count),
@@ -88,6 +108,15 @@ export const fetchProgressJson = object<FetchProgress>({
   providers: optional('providers', count),
   bytesPerSecond: optional('bytes_per_second', count),
   leftMs: optional('left_ms', count)
+})
+component(fetchProgressJson, 'FetchProgress', 'What a Kubo has fetched of a pin.', {
+  nodes: 'number of fetched blocks',
+  bytes: '`null` if Kubo does not report it',
+  size: 'bytes of the whole content, if that is known',
+  last_block: 'when the last block arrived',
+  providers: 'number of nodes that have the content; they are searched if no block arrives',
+  bytes_per_second: 'the recent rate; absent in the first seconds, and while no blocks arrive',
+  left_ms: 'the estimated time left; absent without a rate or a size'
 })
 
 export const peerStatusJson = {
@@ -105,6 +134,13 @@ export const peerStatusJson = {
   }),
   write: peerStatusToJson
 }
+component(peerStatusJson, 'Copy', 'The status of a pin on one peer.', {
+  ipfs_peer_id: 'the id of the Kubo',
+  error: 'the reason of a failure',
+  attempt_count: 'the number of attempts',
+  next_attempt: { description: 'the time of the next attempt, after a failure', isOurs: true },
+  progress: { description: 'what was fetched, while the Kubo fetches', isOurs: true }
+})
 
 /** The statuses by peer. The reader sorts them by peer id. */
 export const copiesJson = converted(record(peerStatusJson), {
@@ -129,6 +165,10 @@ export const pinStatusJson = {
   }),
   write: pinStatusToJson
 }
+component(pinStatusJson, 'PinStatus', 'The status of a pin on each peer.', {
+  peer_map: 'the status on each peer, by its id',
+  held_until: { description: 'the CID is not pinned, but the Kubos keep their copies until then', isOurs: true }
+})
 
 const copyProgressJson = object<CopyProgress>({
   peer: field('peer', peerId),
@@ -146,6 +186,17 @@ export const pinProgressJson = object<PinProgress>({
   wanted: field('wanted', count),
   done: field('done', flag),
   copies: optional('copies', list(copyProgressJson))
+})
+component(pinProgressJson, 'PinProgress', 'How far a pin is, over all its holders.', {
+  nodes: 'number of fetched blocks, over all holders',
+  pinned: 'complete copies',
+  wanted: 'copies for which the call waits',
+  copies: 'status and progress of each holder'
+})
+
+export const resolvedJson = converted(object<{ readonly cid: Cid }>({ cid: field('cid', cid) }), {
+  read: ({ cid }) => cid,
+  write: (cid: Cid) => ({ cid })
 })
 
 export function pinToJson(pin: Pin) {

@@ -1,5 +1,6 @@
 /** The placement of pins as JSON of the REST API. */
 import type { PeerPlacement, PinPlacement, PlannedPeer, StayingPins } from '../../types.ts'
+import { component, describeFields } from '../descriptions.ts'
 import { converted, field, object, optional } from './fields.ts'
 import { cid, count, flag, integer, list, nullable, number, peerId, text, textList, textMap } from './values.ts'
 
@@ -20,11 +21,19 @@ export const placementJson = object<PinPlacement>({
   problem: field('problem', text),
   peers: field('peers', list(peerPlacementJson))
 })
+component(placementJson, 'Placement', 'Why a pin is on its peers, or where it would go.', {
+  problem: 'why the CID could not be pinned now'
+})
 
 export const stayingJson = object<StayingPins>({
   stuck: field('stuck', count),
   named: field('named', textList(cid)),
   everywhere: field('everywhere', count)
+})
+describeFields(stayingJson, {
+  stuck: 'pins that no other peer can take',
+  named: 'the first few of them',
+  everywhere: 'pins that are on every peer, and so stay on this one'
 })
 
 export const plannedPeerJson = object<PlannedPeer>({
@@ -34,8 +43,14 @@ export const plannedPeerJson = object<PlannedPeer>({
   losses: field('losses', count),
   staying: optional('staying', stayingJson)
 })
+describeFields(plannedPeerJson, {
+  gains: 'pins that the peer will get from others',
+  losses: 'pins that it will give to others',
+  staying: 'only for a peer that is drained: the pins that stay on it'
+})
 
 export const planJson = converted(object<{ peers: readonly PlannedPeer[] }>({ peers: field('peers', list(plannedPeerJson)) }), {
   read: ({ peers }) => peers,
   write: peers => ({ peers })
 })
+component(planJson, 'Plan', 'How many pins are about to move.')

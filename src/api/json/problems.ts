@@ -1,5 +1,6 @@
 /** Problems as data, and the activity of the last day. ipfs-cluster has neither. */
 import { type ActivitySlot, type Help, type Problem, type ProblemCode, urgencies } from '../../types.ts'
+import { component, describeFields } from '../descriptions.ts'
 import { type Codec, converted, field, type Json, object, optional } from './fields.ts'
 import { choice, integer, list, number, peerId, record, text, textList, timeOrZero } from './values.ts'
 
@@ -28,12 +29,26 @@ export const problemJson: Codec<Problem, Json> = {
     since: timeOrZero.write(since)
   })
 }
+component(problemJson, 'Problem', 'One thing that is wrong.', {
+  id: 'the same on all peers, and each time that the problem comes',
+  code: 'the kind of the problem, which never changes',
+  urgency: '`act`: a person has to act; `mending`: the cluster repairs it by itself; `later`: it can wait',
+  peers: 'the peers that have it; empty if it concerns the whole cluster',
+  text: 'what is wrong',
+  help: 'what helps, or what happens by itself, with the command if there is one',
+  removed_by: 'for `mass-removal`: the author whose removals are in the trash; empty for callers without a login'
+})
 
 /** An item of `GET /health/activity`. */
 export const activitySlotJson = object<ActivitySlot>({
   start: field('time', { ...timeOrZero, schema: text.schema }),
   pins: field('pins', integer),
   copies: field('copies', integer)
+})
+describeFields(activitySlotJson, {
+  time: 'when the ten minutes begin',
+  pins: 'pins that were added',
+  copies: 'copies that have become complete'
 })
 
 export const activityJson = list(activitySlotJson)

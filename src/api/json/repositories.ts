@@ -1,5 +1,6 @@
 /** Sizes of the Kubo repositories, and results of garbage collection, as JSON. */
 import type { Collected, RepositorySize } from '../../types.ts'
+import { component } from '../descriptions.ts'
 import { type Described, field, object } from './fields.ts'
 import { cid, nullable, parsed, peerId, text } from './values.ts'
 
@@ -14,6 +15,11 @@ export const repositorySizeJson = object<RepositorySize>({
   objects: field('objects', size),
   error: field('error', text)
 })
+component(repositorySizeJson, 'RepositorySize', 'The size of a Kubo repository. Numbers are text, because they can be very large.', {
+  max_bytes: '2^64 - 1 is no limit',
+  objects: '0 if they were not counted',
+  error: 'why the sizes are missing'
+})
 
 /** A line of `POST /ipfs/garbage`. */
 export const collectedJson = object<Collected>({
@@ -21,6 +27,7 @@ export const collectedJson = object<Collected>({
   cid: field('cid', nullable(cid)),
   error: field('error', text)
 })
+component(collectedJson, 'Collected', 'A block that was removed, or without a `cid` an error.')
 
 /** `POST /ipfs/gc` of ipfs-cluster, which `proxy/rest/garbage.ts` streams. */
 export const collectionJson: Described = {

@@ -3,6 +3,7 @@
  * hidden, missing or older than the latest pins.
  */
 import type { Overview, Shortage } from '../../types.ts'
+import { describeFields } from '../descriptions.ts'
 import { converted, field, object, optional } from './fields.ts'
 import { count, nullable } from './values.ts'
 
@@ -20,6 +21,14 @@ export const shortageJson = converted(countsJson, {
   read: ({ ageMs, pins, short, unreachable, arriving, ...rest }): Shortage | null =>
     ageMs === null ? null : { ageMs, pins: pins ?? 0, short: short ?? 0, unreachable: unreachable ?? 0, arriving: arriving ?? 0, ...rest },
   write: shortage => shortage ?? { ageMs: null, pins: null, short: null, unreachable: null, arriving: null }
+})
+describeFields(shortageJson, {
+  age_ms: 'milliseconds since these pins were counted; all fields are `null` while they are being counted',
+  pins: 'all pins',
+  short: 'pins with fewer copies than asked for',
+  unreachable: 'of these: pins that had a copy, or may have one, and none can be reached',
+  arriving: 'of these: new pins that no peer has had yet',
+  failed: 'only for a token with a prefix, for which all counts are of its own pins: those of the short ones with a copy in `pin_error`'
 })
 
 type Totals = Pick<Overview, 'pins' | 'copies'>

@@ -20,6 +20,15 @@ export const integer: Codec<number> = {
   }
 }
 
+/** Unlike {@link count}, this codec refuses fractions and negative numbers. */
+export const whole: Codec<number> = {
+  ...integer,
+  read(json, name) {
+    if (integer.read(json, name) < 0) throw wrongType(name, 'a number from 0 on')
+    return integer.read(json, name)
+  }
+}
+
 /** Text that will be stored. Refuses a lone surrogate, which JSON can contain and UTF-8 cannot. */
 export const storedText: Codec<string> = {
   ...text,

@@ -1,8 +1,7 @@
 /** The steps of a deploy when calls fail or answers are lost, and the addresses that it prints. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { nameJson } from '../../../src/api/json/names.ts'
-import type { Name } from '../../../src/api/names.ts'
+import { type Name, nameJson } from '../../../src/api/names.ts'
 import { type DeployClient, type DeploySource, deploy } from '../../../src/client/deploy.ts'
 import { dnsRecords, gatewayAddresses } from '../../../src/client/name-addresses.ts'
 import { ClusterError, refused } from '../../../src/errors.ts'

@@ -8,7 +8,9 @@ import { type Right, rights } from '../../../../src/api/rights.ts'
 import { ClusterError, isFault } from '../../../../src/errors.ts'
 
 test('each released call needs the same right as in 0.3.0, and treats a customer in the same way', async () => {
-  const released = readFileSync(new URL('released-access.txt', import.meta.url), 'utf8').trim().split('\n')
+  const released = readFileSync(new URL('released-access.txt', import.meta.url), 'utf8')
+    .trim()
+    .split('\n')
   const names = released.map(line => line.slice(0, line.indexOf(':')))
   const observed = await Promise.all(names.map(async name => `${name}: ${await accessOf(name)}; customer: ${await treatmentOf(name)}`))
   assert.deepEqual(observed, released)
@@ -46,10 +48,12 @@ function positionsOf(key: string, args: readonly unknown[]): readonly string[] {
 async function attempt(name: string, { may = 'administer', prefix = '', owner }: { may?: Right; prefix?: string; owner?: string }) {
   const seen: { readonly name: string; readonly args: readonly unknown[] }[] = []
   const answer = (async function* () {})()
-  const recorder = (name: string) => (...args: unknown[]) => {
-    seen.push({ name, args })
-    return answer
-  }
+  const recorder =
+    (name: string) =>
+    (...args: unknown[]) => {
+      seen.push({ name, args })
+      return answer
+    }
   const token = { name: 'a', may, prefix, hash: createHash('sha256').update('secret').digest('hex'), expireAt: null, bytesMax: null }
   const parts = {
     api: new Proxy({}, { get: (_, name: string) => recorder(name) }),
