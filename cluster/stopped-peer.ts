@@ -12,6 +12,7 @@ import { type LogPosition, StoppedLog } from './consensus/log/stopped-log.ts'
 import type { RaftMember } from './consensus/members/member-codec.ts'
 import { openFolder } from './parts/open-folder.ts'
 import { ExportImport } from './pins/export-import.ts'
+import { nothingDenied } from './pins/pin-hooks.ts'
 import type { Factors } from './placement/replication.ts'
 import { removedBy } from './state/admission.ts'
 import { type Note, noteRows } from './state/notes.ts'
@@ -122,7 +123,11 @@ export class StoppedPeer implements AsyncDisposable {
         pinset: this.#pinset,
         clock: systemClock,
         candidates: () => [{ id, isAlive: true, freeBytes: null }],
-        requireState: () => {}
+        requireState: () => {},
+        prefixOf: () => undefined,
+        canBatch: () => false,
+        // Denied pins are taken down once the peer runs.
+        hooks: () => ({ denials: nothingDenied })
       },
       this.#settings.factors
     )

@@ -3,6 +3,7 @@
  * sizes are bytes, unless a name says otherwise.
  */
 
+import type { ProblemCode } from './problem-codes.ts'
 import type { Secret } from './secret.ts'
 
 declare const brand: unique symbol
@@ -190,63 +191,7 @@ export interface CopyProgress {
   readonly progress: FetchProgress | null
 }
 
-/** The kinds of problems. A code never changes, so that alerts and programs recognise the problem whatever its sentence says. */
-export const problemCodes = [
-  'removed',
-  'not-ready',
-  'no-leader',
-  'state-differs',
-  'log-entry-skipped',
-  'etcd-full',
-  'etcd-member-unusable',
-  'etcd-unsupported',
-  'peer-unreachable',
-  'peers-not-connected',
-  'peers-relayed',
-  'peer-lagging',
-  'kubo-unreachable',
-  'kubo-blocked',
-  'kubo-cannot-pin',
-  'kubo-full',
-  'kubo-nearly-full',
-  'kubo-shared',
-  'kubo-outdated',
-  'kubo-serves-no-blocks',
-  'kubo-cannot-announce',
-  'kubo-announces-late',
-  'kubo-not-dialable',
-  'kubos-not-connected',
-  'kubos-relayed',
-  'disk-nearly-full',
-  'mass-removal',
-  'denied-content-kept',
-  'takedown-pending',
-  'name-expiring',
-  'name-taken-over',
-  'name-unresolved',
-  'name-without-content',
-  'name-behind-source',
-  'pins-failed',
-  'pins-lost',
-  'pins-unreadable',
-  'pins-lost-everywhere',
-  'pins-cannot-move',
-  'pins-not-imported',
-  'pin-checks-refused',
-  'too-few-peers-for-pins',
-  'ipfs-proxy-broken',
-  'gateway-broken',
-  'block-index-stuck',
-  'backups-stopped',
-  'backup-incomplete',
-  'unexpected-error',
-  'no-secret',
-  'two-secrets',
-  'other-cluster',
-  'tokens-unknown',
-  'notices-undelivered'
-] as const
-export type ProblemCode = (typeof problemCodes)[number]
+export type { ProblemCode }
 
 /** `act`: an operator has to act. `mending`: the cluster repairs it by itself. `later`: an operator should act, but it can wait. */
 export const urgencies = ['act', 'mending', 'later'] as const

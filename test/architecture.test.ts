@@ -148,14 +148,33 @@ test('imports, also those of types, form no circle', () => {
   for (const { path } of modules) visit(path, [])
 })
 
-test('the folders of a room form no circle', () => {
-  for (const room of rooms) {
+test('the core imports no feature, and only the two entry points import the list of features', () => {
+  const isOfFeature = (path: string) => path.startsWith('cluster/features/')
+  const core = modules.filter(({ path }) => path.startsWith('cluster/') && !isOfFeature(path))
+  assert.deepEqual(core.flatMap(({ path, imports }) => imports.filter(isOfFeature).map(target => `${path} imports ${target}`)).sort(), [
+    'cluster/peer.ts imports cluster/features/features.ts',
+    'cluster/stopped-peer.ts imports cluster/features/features.ts'
+  ])
+})
+
+test('each folder of a feature has one entry, which the list of features imports', () => {
+  const listed = modules.find(({ path }) => path === 'cluster/features/features.ts')?.imports ?? []
+  const folders = new Set(modules.flatMap(({ path }) => /^cluster\/features\/([^/]+)\//.exec(path)?.[1] ?? []))
+  assert.deepEqual(
+    listed.filter(path => path.endsWith('-feature.ts')).sort(),
+    [...folders].map(name => `cluster/features/${name}/${name}-feature.ts`).sort()
+  )
+})
+
+test('neither the folders in a top-level folder nor the features form a cycle', () => {
+  for (const parent of [...rooms, 'cluster/features']) {
     const below = new Map<string, Set<string>>()
-    // A file that lies in the room itself stands for itself.
-    const boxOf = (path: string) => path.split('/').slice(0, 2).join('/')
-    for (const { path, imports } of modules.filter(module => roomOf(module.path) === room)) {
+    const isInside = (path: string) => path.startsWith(`${parent}/`)
+    // A file that lies in the parent itself stands for itself.
+    const boxOf = (path: string) => path.slice(parent.length + 1).split('/')[0] ?? ''
+    for (const { path, imports } of modules.filter(module => isInside(module.path))) {
       const boxes = below.get(boxOf(path)) ?? new Set()
-      for (const target of imports) if (roomOf(target) === room && boxOf(target) !== boxOf(path)) boxes.add(boxOf(target))
+      for (const target of imports) if (isInside(target) && boxOf(target) !== boxOf(path)) boxes.add(boxOf(target))
       below.set(boxOf(path), boxes)
     }
     const done = new Set<string>()
@@ -183,12 +202,11 @@ test('each file that a README of a room names exists', () => {
 })
 
 /** Names of source files, in backticks. Below a heading such as "## `config/`", they are names in that folder. */
-function namesIn(page: string): readonly { readonly name: string; readonly within: string; readonly isListed: boolean }[] {
+function namesIn(page: string): readonly { readonly name: string; readonly within: string }[] {
   let within = ''
   return page.split('\n').flatMap(line => {
     if (line.startsWith('#')) within = /^#+ `([\w/-]+\/)`/.exec(line)?.[1] ?? ''
-    const listed = /^\| (`.*?) \|/.exec(line)?.[0].length ?? 0
-    return [...line.matchAll(/`([\w./-]+\.(?:ts|js))`/g)].map(({ 1: name = '', index }) => ({ name, within, isListed: index < listed }))
+    return [...line.matchAll(/`([\w./-]+\.(?:ts|js))`/g)].map(({ 1: name = '' }) => ({ name, within }))
   })
 }
 

@@ -3,7 +3,7 @@
  * are not followed, because they could take the message and the login to another host.
  */
 import { type Notice, type NoticedProblem, type NoticeReceiver, NoticeRefusedError } from '../../src/api/notice.ts'
-import { alertNameOf, severities } from '../../src/problem-titles.ts'
+import { alertNameOf, severities } from '../../src/problem-codes.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Secret } from '../../src/secret.ts'
 import { formatTime } from '../../src/text/time.ts'

@@ -24,7 +24,8 @@ import type { KuboBlocks } from './kubo-blocks.ts'
 export interface BlockTransferParts {
   readonly self: PeerId
   readonly kubos: Pick<KuboBlocks, 'ask'>
-  readonly pinset: Pick<Pinset, 'get' | 'denyRuleOf'>
+  readonly pinset: Pick<Pinset, 'get'>
+  readonly isDenied: (cid: Cid) => boolean
   readonly members: () => readonly KnownPeer[]
   /** @throws ClusterError `not_ready` while this peer cannot know the deny rules */
   readonly requireState: () => void
@@ -225,7 +226,7 @@ export class BlockTransfer {
 
   #refusalOf(cid: Cid): MissingBlock | undefined {
     if (inlineBytes(cid) !== undefined) return { cid, kind: 'unsupported', reason: 'its CID contains it, so no Kubo stores it' }
-    return this.#parts.pinset.denyRuleOf(cid) === undefined ? undefined : { cid, kind: 'denied', reason: 'it was taken down' }
+    return this.#parts.isDenied(cid) ? { cid, kind: 'denied', reason: 'it was taken down' } : undefined
   }
 
   #member(peer: PeerId = this.#parts.self): KnownPeer {

@@ -1,6 +1,5 @@
 /** Waits until a pin has enough copies, or until it is certain that it will not get them, and reports the progress meanwhile. */
 import type { FollowOptions } from '../../src/api/core.ts'
-import { takenDown } from '../../src/api/takedown.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { hasRequests, mostCopies, ownRequests, requestsOf } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -14,7 +13,9 @@ import { type CopyCount, countCopies, holdersAreSick, type KnownPeer, kubosOf, t
 import type { CopiesView } from './view.ts'
 
 export interface WaitParts {
-  readonly pinset: Pick<Pinset, 'get' | 'watch'> & Partial<Pick<Pinset, 'denyRuleAgainst'>>
+  readonly pinset: Pick<Pinset, 'get' | 'watch'>
+  /** The error to report if a pin is gone because it was taken down. */
+  readonly takedownOf: (cid: Cid) => Promise<ClusterError | undefined>
   readonly view: Pick<CopiesView, 'copy'>
   readonly clock: Clock
   /** All members, sorted by id. */
@@ -113,10 +114,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
         await parts.readBarrier({ signal })
         continue
       }
-      if (pin === undefined) {
-        const rule = await pinset.denyRuleAgainst?.({ cid, mode: 'recursive' })
-        throw rule ? takenDown(cid, rule.cid) : new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned`)
-      }
+      if (pin === undefined) throw (await parts.takedownOf(cid)) ?? new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned`)
       const all = members()
       const holders = all.filter(({ id }) => holds(id, pin))
       const nowMs = clock.monotonicMs()

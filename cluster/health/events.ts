@@ -17,7 +17,7 @@ export interface EventsParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly members: () => readonly { readonly id: PeerId; readonly name: string }[]
   /** Without it, events are lost on restart. */
-  readonly file?: Pick<EventFile, 'add' | 'read'> | undefined
+  readonly file: Pick<EventFile, 'add' | 'read'>
   readonly clock: Clock
   readonly log: Log
 }
@@ -138,7 +138,7 @@ export class Events {
     this.#last = Math.max(this.#last + 1, Math.floor(timestamp))
     const numbered = { number: this.#last, timestamp, ...event }
     this.#events.push(numbered)
-    this.#parts.file?.add(numbered)
+    this.#parts.file.add(numbered)
     if (this.#events.length > 2 * retainedMax) this.#events = this.#events.slice(-retainedMax)
     this.#appended.resolve()
     this.#appended = Promise.withResolvers()
@@ -153,7 +153,7 @@ export class Events {
 
   /** Puts the events from before the restart in front of the new ones. */
   async #load(): Promise<void> {
-    const stored = (await this.#parts.file?.read()) ?? []
+    const stored = await this.#parts.file.read()
     const byNumber = new Map([...stored, ...this.#events].map(event => [event.number, event]))
     this.#events = [...byNumber.values()].sort((a, b) => a.number - b.number).slice(-retainedMax)
   }

@@ -15,7 +15,7 @@ export interface LastReport {
 export class Monitor {
   readonly #clock: Clock
   readonly #reports = new Map<PeerId, { readonly report: Report; readonly atMs: number }>()
-  readonly #listeners = new Set<() => void>()
+  readonly #listeners = new Set<(peer: PeerId, report: Report) => void>()
 
   constructor({ clock }: { clock: Clock }) {
     this.#clock = clock
@@ -23,11 +23,11 @@ export class Monitor {
 
   receive(peer: PeerId, report: Report): void {
     this.#reports.set(peer, { report, atMs: this.#clock.monotonicMs() })
-    for (const listener of this.#listeners) listener()
+    for (const listener of this.#listeners) listener(peer, report)
   }
 
   /** Called after each report. Must neither throw nor wait. */
-  onReport(listener: () => void): Disposable {
+  onReport(listener: (peer: PeerId, report: Report) => void): Disposable {
     this.#listeners.add(listener)
     return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
   }

@@ -16,3 +16,7 @@ export function namesOf(cids: readonly string[], count: number = cids.length): s
 export function nameOf(members: readonly { readonly id: PeerId; readonly name: string }[], peer: PeerId): string {
   return members.find(({ id }) => id === peer)?.name || peer
 }
+
+export function removedPins(count: number): string {
+  return `${count} removed ${count === 1 ? 'pin' : 'pins'}`
+}

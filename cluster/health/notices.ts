@@ -6,7 +6,7 @@
 
 import { type Notice, type NoticedProblem, type NoticeReceiver, NoticeRefusedError } from '../../src/api/notice.ts'
 import { messageOf } from '../../src/errors.ts'
-import { problemTitles } from '../../src/problem-titles.ts'
+import { problemTitles } from '../../src/problem-codes.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { runWorker, Wakeup } from '../../src/runtime/worker.ts'

@@ -1,9 +1,8 @@
 /** The state of the cluster for an administrator: every peer, the pins by status, and the problems. */
 import type { Overview, PeerHealth, PeerId, Problem, Role, Status, Transfer } from '../../src/types.ts'
-import type { ConsensusStatus } from '../consensus/consensus.ts'
-import { indexNotes } from '../features/block-index/block-index-problems.ts'
-import { heldNotes, heldSpace } from '../features/trash/held-space.ts'
+import type { ClusterMember, ConsensusStatus } from '../consensus/consensus.ts'
 import { etcdNotes } from './etcd-problems.ts'
+import type { HealthView } from './feature-health.ts'
 import { undialableNotes } from './findability-problems.ts'
 import type { DetectedProblem } from './problem.ts'
 import { type Observed, problemsOf } from './problems.ts'
@@ -11,20 +10,15 @@ import type { Report } from './report.ts'
 
 /** @param dated adds the id and the start time to a problem */
 export function overview(observed: Observed, dated?: (problem: DetectedProblem) => Problem): Overview {
-  const { self, status, isConnected, pins } = observed
-  const consensus = status()
-  const peers = peersOf(observed, consensus)
-  const problems = problemsOf(observed, peers)
-  const answering = peers.filter(({ role }) => role !== 'unreachable')
-  const reportOf = (peer: PeerId) => observed.known(peer)?.report
-  const { balance } = observed
+  const { self, isConnected, pins, features } = observed
+  const view = viewOf(observed)
+  const { consensus, peers, answering, reportOf } = view
+  const problems = problemsOf(observed, view)
   const notes = [
     ...etcdNotes(answering, reportOf),
-    ...heldNotes(peers, reportOf),
     ...undialableNotes(answering, reportOf),
-    ...indexNotes(peers)
+    ...features.flatMap(feature => feature.notes?.(view) ?? [])
   ]
-  const { heldPins = 0 } = observed
   const moves = restoringOf(observed, consensus)?.moves
   return {
     clusterId: consensus.clusterId,
@@ -40,51 +34,69 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
     ...(dated && { problemDetails: problems.map(dated) }),
     ...(notes.length > 0 && { notes }),
     ...(moves && { moves }),
-    ...(observed.backup && { backup: observed.backup.status }),
-    ...(balance && { balance }),
-    ...(heldPins > 0 && { held: heldSpace(heldPins, peers, reportOf) })
+    ...merged(features.map(feature => feature.overviewFields?.(view)))
   }
 }
 
 /** The problems of the overview as data. */
 export function problems(observed: Observed): readonly DetectedProblem[] {
-  return problemsOf(observed, peersOf(observed, observed.status()))
+  return problemsOf(observed, viewOf(observed))
 }
 
-function peersOf(observed: Observed, consensus: ConsensusStatus): readonly PeerHealth[] {
-  const { self, isConnected, known, dutyOf } = observed
-  const voters = new Set(consensus.voters)
-  return consensus.members.map(({ id, name }): PeerHealth => {
-    const isVoter = voters.has(id)
-    const last = known(id)
-    const isReached = id === self || isConnected(id)
-    const counts = last?.report.counts
-    const index = isReached ? last?.report.blockIndex : undefined
-    const fetching = isReached ? last?.report.fetching : undefined
-    return {
-      id,
-      name: name || id,
-      role: roleOf(id, { self, consensus, isLearner: voters.size > 0 && !isVoter, isReached }),
-      isVoter,
-      duty: dutyOf(id),
-      ...(last?.report.tags && { tags: last.report.tags }),
-      lagEntries: isReached && last ? Math.max(0, consensus.agreed - (id === self ? consensus.applied : last.report.applied)) : null,
-      appliedIndex: isReached ? (last?.report.applied ?? null) : null,
-      stateHash: isReached ? (last?.report.stateHash ?? '') : '',
-      freeBytes: isReached ? (last?.report.freeBytes ?? null) : null,
-      queued: counts?.queued ?? 0,
-      pinning: counts?.pinning ?? 0,
-      failed: counts?.failed ?? 0,
-      pinned: counts?.pinned ?? 0,
-      ...(isReached && last?.report.held && { heldBytes: last.report.held.bytes }),
-      ...(index && { blockIndex: { isCurrent: index.isCurrent, indexed: index.indexed, waiting: index.waiting, blocks: index.blocks } }),
-      ...(fetching && { fetching: withMoves(fetching, restoringOf(observed, consensus)) }),
-      kuboError: isReached ? (last?.report.kuboError ?? '') : '',
-      inspectionAgeMs: isReached ? (last?.report.inspectionAgeMs ?? null) : null,
-      recordsAgeMs: isReached && last?.report.recordsAgeMs != null ? Math.round(last.report.recordsAgeMs + last.ageMs) : null,
-      silentMs: id === self ? 0 : Math.round(last?.ageMs ?? 0)
-    }
-  })
+function viewOf(observed: Observed): HealthView {
+  const consensus = observed.status()
+  const peers = consensus.members.map(member => peerHealthOf(member, observed, consensus))
+  const reportOf = (peer: PeerId) => observed.known(peer)?.report
+  return {
+    self: observed.self,
+    consensus,
+    peers,
+    answering: peers.filter(({ role }) => role !== 'unreachable'),
+    reportOf,
+    leaderReport: consensus.leader === null ? undefined : reportOf(consensus.leader),
+    checkEach: (checked, check) =>
+      checked.flatMap(peer => {
+        const report = reportOf(peer.id)
+        return report === undefined ? [] : check(peer, report)
+      })
+  }
+}
+
+function peerHealthOf({ id, name }: ClusterMember, observed: Observed, consensus: ConsensusStatus): PeerHealth {
+  const { self, isConnected, known, dutyOf, features } = observed
+  const isVoter = consensus.voters.includes(id)
+  const isReached = id === self || isConnected(id)
+  const { report: last, ageMs = 0 } = known(id) ?? {}
+  const { queued = 0, pinning = 0, failed = 0, pinned = 0 } = last?.counts ?? {}
+  // The last report of an unreachable member still gives its tags and counts. Everything else in it is out of date.
+  const current = isReached ? last : undefined
+  return {
+    id,
+    name: name || id,
+    role: roleOf(id, { self, consensus, isLearner: consensus.voters.length > 0 && !isVoter, isReached }),
+    isVoter,
+    duty: dutyOf(id),
+    ...(last?.tags && { tags: last.tags }),
+    lagEntries: current ? Math.max(0, consensus.agreed - (id === self ? consensus.applied : current.applied)) : null,
+    appliedIndex: current?.applied ?? null,
+    stateHash: current?.stateHash ?? '',
+    freeBytes: current?.freeBytes ?? null,
+    queued,
+    pinning,
+    failed,
+    pinned,
+    ...(current?.held && { heldBytes: current.held.bytes }),
+    ...(current && merged(features.map(feature => feature.peerFields?.(current)))),
+    ...(current?.fetching && { fetching: withMoves(current.fetching, restoringOf(observed, consensus)) }),
+    kuboError: current?.kuboError ?? '',
+    inspectionAgeMs: current?.inspectionAgeMs ?? null,
+    recordsAgeMs: current?.recordsAgeMs == null ? null : Math.round(current.recordsAgeMs + ageMs),
+    silentMs: id === self ? 0 : Math.round(ageMs)
+  }
+}
+
+function merged<Fields>(all: readonly (Partial<Fields> | undefined)[]): Partial<Fields> {
+  return Object.assign({}, ...all)
 }
 
 function restoringOf({ self, isConnected, known }: Observed, { leader }: ConsensusStatus): Report['restoring'] {

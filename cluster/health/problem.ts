@@ -1,6 +1,7 @@
 /** A problem as a peer detects it. `episodes.ts` adds its id and start time. */
 import { createHash } from 'node:crypto'
-import { type Help, type PeerHealth, type PeerId, type Problem, type ProblemCode, problemCodes, type Urgency } from '../../src/types.ts'
+import { problemCodes } from '../../src/problem-codes.ts'
+import type { Help, PeerHealth, PeerId, Problem, ProblemCode, Urgency } from '../../src/types.ts'
 import type { Report } from './report.ts'
 
 export interface DetectedProblem extends Omit<Problem, 'id' | 'since'> {
@@ -72,4 +73,9 @@ function helpOf(remedy: string): Help {
 
 export function upperFirst(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1)
+}
+
+export function lowerFirst(text: string): string {
+  // "Kubo" is a name and keeps its capital.
+  return text.startsWith('Kubo') ? text : text.charAt(0).toLowerCase() + text.slice(1)
 }

@@ -1,24 +1,19 @@
 /** Detects what is wrong with the cluster, worst first: as data, and as sentences that give the cause and what to do. */
 
-import { gatewayAdvice } from '../../src/kubo/gateway.ts'
+import { problemCodes } from '../../src/problem-codes.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import { formatSize } from '../../src/text/size.ts'
-import type { BackupStatus, BalanceStatus, MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
+import type { MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
-import { backupProblems } from '../features/backup/backup-problems.ts'
-import { stuckIndex } from '../features/block-index/block-index-problems.ts'
-import { recordProblems } from '../features/ipns/record-problems.ts'
-import { trackedNamesBehind } from '../features/names/tracking-problems.ts'
-import { unfinishedTakedown } from '../features/takedown/takedown-problems.ts'
-import { adviceForHeld } from '../features/trash/held-space.ts'
 import { reasons } from './availability.ts'
 import { connectivityProblems } from './connectivity-problems.ts'
 import { etcdProblems } from './etcd-problems.ts'
+import type { FeatureHealth, HealthView } from './feature-health.ts'
 import { unfindableKubo } from './findability-problems.ts'
 import { blockedKubo, failingKubo, isReported, refusedScrub, unconnectedKubos, unfitKubo, unreadablePins } from './kubo-problems.ts'
 import type { LastReport } from './monitor.ts'
-import { namedPeersMax, namesOf } from './name-lists.ts'
-import { type DetectedProblem, detected, detectedIn, ofPeer, type PeerCheck, type ReportOf, upperFirst } from './problem.ts'
+import { namedPeersMax, namesOf, removedPins } from './name-lists.ts'
+import { type DetectedProblem, detected, detectedIn, lowerFirst, ofPeer, type PeerCheck, type ReportOf, upperFirst } from './problem.ts'
 import type { Report } from './report.ts'
 
 /** What this peer knows of the cluster. */
@@ -30,12 +25,10 @@ export interface Observed {
   readonly isConnected: (peer: PeerId) => boolean
   readonly known: (peer: PeerId) => LastReport | undefined
   readonly pins: () => number
-  /** Removals whose content is held. */
-  readonly heldPins?: number
   /** Why this peer is not ready. Called only in that case. */
   readonly whyNotReady: () => string
   /** A hint how to add pins, shown while the cluster has none. */
-  readonly wayToPins?: string | null
+  readonly wayToPins: string | null
   /** The log index at which the state of the peer differed from that of this one. */
   readonly differs: (peer: PeerId) => number | undefined
   /** The network has no secret, so any peer can connect. */
@@ -43,76 +36,58 @@ export interface Observed {
   /** This peer accepts two secrets, because a rotation is in progress. */
   readonly isReplacing: boolean
   /** An address of each other cluster with the same secret. */
-  readonly otherClusters?: readonly string[]
+  readonly otherClusters: readonly string[]
   /** How long the peer has been unreachable for all other members. 0 if it is present. */
   readonly awayMs: (peer: PeerId) => number
   readonly dutyOf: (peer: PeerId) => MachineDuty
-  /** The cluster has tokens for clients. */
-  readonly hasTokens?: boolean
-  /** `nowMs` is cluster time. */
-  readonly backup?: { readonly status: BackupStatus; readonly nowMs: number }
-  /** The balance that is running. */
-  readonly balance?: BalanceStatus | null
-  readonly lagging?: readonly DetectedProblem[]
-  readonly emptiedNames?: readonly DetectedProblem[]
-  readonly massRemovals?: readonly DetectedProblem[]
+  readonly lagging: readonly DetectedProblem[]
+  readonly features: readonly FeatureHealth[]
 }
 
 type Peers = readonly PeerHealth[]
 
-export function problemsOf(observed: Observed, peers: Peers): readonly DetectedProblem[] {
-  const { self, status, known, whyNotReady, pins, wayToPins = null } = observed
-  const consensus = status()
+export function problemsOf(observed: Observed, view: HealthView): readonly DetectedProblem[] {
   // What a removed peer knows of the others is out of date.
-  if (consensus.removedAt !== null) return [detectedIn('removed', { urgency: 'act', peers: [self] }, `${upperFirst(whyNotReady())}.`)]
-  const leader = consensus.leader === null ? undefined : known(consensus.leader)?.report
-  const answering = peers.filter(({ role }) => role !== 'unreachable')
-  const reportOf = (peer: PeerId) => known(peer)?.report
-  const each = (checked: Peers, check: PeerCheck) =>
-    checked.flatMap(peer => {
-      const report = reportOf(peer.id)
-      return report === undefined ? [] : check(peer, report)
-    })
+  if (view.consensus.removedAt !== null)
+    return [detectedIn('removed', { urgency: 'act', peers: [view.self] }, `${upperFirst(observed.whyNotReady())}.`)]
+  const ofFeatures = observed.features.flatMap(feature => feature.problems?.(view) ?? [])
+  const rankOf = ({ code }: DetectedProblem) => problemCodes.indexOf(code)
+  return [...coreProblems(observed, view), ...ofFeatures].sort((one, other) => rankOf(one) - rankOf(other))
+}
+
+function coreProblems(observed: Observed, view: HealthView): readonly DetectedProblem[] {
+  const { pins, wayToPins } = observed
+  const { consensus, peers, answering, reportOf, leaderReport: leader, checkEach } = view
   return [
     ...differingStates(peers, observed),
     ...pinsNowhere(peers, reportOf),
-    ...(observed.massRemovals ?? []),
     ...unavailable(consensus, observed),
     ...(consensus.problems ?? []).map(text => detectedIn('log-entry-skipped', { about: text, urgency: 'act' }, text)),
     ...(consensus.limitation === undefined ? [] : [detectedIn('etcd-full', { urgency: 'act' }, consensus.limitation)]),
     ...etcdProblems(answering, reportOf),
     ...unreachablePeers(peers, observed, leader?.restoring),
     ...unreachableKubos(peers, observed, leader?.restoring),
-    ...each(answering, failingKubo),
-    ...each(answering, blockedKubo),
-    ...each(answering, unreadablePins),
-    ...each(answering, unfinishedTakedown),
-    ...each(peers, failedPins),
-    ...(observed.lagging ?? []),
+    ...checkEach(answering, failingKubo),
+    ...checkEach(answering, blockedKubo),
+    ...checkEach(answering, unreadablePins),
+    ...checkEach(peers, failedPins),
+    ...observed.lagging,
     ...connectivityProblems(peers, reportOf),
-    ...recordProblems(answering, reportOf, self),
-    ...(observed.emptiedNames ?? []),
-    ...trackedNamesBehind(leader?.trackedNames),
-    ...each(answering, lostPins),
-    ...each(answering, refusedScrub),
-    ...each(answering, unfitKubo({ isAlone: answering.length <= 1 })),
-    ...each(answering, brokenIpfsProxy),
-    ...each(answering, brokenGateway),
-    ...each(answering, stuckIndex),
-    // The state of a peer that is out of touch may be old.
-    ...(observed.backup && consensus.isReady && consensus.isAvailable ? backupProblems(observed.backup.status, observed.backup.nowMs) : []),
+    ...checkEach(answering, lostPins),
+    ...checkEach(answering, refusedScrub),
+    ...checkEach(answering, unfitKubo({ isAlone: answering.length <= 1 })),
+    ...checkEach(answering, brokenIpfsProxy),
     ...undeliveredNotices(answering, reportOf),
-    ...each(answering, uncaughtError),
-    ...each(answering, nearlyFullDisk),
-    ...each(peers, nearlyFullKubo),
+    ...checkEach(answering, uncaughtError),
+    ...checkEach(answering, nearlyFullDisk),
+    ...checkEach(peers, nearlyFullKubo),
     ...(wayToPins !== null && pins() === 0 ? [detectedIn('pins-not-imported', { urgency: 'later' }, wayToPins)] : []),
     ...secrets(observed),
-    ...(observed.hasTokens ? each(answering, withoutTokens) : []),
     ...sharedKubos(peers, reportOf),
     ...shortPins(leader?.short),
     ...stuckPins(leader?.restoring?.stuck),
     ...unconnectedKubos(answering, reportOf),
-    ...each(answering, unfindableKubo)
+    ...checkEach(answering, unfindableKubo)
   ]
 }
 
@@ -282,13 +257,6 @@ const brokenIpfsProxy: PeerCheck = ({ id, name }, { doorError: error }) => {
   )
 }
 
-const brokenGateway: PeerCheck = ({ id, name, kuboError }, { gatewayError }) => {
-  // If all of Kubo is down, another problem says so.
-  if (kuboError !== '' || !gatewayError) return []
-  const what = `${name}: its gateway is down, because ${lowerFirst(gatewayError)}`
-  return detected('gateway-broken', ofPeer(id, 'act'), what, `Start it, or ${gatewayAdvice}`)
-}
-
 /** Notifications are configured, but no peer can deliver them. One working peer is enough. */
 function undeliveredNotices(answering: Peers, reportOf: ReportOf): DetectedProblem[] {
   const senders = answering.filter(({ id }) => reportOf(id)?.notices !== undefined)
@@ -332,7 +300,7 @@ const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, { maxBytes, held }) 
 }
 
 /** The cluster has no secret, accepts two, or shares its secret with another cluster. */
-function secrets({ isOpen, isReplacing, otherClusters = [] }: Observed): DetectedProblem[] {
+function secrets({ isOpen, isReplacing, otherClusters }: Observed): DetectedProblem[] {
   const problems: DetectedProblem[] = []
   if (isOpen) {
     const what = 'cluster.secret is empty, so anyone who can reach a peer can become a member'
@@ -352,13 +320,6 @@ function secrets({ isOpen, isReplacing, otherClusters = [] }: Observed): Detecte
     problems.push(detected('other-cluster', { urgency: 'act', figures: { clusters: otherClusters.length } }, what, ...advice))
   }
   return problems
-}
-
-/** A member whose version predates tokens. It can join after the first token was created. */
-const withoutTokens: PeerCheck = ({ id, name }, { version, features }) => {
-  if (features?.includes('tokens')) return []
-  const what = `${name} has version ${version}, which does not know the tokens of this cluster, so it refuses them`
-  return detected('tokens-unknown', ofPeer(id, 'act'), what, 'upgrade it')
 }
 
 /** Members that share a Kubo: what looks like two copies is one. */
@@ -390,7 +351,11 @@ function stuckPins(stuck: NonNullable<Report['restoring']>['stuck']): DetectedPr
   return [detected('pins-cannot-move', { urgency: 'act', figures: { pins: count } }, what, 'add a peer, or free up space in the Kubos')]
 }
 
-function lowerFirst(text: string): string {
-  // "Kubo" is a name and keeps its capital.
-  return text.startsWith('Kubo') ? text : text.charAt(0).toLowerCase() + text.slice(1)
+/** A Kubo that runs out of space can drop the content that it holds for the trash. */
+function adviceForHeld(held: Report['held']): readonly string[] {
+  if (held === undefined) return []
+  const size = held.bytes === 0 ? '' : ` (${held.unsized > 0 ? 'at least ' : ''}${formatSize(held.bytes)})`
+  return [
+    `It keeps the content of ${removedPins(held.copies)}${size}: "flotilla trash empty --all" and then "flotilla ipfs gc" free that space for good`
+  ]
 }

@@ -7,11 +7,13 @@ import type { PeerId } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Monitor } from './monitor.ts'
 import { decodeReport, encodeReport, type Report } from './report.ts'
+import type { SectionSource } from './report-section.ts'
 
 export interface ReportSenderParts {
   readonly rpc: Pick<Rpc, 'self' | 'send' | 'receive' | 'onConnection'>
   /** Forgets peers that are no members. */
   readonly monitor: Pick<Monitor, 'retain'>
+  readonly sections: () => readonly SectionSource[]
   readonly clock: Clock
   readonly log: Log
   readonly report: () => Report
@@ -50,7 +52,7 @@ export class ReportSender implements Disposable {
     const { rpc, onReport, log } = this.#parts
     rpc.receive(channel, (from, payload) => {
       try {
-        onReport(from, decodeReport(payload))
+        onReport(from, decodeReport(payload, this.#parts.sections()))
       } catch (error) {
         log.warn({ peer: from, reason: messageOf(error) }, 'report refused')
       }

@@ -1,29 +1,14 @@
 /**
  * The health report that a peer sends to the others, every few seconds and soon after a change. Optional fields are absent when they do not
- * apply, and in reports of older versions. Field names are part of the wire format.
+ * apply, and in reports of older versions. Field names are part of the wire format. Features add fields by `report-section.ts`.
  */
+import assert from 'node:assert/strict'
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
-import { keeperKinds } from '../../src/api/takedown.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import type { MemberState } from './availability.ts'
+import type { SectionSource } from './report-section.ts'
 import { sentRows } from './sent-notifications.ts'
-
-/** See `mass-removals.ts`, whose file has the same format. */
-export const massRemovalRows = z.array(
-  z.object({ by: z.string().nullable(), key: z.number(), since: z.number(), last: z.number(), requests: z.number(), held: z.number() })
-)
-
-/** See `IndexStatus` in `content/index-api.ts`. */
-export const indexSection = z.object({
-  isCurrent: z.boolean(),
-  indexed: z.number(),
-  waiting: z.number(),
-  failed: z.number(),
-  damaged: z.number(),
-  blocks: z.number(),
-  error: z.string()
-})
 
 /** See `Transfer`. */
 const transfer = z.object({
@@ -33,9 +18,6 @@ const transfer = z.object({
   bytesPerSecond: z.number().optional(),
   leftMs: z.number().optional()
 })
-
-/** How many names, and the first few. */
-const someNames = { count: z.number(), named: z.array(z.string()) }
 
 const shape = z.object({
   name: z.string(),
@@ -48,24 +30,6 @@ const shape = z.object({
   kuboError: z.string(),
   /** Why the Kubo behind its IPFS proxy is unreachable, if that is not the Kubo it pins in. */
   doorError: z.string().optional(),
-  /** Why its gateway does not answer. */
-  gatewayError: z.string().optional(),
-  /** Its gateway serves only pinned content, so every member needs a block index. */
-  pinnedOnly: z.boolean().optional(),
-  /** Its block index, while something needs it. It counts as current if it lacks only the copies of the last seconds. */
-  blockIndex: indexSection.optional(),
-  /** Deny rules whose blocks its Kubo may still have, and those that a manual pin or MFS keeps, with the first few. Absent without rules. */
-  takedown: z
-    .object({
-      pending: z.number(),
-      /** Unix milliseconds. */
-      pendingSince: z.number().nullable(),
-      kept: z.number(),
-      examples: z.array(z.object({ cid: z.string(), keptBy: z.array(z.object({ kind: z.enum(keeperKinds), name: z.string() })) }))
-    })
-    .optional(),
-  /** Only from the leader: the number of tracked names that cannot follow their sources, and the first few. */
-  trackedNames: z.object({ behind: z.number(), examples: z.array(z.object({ label: z.string(), reason: z.string() })) }).optional(),
   /** The last uncaught error in its process, within the past hour. */
   strayError: z.string().optional(),
   /** The fatal error that stops it. Only in its last report. */
@@ -116,8 +80,6 @@ const shape = z.object({
   counts: z.object({ queued: z.number(), pinning: z.number(), failed: z.number(), unpinning: z.number(), pinned: z.number() }),
   /** What it has fetched since its queue was last empty. Absent unless that is some seconds ago. */
   fetching: transfer.optional(),
-  /** Its `flotilla.unpin_delay`. Absent if that is 0. */
-  unpinDelayMs: z.number().optional(),
   /** The copies that its Kubo keeps only for the trash, their size, and how many have no known size. */
   held: z.object({ copies: z.number(), bytes: z.number(), unsized: z.number() }).optional(),
   /** Members whose Kubos have had no connection to its own Kubo for a while. */
@@ -132,8 +94,6 @@ const shape = z.object({
   wallMs: z.number().optional(),
   /** The capabilities of the peer (`peers/capabilities.ts`). */
   features: z.array(z.string()).optional(),
-  /** When it first saw that all members mark pins that are placed by hand (`upkeep/marks.ts`), in Unix milliseconds. */
-  marksSince: z.number().optional(),
   /** It requires invitations. Absent if the secret is enough. */
   invitesOnly: z.boolean().optional(),
   /** Its tags for placement (`informer.tags.tags`). */
@@ -171,14 +131,6 @@ const shape = z.object({
   etcdMembers: z
     .array(z.object({ endpoint: z.string(), version: z.string().optional(), fault: z.string().optional(), reason: z.string().optional() }))
     .optional(),
-  /** What is wrong with IPNS records (`publishing/record-keeper.ts`). The details are those of the first name. */
-  records: z
-    .object({
-      expiring: z.object({ ...someNames, validUntil: z.number() }).optional(),
-      foreign: z.object({ ...someNames, sequence: z.number() }).optional(),
-      unresolved: z.object({ ...someNames, reason: z.string() }).optional()
-    })
-    .optional(),
   /** Peers that it is removing from the cluster. */
   leaving: z.array(z.string()).optional(),
   /** The first CIDs that it should hold and its Kubo does not have. */
@@ -197,7 +149,6 @@ const shape = z.object({
       failedAt: z.number().optional()
     })
     .optional(),
-  massRemovals: massRemovalRows.optional(),
   /** From the leader only: how many pins have too few copies. `null` while it is counting. */
   shortage: z
     .object({ ageMs: z.number(), pins: z.number(), short: z.number(), unreachable: z.number(), arriving: z.number() })
@@ -229,6 +180,32 @@ export function encodeReport(report: Report): Uint8Array {
 }
 
 /** @throws Error if the bytes are no report */
-export function decodeReport(payload: Uint8Array): Report {
-  return shape.parse(decode(payload))
+export function decodeReport(payload: Uint8Array, sections: readonly SectionSource[]): Report {
+  const fields: Record<string, unknown> = decode(payload)
+  const report = shape.parse(fields)
+  return withSections(report, sections, section =>
+    fields[section.name] === undefined ? undefined : section.shape.parse(fields[section.name])
+  )
+}
+
+/** Adds the sections for which `sectionValue` returns a value. */
+export function withSections(
+  report: Report,
+  sections: readonly SectionSource[],
+  sectionValue: (section: SectionSource) => unknown
+): Report {
+  for (const section of sections) {
+    const value = sectionValue(section)
+    if (value !== undefined) Reflect.set(report, section.name, value)
+  }
+  return report
+}
+
+/** @throws AssertionError if a section would overwrite another field */
+export function assertDistinct(sections: readonly SectionSource[]): void {
+  const taken = new Set(Object.keys(shape.shape))
+  for (const { name } of sections) {
+    assert(!taken.has(name), `the health report has two fields called ${name}`)
+    taken.add(name)
+  }
 }

@@ -22,7 +22,14 @@ export function buildConsensus(foundation: Foundation, { onFatal }: { onFatal: (
   const { self, clock, log, settings, opened, store, state, pinset, network, monitor, tasks, later } = foundation
   const me = { id: self, name: settings.name, addresses: network.addresses }
   const parts = {
-    ...{ store, state, machine: pinset, rpc: network, clock, log, onFatal, random: (below: number) => randomInt(below) },
+    store,
+    state,
+    machine: pinset,
+    rpc: network,
+    clock,
+    log,
+    onFatal,
+    random: (below: number) => randomInt(below),
     admissions: {
       admit: (peer: PeerId, token: Uint8Array, options: Abortable) => later.parts.invitations.admit(peer, token, options),
       objection: (peer: PeerId, options: { readonly isInvited: boolean }) => later.parts.invitations.objection(peer, options)

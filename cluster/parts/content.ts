@@ -1,76 +1,28 @@
-/** Builds what serves content: finding holders, and the connections to their Kubos. */
+/** Builds what carries content between members: batches of blocks, and the calls that one IPFS proxy hands to another. */
 
-import type { ContentApi } from '../../src/api/gateway.ts'
 import { recycle } from '../../src/runtime/chunks.ts'
 import { BlockTransfer } from '../content/block-transfer.ts'
 import { KuboBlocks } from '../content/kubo-blocks.ts'
 import { type OtherMember, ProxyService } from '../content/proxy-service.ts'
-import type { BlockIndexParts } from '../features/block-index/block-index-feature.ts'
-import { GatewayConfigCache } from '../features/gateway/gateway-config.ts'
-import { GatewayService } from '../features/gateway/gateway-service.ts'
-import { NameResolver } from '../features/gateway/name-resolver.ts'
-import { tryIpnsName } from '../features/ipns/keys.ts'
-import { OwnNames } from '../features/names/own-names.ts'
-import { Owners } from '../pins/owners.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
-import type { Core } from './core.ts'
+import type { LowerLayers } from './lower-layers.ts'
 import type { PeersParts } from './peers.ts'
 
 export type ContentParts = ReturnType<typeof buildContent>
 
-export function buildContent(core: Core, { roster }: PeersParts, { locator, holders }: BlockIndexParts) {
-  const { self, pinset, network, agreed, ipfs, clock, log, settings, opened, tasks } = core
-  const gateways = new GatewayService(
-    { carrier: network.carrier, kubo: ipfs.kubo, clock, log },
-    { gateway: settings.gateway, api: settings.kubo.api }
-  )
-  opened.use(gateways.start())
+export function buildContent(lower: LowerLayers, { roster }: PeersParts) {
+  const { self, pinset, network, agreed, ipfs, clock, opened, tasks, features } = lower
   const kubos = new KuboBlocks({ self, kubo: ipfs.kubo.batches, carrier: network.carrier, tasks, clock })
   opened.use(kubos.start())
-  const blocks = new BlockTransfer({ self, kubos, pinset, members: () => roster.peers, requireState: agreed.requireState, clock })
-  const naming = { kubo: ipfs.kubo.names, clock, log, signal: tasks.signal }
-  const others = () => roster.peers.filter(({ id, isAlive }) => isAlive && id !== self).map(({ id }) => id)
-  const owners = new Owners(() => pinset.tokens)
-  const ownNames = new OwnNames({ names: () => pinset.names, isOfCustomer: label => owners.prefixOf(label) !== undefined })
-  const ownName = (name: string) => {
-    agreed.requireState()
-    return ownNames.find(name)
-  }
-  const names = new NameResolver({ ...naming, rpc: network, ownName, others })
-  const gatewayConfig = new GatewayConfigCache(naming)
-
-  const api: ContentApi = {
+  const blocks = new BlockTransfer({
     self,
-
-    async locate(cid, options) {
-      agreed.requireState()
-      return locator.locate(cid, options)
-    },
-
-    members: () => holders.all(),
-
-    isDenied: cid => pinset.denyRuleOf(cid) !== undefined,
-
-    wasTakenDown: async cid => (await pinset.denyRuleAgainst({ cid, mode: 'recursive' })) !== undefined,
-
-    hasDenyRules: () => pinset.denyRules.size > 0,
-
-    ownName,
-
-    ownKey(text) {
-      const id = tryIpnsName(text)
-      const name = pinset.names.byLabel(text) ?? (id === undefined ? undefined : pinset.names.byId(id))
-      return name?.id ? { label: name.label } : undefined
-    },
-
-    hasOwnKeys: () => Iterator.from(pinset.names.all()).some(({ id }) => id !== null),
-
-    resolveName: (name, options) => names.resolve(name, options),
-
-    gatewayConfig: () => gatewayConfig.get(),
-
-    connect: (holder, options) => gateways.connect(holder, options)
-  }
+    kubos,
+    pinset,
+    members: () => roster.peers,
+    requireState: agreed.requireState,
+    isDenied: cid => features.parts.hooks.denials.isDenied(cid),
+    clock
+  })
   const memberBlocks: MemberBlocks = {
     readBlocks: (wanted, options) =>
       blocks.read(wanted, { ahead: options.ahead, first: options.first, signal: options.signal, onlyOthers: true }),
@@ -81,13 +33,12 @@ export function buildContent(core: Core, { roster }: PeersParts, { locator, hold
     },
     farHolder: (block, options) => blocks.farHolder(block, options)
   }
-  return { blocks, memberBlocks, api, failover: buildProxyService(core, roster, api) }
+  return { blocks, memberBlocks, failover: buildProxyService(lower, roster) }
 }
 
 function buildProxyService(
-  { self, network, monitor, agreed, ipfs, clock }: Core,
-  roster: PeersParts['roster'],
-  { locate }: ContentApi
+  { self, network, monitor, agreed, ipfs, clock, features }: LowerLayers,
+  roster: PeersParts['roster']
 ): ProxyService {
   const others = (): readonly OtherMember[] =>
     roster.peers.flatMap(({ id, isAlive, unavailable }) => {
@@ -99,7 +50,7 @@ function buildProxyService(
     carrier: network.carrier,
     rpc: network,
     others,
-    locate,
+    locate: (cid, options) => features.parts.hooks.locate(cid, options),
     isKuboSuspected: () => (ipfs.proxyKubo?.error ?? ipfs.tracker.kuboError) !== '',
     checkKubo: () => ipfs.tracker.checkKubo(),
     readBarrier: options => agreed.consensus.readBarrier(options),

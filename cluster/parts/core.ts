@@ -1,10 +1,85 @@
-/** What most build functions get. */
-import type { ConsensusParts } from './consensus.ts'
-import type { Foundation } from './foundation.ts'
-import type { IpfsParts } from './tracker.ts'
+import { isFault, messageOf } from '../../src/errors.ts'
+import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
+import type { Log } from '../../src/runtime/log.ts'
+import { clusterIdOf } from '../consensus/folder-identity.ts'
+import { Activity } from '../health/activity.ts'
+import { EventFile } from '../health/event-file.ts'
+import { type EmitEvent, Events } from '../health/events.ts'
+import { Monitor } from '../health/monitor.ts'
+import { Kubo } from '../kubo/kubo.ts'
+import { ListLimiter } from '../pins/list-limits.ts'
+import { Pinset } from '../state/pinset.ts'
+import { Spaces } from '../state/spaces.ts'
+import { buildConsensus } from './consensus.ts'
+import { buildContent } from './content.ts'
+import { buildCopies } from './copies.ts'
+import { buildHealth } from './health.ts'
+import type { FeatureParts, LaterParts } from './later.ts'
+import { Later } from './later.ts'
+import { openNetwork } from './network.ts'
+import { openFolder } from './open-folder.ts'
+import { buildPeers } from './peers.ts'
+import { buildPins, buildUpkeep } from './pins.ts'
+import type { Basis, PeerParts } from './settings.ts'
+import { buildTracker, connectKubos } from './tracker.ts'
 
-/** The lower layers of a peer, on which all other parts are built. */
-export interface Core extends Foundation {
-  readonly agreed: ConsensusParts
-  readonly ipfs: IpfsParts
+/** What every feature is built from. */
+export type Core = Awaited<ReturnType<typeof buildCore>>
+
+/** Opens the store and the network. Nothing is agreed or pinned before `start.ts` has run. */
+export async function buildCore(basis: Basis, { onFatal, onLeft, onWait, strayError, notify }: PeerParts) {
+  const { self, clock, log, settings, opened } = basis
+  const later = new Later<LaterParts>()
+  const features = new Later<FeatureParts>()
+
+  const store = opened.use(await openFolder(settings.dataFolder, { self, log, onFailure: onFatal, ...settings.store }))
+  const knownCluster = await clusterIdOf(store, self, settings.etcd === null ? 'raft' : 'etcd')
+  const entrance = await openNetwork(basis, { knownCluster, later, onWait })
+  const { network } = entrance
+  const kubo = opened.use(new Kubo(settings.kubo))
+  const state = await Spaces.open(store)
+  const pinset = new Pinset({ state })
+  await pinset.start()
+
+  const file = opened.use(new EventFile({ folder: settings.dataFolder, log }))
+  const events = new Events({ rpc: network, members: () => later.parts.roster.peers, file, clock, log })
+  const emit: EmitEvent = (...event) => events.emit(...event)
+  const tasks = opened.use(new Tasks(taskFailureHandler(settings.name, { log, emit })))
+  const monitor = new Monitor({ clock })
+  const foundation = { ...basis, store, state, pinset, network, monitor, tasks, emit, later, features }
+
+  const ipfs = buildTracker(foundation, kubo)
+  const agreed = buildConsensus(foundation, { onFatal })
+  const lower = { ...foundation, agreed, ipfs }
+
+  const kubos = connectKubos(foundation, { ipfs, members: agreed.members })
+  const { neighbours } = kubos
+  const peers = buildPeers(lower, { neighbours, onLeft })
+  const { pins, owners, changes, transfer } = buildPins(lower, peers)
+  const copies = buildCopies(lower, peers, pins)
+  const content = buildContent(lower, peers)
+  const upkeep = buildUpkeep(lower, { peers, pins, copies })
+  const health = buildHealth(lower, { entrance, neighbours, peers, copies, upkeep, strayError, notify })
+  const arrived = () => ipfs.tracker.arrived
+  const activity = new Activity({ rpc: network, members: agreed.members, pinset, arrived, folder: settings.dataFolder, clock, log })
+  const lists = new ListLimiter({ clock, log })
+  later.set({
+    consensus: agreed.consensus,
+    invitations: peers.invitations,
+    pins,
+    roster: peers.roster,
+    reporter: health.reporter,
+    memberBlocks: content.memberBlocks,
+    memberKubos: content.blocks
+  })
+  return { ...lower, entrance, kubos, peers, pins, owners, changes, transfer, copies, content, upkeep, health, events, activity, lists }
+}
+
+/** Logs a failed background task and emits an event. A failed store needs no event, because it stops the peer. */
+function taskFailureHandler(name: string, { log, emit }: { log: Log; emit: EmitEvent }) {
+  const logFailure = logFailures(log)
+  return (task: string, error: unknown) => {
+    logFailure(task, error)
+    if (!isFault(error, 'storage_failed')) emit('background work failed', `${name}: "${task}" failed: ${messageOf(error)}`)
+  }
 }

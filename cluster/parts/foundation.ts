@@ -6,7 +6,7 @@ import type { Network } from '../net/network.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Spaces } from '../state/spaces.ts'
 import type { Store } from '../state/store.ts'
-import type { Later } from './later.ts'
+import type { FeatureParts, Later, LaterParts } from './later.ts'
 import type { Basis } from './settings.ts'
 
 export interface Foundation extends Basis {
@@ -17,5 +17,6 @@ export interface Foundation extends Basis {
   readonly monitor: Monitor
   readonly tasks: Tasks
   readonly emit: EmitEvent
-  readonly later: Later
+  readonly later: Later<LaterParts>
+  readonly features: Later<FeatureParts>
 }

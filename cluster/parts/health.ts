@@ -1,32 +1,29 @@
 /** Builds the health reports between peers, and what operators see of them: the overview, alerts and notifications. */
 import { statfs } from 'node:fs/promises'
 import type { NoticeReceiver } from '../../src/api/notice.ts'
-import type { Cid, PeerId, ProblemCode } from '../../src/types.ts'
+import type { Cid, PeerId } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import { type CopyHolder, ShortageCounter } from '../copies/shortage.ts'
-import { backupStatus } from '../features/backup/backup-problems.ts'
-import { EmptiedNames } from '../features/names/emptied-names.ts'
-import { MassRemovals } from '../features/trash/mass-removals.ts'
 import { Agreement } from '../health/agreement.ts'
 import { DiskSpace } from '../health/disk-space.ts'
 import { Episodes, emitAlerts, type Membership } from '../health/episodes.ts'
 import { Notices } from '../health/notices.ts'
 import { overview, problems } from '../health/overview.ts'
 import type { Observed } from '../health/problems.ts'
-import type { Report } from '../health/report.ts'
+import { type Report, withSections } from '../health/report.ts'
 import { ReportSender } from '../health/report-sender.ts'
 import { SentNotifications } from '../health/sent-notifications.ts'
-import type { Core } from './core.ts'
+import type { LowerLayers } from './lower-layers.ts'
 import type { Entrance } from './network.ts'
 import { ownReport, type ReportSources } from './own-report.ts'
 
 export type HealthParts = ReturnType<typeof buildHealth>
 
-export function buildHealth(core: Core, sources: ReportSources & { entrance: Entrance; notify: NoticeReceiver | undefined }) {
-  const { self, clock, log, settings, opened, network, pinset, monitor, emit } = core
-  const { consensus, members, whyNot, isLeader } = core.agreed
-  const { tracker, informer, missing } = core.ipfs
-  const { roster, absences, lag, duties, secrets, capabilities, nowMs } = sources.peers
+export function buildHealth(lower: LowerLayers, sources: ReportSources & { entrance: Entrance; notify: NoticeReceiver | undefined }) {
+  const { self, clock, log, settings, opened, network, pinset, monitor, emit, features } = lower
+  const { consensus, members, whyNot, isLeader } = lower.agreed
+  const { tracker, informer, missing } = lower.ipfs
+  const { roster, absences, lag, duties, secrets } = sources.peers
   const { lost, view } = sources.copies
   const { upkeep, entrance, notify } = sources
   const status = () => consensus.status()
@@ -80,43 +77,30 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
         .map(({ id, name }) => ({ id, name: name || id, isConnected: network.isConnected(id), report: monitor.of(id)?.report }))
   }
   const episodes: Episodes = new Episodes({ ...membership, detect: () => problems(observed()), clock })
-  const massRemovals = new MassRemovals(
-    {
-      ...{ pinset, nowMs, folder: settings.dataFolder, clock, log },
-      isTrashOff: () => !capabilities.has('trash') || status().limitation !== undefined,
-      onChange() {
-        episodes.wakeup.wake()
-        reporter.schedule()
-      }
-    },
-    { threshold: settings.massRemovalThreshold ?? 0 }
-  )
-  // COMPAT(0.2.0): a leader of that version does not know mass removals, so the first of the newer members announces them.
-  const announces = (code: ProblemCode) => {
-    if (code !== 'mass-removal' || isLeader()) return isLeader()
-    const newer = membership.others().filter(({ id, isConnected }) => isConnected && monitor.of(id)?.report.features?.includes('trash'))
-    const { leader } = status()
-    return leader !== null && monitor.of(leader) !== undefined && newer.every(({ id }) => id !== leader && id > self)
-  }
-  episodes.subscribe(emitAlerts({ isLeader: announces, emit, clock }))
+  episodes.subscribe(emitAlerts({ isLeader, emit, clock }))
   const notices: Notices | undefined =
     notify &&
     new Notices({
-      ...{ self, name: settings.name, clusterId: () => status().clusterId, episodes, receiver: notify, clock, ...membership },
+      ...membership,
+      self,
+      name: settings.name,
+      clusterId: () => status().clusterId,
+      episodes,
+      receiver: notify,
+      clock,
       sent: new SentNotifications({ folder: settings.dataFolder, log }),
       scheduleReport: () => reporter.schedule()
     })
-  const report = (): Report => ownReport(core, sources, { disk, episodes, notices, shortPins, massRemovals })
+  const sections = () => features.parts.sections
+  const report = (): Report =>
+    withSections(ownReport(lower, sources, { disk, episodes, notices, shortPins }), sections(), section => section.read())
   const onReport = (peer: PeerId, received: Report) => {
     monitor.receive(peer, received)
     agreement.compare(peer, received)
-    if (received.massRemovals && received.applied <= status().applied)
-      massRemovals.merge(received.massRemovals, { isLeader: peer === status().leader })
   }
   const reporter: ReportSender = opened.use(
-    new ReportSender({ rpc: network, monitor, clock, log, onReport, report, members }, { intervalMs: settings.reportIntervalMs })
+    new ReportSender({ rpc: network, monitor, clock, log, onReport, report, sections, members }, { intervalMs: settings.reportIntervalMs })
   )
-  const emptiedNames = new EmptiedNames(core)
   const observed = (): Observed => {
     const own = { report: report(), ageMs: 0 }
     const ofConnected = (peer: PeerId) => (network.isConnected(peer) ? monitor.of(peer) : undefined)
@@ -127,21 +111,16 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
       isConnected: peer => network.isConnected(peer),
       known: peer => (peer === self ? own : monitor.of(peer)),
       pins: () => pinset.count,
-      heldPins: pinset.trashCounts.held,
       whyNotReady: whyNot,
-      wayToPins: settings.wayToPins ?? null,
+      wayToPins: settings.wayToPins,
       differs: peer => agreement.differs(peer),
       isOpen: settings.secrets.present === null,
       isReplacing: secrets.isReplacing,
       otherClusters: entrance.discovery.otherClusters,
       awayMs: peer => absences.of(peer),
       dutyOf: peer => duties.of(peer),
-      backup: { status: backupStatus(pinset.backups, nowMs()), nowMs: nowMs() },
       lagging: lag.problems({ ...status(), known: peer => (peer === self ? own : ofConnected(peer)) }),
-      emptiedNames: emptiedNames.problems,
-      balance: pinset.balance?.endedAt === null ? upkeep.balance.status : null,
-      massRemovals: massRemovals.problems,
-      hasTokens: pinset.tokens.byName.size > 0
+      features: features.parts.health
     }
   }
   return {
@@ -151,8 +130,6 @@ export function buildHealth(core: Core, sources: ReportSources & { entrance: Ent
     reporter,
     episodes,
     notices,
-    massRemovals,
-    emptiedNames,
     overview: () => overview(observed(), problem => episodes.dated(problem))
   }
 }

@@ -4,14 +4,15 @@
  */
 import assert from 'node:assert/strict'
 import type { Consensus } from '../consensus/consensus.ts'
-import type { ShortageCounter } from '../copies/shortage.ts'
-import type { DiskSpace } from '../health/disk-space.ts'
+import type { FeatureHealth } from '../health/feature-health.ts'
+import type { SectionSource } from '../health/report-section.ts'
 import type { ReportSender } from '../health/report-sender.ts'
 import type { Invitations } from '../peers/invitations.ts'
 import type { Roster } from '../peers/roster.ts'
 import type { Pins } from '../pins/pins.ts'
 import type { MemberKubos } from '../tracker/overdue/supplier.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
+import type { Hooks } from './hooks.ts'
 
 export interface LaterParts {
   /** The network and the tracker are built before consensus. */
@@ -24,24 +25,27 @@ export interface LaterParts {
   readonly roster: Pick<Roster, 'peers' | 'candidates'>
   /** Many parts schedule a report, and the report has a section of each. */
   readonly reporter: Pick<ReportSender, 'schedule'>
-  /** Pages of pins and the locator use its results, and it reads the reports. */
-  readonly shortPins: Pick<ShortageCounter, 'list' | 'current'>
-  /** The block index must not fill the disk, and has a section in the report too. */
-  readonly disk: Pick<DiskSpace, 'scarceBytes'>
   /** The tracker streams blocks from the members, which are known only after consensus. */
   readonly memberBlocks: MemberBlocks
   readonly memberKubos: MemberKubos
 }
 
-export class Later {
-  #parts: LaterParts | undefined
+/** What the core knows of the features, which are built from it. */
+export interface FeatureParts {
+  readonly hooks: Hooks
+  readonly health: readonly FeatureHealth[]
+  readonly sections: readonly SectionSource[]
+}
 
-  /** Call it once all parts are built, and before any of them starts. */
-  set(parts: LaterParts): void {
+export class Later<Parts> {
+  #parts: Parts | undefined
+
+  /** Call it once the parts are built, and before any part starts. */
+  set(parts: Parts): void {
     this.#parts = parts
   }
 
-  get parts(): LaterParts {
+  get parts(): Parts {
     assert(this.#parts, 'a part is used before all parts are built')
     return this.#parts
   }

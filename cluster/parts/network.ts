@@ -8,7 +8,7 @@ import { FounderElection } from '../peers/founding.ts'
 import { chooseBootstrap, refuseOtherCluster } from '../peers/joining.ts'
 import { allOf } from '../peers/secret-steps.ts'
 import type { Engine } from './consensus.ts'
-import type { Later } from './later.ts'
+import type { Later, LaterParts } from './later.ts'
 import type { Basis } from './settings.ts'
 
 export interface Entrance {
@@ -26,7 +26,7 @@ export interface Entrance {
  */
 export async function openNetwork(
   { self, clock, log, settings, opened }: Basis,
-  { knownCluster, later, onWait }: { knownCluster: string | undefined; later: Later; onWait: (reason: string) => void }
+  { knownCluster, later, onWait }: { knownCluster: string | undefined; later: Later<LaterParts>; onWait: (reason: string) => void }
 ): Promise<Entrance> {
   const { bootstrap, invitedBy, peerAddresses, initPeerset } = settings.joining
   const [secret = null, ...otherSecrets] = settings.secrets.present === null ? [] : allOf(settings.secrets.present)

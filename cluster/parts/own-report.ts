@@ -1,10 +1,5 @@
-/** Builds the report that this peer sends to the others. Fields that do not apply are left out. */
+/** Builds the core's fields of the report that this peer sends to the others. Fields that do not apply are left out. */
 import type { ShortageCounter } from '../copies/shortage.ts'
-import type { BlockIndexParts } from '../features/block-index/block-index-feature.ts'
-import type { PublishingParts } from '../features/followers/followers-feature.ts'
-import type { NamesParts } from '../features/names/names-feature.ts'
-import type { TakedownParts } from '../features/takedown/takedown-feature.ts'
-import type { MassRemovals } from '../features/trash/mass-removals.ts'
 import type { DiskSpace } from '../health/disk-space.ts'
 import type { Episodes } from '../health/episodes.ts'
 import type { Notices } from '../health/notices.ts'
@@ -12,20 +7,16 @@ import type { Report } from '../health/report.ts'
 import type { Neighbours } from '../kubo/neighbours.ts'
 import { capabilities } from '../peers/capabilities.ts'
 import type { CopiesParts } from './copies.ts'
-import type { Core } from './core.ts'
+import type { LowerLayers } from './lower-layers.ts'
 import type { PeersParts } from './peers.ts'
 import type { UpkeepParts } from './pins.ts'
 
-/** The parts above {@link Core} that contribute to the report. */
+/** The parts above {@link LowerLayers} that contribute to the report. */
 export interface ReportSources {
   readonly neighbours: Neighbours
   readonly peers: PeersParts
   readonly copies: CopiesParts
   readonly upkeep: UpkeepParts
-  readonly blocks: BlockIndexParts
-  readonly takedown: TakedownParts
-  readonly publishing: PublishingParts
-  readonly tracked: NamesParts['tracked']
   readonly strayError: () => string | null
 }
 
@@ -34,29 +25,16 @@ interface HealthSources {
   readonly episodes: Episodes
   readonly notices: Notices | undefined
   readonly shortPins: ShortageCounter
-  readonly massRemovals: MassRemovals
 }
 
 export function ownReport(
-  { settings: { version, invitesOnly, isPinnedOnly, unpinDelayMs = 0 }, clock, pinset, network, agreed, ipfs }: Core,
-  {
-    neighbours,
-    peers: { roster, absences, removal },
-    copies: { lost },
-    upkeep: { upkeep, repinner, marks },
-    blocks,
-    takedown: { purger },
-    publishing: { records },
-    tracked,
-    strayError
-  }: ReportSources,
-  { disk, episodes, notices, shortPins, massRemovals }: HealthSources
+  { settings: { version, invitesOnly }, clock, pinset, network, agreed, ipfs }: LowerLayers,
+  { neighbours, peers: { roster, absences, removal }, copies: { lost }, upkeep: { upkeep, repinner }, strayError }: ReportSources,
+  { disk, episodes, notices, shortPins }: HealthSources
 ): Report {
-  const { tracker, informer, kuboSetup, findability, proxyKubo, gateway, missing } = ipfs
+  const { tracker, informer, kuboSetup, findability, proxyKubo, missing } = ipfs
   const etcdMembers = agreed.consensus.etcdMembers?.()
   const problems = episodes.reportSection
-  const removals = massRemovals.reportSection
-  const blockIndex = blocks.index.reportSection
   const stray = strayError()
   const { fetching } = tracker
   const counted = agreed.isLeader() ? shortPins.own : undefined
@@ -66,7 +44,6 @@ export function ownReport(
     ...roster.ownSummary,
     version,
     features: [...capabilities],
-    ...(marks.since !== undefined && { marksSince: marks.since }),
     wallMs: clock.wallMs(),
     ...(invitesOnly && { invitesOnly }),
     away: absences.own,
@@ -76,22 +53,14 @@ export function ownReport(
     ...(kuboSetup.reportSection && { kuboSetup: kuboSetup.reportSection }),
     ...(findability.reportSection && { findability: findability.reportSection }),
     ...(proxyKubo?.error && { doorError: proxyKubo.error }),
-    ...(gateway?.error && { gatewayError: gateway.error }),
-    ...(isPinnedOnly && { pinnedOnly: true }),
-    ...(blockIndex && { blockIndex }),
-    ...(purger.reportSection && { takedown: purger.reportSection }),
-    ...(records.reportSection && { records: records.reportSection }),
-    ...(tracked.reportSection && { trackedNames: tracked.reportSection }),
     ...(disk.scarceBytes !== null && { scarceBytes: disk.scarceBytes }),
     ...(informer.scarceDiskBytes !== null && { kuboDiskBytes: informer.scarceDiskBytes }),
     ...(informer.maxBytes !== null && { maxBytes: informer.maxBytes }),
     ...(problems.length > 0 && { problems }),
-    ...(removals.length > 0 && { massRemovals: removals }),
     ...(notices && { notices: notices.reportSection }),
     ...(counted !== undefined && { shortage: counted }),
     counts: { pinning, queued, failed, unpinning, pinned },
     ...(fetching && { fetching }),
-    ...(unpinDelayMs > 0 && { unpinDelayMs }),
     ...(held && { held }),
     ...(lost.reportSection && { lost: lost.reportSection }),
     ...(tracker.inspectionError && { inspectionError: tracker.inspectionError }),

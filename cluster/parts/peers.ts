@@ -11,12 +11,12 @@ import { Peers } from '../peers/peer-info.ts'
 import { PeerRemoval } from '../peers/removal.ts'
 import { Roster } from '../peers/roster.ts'
 import { Secrets } from '../peers/secret-rotation.ts'
-import type { Core } from './core.ts'
+import type { LowerLayers } from './lower-layers.ts'
 
 export type PeersParts = ReturnType<typeof buildPeers>
 
-export function buildPeers(core: Core, { neighbours, onLeft }: { neighbours: Neighbours; onLeft: () => void }) {
-  const { self, clock, log, settings, network, pinset, agreed, ipfs, monitor, emit, later } = core
+export function buildPeers(lower: LowerLayers, { neighbours, onLeft }: { neighbours: Neighbours; onLeft: () => void }) {
+  const { self, clock, log, settings, network, pinset, agreed, ipfs, monitor, emit, later } = lower
   const { consensus, removalTime, members, requireState } = agreed
   const { tracker, informer, verifier, missing } = ipfs
   const isConnected = (peer: PeerId) => network.isConnected(peer)

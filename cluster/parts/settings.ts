@@ -6,9 +6,6 @@ import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { EtcdSettings } from '../consensus/etcd/settings.ts'
 import type { DriverSettings } from '../consensus/settings.ts'
-import type { FollowerEndpointSettings } from '../features/followers/publisher/follower-endpoint.ts'
-import type { PublisherSettings } from '../features/followers/publisher/publisher.ts'
-import type { RecordKeeperSettings } from '../features/ipns/record-keeper.ts'
 import type { KuboSettings } from '../kubo/kubo.ts'
 import type { NetworkSettings } from '../net/network.ts'
 import type { JoiningSettings } from '../peers/joining.ts'
@@ -30,11 +27,11 @@ export interface PeerParts {
    */
   readonly onLeft: () => void
   /** The last uncaught error, for `health`. `null` if there was none recently. */
-  readonly strayError?: () => string | null
+  readonly strayError: () => string | null
   /** Where notifications of problems go. Without it, other members may send them. */
-  readonly notify?: NoticeReceiver | undefined
+  readonly notify: NoticeReceiver | undefined
   /** Called with the reason, in one sentence, while this peer waits for a cluster to join. */
-  readonly onWait?: (reason: string) => void
+  readonly onWait: (reason: string) => void
 }
 
 export interface PeerSettings {
@@ -57,25 +54,25 @@ export interface PeerSettings {
   /** Multiaddress of the Kubo gateway that this peer proxies. `null` if there is none. */
   readonly gateway: string | null
   /** Its gateway serves only pinned content. */
-  readonly isPinnedOnly?: boolean
+  readonly isPinnedOnly: boolean
   readonly tracker: TrackerSettings
   readonly pins: PinsSettings
   /** A hint how to add pins, which `health` shows while there are none. */
-  readonly wayToPins?: string | null
+  readonly wayToPins: string | null
   /** New members need an invitation in addition to the secret. */
   readonly invitesOnly: boolean
   readonly placement: Pick<RosterSettings, 'tags' | 'spreadOver'>
   readonly restoring: RepinnerSettings
-  /** For tests: by default followers decide every ten minutes. */
-  readonly publishing?: Partial<PublisherSettings & FollowerEndpointSettings & RecordKeeperSettings> | undefined
+  /** Replaces intervals of published lists and IPNS records, whose defaults are minutes or hours. */
+  readonly publishing?: Partial<Record<'renewMs' | 'roundMs' | 'sampleMs' | 'putMs', number>> | undefined
   readonly informerIntervalMs: number
   readonly reportIntervalMs: number
   /** Time between two checks for expired pins. */
   readonly expiryIntervalMs: number
-  /** How long the Kubos keep the content of removed pins. Default: 0. */
-  readonly unpinDelayMs?: number
-  /** `flotilla.mass_removal_threshold`. Default: 0. */
-  readonly massRemovalThreshold?: number
+  /** How long the Kubos keep the content of removed pins. */
+  readonly unpinDelayMs: number
+  /** `flotilla.mass_removal_threshold`. */
+  readonly massRemovalThreshold: number
 }
 
 /** What each build function needs. */

@@ -1,12 +1,9 @@
-/** Builds what this peer does with its Kubo: the pins that it should hold, its free space, and connections to other Kubos. */
-import { findGateway } from '../../src/kubo/gateway.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { kuboHostAndPort } from '../../src/text/address.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { MissingPins } from '../copies/missing-pins.ts'
 import { Sizes } from '../copies/sizes.ts'
 import { CopyVerifier } from '../copies/verify.ts'
-import { RestoredContent } from '../features/trash/restored-content.ts'
 import { Findability } from '../health/findability.ts'
 import { Informer } from '../health/informer.ts'
 import { KuboSetup } from '../health/kubo-setup.ts'
@@ -23,12 +20,12 @@ import type { Foundation } from './foundation.ts'
 export type IpfsParts = ReturnType<typeof buildTracker>
 
 export function buildTracker(
-  { self, clock, log, settings, opened, store, network, pinset, monitor, tasks, emit, later }: Foundation,
+  { self, clock, log, settings, opened, store, network, pinset, monitor, tasks, emit, later, features }: Foundation,
   kubo: Kubo
 ) {
   const onChange = () => later.parts.reporter.schedule()
   const readBarrier = (options: Abortable) => later.parts.consensus.readBarrier(options)
-  const isDenied = (cid: Cid) => pinset.denyRuleOf(cid) !== undefined
+  const isDenied = (cid: Cid) => features.parts.hooks.denials.isDenied(cid)
   const desired = new DesiredPins({
     isHolder: pin => holds(self, pin),
     confirm: (peer, pin, options) => verifier.confirm(peer, pin, options),
@@ -87,16 +84,16 @@ export function buildTracker(
   const kuboSetup = new KuboSetup({ kubo, onChange }, { intervalMs })
   const pinned = () => tracker.counts().pinned
   const findability = new Findability({ kubo, pinned, clock, onChange }, { hasGateway: settings.gateway !== null })
-  const upstreamCheck = (name: string, setting: string, ask: (options: Abortable) => Promise<unknown>) =>
-    new UpstreamCheck({ name, setting, ask, log, onChange })
   const otherKubo = settings.proxyKubo === null ? undefined : opened.use(new Kubo({ ...settings.kubo, api: settings.proxyKubo }))
   const proxyKubo =
-    otherKubo && upstreamCheck('kubo of the ipfs proxy', 'api.ipfsproxy.node_multiaddress', options => otherKubo.id(options))
-  const gatewayAddress = settings.gateway
-  const gateway =
-    gatewayAddress === null
-      ? undefined
-      : upstreamCheck('gateway of kubo', 'api.gateway.node_multiaddress', options => findGateway(gatewayAddress, options))
+    otherKubo &&
+    new UpstreamCheck({
+      name: 'kubo of the ipfs proxy',
+      setting: 'api.ipfsproxy.node_multiaddress',
+      ask: options => otherKubo.id(options),
+      log,
+      onChange
+    })
   const records = new Records(store)
   const isRecorded = async (cid: Cid) => (await records.get(cid))?.isPinned ?? false
   const verifier: CopyVerifier = new CopyVerifier({ rpc: network, pinset, tracker, kubo, kuboId: () => informer.identity.id, isRecorded })
@@ -114,24 +111,15 @@ export function buildTracker(
     kuboSetup,
     findability,
     proxyKubo,
-    gateway,
+    isRecorded,
     verifier,
-    restored: new RestoredContent({
-      rpc: network,
-      pinset,
-      kubo,
-      tracker,
-      isRecorded,
-      readBarrier,
-      members: () => later.parts.consensus.members.map(({ id }) => ({ id, isAlive: network.isConnected(id) }))
-    }),
     missing: new MissingPins({ tracker, pinset, isRecorded, known: peer => monitor.of(peer), clock }),
     /** Whether this Kubo once had the pin, and does not have it whole now. */
     async isLost(cid: Cid) {
       const record = await records.get(cid)
       return record !== undefined && isLost(record)
     },
-    workers: [informer, kuboSetup, findability, proxyKubo, gateway, sizes].flatMap(part => part?.worker ?? [])
+    workers: [informer, kuboSetup, findability, proxyKubo, sizes].flatMap(part => part?.worker ?? [])
   }
 }
 

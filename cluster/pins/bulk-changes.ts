@@ -12,22 +12,21 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import type { ChangeOutcome, Cid, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
-import { hasQuota } from '../features/customers/quotas.ts'
-import type { CapabilityGates } from '../features/trash/removals.ts'
 import { type CallPart, callChangesMax, hashBytes, isDone } from '../state/calls.ts'
 import { encodeOperation, type PinOperation, type SingleChange, type SingleOutcome, usesTrash } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Quota } from '../state/tokens.ts'
+import { hasQuota } from './pin-hooks.ts'
 import { attemptsFor, type Pins, type PinsParts, type Prepared } from './pins.ts'
 
-export interface BulkChangesParts extends Pick<PinsParts, 'agreedTimeMs' | 'clock' | 'requireState' | 'quotas'> {
+export interface BulkChangesParts extends Pick<PinsParts, 'agreedTimeMs' | 'clock' | 'requireState' | 'hooks'> {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   readonly pinset: Pick<Pinset, 'call' | 'callsBefore'>
   readonly pins: Pick<Pins, 'prepare' | 'agree'>
-  readonly capabilities: CapabilityGates
+  readonly capabilities: { has(capability: 'changes' | 'trash'): boolean; require(capability: 'changes', what: string): void }
   readonly isLeader: () => boolean
-  /** Rows that one entry may write. Default: no limit. */
-  readonly rowsMax?: number | undefined
+  /** Rows that one entry may write. */
+  readonly rowsMax: number
 }
 
 /** One change of a batch. */
@@ -167,7 +166,7 @@ export class BulkChanges {
   }
 
   async #agree<Item extends BulkItem>(group: readonly Numbered<Item>[], context: Context): Promise<readonly BulkOutcome<Item>[]> {
-    const { pinset, capabilities, rowsMax = Number.POSITIVE_INFINITY } = this.#parts
+    const { pinset, capabilities, rowsMax } = this.#parts
     const { call, scope, signal } = context
     const outcomes = new Map<number, ChangeOutcome>()
     const end = ({ item: { cid, isRemoval }, number }: Numbered, outcome: Pick<ChangeOutcome, 'isDone'> & Partial<ChangeOutcome>) =>
@@ -228,7 +227,7 @@ export class BulkChanges {
   async #agreeEntry(entry: readonly Ready[], { call, scope, signal }: Context): Promise<readonly (SingleOutcome | { error: unknown })[]> {
     const adding = entry.filter(({ addition }) => addition !== undefined)
     const additions = adding.flatMap(({ addition }) => addition ?? [])
-    using permit = scope && (await this.#parts.quotas?.enter(scope, additions, { signal }))
+    using permit = scope && (await this.#parts.hooks().quotas.enter(scope, additions, { signal }))
     const refusals = new Map(adding.map((ready, at) => [ready, permit?.refusals[at]]))
     const allowed = entry.filter(ready => refusals.get(ready) === undefined)
     const part = call ? { ...call, numbers: allowed.map(({ one }) => one.number) } : null

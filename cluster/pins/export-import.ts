@@ -28,12 +28,14 @@ import type { Pinset } from '../state/pinset.ts'
 import { recordOf } from '../state/record.ts'
 import { agreeSeveral, approximateBytes, inEntries } from './bulk-changes.ts'
 import { placed } from './holders.ts'
+import type { PinHooks } from './pin-hooks.ts'
 import type { PinsParts, Prepared } from './pins.ts'
 import { merged, expired as withoutExpired } from './request-edits.ts'
 
-export interface ExportImportParts extends Pick<PinsParts, 'clock' | 'candidates' | 'requireState' | 'prefixOf' | 'denials'> {
+export interface ExportImportParts extends Pick<PinsParts, 'clock' | 'candidates' | 'requireState' | 'prefixOf'> {
+  readonly hooks: () => Pick<PinHooks, 'denials'>
   /** Whether every member has the feature `changes`. */
-  readonly canBatch?: () => boolean
+  readonly canBatch: () => boolean
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   readonly pinset: Pick<Pinset, 'get' | 'exportSnapshot' | 'dryRun'>
 }
@@ -105,7 +107,8 @@ export class ExportImport {
 
   async #merge(pins: AsyncIterable<Pin>, { tally, expired, ...options }: Merge): Promise<void> {
     const { signal } = options
-    const { clock, denials } = this.#parts
+    const { clock, hooks } = this.#parts
+    const { denials } = hooks()
     const denied = { count: 0, first: '' }
     const running = new Set<Promise<void>>()
     let batch: Pin[] = []
@@ -132,7 +135,7 @@ export class ExportImport {
           if (++expired.count <= expiredNamedMax) expired.first.push(given.cid)
           continue
         }
-        const refusal = denials?.hasRules ? await denials.refusalOf(pin) : undefined
+        const refusal = denials.hasRules ? await denials.refusalOf(pin) : undefined
         if (refusal !== undefined) {
           if (denied.count++ === 0) denied.first = refusal.message
           continue
@@ -215,7 +218,7 @@ export class ExportImport {
   /** The existing pin with the requests of the imported one. `undefined` if it stays as it is. `isExtended`: it only gains requests. */
   #onto(before: Pin, given: Pin, { existing }: MergeOptions): { readonly pin: Pin; readonly isExtended?: boolean } | undefined {
     if (before.type !== 'pin' || given.type !== 'pin') return existing === 'keep' ? undefined : { pin: given }
-    const { prefixOf = () => undefined } = this.#parts
+    const { prefixOf } = this.#parts
     const present = requestsOf(before)
     const resolve = (old: PinRequest, added: PinRequest): PinRequest => {
       if (existing !== 'replace') return existing === 'keep' ? old : added
@@ -239,7 +242,7 @@ export class ExportImport {
 
   /** @returns for each change whether it was applied */
   async #propose(operations: readonly SingleChange[], { signal }: Abortable): Promise<readonly boolean[]> {
-    const { consensus, canBatch = () => false } = this.#parts
+    const { consensus, canBatch } = this.#parts
     const agree = async (operation: PinOperation) => decodeResult((await consensus.propose(encodeOperation(operation), { signal })).result)
     const outcomes = await agreeSeveral({ type: 'several', operations, call: null }, { canBatch: canBatch(), agree })
     return outcomes.map(outcome => outcome === 'done')

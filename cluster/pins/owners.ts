@@ -42,6 +42,11 @@ export class Owners {
     return { name: owner, prefix, pinsMax: null, bytesMax: null }
   }
 
+  /** Gives a call that names an owner the scope of that owner's token. @throws ClusterError `refused` as {@link scopeOf} */
+  scoped<Options extends OfOwner>(options: Options): Options {
+    return options.owner === undefined ? options : { ...options, scope: this.scopeOf(options.owner) }
+  }
+
   /** What a list is restricted to; `undefined` if it is of all owners. @throws ClusterError `refused` as {@link scopeOf} */
   viewOf({ owner, scope }: OfOwner, nowMs: number): OwnerView | undefined {
     if (owner !== undefined) return { prefix: this.scopeOf(owner).prefix }

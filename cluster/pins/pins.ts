@@ -23,19 +23,14 @@ import { isPath } from '../../src/text/codec.ts'
 import type { Author, Cid, IpfsPath, PeerId, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { CopyVerifier } from '../copies/verify.ts'
-import type { Addition, Quotas } from '../features/customers/quotas.ts'
 import type { NameWrite } from '../features/names/name-table.ts'
-import { sparing } from '../features/names/version-requests.ts'
-import type { Denials } from '../features/takedown/denials.ts'
-import { reaches } from '../features/takedown/deny-table.ts'
-import type { RemovalEvents } from '../features/trash/removal-events.ts'
-import type { RemovalCause, Removals } from '../features/trash/removals.ts'
 import { allocate, asPresent, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { authorOfRemoval, type Removal, type TrashRow } from '../state/trash.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 import { placed } from './holders.ts'
+import type { Addition, PinHooks, RemovalCause } from './pin-hooks.ts'
 import {
   asSeen,
   capped,
@@ -45,7 +40,6 @@ import {
   type IsUnder,
   merged,
   notPinned,
-  type PinContext,
   type PinEdit,
   type PrefixOf,
   pinned,
@@ -57,7 +51,7 @@ import {
 
 export interface PinsParts {
   readonly self: PeerId
-  readonly consensus: Pick<Consensus, 'propose'> & Partial<Pick<Consensus, 'readBarrier'>>
+  readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   /** @throws ClusterError `not_ready` */
   readonly requireState: () => void
   readonly pinset: Pick<Pinset, 'get' | 'expired'>
@@ -66,22 +60,14 @@ export interface PinsParts {
   readonly resolve: (path: IpfsPath, options: Abortable) => Promise<Cid>
   /** All members, as placement sees them. */
   readonly candidates: () => readonly Candidate[]
-  readonly tracker: Pick<Tracker, 'adopt' | 'reconcile'> & Partial<Pick<Tracker, 'skipProvide' | 'retain' | 'keep'>>
+  readonly tracker: Pick<Tracker, 'adopt' | 'reconcile' | 'skipProvide' | 'retain' | 'keep'>
   readonly verifier: Pick<CopyVerifier, 'among'>
   /** Cluster time: the wall-clock time that a majority of the voters has reached. `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
-  /** Without these there is no trash, and there are no tokens. */
-  readonly removals?: Pick<Removals, 'of'>
-  readonly quotas?: Pick<Quotas, 'sizeOf' | 'enter' | 'repeated'>
-  readonly denials?: Pick<Denials, 'hasRules' | 'ruleOf' | 'refusalOf' | 'requireAllowed'>
-  readonly prefixOf?: PrefixOf
-  readonly isUnder?: IsUnder
-  /** Whether a request is that of the current version of a name. Only a change of the name, or a takedown, removes it. */
-  readonly isServed?: (pin: Pin, request: PinRequest) => boolean
-  readonly isListed?: PinContext['isListed']
-  readonly removalEvents?: Pick<RemovalEvents, 'addUntrashed'>
-  /** COMPAT(0.2.0): such a peer would show the mark of a pin that is placed by hand as metadata. Pins of that time count as older ones. */
-  readonly hasOlderPeer?: () => boolean
+  readonly prefixOf: PrefixOf
+  readonly isUnder: IsUnder
+  /** This is a function because the features are built after `Pins`. */
+  readonly hooks: () => PinHooks
 }
 
 /** A change that is ready to be proposed. */
@@ -100,7 +86,7 @@ export interface PinsSettings {
 
 /** Another call may change the pin after it was read. The change is then tried again, at most this often in all. */
 const attemptsMax = 8
-/** The same for a pin with several owners. Each conflict means that the change of another peer was agreed. */
+/** A pin with several owners gets more attempts. Each conflict means that the change of another peer was agreed. */
 const sharedAttemptsMax = 2_000
 /** Pins that are changed in parallel, so that their entries share writes of the log. */
 const relocationsMax = 16
@@ -124,15 +110,15 @@ export class Pins {
   async pin(target: Cid | IpfsPath, options: PinCall = {}): Promise<AgreedPin> {
     const cid = await this.#resolve(target, options)
     const { tracker } = this.#parts
-    tracker.skipProvide?.(cid, options.isQuiet ?? false)
+    tracker.skipProvide(cid, options.isQuiet ?? false)
     if (!options.isUploaded) return this.#pin(cid, options)
     try {
-      using _retained = tracker.retain?.(cid)
+      using _retained = tracker.retain(cid)
       const isPinned = await tracker.adopt(cid, options.name, options.uploadBegan)
       // An unpin of the same CID has come in between, and a garbage collection may have too. So the upload fails unless Kubo pins it again.
-      if (!isPinned && options.version !== -1) await tracker.keep?.({ cid, mode: 'recursive', name: options.name ?? '' }, options)
+      if (!isPinned && options.version !== -1) await tracker.keep({ cid, mode: 'recursive', name: options.name ?? '' }, options)
       const pin = await this.#pin(cid, options)
-      if (options.scope && pin.replaced) await this.#parts.quotas?.repeated(options.scope, cid)
+      if (options.scope && pin.replaced) await this.#parts.hooks().quotas.repeated(options.scope, cid)
       return pin
     } finally {
       // Other peers may have to hold the pin, or none: then this peer removes its copy.
@@ -143,7 +129,7 @@ export class Pins {
   async #pin(cid: Cid, call: PinCall): Promise<AgreedPin> {
     const { scope, signal } = call
     this.#parts.requireState()
-    // Once for all attempts, because Kubo may take seconds.
+    // The size is looked up once for all attempts, because Kubo may take seconds.
     const size = scope === undefined || call.version === -1 ? null : await this.#sizeOf(cid, call)
     return this.#change<AgreedPin>(cid, { scope, signal }, async before => {
       const prepared = await this.#preparePin(cid, call, { before, size })
@@ -163,7 +149,7 @@ export class Pins {
     } catch (error) {
       if (!isFault(error, 'not_pinned')) throw error
       // This peer may lag behind the one that has acknowledged the pin, and clients take "not pinned" for success.
-      await this.#parts.consensus.readBarrier?.({ signal: call.signal })
+      await this.#parts.consensus.readBarrier({ signal: call.signal })
       return this.#unpin(cid, call)
     }
   }
@@ -195,8 +181,7 @@ export class Pins {
 
   #unpinned(cid: Cid, before: Pin | undefined, call: UnpinCall): Edit {
     const edit = unpinned(cid, before, call)
-    const { isServed } = this.#parts
-    return before && isServed ? sparing(edit, request => isServed(before, request), call.author) : edit
+    return before ? this.#parts.hooks().versions.spareServed(before, edit, call.author) : edit
   }
 
   /**
@@ -221,17 +206,8 @@ export class Pins {
     return (await this.agree({ type: 'name', change, operations }, { signal })).result.status === 'done'
   }
 
-  /**
-   * Removes a pin with all its requests, because it contains `denied`.
-   * @throws ClusterError `not_pinned`, also for a direct pin of another block; `refused` if there is no such rule
-   */
-  async prepareTakedown(cid: Cid, denied: Cid): Promise<Prepared> {
-    const before = await this.#parts.pinset.get(cid)
-    if (before === undefined || !reaches(before, denied)) throw notPinned(cid)
-    // Read after the pin, which may have been restored since the rule was lifted.
-    const rule = this.#parts.denials?.ruleOf(denied)
-    if (rule === undefined) throw refused(`${denied} is no longer denied`)
-    const cause = { reason: 'denied', author: { name: rule.createdBy, address: '' }, deniedCid: rule.cid } as const
+  /** Removes a pin with all its requests, including those that names serve. */
+  prepareRemoval(before: Pin, cause: RemovalCause): Prepared {
     return { operation: this.#removal(before, { requests: [], removed: requestsOf(before) }, cause), before }
   }
 
@@ -243,9 +219,9 @@ export class Pins {
     { id, deniedCid, pin, requests }: Pick<TrashRow, 'id' | 'deniedCid'> & { readonly pin: Pin; readonly requests: readonly PinRequest[] },
     { scope, signal }: Scoped & Abortable
   ): Promise<{ readonly prepared?: Prepared; readonly existing: readonly string[] }> {
-    const { pinset, candidates, prefixOf = () => undefined } = this.#parts
+    const { pinset, candidates, prefixOf } = this.#parts
     const { cid } = pin
-    await this.#parts.denials?.requireAllowed(pin, deniedCid)
+    await this.#parts.hooks().denials.requireAllowed(pin, deniedCid)
     const nowMs = this.#nowMs()
     const before = await pinset.get(cid)
     const present = before === undefined ? [] : requestsOf(before)
@@ -289,7 +265,7 @@ export class Pins {
       for (const [at, change] of (operation.type === 'several' ? operation.operations : [operation]).entries()) {
         const removed = this.#untrashed.get(change)
         if (removed && (result.status === 'several' ? result.outcomes[at] : result.status) === 'done')
-          this.#parts.removalEvents?.addUntrashed(removed.count, removed.author)
+          this.#parts.hooks().trash.onUntrashed(removed.count, removed.author)
       }
       return { index, result }
     } catch (error) {
@@ -412,7 +388,7 @@ export class Pins {
     { scope, signal }: Scoped & Abortable,
     decide: (before: Pin | undefined) => Promise<Decision<Answer>>
   ): Promise<Answer> {
-    const { pinset, quotas, requireState } = this.#parts
+    const { pinset, hooks, requireState } = this.#parts
     requireState()
     using locks = new DisposableStack()
     for (let attempt = 1; ; attempt++) {
@@ -420,7 +396,7 @@ export class Pins {
       const before = await pinset.get(cid)
       const { operation, answer, addition } = await decide(before)
       if (operation === null) return answer(before?.version ?? 0)
-      using permit = scope && addition && (await quotas?.enter(scope, [addition], { signal }))
+      using permit = scope && addition && (await hooks().quotas.enter(scope, [addition], { signal }))
       if (permit?.refusals[0]) throw permit.refusals[0]
       const guarded = operation.type === 'pin' && permit?.quota ? { ...operation, quota: permit.quota } : operation
       const { index, result } = await this.agree(guarded, { signal })
@@ -443,22 +419,23 @@ export class Pins {
     return scope === undefined ? pin : shareOf(pin, scope.prefix, this.#nowMs(), this.#parts.isUnder)
   }
 
-  /** Looked up only for content that the owner does not have yet. @param earlier the estimate of a removed request */
+  /** The size that counts for a quota. It is looked up only for content that the owner does not have yet. @param earlier the estimate of a removed request */
   async #sizeOf(cid: Cid, { scope, signal, ...call }: PinCall, earlier?: number): Promise<number | null> {
-    const { pinset, quotas } = this.#parts
-    if (scope === undefined || scope.bytesMax === null || quotas === undefined) return null
+    const { pinset, hooks } = this.#parts
+    if (scope === undefined || scope.bytesMax === null) return null
     const pin = await pinset.get(cid)
     const isOwn = pin !== undefined && ownRequests(requestsOf(pin), scope.prefix).length > 0
     const asked = call.pinUpdate ? (await pinset.get(call.pinUpdate))?.mode : call.mode
     const mode = pin?.mode === 'recursive' ? pin.mode : (asked ?? (isOwn && call.existing === 'renew' ? pin.mode : 'recursive'))
     // Kubo would fetch the root to measure it.
-    await this.#parts.denials?.requireAllowed({ cid, mode })
-    return isOwn && mode === pin.mode ? null : quotas.sizeOf(scope, { cid, mode }, { earlier, signal })
+    await hooks().denials.requireAllowed({ cid, mode })
+    return isOwn && mode === pin.mode ? null : hooks().quotas.sizeOf(scope, { cid, mode }, { earlier, signal })
   }
 
   async #preparePin(cid: Cid, call: PinCall, { before, size }: { before: Pin | undefined; size: number | null }): Promise<Prepared> {
     const { pinUpdate, scope, service, rollBackTo } = call
-    const { prefixOf, denials, isListed } = this.#parts
+    const { prefixOf, hooks } = this.#parts
+    const { denials, versions } = hooks()
     if (rollBackTo !== undefined) {
       const edit = rolledBack(rollBackTo, call, { before, prefixOf })
       return { operation: this.#without({ ...(before as Pin), ...depthOf(edit.mode) }, edit), before } // there is one, or `rolledBack` throws
@@ -467,8 +444,8 @@ export class Pins {
     const defaults = { min: this.#settings.replicationMin, max: this.#settings.replicationMax }
     const wallMs = this.#parts.clock.wallMs()
     const nowMs = () => this.#parts.agreedTimeMs() ?? wallMs
-    const edit = pinned(call, { cid, before, source, nowMs, wallMs, defaults, size, prefixOf, isListed })
-    if (denials?.hasRules) await denials.requireAllowed({ cid, mode: edit.mode })
+    const edit = pinned(call, { cid, before, source, nowMs, wallMs, defaults, size, prefixOf, isListed: versions.isListed })
+    if (denials.hasRules) await denials.requireAllowed({ cid, mode: edit.mode })
     const operation = { type: 'pin', pin: this.#compose(cid, call, { edit, before, source }), basedOn: before?.version ?? 0 } as const
     const addition = scope && additionOf({ cid, size, replaces: pinUpdate ?? service?.replaces?.cid }, { ...edit, before })
     return { operation, before, addition }
@@ -477,7 +454,7 @@ export class Pins {
   #compose(cid: Cid, call: PinCall, { edit, before, source }: { edit: PinEdit; before: Pin | undefined; source: Pin | undefined }): Pin {
     const pinUpdate = edit.mayPlace ? (call.replaces ?? call.pinUpdate ?? null) : null
     const userAllocations = edit.mayPlace ? (call.userAllocations ?? []) : []
-    const isPlaced = userAllocations.length > 0 && call.isPlacedByHand !== false && !this.#parts.hasOlderPeer?.()
+    const isPlaced = userAllocations.length > 0 && call.isPlacedByHand !== false
     const metadata = withPlacedMark(newPin.metadata, isPlaced || isPlacedByHand(before ?? source ?? newPin))
     const pin = withRequests({ ...newPin, cid, ...depthOf(edit.mode), pinUpdate, metadata }, edit.requests)
     const { replicationMin: min, replicationMax: max } = pin
@@ -503,7 +480,7 @@ export class Pins {
 
   /** The operation that leaves a pin with the requests of `edit`. It never fails for lack of peers. */
   #removal(before: Pin, edit: Edit, cause: RemovalCause): SingleChange {
-    const removal = this.#parts.removals?.of(before, edit, cause)
+    const removal = this.#parts.hooks().trash.removalOf(before, edit, cause)
     const operation = this.#without(before, edit, removal)
     const count = removal === undefined && cause.reason === 'removed' ? edit.removed.filter(request => !isStaged(request)).length : 0
     if (count > 0) this.#untrashed.set(operation, { count, author: cause.author })

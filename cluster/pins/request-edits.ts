@@ -44,9 +44,9 @@ export interface PinContext {
   /** This peer's time, which the request gets. */
   readonly wallMs: number
   readonly defaults: Factors
-  readonly prefixOf?: PrefixOf | undefined
+  readonly prefixOf: PrefixOf
   /** Whether a name has the version of a request. Default: yes. */
-  readonly isListed?: ((before: Pin | undefined, request: { readonly cid: Cid; readonly key: string }) => boolean) | undefined
+  readonly isListed: (before: Pin | undefined, request: { readonly cid: Cid; readonly key: string }) => boolean
   /** Bytes of the content; `null` if they are unknown. */
   readonly size: number | null
 }
@@ -72,7 +72,7 @@ export const pinBytesMax = 1 << 20
 
 /** @throws ClusterError `invalid`, `refused`, `conflict`, `not_pinned` */
 export function pinned(call: PinCall, context: PinContext): PinEdit {
-  const { cid, before, source, size, isListed = () => true } = context
+  const { cid, before, source, size, isListed } = context
   const { scope, service } = call
   const present = before === undefined ? [] : requestsOf(before)
   const own = ownRequests(present, scope?.prefix)
@@ -87,7 +87,7 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
   const bytes = size ?? own.find(request => request.size !== undefined)?.size ?? null
   const request = { ...asked(call, old, context), ...slot, ...(bytes !== null && slot.key !== '' && { size: bytes }) }
   const requests = [...others, request]
-  if (request.key !== '') requireRoom(request, { old, others, prefix: scope?.prefix ?? context.prefixOf?.(request.name) })
+  if (request.key !== '') requireRoom(request, { old, others, prefix: scope?.prefix ?? context.prefixOf(request.name) })
   const mode = source?.mode ?? call.mode ?? (isRenewal(call) && own.length > 0 ? before?.mode : undefined) ?? 'recursive'
   if (before !== undefined && before.type !== 'pin')
     throw refused('cannot repin CID with different tracking method, clear state with pin rm to proceed')
@@ -122,7 +122,7 @@ export function rolledBack(
   const { mode } = isLatest ? earlier : before
   if (isLatest && scope === undefined) return { requests: requestsOf(earlier), removed: [], mode }
   // The earlier base request may be that of another owner, which the call has left alone.
-  const replaced = failed && requestsOf(earlier).find(({ key, name }) => key === '' && prefixOf?.(name) === prefixOf?.(failed.name))
+  const replaced = failed && requestsOf(earlier).find(({ key, name }) => key === '' && prefixOf(name) === prefixOf(failed.name))
   const others = present.filter(one => one !== failed)
   return { requests: replaced ? [...others, { ...replaced, ...storedFieldsOf(failed) }] : others, removed: [], mode }
 }
@@ -260,7 +260,7 @@ interface Target {
 function targetOf(
   { scope, service, request, name }: PinCall,
   { present, own }: { readonly present: readonly PinRequest[]; readonly own: readonly PinRequest[] },
-  { cid, source, prefixOf = () => undefined }: PinContext
+  { cid, source, prefixOf }: PinContext
 ): Target {
   const replacing = (old: PinRequest | undefined, slot: Slot) => ({ old, slot, others: present.filter(one => one !== old) })
   if (service !== undefined) {
@@ -327,7 +327,7 @@ function asked(
   // A request that is changed by its id stays its owner's.
   const isEdited = call.request !== undefined && old !== undefined
   const name = underPrefix(scope?.prefix ?? '', given.name ?? kept?.name ?? '')
-  const prefix = isEdited && scope === undefined ? prefixOf?.(old.name) : undefined
+  const prefix = isEdited && scope === undefined ? prefixOf(old.name) : undefined
   if (prefix !== undefined && !name.startsWith(prefix))
     throw refused(`the request belongs to a customer, so its name must begin with ${prefix}`)
   return {

@@ -9,8 +9,8 @@
 import { Counter, Gauge, Registry } from 'prom-client'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import type { Publication } from '../../src/api/followers.ts'
-import { severities } from '../../src/problem-titles.ts'
-import { type Overview, problemCodes, type Shortage } from '../../src/types.ts'
+import { problemCodes, severities } from '../../src/problem-codes.ts'
+import type { Overview, Shortage } from '../../src/types.ts'
 import { GatewayMetrics } from './gateway.ts'
 
 export interface MetricsParts {

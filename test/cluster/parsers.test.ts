@@ -34,7 +34,7 @@ const parsers: readonly (readonly [string, (bytes: Buffer) => unknown])[] = [
     'message of Raft': bytes => decodeMessage(bytes, { from: 'a', to: 'b' }),
     entry: decodeEntry,
     'list of members': decodeConfiguration,
-    report: decodeReport
+    report: bytes => decodeReport(bytes, [])
   })
 ]
 

@@ -1,8 +1,7 @@
 /** The alert rules for Prometheus, printed from the table of problem codes: `docs/production/flotilla.rules.yml`. */
 import { isImmediate } from '../../cluster/health/problem.ts'
 import { problemAges } from '../../proxy/metrics/metrics.ts'
-import { alertNameOf, problemTitles } from '../../src/problem-titles.ts'
-import { problemCodes } from '../../src/types.ts'
+import { alertNameOf, problemCodes, problemTitles } from '../../src/problem-codes.ts'
 
 export interface AlertTimes {
   /** How long a problem lasts before its alert fires: longer than the restart of a peer. */

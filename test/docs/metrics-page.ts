@@ -1,8 +1,7 @@
 /** The reference page of the metrics for Prometheus, printed from their tables: `docs/reference/metrics.md`. */
 import { gatewayMetrics } from '../../proxy/metrics/gateway.ts'
 import { clientCounters, gauges, pinCounters, problemAges, problemGauge, publicationGauges } from '../../proxy/metrics/metrics.ts'
-import { alertNameOf, problemTitles } from '../../src/problem-titles.ts'
-import { problemCodes } from '../../src/types.ts'
+import { alertNameOf, problemCodes, problemTitles } from '../../src/problem-codes.ts'
 import { rowsOf } from './table.ts'
 
 export function metricsPage(): string {

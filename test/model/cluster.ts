@@ -142,7 +142,12 @@ export class ModelCluster implements AsyncDisposable {
     const log = openLog({ level: process.env.MODEL_LOG ? 'info' : 'silent', name: `peer-${number}` })
     const onFatal = (error: unknown) => void this.fatal.push(error)
     await using parts = new AsyncDisposableStack()
-    const peer = parts.use(await startPeer({ clock: this.clock, log, onFatal, onLeft() {} }, { ...settings, ...pace }))
+    const peer = parts.use(
+      await startPeer(
+        { clock: this.clock, log, onFatal, strayError: () => null, notify: undefined, onWait() {}, onLeft() {} },
+        { ...settings, ...pace }
+      )
+    )
     peer.offer(
       parts.use(await openServers({ api: peer, access: peer.access, content: peer.content, log }, serverSettings(config, folder))).services
     )

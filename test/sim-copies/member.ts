@@ -85,7 +85,10 @@ export class Member {
     }
     hosts.set(name, host)
     const onFatal = (error: unknown) => life.aborted || world.crash(error)
-    const peer = await startPeer({ clock, log: this.#log(life), onFatal, onLeft() {} }, this.#settings(name))
+    const peer = await startPeer(
+      { clock, log: this.#log(life), onFatal, strayError: () => null, notify: undefined, onWait() {}, onLeft() {} },
+      this.#settings(name)
+    )
     if (life.aborted) return
     this.peer = peer
     this.startedMs = world.agenda.now

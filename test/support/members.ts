@@ -16,6 +16,7 @@ import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { type TestPeer, TestPeers } from './consensus.ts'
+import { idleTracker, withoutFeatures } from './pin-hooks.ts'
 import { until } from './until.ts'
 
 const log = openLog({ level: 'silent', name: 'test' })
@@ -103,13 +104,14 @@ export class Members implements AsyncDisposable {
     const requireState = () => {}
     const pins = new Pins(
       {
+        ...withoutFeatures,
         self: id,
         consensus,
         pinset,
         clock,
         resolve: async () => Promise.reject(new Error('no paths here')),
         candidates,
-        tracker: { adopt: async () => true, reconcile: async () => {} },
+        tracker: idleTracker,
         verifier,
         agreedTimeMs: () => Date.now(),
         requireState
@@ -157,7 +159,10 @@ export class Members implements AsyncDisposable {
       log
     })
     if (hasUpkeep) this.#tasks.run('upkeep', stop => upkeep.run(stop))
-    const transfer = new ExportImport({ consensus, pinset, clock, candidates, requireState }, { min: 1, max: 1 })
+    const transfer = new ExportImport(
+      { ...withoutFeatures, canBatch: () => false, consensus, pinset, clock, candidates, requireState },
+      { min: 1, max: 1 }
+    )
     return { id, peer, kubo, pins, transfer, removal, upkeep }
   }
 }

@@ -348,7 +348,17 @@ export class MemoryCluster implements ClusterApi {
     const { replicationMin, replicationMax } = call
     const defaults = (replicationMin || replicationMax || -1) === -1 ? { min: -1, max: -1 } : { min: 1, max: memoryPeers.length }
     const prefixOf = (name: string) => this.known.owners.prefixOf(name)
-    const context = { cid, before, source, nowMs: () => this.known.nowMs(), wallMs: Date.now(), defaults, size, prefixOf }
+    const context = {
+      cid,
+      before,
+      source,
+      nowMs: () => this.known.nowMs(),
+      wallMs: Date.now(),
+      defaults,
+      size,
+      prefixOf,
+      isListed: () => true
+    }
     const { requests, mode } = call.rollBackTo ? rolledBack(call.rollBackTo, call, context) : pinned(call, context)
     const pinUpdate = call.replaces ?? call.pinUpdate ?? null
     const basis = { ...examplePin, cid, mode, maxDepth: mode === 'direct' ? 0 : -1, pinUpdate }

@@ -39,6 +39,7 @@ import { inline } from './cids.ts'
 import { MemoryNetwork } from './memory-rpc.ts'
 import { MemoryDisk } from './memory-store.ts'
 import { ModelKubo, pinBytes } from './model-kubo.ts'
+import { withoutFeatures } from './pin-hooks.ts'
 import { examplePin } from './pins.ts'
 
 const log = openLog({ level: 'silent', name: 'test' })
@@ -292,8 +293,9 @@ export class PlacementWorld implements Disposable {
     verifier.start()
     const pins = new Pins(
       {
+        ...withoutFeatures,
         self: id,
-        consensus,
+        consensus: { propose: consensus.propose, readBarrier: async () => {} },
         pinset,
         clock,
         resolve: async () => Promise.reject(new Error('no paths here')),

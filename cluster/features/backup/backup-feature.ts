@@ -1,25 +1,31 @@
-/** Builds the calls for backups. */
-import type { ClusterApi } from '../../../src/api/cluster-api.ts'
+import type { BackupApi } from '../../../src/api/backup.ts'
 import type { Core } from '../../parts/core.ts'
-import type { PeersParts } from '../../parts/peers.ts'
+import type { Feature } from '../../parts/feature.ts'
+import { backupProblems, backupStatus } from './backup-problems.ts'
 import { Ledger } from './ledger.ts'
 import { Restoration, type RestoreParts } from './restore.ts'
 import { saveState } from './save.ts'
 
-export type BackupsParts = Pick<ClusterApi, 'saveState' | 'restoreState' | 'reportBackup' | 'expectBackups'>
-
-export function buildBackups(
-  { pinset, agreed, emit }: Core,
-  { capabilities, nowMs }: PeersParts,
+export function buildBackup(
+  { pinset, agreed, peers, emit }: Core,
   { rules, names }: Pick<RestoreParts, 'rules' | 'names'>
-): BackupsParts {
+): Feature<BackupApi> {
+  const { capabilities, nowMs } = peers
   const { consensus, requireState } = agreed
   const shared = { consensus, pinset, capabilities, nowMs, requireState, emit }
   const ledger = new Ledger(shared)
+  const status = () => backupStatus(pinset.backups, nowMs())
   return {
-    saveState: options => saveState({ ...shared, ledger }, options),
-    restoreState: (page, options) => new Restoration({ ...shared, ledger, rules, names }, page, options).run(),
-    reportBackup: (report, options) => ledger.report(report, options),
-    expectBackups: (withinMs, options) => ledger.expect(withinMs, options)
+    api: {
+      saveState: options => saveState({ ...shared, ledger }, options),
+      restoreState: (page, options) => new Restoration({ ...shared, ledger, rules, names }, page, options).run(),
+      reportBackup: (report, options) => ledger.report(report, options),
+      expectBackups: (withinMs, options) => ledger.expect(withinMs, options)
+    },
+    health: {
+      // The state of a peer that is out of touch may be old.
+      problems: ({ consensus: { isReady, isAvailable } }) => (isReady && isAvailable ? backupProblems(status(), nowMs()) : []),
+      overviewFields: () => ({ backup: status() })
+    }
   }
 }

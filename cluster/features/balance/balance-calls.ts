@@ -7,7 +7,6 @@ import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { BalanceStatus, Cid, Collected, PeerId, Pin, RepositorySize } from '../../../src/types.ts'
 import type { CopiesView } from '../../copies/view.ts'
 import type { EmitEvent } from '../../health/events.ts'
-import type { Report } from '../../health/report.ts'
 import { type Candidate, isInService } from '../../placement/allocator.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { type BalanceRules, forecast, garbageOn, Leveller, sharesKubo, surplusOf } from './balance-plan.ts'
@@ -20,7 +19,7 @@ export interface BalanceCallsParts {
   readonly view: Pick<CopiesView, 'read'>
   readonly candidates: () => readonly Candidate[]
   readonly sizes: (options: Abortable) => AsyncIterable<RepositorySize>
-  readonly reportOf: (peer: PeerId) => Pick<Report, 'kuboDiskBytes' | 'marksSince'> | undefined
+  readonly reportOf: (peer: PeerId) => { readonly kuboDiskBytes?: number | undefined; readonly marksSince?: number | undefined } | undefined
   readonly nameOf: (peer: PeerId) => string
   /** @throws ClusterError `not_ready` */
   readonly requireState: () => void

@@ -1,25 +1,39 @@
-/** Builds the block index of this peer, and what asks the indexes of the members. */
+/** The block index: knows which copies contain a block, on this peer and on all members. The gateway and takedowns need that. */
 import { join } from 'node:path'
+import { z } from 'zod'
+import type { ContentApi } from '../../../src/api/gateway.ts'
 import type { PeerId } from '../../../src/types.ts'
+import { reportSection } from '../../health/report-section.ts'
 import type { Core } from '../../parts/core.ts'
-import type { PeersParts } from '../../parts/peers.ts'
+import type { Feature } from '../../parts/feature.ts'
+import { workerOf } from '../../parts/feature.ts'
 import { LocalIndex } from './block-index.ts'
+import { indexHealth, indexSection } from './block-index-problems.ts'
 import { ClusterSearch } from './block-search.ts'
 import { HolderOrder } from './holder-order.ts'
 import { Locator } from './locator.ts'
 import { LookupQueues } from './lookup-queues.ts'
 import { serveLookups } from './lookups.ts'
 
-export type BlockIndexParts = ReturnType<typeof buildBlockIndex>
+export interface BlockIndexFeature extends Feature {
+  readonly index: LocalIndex
+  readonly search: ClusterSearch
+  readonly holders: HolderOrder
+  readonly locate: ContentApi['locate']
+}
+
+/** The member's gateway serves only pinned content, so every member needs a block index. */
+const pinnedOnlySection = reportSection('pinnedOnly', z.boolean())
 
 /** The index leaves this much of the disk to the store of the peer. */
 const reservedBytes = 256 << 20
 /** An absence is counted from the member's last report, so it may have begun up to this much later. */
 const absenceMarginMs = 8_000
 
-export function buildBlockIndex(core: Core, { roster, absences }: PeersParts) {
-  const { self, clock, log, settings, network: rpc, pinset, monitor, tasks, agreed, later } = core
-  const { kubo, records, tracker, subscriptions } = core.ipfs
+export function buildBlockIndex(core: Core): BlockIndexFeature {
+  const { self, clock, log, settings, network: rpc, pinset, monitor, tasks, agreed, health } = core
+  const { roster, absences } = core.peers
+  const { kubo, records, tracker } = core.ipfs
   const members = () => roster.peers
   const reportOf = (peer: PeerId) => monitor.of(peer)?.report
   const isKuboUp = (peer: PeerId) => (peer === self ? tracker.kuboError : (reportOf(peer)?.kuboError ?? '')) === ''
@@ -28,8 +42,8 @@ export function buildBlockIndex(core: Core, { roster, absences }: PeersParts) {
       records: { get: cid => records.get(cid), all: options => records.all(options), onChange: listener => tracker.onRecords(listener) },
       blocks: kubo.blocks,
       check: cid => tracker.recover({ cid }),
-      isWanted: () => settings.isPinnedOnly === true || agreed.members().some(peer => reportOf(peer)?.pinnedOnly),
-      isDiskFull: () => (later.parts.disk.scarceBytes ?? reservedBytes) < reservedBytes,
+      isWanted: () => settings.isPinnedOnly || agreed.members().some(peer => pinnedOnlySection.of(reportOf(peer))),
+      isDiskFull: () => (health.disk.scarceBytes ?? reservedBytes) < reservedBytes,
       copies() {
         const { pinned, held } = tracker.counts()
         return pinned + (held?.copies ?? 0)
@@ -45,21 +59,33 @@ export function buildBlockIndex(core: Core, { roster, absences }: PeersParts) {
   // Only a count that began after the member had left says something about its pins. One that was given to new holders, which cannot fetch
   // it, counts as arriving.
   const isDispensable = (peer: PeerId) => {
-    const count = later.parts.shortPins.current
+    const count = health.shortPins.current
     return count !== null && count.unreachable + count.arriving === 0 && count.ageMs + absenceMarginMs < absences.of(peer)
   }
+  const locator = new Locator({ self, pinset, members, holders, queues, isDispensable, clock })
   return {
     index,
     search,
     holders,
-    locator: new Locator({ self, pinset, members, holders, queues, isDispensable, clock }),
-    start() {
+    async locate(cid, options) {
+      agreed.requireState()
+      return locator.locate(cid, options)
+    },
+    api: {},
+    health: {
+      ...indexHealth,
+      sections: [
+        indexSection.from(() => index.reportSection ?? undefined),
+        pinnedOnlySection.from(() => settings.isPinnedOnly || undefined)
+      ]
+    },
+    start(subscriptions) {
       const applied = () => agreed.consensus.status().applied
       serveLookups({ rpc, index, pinset, records, blocks: kubo.blocks, isKuboUp: () => isKuboUp(self), applied })
       search.start()
       subscriptions.use(monitor.onReport(() => index.review()))
       subscriptions.use(agreed.consensus.onChange(() => index.review()))
-      tasks.supervise('block index', stop => index.run(stop), clock)
-    }
+    },
+    earlyWorkers: [workerOf('block index', index)]
   }
 }

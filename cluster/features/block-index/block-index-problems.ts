@@ -1,8 +1,38 @@
 /** What the overview says about the block indexes of the peers: their progress, and why one is stuck. */
-import type { PeerHealth } from '../../../src/types.ts'
-import { detected, ofPeer, type PeerCheck } from '../../health/problem.ts'
 
-export const stuckIndex: PeerCheck = ({ id, name, kuboError }, { blockIndex }) => {
+import { z } from 'zod'
+import type { PeerHealth } from '../../../src/types.ts'
+import type { FeatureHealth } from '../../health/feature-health.ts'
+import { detected, ofPeer, type PeerCheck } from '../../health/problem.ts'
+import { reportSection } from '../../health/report-section.ts'
+
+/** See `IndexStatus` in `index-api.ts`. */
+export const indexStatusShape = z.object({
+  isCurrent: z.boolean(),
+  indexed: z.number(),
+  waiting: z.number(),
+  failed: z.number(),
+  damaged: z.number(),
+  blocks: z.number(),
+  error: z.string()
+})
+
+/** The member's index, while something needs it. It counts as current if it lacks only the copies of the last seconds. */
+export const indexSection = reportSection('blockIndex', indexStatusShape)
+
+export const indexHealth: FeatureHealth = {
+  problems: ({ answering, checkEach }) => checkEach(answering, stuckIndex),
+  notes: ({ peers }) => indexNotes(peers),
+  peerFields(report) {
+    const index = indexSection.of(report)
+    if (index === undefined) return {}
+    const { isCurrent, indexed, waiting, blocks } = index
+    return { blockIndex: { isCurrent, indexed, waiting, blocks } }
+  }
+}
+
+const stuckIndex: PeerCheck = ({ id, name, kuboError }, report) => {
+  const blockIndex = indexSection.of(report)
   // A Kubo that does not answer has its own problem.
   if (blockIndex === undefined || kuboError !== '') return []
   const { error, failed, waiting } = blockIndex
@@ -18,7 +48,7 @@ export const stuckIndex: PeerCheck = ({ id, name, kuboError }, { blockIndex }) =
   return detected('block-index-stuck', ofPeer(id, 'mending', { pins: failed }), what, advice, meanwhile)
 }
 
-export function indexNotes(peers: readonly PeerHealth[]): readonly string[] {
+function indexNotes(peers: readonly PeerHealth[]): readonly string[] {
   return peers.flatMap(({ name, blockIndex }) => {
     if (blockIndex === undefined || blockIndex.isCurrent) return []
     const { indexed, waiting, blocks } = blockIndex

@@ -6,12 +6,12 @@ import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { cidBytes, versionsOf } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { KnownPeer } from '../../copies/enough-copies.ts'
-import { indexSection } from '../../health/report.ts'
 import { binaryCid, bytes, endpoint, tuple } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import { keyText } from '../../state/keys.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { LocalIndex } from './block-index.ts'
+import { indexStatusShape } from './block-index-problems.ts'
 import type { BlockSearch, SearchedMember, SearchItem } from './index-api.ts'
 import { blockOf, idOf } from './index-rows.ts'
 
@@ -26,7 +26,7 @@ export interface ClusterSearchParts {
 /** Both calls make the member build its index, and keep it for a while. */
 const indexProgress = endpoint('content/progress', {
   request: z.null(),
-  response: tuple({ status: indexSection, lagMs: z.number().nullable() }),
+  response: tuple({ status: indexStatusShape, lagMs: z.number().nullable() }),
   timeoutMs: 5_000
 })
 

@@ -1,24 +1,32 @@
-/** Builds authorization: tokens, their quotas, and the cluster as each caller sees it. */
+/** Customers: tokens, their quotas, and the cluster as each caller may see it. */
 import type { Access, ClusterApi } from '../../../src/api/cluster-api.ts'
-import type { CopiesParts } from '../../parts/copies.ts'
+import type { CustomersApi } from '../../../src/api/customers.ts'
+import { sizesAtHolders } from '../../copies/holder-sizes.ts'
 import type { Core } from '../../parts/core.ts'
-import type { HealthParts } from '../../parts/health.ts'
-import type { PeersParts } from '../../parts/peers.ts'
-import type { PinsParts } from '../../parts/pins.ts'
-import type { Names } from '../names/names.ts'
+import type { Feature } from '../../parts/feature.ts'
+import { workerOf } from '../../parts/feature.ts'
+import type { QuotaHook } from '../../pins/pin-hooks.ts'
+import type { NamesFeature } from '../names/names-feature.ts'
 import { Callers } from './callers.ts'
 import { type CustomerRemovalParts, removeCustomer } from './customer-removal.ts'
 import { OwnShortages } from './own-shortage.ts'
+import { Quotas } from './quotas.ts'
+import { tokenHealth } from './token-problems.ts'
 import { Tokens } from './tokens.ts'
+import { Usage } from './usage.ts'
 
-export type TokensParts = ReturnType<typeof buildTokens>
+export interface CustomersFeature extends Feature<CustomersApi> {
+  readonly hook: QuotaHook
+  /** Authorization for the servers. @param api the unrestricted calls of the whole peer */
+  readonly accessTo: (api: ClusterApi) => Access
+}
 
-export function buildTokens(
-  { self, clock, network, pinset, agreed, tasks, emit }: Core,
-  { capabilities, nowMs }: PeersParts,
-  { quotas, owners, changes, names }: PinsParts & { readonly names: Names }
-) {
-  const { consensus, requireState } = agreed
+export function buildCustomers(core: Core, { names: { names } }: { readonly names: NamesFeature }): CustomersFeature {
+  const { self, clock, network, pinset, pins, changes, owners, ipfs, copies, health, tasks, emit } = core
+  const { consensus, requireState } = core.agreed
+  const { capabilities, nowMs } = core.peers
+  const usage = buildUsage(core)
+  const quotas = new Quotas({ pinset, usage, sizes: ipfs.sizes, clock, expire: options => pins.expire(options) })
   const tokens = new Tokens({ self, consensus, pinset, capabilities, quotas, rpc: network, clock, nowMs, requireState, emit })
   const pinsUnder = async (prefix: string) => (await quotas.use(prefix)).pins
   const removal: CustomerRemovalParts = {
@@ -32,23 +40,42 @@ export function buildTokens(
     emit
   }
   return {
-    tokens,
-    removeCustomer: (...call: Parameters<ClusterApi['removeCustomer']>) => removeCustomer(removal, ...call),
-    /** @param api the whole cluster */
-    accessTo: (api: ClusterApi, { view }: CopiesParts, { holders }: HealthParts): Access =>
+    api: {
+      addToken: (name, options) => tokens.add(name, options),
+      tokens: options => tokens.list(options),
+      token: (name, options) => tokens.get(name, options),
+      changeToken: (name, options) => tokens.change(name, options),
+      rotateToken: (name, options) => tokens.rotate(name, options),
+      removeCustomer: (name, options) => removeCustomer(removal, name, options),
+      removeToken: (name, options) => tokens.remove(name, options)
+    },
+    hook: quotas,
+    accessTo: api =>
       new Callers({
         api,
         tokens: () => pinset.tokens,
         owners,
         pinsUnder,
-        shortages: new OwnShortages({ ...holders, pinset, pinsUnder, view, tasks, clock }),
+        shortages: new OwnShortages({ ...health.holders, pinset, pinsUnder, view: copies.view, tasks, clock }),
         nowMs,
         requireState,
         allowanceOf: token => tokens.allowanceOf(token),
         beginUpload: (...call) => quotas.beginUpload(...call),
         onUse: name => tokens.noteUse(name)
       }),
-    /** Answers calls from other members. */
-    start: () => tokens.start()
+    health: tokenHealth(() => pinset.tokens.byName.size > 0),
+    async start(subscriptions) {
+      subscriptions.use(await usage.start())
+      tokens.start()
+    },
+    workers: [workerOf('usage', usage)]
   }
+}
+
+function buildUsage({ self, clock, store, network, tasks, pinset, monitor, ipfs, peers: { roster } }: Core): Usage {
+  const holders = { rpc: network, members: () => roster.peers }
+  const canMeasure = () =>
+    ipfs.tracker.kuboError === '' ||
+    roster.peers.some(({ id, isAlive }) => id !== self && isAlive && monitor.of(id)?.report.kuboError === '')
+  return new Usage({ pinset, store, clock, tasks, canMeasure, measure: (some, options) => sizesAtHolders(holders, some, options) })
 }

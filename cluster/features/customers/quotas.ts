@@ -11,8 +11,9 @@ import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../../src/runtime/mutexes.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { Sizes } from '../../copies/sizes.ts'
+import { type Addition, hasQuota, type Permit, type QuotaHook } from '../../pins/pin-hooks.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import { lastPinOf, type Quota } from '../../state/tokens.ts'
+import { lastPinOf } from '../../state/tokens.ts'
 import { UploadLimits } from './upload-limits.ts'
 import type { Usage, Use } from './usage.ts'
 
@@ -25,30 +26,13 @@ export interface QuotasParts {
   readonly clock: Pick<Clock, 'monotonicMs'>
 }
 
-/** A CID that an owner is about to get. */
-export interface Addition {
-  readonly cid: Cid
-  /** Bytes of the content; `null` if they are unknown, or are not counted. */
-  readonly size: number | null
-  /** A CID of the owner that this one replaces, and that is therefore not counted. It is `cid` if a direct pin becomes recursive. */
-  readonly replaces?: Cid | undefined
-}
-
-/** Permission for one log entry. The next call under the same prefix waits until it is disposed of. */
-interface Permit extends Disposable {
-  /** `undefined` if no limit applies. */
-  readonly quota: Quota | undefined
-  /** For each addition, why it is refused. */
-  readonly refusals: readonly (ClusterError | undefined)[]
-}
-
 /** Pins of unknown size that one call asks their holders about, and the timeout for that. */
 const measureMax = 20
 const measureMs = 1_000
 
 const unlimited: Permit = { quota: undefined, refusals: [], [Symbol.dispose]: () => {} }
 
-export class Quotas {
+export class Quotas implements QuotaHook {
   readonly #parts: QuotasParts
   readonly #locks = new Mutexes<string>()
   readonly #uploads: UploadLimits
@@ -123,10 +107,6 @@ export class Quotas {
     })
     return { quota, refusals }
   }
-}
-
-export function hasQuota({ pinsMax, bytesMax }: TokenScope): boolean {
-  return pinsMax !== null || bytesMax !== null
 }
 
 function refusalOf({ pins, bytes }: Pick<Use, 'pins' | 'bytes'>, scope: TokenScope, size: number | null): ClusterError | undefined {

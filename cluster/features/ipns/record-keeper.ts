@@ -14,10 +14,10 @@ import { Recent } from '../../../src/runtime/recent.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { namedMax } from '../../health/name-lists.ts'
-import type { Report } from '../../health/report.ts'
 import type { Blocks } from '../../kubo/blocks.ts'
 import { ownRecord, type SignedRecord, verifiedRecord } from './ipns-record.ts'
 import { isUnrouted, RecordLookup, type RecordLookupParts, type Sighting } from './record-lookup.ts'
+import type { Findings } from './record-problems.ts'
 
 export interface KeptRecord extends SignedRecord {
   readonly ipns: string
@@ -97,7 +97,7 @@ export class RecordKeeper {
   #nextPassMs = 0
   #puts = 0
   #isRenewing = false
-  #section: Report['records']
+  #section: Findings | undefined
 
   constructor(parts: RecordKeeperParts, settings: RecordKeeperSettings) {
     this.#parts = parts
@@ -126,7 +126,7 @@ export class RecordKeeper {
   }
 
   /** `undefined` if nothing is known to be wrong. */
-  get reportSection(): Report['records'] {
+  get reportSection(): Findings | undefined {
     return this.#section
   }
 
@@ -296,7 +296,7 @@ function findingOf(record: KeptRecord, sighting: Sighting, refusal: string | und
   return { kind: 'unresolved', reason: refusal ?? '' }
 }
 
-function sectionOf(expiring: readonly KeptRecord[], troubled: readonly Entry[]): Report['records'] {
+function sectionOf(expiring: readonly KeptRecord[], troubled: readonly Entry[]): Findings | undefined {
   const titleOf = ({ kind, label }: KeptRecord) => (kind === 'list' ? `the published list ${label}` : label)
   const summaryOf = (records: readonly KeptRecord[]) => ({ count: records.length, named: records.slice(0, namedMax).map(titleOf) })
   const foreign = troubled.flatMap(({ record, finding }) => (finding?.kind === 'foreign' ? [{ ...record, found: finding }] : []))

@@ -1,16 +1,30 @@
 /** Detects IPNS records of names and published lists that are about to expire, do not resolve, or are replaced by somebody else's. */
+
+import { z } from 'zod'
 import type { PeerHealth, PeerId } from '../../../src/types.ts'
 import { namesOf } from '../../health/name-lists.ts'
 import { type DetectedProblem, detected, type ReportOf } from '../../health/problem.ts'
-import type { Report } from '../../health/report.ts'
+import { reportSection } from '../../health/report-section.ts'
 
-type Findings = NonNullable<Report['records']>
+/** How many names have a fault, and the first few of them. */
+const someNames = { count: z.number(), named: z.array(z.string()) }
+
+const findingsShape = z.object({
+  expiring: z.object({ ...someNames, validUntil: z.number() }).optional(),
+  foreign: z.object({ ...someNames, sequence: z.number() }).optional(),
+  unresolved: z.object({ ...someNames, reason: z.string() }).optional()
+})
+
+/** What a member has found wrong with IPNS records. The details are those of the first name. */
+export type Findings = z.infer<typeof findingsShape>
+
+export const recordsSection = reportSection('records', findingsShape)
 
 /** Each peer knows when the records expire, but checks only its share of them. */
 export function recordProblems(answering: readonly Pick<PeerHealth, 'id'>[], reportOf: ReportOf, self: PeerId): DetectedProblem[] {
-  const sections = answering.flatMap(({ id }) => reportOf(id)?.records ?? [])
+  const sections = answering.flatMap(({ id }) => recordsSection.of(reportOf(id)) ?? [])
   return [
-    ...expiring(reportOf(self)?.records?.expiring),
+    ...expiring(recordsSection.of(reportOf(self))?.expiring),
     ...foreign(sections.flatMap(section => section.foreign ?? [])),
     ...unresolved(sections.flatMap(section => section.unresolved ?? []))
   ]

@@ -14,7 +14,7 @@ export interface KuboLabelsParts {
   readonly members: () => readonly { readonly id: PeerId; readonly name: string; readonly isAlive: boolean }[]
 }
 
-export function serveKuboLabels({ rpc, kubo }: KuboLabelsParts): void {
+export function serveKuboLabels({ rpc, kubo }: Pick<KuboLabelsParts, 'rpc' | 'kubo'>): void {
   hasKey.serve(rpc, async (label, { signal }) => (await kubo.keyLabels({ signal })).includes(label))
 }
 

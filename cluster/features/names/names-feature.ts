@@ -1,36 +1,125 @@
-/** Builds the calls about names. */
+/** Names: labels with versions, IPNS keys and domains. Each version is a pin request. */
+
+import type { ContentApi } from '../../../src/api/gateway.ts'
+import type { NamesApi } from '../../../src/api/names.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Cid } from '../../../src/types.ts'
 import { resolvePath } from '../../content/resolve-path.ts'
 import { sizesAtHolders } from '../../copies/holder-sizes.ts'
-import type { CopiesParts } from '../../parts/copies.ts'
 import type { Core } from '../../parts/core.ts'
-import type { PeersParts } from '../../parts/peers.ts'
-import type { PinsParts } from '../../parts/pins.ts'
+import type { Feature } from '../../parts/feature.ts'
+import type { Hooks, PathHook } from '../../parts/hooks.ts'
+import type { DenialHook } from '../../pins/pin-hooks.ts'
 import { allocate } from '../../placement/allocator.ts'
-import type { PublishingParts } from '../followers/followers-feature.ts'
+import type { IpnsFeature } from '../ipns/ipns-feature.ts'
+import { tryIpnsName } from '../ipns/keys.ts'
 import type { KeptRecord } from '../ipns/record-keeper.ts'
+import { EmptiedNames } from './emptied-names.ts'
 import { memberWithKey, serveKuboLabels } from './kubo-labels.ts'
+import { withOwnNames } from './name-paths.ts'
 import { Names } from './names.ts'
+import { OwnNames } from './own-names.ts'
 import { TrackedNames } from './tracked-names.ts'
+import { trackedNamesBehind, trackedNamesSection } from './tracking-problems.ts'
+import { versionHook } from './version-requests.ts'
 
-export type NamesParts = ReturnType<typeof buildNames>
+export interface NamesFeature extends Feature<NamesApi> {
+  readonly hooks: Pick<Hooks, 'versions' | 'paths' | 'stage'>
+  readonly names: Names
+  /** What the gateway may know of the names. */
+  readonly directory: Pick<ContentApi, 'ownName' | 'ownKey' | 'hasOwnKeys'>
+}
 
-export function buildNames(
-  { clock, settings, network, pinset, agreed, ipfs: { kubo }, emit, tasks, later }: Core,
-  {
-    peers,
-    pins: { pins, denials, owners, paths },
-    copies,
-    publishing
-  }: { peers: PeersParts; pins: PinsParts; copies: CopiesParts; publishing: PublishingParts }
-) {
-  const memberKubos = { rpc: network, kubo, members: () => peers.roster.peers }
-  const { records } = publishing
-  const { lookup } = records
-  const names = new Names(
+interface Needs {
+  readonly ipns: IpnsFeature
+  readonly denials: DenialHook
+}
+
+export function buildNames(core: Core, needs: Needs): NamesFeature {
+  const { network, pinset, owners, agreed, ipfs } = core
+  const { records } = needs.ipns
+  const ownNames = new OwnNames({ names: () => pinset.names, isOfCustomer: label => owners.prefixOf(label) !== undefined })
+  const paths = withOwnNames({ kubo: ipfs.kubo, ownName: name => ownNames.find(name), hasNames: () => pinset.names.rows.size > 0 })
+  const names = buildNameCalls(core, needs, paths)
+  const tracked = buildTrackedNames(core, names)
+  const emptied = new EmptiedNames(core)
+  const onChange = () => {
+    records.changed()
+    tracked.wake()
+  }
+  return {
+    names,
+    directory: directoryOf(core, ownNames),
+    api: namesApi(core, names),
+    hooks: { versions: versionHook(pinset), paths, stage: (target, staging, options) => names.stage(target, staging, options) },
+    health: {
+      sections: [trackedNamesSection.from(() => tracked.reportSection)],
+      problems: ({ leaderReport }) => [...emptied.problems, ...trackedNamesBehind(trackedNamesSection.of(leaderReport))]
+    },
+    start(subscriptions) {
+      serveKuboLabels({ rpc: network, kubo: ipfs.kubo })
+      records.keep(() => keptRecords(core, names))
+      subscriptions.use(emptied.start())
+      subscriptions.use(pinset.onNameChange(onChange))
+      subscriptions.use(pinset.onReplaced(onChange))
+      subscriptions.use(agreed.consensus.onChange(() => tracked.wake()))
+    },
+    workers: [tracked.worker]
+  }
+}
+
+function namesApi({ lists, agreed: { requireState, requireFresh } }: Core, names: Names): NamesApi {
+  return {
+    names: ({ reader: _, ...options } = {}) =>
+      lists.of('pins', { signal: options.signal }, async () => {
+        await requireFresh(options)
+        return names.list(options)
+      }),
+    async name(name, options = {}) {
+      await requireFresh(options)
+      return names.get(name, options)
+    },
+    checkName: (name, options) => names.checkName(name, options),
+    setName: (name, target, options) => names.setName(name, target, options),
+    rollBackName: (name, options) => names.rollBackName(name, options),
+    changeName: (name, options) => names.changeName(name, options),
+    removeName: (name, options) => names.removeName(name, options),
+    importName: (label, key, options) => names.importName(label, key, options),
+    async exportName(name, options) {
+      requireState()
+      return names.exportName(name, options)
+    },
+    trackName: (label, source, options) => names.trackName(label, source, options)
+  }
+}
+
+function directoryOf({ pinset, agreed }: Core, ownNames: OwnNames): NamesFeature['directory'] {
+  return {
+    ownName(name) {
+      agreed.requireState()
+      return ownNames.find(name)
+    },
+    ownKey(text) {
+      const id = tryIpnsName(text)
+      const name = pinset.names.byLabel(text) ?? (id === undefined ? undefined : pinset.names.byId(id))
+      return name?.id ? { label: name.label } : undefined
+    },
+    hasOwnKeys: () => Iterator.from(pinset.names.all()).some(({ id }) => id !== null)
+  }
+}
+
+function buildNameCalls(core: Core, { ipns, denials }: Needs, paths: PathHook): Names {
+  const { clock, settings, network, pinset, pins, owners, agreed, ipfs, peers, copies, emit } = core
+  const { lookup } = ipns.records
+  const memberKubos = { rpc: network, kubo: ipfs.kubo, members: () => peers.roster.peers }
+  return new Names(
     {
-      ...{ pinset, pins, denials, owners, clock, emit },
+      pinset,
+      pins,
+      denials,
+      owners,
+      clock,
+      emit,
       async requireWritable({ signal }) {
         await agreed.requireFresh({ consistency: 'linearizable', signal })
         peers.capabilities.require('names', 'names can be used')
@@ -49,41 +138,30 @@ export function buildNames(
     },
     { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
   )
-  function* keptRecords(): Iterable<KeptRecord> {
-    for (const name of pinset.names.all()) {
-      const { id: ipns, label, record, sequence } = name
-      if (ipns === null || record === null || sequence === null) continue
-      yield { ...record, sequence, ipns, kind: 'name', label, renew: options => names.renew(name, options) }
-    }
-  }
-  const tracked = new TrackedNames({
-    ...{ kubo, tasks, clock },
+}
+
+function buildTrackedNames({ clock, network, tasks, pinset, agreed, ipfs, peers, health }: Core, names: Names): TrackedNames {
+  const holders = { rpc: network, members: () => peers.roster.peers }
+  return new TrackedNames({
+    kubo: ipfs.kubo,
+    tasks,
+    clock,
     names: () => pinset.names,
     addVersion: (label, cid, options) => names.setName(label, cid, { ...options, mustExist: true }),
     async measure(cid, options) {
       const pin = await pinset.get(cid)
       if (pin === undefined) throw new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned before it became a version`)
-      return (await sizesAtHolders(memberKubos, [pin], options))[0] ?? null
+      return (await sizesAtHolders(holders, [pin], options))[0] ?? null
     },
     isLeader: agreed.isLeader,
-    onChange: () => later.parts.reporter.schedule()
+    onChange: () => health.reporter.schedule()
   })
-  const onChange = () => {
-    records.changed()
-    tracked.wake()
-  }
-  return {
-    names,
-    tracked,
-    /** Answers other members, and subscribes to the names until the result is disposed of. */
-    start(): Disposable {
-      serveKuboLabels(memberKubos)
-      records.keep(keptRecords)
-      const subscriptions = new DisposableStack()
-      subscriptions.use(pinset.onNameChange(onChange))
-      subscriptions.use(pinset.onReplaced(onChange))
-      subscriptions.use(agreed.consensus.onChange(() => tracked.wake()))
-      return subscriptions
-    }
+}
+
+function* keptRecords({ pinset }: Core, names: Names): Iterable<KeptRecord> {
+  for (const name of pinset.names.all()) {
+    const { id: ipns, label, record, sequence } = name
+    if (ipns === null || record === null || sequence === null) continue
+    yield { ...record, sequence, ipns, kind: 'name', label, renew: options => names.renew(name, options) }
   }
 }

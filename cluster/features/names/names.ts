@@ -40,13 +40,13 @@ import type { Cid, IpfsPath, PinProgress } from '../../../src/types.ts'
 import type { WaitOptions } from '../../copies/wait.ts'
 import type { EmitEvent } from '../../health/events.ts'
 import type { Owners } from '../../pins/owners.ts'
+import type { DenialHook } from '../../pins/pin-hooks.ts'
 import type { Pins } from '../../pins/pins.ts'
 import { capped } from '../../pins/request-edits.ts'
 import { type Factors, factorsOf } from '../../placement/replication.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { type RecordOptions, sequenceByClock, signName } from '../ipns/ipns-record.ts'
 import { SigningKey, tryIpnsName } from '../ipns/keys.ts'
-import type { Denials } from '../takedown/denials.ts'
 import {
   contentOf,
   newName,
@@ -63,7 +63,7 @@ import { type AgreedName, type AgreedVersion, versionKey } from './name-table.ts
 export interface NamesParts {
   readonly pinset: Pick<Pinset, 'names' | 'get' | 'denyRuleAgainst'>
   readonly pins: Pick<Pins, 'pin' | 'unpin' | 'changeWithName'>
-  readonly denials: Pick<Denials, 'requireAllowed'>
+  readonly denials: Pick<DenialHook, 'requireAllowed'>
   readonly owners: Pick<Owners, 'prefixOf' | 'isUnder'>
   /** Waits until this peer has all agreed changes. @throws ClusterError `no_leader`, `not_ready`, `older_peers` */
   readonly requireWritable: (options: Abortable) => Promise<void>

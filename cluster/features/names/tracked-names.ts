@@ -10,9 +10,9 @@ import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import { versionsOf } from '../../../src/text/codec.ts'
 import type { Cid, IpfsPath, PinProgress } from '../../../src/types.ts'
-import type { Report } from '../../health/report.ts'
 import type { Kubo } from '../../kubo/kubo.ts'
 import type { NameView } from './name-table.ts'
+import type { NamesBehind } from './tracking-problems.ts'
 
 export interface TrackedNamesParts {
   readonly names: () => Pick<NameView, 'all' | 'byLabel'>
@@ -74,14 +74,14 @@ export class TrackedNames {
   readonly #parts: TrackedNamesParts
   /** By label. Empty unless this peer leads. */
   readonly #entries = new Map<string, Entry>()
-  #report: Report['trackedNames']
+  #report: NamesBehind | undefined
 
   constructor(parts: TrackedNamesParts) {
     this.#parts = parts
   }
 
   /** `undefined` unless a name is behind its source. */
-  get reportSection(): Report['trackedNames'] {
+  get reportSection(): NamesBehind | undefined {
     return this.#report
   }
 

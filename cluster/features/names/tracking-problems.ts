@@ -1,9 +1,19 @@
 /** Detects tracked names whose sources do not resolve, or whose new versions are too large or cannot be fetched. */
+
+import { z } from 'zod'
 import { namesOf } from '../../health/name-lists.ts'
 import { type DetectedProblem, detected } from '../../health/problem.ts'
-import type { Report } from '../../health/report.ts'
+import { reportSection } from '../../health/report-section.ts'
 
-export function trackedNamesBehind(section: Report['trackedNames']): DetectedProblem[] {
+const behindShape = z.object({ behind: z.number(), examples: z.array(z.object({ label: z.string(), reason: z.string() })) })
+
+/** How many tracked names cannot follow their sources, and the first few of them. */
+export type NamesBehind = z.infer<typeof behindShape>
+
+/** Only the leader sends this section. */
+export const trackedNamesSection = reportSection('trackedNames', behindShape)
+
+export function trackedNamesBehind(section: NamesBehind | undefined): DetectedProblem[] {
   const first = section?.examples[0]
   if (section === undefined || first === undefined) return []
   const { behind, examples } = section

@@ -3,9 +3,17 @@ import { currentVersion } from '../../../src/api/names.ts'
 import { ClusterError, refused } from '../../../src/errors.ts'
 import { isVersion, type PinRequest } from '../../../src/pin-requests.ts'
 import type { Author, Cid, Pin } from '../../../src/types.ts'
+import type { VersionHook } from '../../pins/pin-hooks.ts'
 import type { Edit } from '../../pins/request-edits.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { versionKey } from './name-table.ts'
+
+export function versionHook(pinset: Pick<Pinset, 'names' | 'index'>): VersionHook {
+  return {
+    spareServed: (before, edit, author) => sparing(edit, request => isServed(pinset, before, request), author),
+    isListed: (before, request) => isListed(pinset, before, request)
+  }
+}
 
 /** Whether a request is that of the version which a name serves. */
 export function isServed({ names, index }: Pick<Pinset, 'names' | 'index'>, pin: Pin, { key, name: label }: PinRequest): boolean {

@@ -2,9 +2,10 @@
 import { type DenyRule, takenDown } from '../../../src/api/takedown.ts'
 import type { ClusterError } from '../../../src/errors.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
+import type { DenialHook } from '../../pins/pin-hooks.ts'
 import type { Pinset } from '../../state/pinset.ts'
 
-export class Denials {
+export class Denials implements DenialHook {
   readonly #pinset: Pick<Pinset, 'denyRules' | 'denyRuleOf' | 'denyRuleAgainst'>
   readonly #listeners = new Set<(rule: DenyRule) => void>()
 
@@ -12,13 +13,17 @@ export class Denials {
     this.#pinset = pinset
   }
 
-  /** Without rules, callers on a hot path need not await anything. */
   get hasRules(): boolean {
     return this.#pinset.denyRules.size > 0
   }
 
-  ruleOf(cid: Cid): DenyRule | undefined {
-    return this.#pinset.denyRuleOf(cid)
+  isDenied(block: Cid): boolean {
+    return this.#pinset.denyRuleOf(block) !== undefined
+  }
+
+  async takedownOf(pin: Pick<Pin, 'cid' | 'mode'>): Promise<ClusterError | undefined> {
+    const rule = await this.#pinset.denyRuleAgainst(pin)
+    return rule && takenDown(pin.cid, rule.cid)
   }
 
   /**

@@ -3,7 +3,7 @@
  * for its own copies. If several find the same pin, compare-and-set lets one of them remove it.
  */
 import type { DenyRule } from '../../../src/api/takedown.ts'
-import { ClusterError, messageOf } from '../../../src/errors.ts'
+import { ClusterError, messageOf, refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
@@ -11,7 +11,8 @@ import { asDagPb, asRaw, multihashOf, versionsOf } from '../../../src/text/codec
 import type { Cid, Pin } from '../../../src/types.ts'
 import type { EmitEvent } from '../../health/events.ts'
 import type { BulkChanges } from '../../pins/bulk-changes.ts'
-import type { Pins } from '../../pins/pins.ts'
+import type { Pins, Prepared } from '../../pins/pins.ts'
+import { notPinned } from '../../pins/request-edits.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { pinOfRow } from '../../state/trash.ts'
 import type { BlockIndex } from '../block-index/index-api.ts'
@@ -20,7 +21,7 @@ import { blockKey, reaches } from './deny-table.ts'
 
 export interface PinTakedownParts {
   readonly pinset: Pick<Pinset, 'get' | 'denyRules' | 'denyRuleOf' | 'trash' | 'trashCounts'>
-  readonly pins: Pick<Pins, 'prepareTakedown'>
+  readonly pins: Pick<Pins, 'prepareRemoval'>
   readonly changes: Pick<BulkChanges, 'run'>
   readonly trash: Pick<Trash, 'endHolds'>
   readonly index: Pick<BlockIndex, 'copiesWith'>
@@ -86,7 +87,7 @@ export class PinTakedown {
 
   /** @param found roots that contain the block of `rule`, pinned or not @throws ClusterError if a change cannot be agreed now */
   async takeDown(found: AsyncIterable<readonly Cid[]> | Iterable<readonly Cid[]>, rule: DenyRule, { signal }: Abortable): Promise<void> {
-    const { pinset, pins, changes, trash, onFound, readBarrier, emit } = this.#parts
+    const { pinset, changes, trash, onFound, readBarrier, emit } = this.#parts
     let removed = 0
     try {
       for await (const all of found) {
@@ -98,15 +99,16 @@ export class PinTakedown {
         // The rule may have been lifted while this peer was cut off.
         await readBarrier({ signal })
         if (!pinset.denyRules.has(blockKey(rule.cid))) return
+        const prepare = (cid: Cid) => this.#prepare(cid, rule.cid)
         const items = async function* () {
-          for (const cid of roots) yield { cid, isRemoval: true, prepare: () => pins.prepareTakedown(cid, rule.cid) }
+          for (const cid of roots) yield { cid, isRemoval: true, prepare: () => prepare(cid) }
         }
         let failure = ''
         for await (const { outcome } of changes.run(items(), { signal })) {
           if (outcome.isDone) removed++
           else if (outcome.fault !== 'not_pinned') failure = outcome.error
         }
-        await trash.endHolds(roots, { deniedCid: rule.cid, signal })
+        await trash.endHolds(roots, { deniedCid: rule.cid, containsDenied: pin => reaches(pin, rule.cid), signal })
         if (failure !== '') throw new ClusterError({ code: 'refused' }, failure)
       }
     } finally {
@@ -127,5 +129,16 @@ export class PinTakedown {
     const held = pinset.trashCounts.held > 0 ? (await pinset.trash.held(root)).map(pinOfRow) : []
     const pin = await pinset.get(root)
     return pin === undefined ? held : [pin, ...held]
+  }
+
+  /** @throws ClusterError `not_pinned`, also for a direct pin of another block; `refused` if the rule is gone */
+  async #prepare(cid: Cid, denied: Cid): Promise<Prepared> {
+    const { pinset, pins } = this.#parts
+    const before = await pinset.get(cid)
+    if (before === undefined || !reaches(before, denied)) throw notPinned(cid)
+    // The rule is read after the pin, which may have been restored since the rule was lifted.
+    const rule = pinset.denyRuleOf(denied)
+    if (rule === undefined) throw refused(`${denied} is no longer denied`)
+    return pins.prepareRemoval(before, { reason: 'denied', author: { name: rule.createdBy, address: '' }, deniedCid: rule.cid })
   }
 }

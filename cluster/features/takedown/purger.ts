@@ -9,7 +9,6 @@ import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import { multihashOf } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
-import type { Report } from '../../health/report.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
@@ -19,6 +18,7 @@ import { blockKey } from './deny-table.ts'
 import type { Keepers } from './keepers.ts'
 import type { Leftovers } from './leftovers.ts'
 import type { PinTakedown } from './pin-takedown.ts'
+import type { TakedownProgress } from './takedown-problems.ts'
 
 export interface PurgerParts {
   readonly pinset: Pick<Pinset, 'denyRules'>
@@ -81,14 +81,14 @@ export class Purger {
   #kuboBackMs = Number.NEGATIVE_INFINITY
   /** No search or removal begins before this time of the monotonic clock, so that repeated uploads of a block cannot keep Kubo busy. */
   #restsUntilMs = Number.NEGATIVE_INFINITY
-  #report: Report['takedown']
+  #report: TakedownProgress | undefined
 
   constructor(parts: PurgerParts) {
     this.#parts = parts
   }
 
   /** `undefined` without rules. */
-  get reportSection(): Report['takedown'] {
+  get reportSection(): TakedownProgress | undefined {
     return this.#report
   }
 
@@ -317,7 +317,7 @@ export class Purger {
   #summarize(): number {
     const { pinset, clock, onChange } = this.#parts
     const nowMs = clock.monotonicMs()
-    const report: NonNullable<Report['takedown']> = { pending: 0, pendingSince: null, kept: 0, examples: [] }
+    const report: TakedownProgress = { pending: 0, pendingSince: null, kept: 0, examples: [] }
     let dueMs = nowMs + (this.#urgent.size > 0 ? 0 : lookMs)
     let oldest = Number.POSITIVE_INFINITY
     for (const [key, { cid }] of pinset.denyRules) {

@@ -1,57 +1,74 @@
-/** Builds the calls for deny rules, and the workers that enforce the rules on this peer. */
+/** Takedown: deny rules, which keep content from being pinned or served, and the workers that remove it from this Kubo. */
 import { join } from 'node:path'
+import type { TakedownApi } from '../../../src/api/takedown.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
-import type { CopiesParts } from '../../parts/copies.ts'
 import type { Core } from '../../parts/core.ts'
-import type { PeersParts } from '../../parts/peers.ts'
-import type { PinsParts } from '../../parts/pins.ts'
-import type { BlockIndexParts } from '../block-index/block-index-feature.ts'
+import type { Feature } from '../../parts/feature.ts'
+import type { DenialHook } from '../../pins/pin-hooks.ts'
+import type { BlockIndexFeature } from '../block-index/block-index-feature.ts'
+import type { TrashFeature } from '../trash/trash-feature.ts'
+import { Denials } from './denials.ts'
 import { Rules } from './rules.ts'
 import { SavedBlock } from './saved-block.ts'
 import { Takedown } from './takedown.ts'
+import { takedownSection, unfinishedTakedown } from './takedown-problems.ts'
 
-export type TakedownParts = ReturnType<typeof buildTakedown>
+export interface TakedownFeature extends Feature<TakedownApi> {
+  readonly hook: DenialHook
+  readonly rules: Rules
+}
 
-export function buildTakedown(
-  { clock, settings, store, pinset, network: rpc, agreed, ipfs, emit, later }: Core,
-  { peers, pins, copies, blocks }: { peers: PeersParts; pins: PinsParts; copies: CopiesParts; blocks: BlockIndexParts }
-) {
-  const { consensus, requireState } = agreed
-  const { kubo, records, tracker, desired } = ipfs
-  const { capabilities, nowMs, roster } = peers
+interface Needs {
+  readonly blockIndex: BlockIndexFeature
+  readonly trash: TrashFeature
+}
+
+export function buildTakedown(core: Core, { blockIndex: { index, search }, trash: { trash } }: Needs): TakedownFeature {
+  const { clock, settings, store, pinset, network: rpc, pins, changes, owners, copies, health, emit } = core
+  const { consensus, requireState } = core.agreed
+  const { kubo, records, tracker, desired } = core.ipfs
+  const { capabilities, nowMs, roster } = core.peers
+  const denials = new Denials(pinset)
   const takedown = new Takedown({
-    ...pins,
-    ...{ pinset, store, kubo, records, tracker, emit, clock },
-    index: blocks.index,
+    pins,
+    changes,
+    trash,
+    denials,
+    pinset,
+    store,
+    kubo,
+    records,
+    tracker,
+    emit,
+    clock,
+    index,
     blocks: kubo.localBlocks,
     saved: new SavedBlock(kubo.blocks, join(settings.dataFolder, 'removed-block')),
     readBarrier: (options: Abortable) => consensus.readBarrier(options),
     keepAwaited: options => copies.collection.keepAwaited(options),
     onFound: root => desired.forgetSuccessor(root),
-    onChange: () => later.parts.reporter.schedule()
+    onChange: () => health.reporter.schedule()
   })
   const { purger, workers } = takedown
   const members = () => roster.peers
-  const rules = new Rules({
-    rpc,
-    consensus,
-    pinset,
-    capabilities,
-    members,
-    search: blocks.search,
-    owners: pins.owners,
-    purger,
-    requireState,
-    nowMs,
-    emit
-  })
+  const rules = new Rules({ rpc, consensus, pinset, capabilities, members, search, owners, purger, requireState, nowMs, emit })
   return {
     rules,
-    purger,
-    workers,
-    start() {
+    api: {
+      previewDeny: (cid, options) => rules.preview(cid, options),
+      deny: (cid, options) => rules.add(cid, options),
+      denyRules: options => rules.list(options),
+      removeDenyRule: (cid, options) => rules.remove(cid, options)
+    },
+    hook: denials,
+    health: {
+      sections: [takedownSection.from(() => purger.reportSection)],
+      problems: ({ answering, checkEach }) => checkEach(answering, unfinishedTakedown)
+    },
+    start(subscriptions) {
       rules.start()
-      ipfs.subscriptions.use(takedown.start())
-    }
+      subscriptions.use(takedown.start())
+    },
+    workers
   }
 }

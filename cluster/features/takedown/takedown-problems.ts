@@ -1,11 +1,32 @@
 /** Detects denied blocks that a Kubo still has. Tokens that may only read see problems, so these name no reason and no path in MFS. */
+
+import { z } from 'zod'
+import { keeperKinds } from '../../../src/api/takedown.ts'
 import { namesOf } from '../../health/name-lists.ts'
 import { type DetectedProblem, detected, ofPeer, type PeerCheck } from '../../health/problem.ts'
+import { reportSection } from '../../health/report-section.ts'
 
-/** Far longer than a takedown takes on a peer whose index is current. */
+const progressShape = z.object({
+  /** The rules whose blocks the member's Kubo may still have. */
+  pending: z.number(),
+  /** Unix milliseconds. */
+  pendingSince: z.number().nullable(),
+  /** The rules whose blocks a manual pin or MFS keeps. `examples` has the first few. */
+  kept: z.number(),
+  examples: z.array(z.object({ cid: z.string(), keptBy: z.array(z.object({ kind: z.enum(keeperKinds), name: z.string() })) }))
+})
+
+export type TakedownProgress = z.infer<typeof progressShape>
+
+/** A member sends this section only while there are deny rules. */
+export const takedownSection = reportSection('takedown', progressShape)
+
+/** This is far longer than a takedown takes on a peer whose index is current. */
 const pendingMaxMs = 10 * 60_000
 
-export const unfinishedTakedown: PeerCheck = ({ id, name, kuboError }, { takedown, wallMs }) => {
+export const unfinishedTakedown: PeerCheck = ({ id, name, kuboError }, report) => {
+  const takedown = takedownSection.of(report)
+  const { wallMs } = report
   // A Kubo that is down serves nothing, and has its own problem.
   if (takedown === undefined || kuboError !== '') return []
   const { kept, examples, pending, pendingSince } = takedown

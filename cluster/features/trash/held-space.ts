@@ -1,14 +1,25 @@
 /** What the overview says about the content that the Kubos keep for `flotilla.unpin_delay`, and about that setting. */
 
+import { z } from 'zod'
 import { formatDuration } from '../../../src/text/codec.ts'
-import { formatSize } from '../../../src/text/size.ts'
 import type { HeldSpace, PeerHealth } from '../../../src/types.ts'
-import { namedPeersMax } from '../../health/name-lists.ts'
+import type { FeatureHealth } from '../../health/feature-health.ts'
+import { namedPeersMax, removedPins } from '../../health/name-lists.ts'
 import type { ReportOf } from '../../health/problem.ts'
-import type { Report } from '../../health/report.ts'
+import { reportSection } from '../../health/report-section.ts'
 
-/** @param pins removals whose content is held */
-export function heldSpace(pins: number, peers: readonly PeerHealth[], reportOf: ReportOf): HeldSpace {
+/** The member's `flotilla.unpin_delay`, unless that is 0. */
+export const unpinDelaySection = reportSection('unpinDelayMs', z.number())
+
+/** @param heldPins counts the removals whose content is held */
+export function heldHealth(heldPins: () => number): FeatureHealth {
+  return {
+    notes: ({ peers, reportOf }) => heldNotes(peers, reportOf),
+    overviewFields: ({ peers, reportOf }) => (heldPins() > 0 ? { held: heldSpace(heldPins(), peers, reportOf) } : {})
+  }
+}
+
+function heldSpace(pins: number, peers: readonly PeerHealth[], reportOf: ReportOf): HeldSpace {
   const space = { pins, copies: 0, bytes: 0, isComplete: true }
   for (const { id, role, lagEntries, recordsAgeMs } of peers) {
     const report = role === 'unreachable' ? undefined : reportOf(id)
@@ -21,16 +32,7 @@ export function heldSpace(pins: number, peers: readonly PeerHealth[], reportOf: 
   return space
 }
 
-/** For a Kubo that runs out of space. */
-export function adviceForHeld(held: Report['held']): readonly string[] {
-  if (held === undefined) return []
-  const size = held.bytes === 0 ? '' : ` (${held.unsized > 0 ? 'at least ' : ''}${formatSize(held.bytes)})`
-  return [
-    `It keeps the content of ${removedPins(held.copies)}${size}: "flotilla trash empty --all" and then "flotilla ipfs gc" free that space for good`
-  ]
-}
-
-export function heldNotes(peers: readonly PeerHealth[], reportOf: ReportOf): readonly string[] {
+function heldNotes(peers: readonly PeerHealth[], reportOf: ReportOf): readonly string[] {
   // Such a peer shows no pinned copies, and looks as if its disk could be wiped.
   const drained = peers.flatMap(({ id, name, duty }) => {
     const copies = duty === 'drained' ? reportOf(id)?.held?.copies : undefined
@@ -39,13 +41,9 @@ export function heldNotes(peers: readonly PeerHealth[], reportOf: ReportOf): rea
   return [...delayNotes(peers, reportOf), ...drained]
 }
 
-function removedPins(count: number): string {
-  return `${count} removed ${count === 1 ? 'pin' : 'pins'}`
-}
-
 /** The longest delay applies, but a peer knows it only once it has had a report of a member that has it. */
 function delayNotes(peers: readonly PeerHealth[], reportOf: ReportOf): readonly string[] {
-  const delays = peers.flatMap(({ id, name }) => (reportOf(id) ? [{ name, ms: reportOf(id)?.unpinDelayMs ?? 0 }] : []))
+  const delays = peers.flatMap(({ id, name }) => (reportOf(id) ? [{ name, ms: unpinDelaySection.of(reportOf(id)) ?? 0 }] : []))
   const longestMs = Math.max(0, ...delays.map(({ ms }) => ms))
   const names = delays.filter(({ ms }) => ms < longestMs).map(({ name }) => name)
   if (names.length === 0) return []

@@ -4,7 +4,7 @@
  */
 import { readFile, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { z } from 'zod'
+import { z } from 'zod'
 import { messageOf } from '../../../src/errors.ts'
 import { requestsOf } from '../../../src/pin-requests.ts'
 import { batches } from '../../../src/runtime/batches.ts'
@@ -12,7 +12,7 @@ import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { runWorker, Wakeup } from '../../../src/runtime/worker.ts'
 import type { DetectedProblem } from '../../health/problem.ts'
-import { massRemovalRows } from '../../health/report.ts'
+import { reportSection } from '../../health/report-section.ts'
 import type { PinChange } from '../../state/draft.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { pinOfRow, removedAt, type TrashChange, type TrashRow } from '../../state/trash.ts'
@@ -28,6 +28,13 @@ export interface MassRemovalsParts extends Pick<RemovalRatesParts, 'isTrashOff' 
   readonly clock: Clock
   readonly log: Log
 }
+
+/** The report and the file have the same format. */
+const massRemovalRows = z.array(
+  z.object({ by: z.string().nullable(), key: z.number(), since: z.number(), last: z.number(), requests: z.number(), held: z.number() })
+)
+
+export const massRemovalsSection = reportSection('massRemovals', massRemovalRows)
 
 type Row = z.infer<typeof massRemovalRows>[number]
 

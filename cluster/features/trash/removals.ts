@@ -1,9 +1,9 @@
 /** Decides what the trash records of removed requests, and whether a removal may go ahead if the trash cannot take it. */
 import { randomInt } from 'node:crypto'
-import type { RemovalReason } from '../../../src/api/trash.ts'
 import { refused } from '../../../src/errors.ts'
 import { isStaged, withRequests } from '../../../src/pin-requests.ts'
-import type { Author, Cid, Pin } from '../../../src/types.ts'
+import type { Pin } from '../../../src/types.ts'
+import type { RemovalCause } from '../../pins/pin-hooks.ts'
 import type { Edit } from '../../pins/request-edits.ts'
 import { numberKey } from '../../state/keys.ts'
 import type { Pinset } from '../../state/pinset.ts'
@@ -15,13 +15,6 @@ export interface CapabilityGates {
   has(feature: 'changes' | 'trash'): boolean
   /** @throws ClusterError `older_peers` */
   require(feature: 'changes' | 'trash' | 'deny', what: string): void
-}
-
-export interface RemovalCause {
-  readonly reason: RemovalReason
-  readonly author?: Author | undefined
-  /** With the reason `denied`: the CID of the rule. Nothing is held then. */
-  readonly deniedCid?: Cid
 }
 
 export interface RemovalsParts {

@@ -18,7 +18,6 @@ import { keyText } from '../../state/keys.ts'
 import { encodeOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { authorOfRemoval, cidOfRow, pinOfRow, removedAt, stampBytes, type TrashEdit, type TrashRow } from '../../state/trash.ts'
-import { reaches } from '../takedown/deny-table.ts'
 import type { CapabilityGates } from './removals.ts'
 
 export interface TrashParts {
@@ -176,11 +175,14 @@ export class Trash {
   }
 
   /** Ends the holds on `cids`, which contain a denied block. Their rows cannot be restored while that is denied. */
-  async endHolds(cids: readonly Cid[], { deniedCid, signal }: { readonly deniedCid: Cid } & Abortable): Promise<void> {
+  async endHolds(
+    cids: readonly Cid[],
+    { deniedCid, containsDenied, signal }: { readonly deniedCid: Cid; readonly containsDenied: (pin: Pin) => boolean } & Abortable
+  ): Promise<void> {
     const { pinset, capabilities } = this.#parts
     if (pinset.trashCounts.held === 0) return
     capabilities.require('deny', 'holds on denied content can be ended')
-    const rows = (await Promise.all(cids.map(cid => pinset.trash.held(cid)))).flat().filter(row => reaches(pinOfRow(row), deniedCid))
+    const rows = (await Promise.all(cids.map(cid => pinset.trash.held(cid)))).flat().filter(row => containsDenied(pinOfRow(row)))
     for await (const batch of batches(rows, editsMax))
       await this.#propose(
         batch.map(({ id }) => ({ id, change: 'release', deniedCid })),

@@ -61,9 +61,9 @@ function open(holders: readonly PeerId[]) {
     self: a,
     kubos: kubos as KuboBlocks,
     pinset: {
-      get: async () => ({ type: 'pin', allocations: holders }) as Pin,
-      denyRuleOf: cid => (state.denied.has(cid) ? { cid, reason: '', createdAt: 0, createdBy: '' } : undefined)
+      get: async () => ({ type: 'pin', allocations: holders }) as Pin
     },
+    isDenied: cid => state.denied.has(cid),
     members: () => [a, b, c].map(id => ({ id, name: id, ipfsId: null, ipfsAddresses: [], isAlive: !state.down.has(id) })),
     requireState() {},
     clock

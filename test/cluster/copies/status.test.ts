@@ -46,7 +46,7 @@ class Three extends CopiesWorld {
   }
 
   wait(options?: FollowOptions): AsyncIterable<PinProgress> {
-    return waitForCopies({ ...this.peer(self).parts, readBarrier: async () => {} }, cid, options)
+    return waitForCopies({ takedownOf: async () => undefined, ...this.peer(self).parts, readBarrier: async () => {} }, cid, options)
   }
 
   /** The number of pins in each call that asked `peer` about given pins. */

@@ -20,6 +20,7 @@ test('a wait ends even if a peer answers at the moment of its end', { timeout: 5
   const pin: Pin = { ...examplePin, replicationMin: 1, replicationMax: 2, allocations: [first, second] }
   let late = 0
   const parts: WaitParts = {
+    takedownOf: async () => undefined,
     pinset: { get: async () => pin, watch: () => ({ [Symbol.dispose]: () => {} }) },
     view: {
       copy: async (peer, _pin, { signal } = {}) => {
@@ -55,6 +56,7 @@ test('a caller waits for the copies of its own request, not for those that anoth
     ]
     let pin = withRequests({ ...examplePin, allocations: copies === -1 ? [] : [first, second] }, requests)
     const parts: WaitParts = {
+      takedownOf: async () => undefined,
       pinset: { get: async () => pin, watch: () => ({ [Symbol.dispose]: () => {} }) },
       view: { copy: async peer => copyOf(peer) },
       clock: new ManualClock(),
@@ -80,6 +82,7 @@ test('a wait finds a pin that another peer has just acknowledged, as behind a lo
   let applied: Pin | undefined
   let barriers = 0
   const parts: WaitParts = {
+    takedownOf: async () => undefined,
     pinset: { get: async () => applied, watch: () => ({ [Symbol.dispose]: () => {} }) },
     view: { copy: async peer => copyOf(peer) },
     clock: new ManualClock(),

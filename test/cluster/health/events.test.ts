@@ -24,7 +24,7 @@ function peersOf(network: MemoryNetwork): Map<PeerId, Events> {
     ids.map(id => {
       const rpc = network.open(id)
       rpc.setMembers(members())
-      const events = new Events({ rpc, members, clock: systemClock, log })
+      const events = new Events({ rpc, members, file: { add() {}, read: async () => [] }, clock: systemClock, log })
       events.start()
       return [id, events]
     })

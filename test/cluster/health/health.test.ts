@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { z } from 'zod'
 import { DiskSpace } from '../../../cluster/health/disk-space.ts'
 import { Informer } from '../../../cluster/health/informer.ts'
 import { Monitor } from '../../../cluster/health/monitor.ts'
-import { decodeReport, encodeReport, type Report } from '../../../cluster/health/report.ts'
+import { assertDistinct, decodeReport, encodeReport, type Report, withSections } from '../../../cluster/health/report.ts'
+import { reportSection } from '../../../cluster/health/report-section.ts'
 import { UpstreamCheck } from '../../../cluster/health/upstream-check.ts'
 import { Tasks } from '../../../src/runtime/lifetime.ts'
 import { openLog } from '../../../src/runtime/log.ts'
@@ -132,7 +134,20 @@ test('the last report of a silent peer is kept with its age, and that of a forme
 })
 
 test('a report survives encoding, and other bytes are refused', () => {
-  assert.deepEqual(decodeReport(encodeReport(report)), report)
-  assert.throws(() => decodeReport(encodeReport({ ...report, freeBytes: 'much' as never })))
-  assert.throws(() => decodeReport(new Uint8Array([1, 2, 3])))
+  assert.deepEqual(decodeReport(encodeReport(report), []), report)
+  assert.throws(() => decodeReport(encodeReport({ ...report, freeBytes: 'much' as never }), []))
+  assert.throws(() => decodeReport(new Uint8Array([1, 2, 3]), []))
+})
+
+test('the section of a feature travels in the report, is checked, and is ignored by a peer that does not know it', () => {
+  const section = reportSection('weather', z.object({ degrees: z.number() }))
+  const sources = [section.from(() => ({ degrees: 3 }))]
+  const sent = (value: unknown) => encodeReport(withSections({ ...report }, sources, () => value))
+
+  assert.deepEqual(section.of(decodeReport(sent({ degrees: 3 }), sources)), { degrees: 3 })
+  assert.deepEqual(decodeReport(sent(undefined), sources), report)
+  assert.deepEqual(decodeReport(sent({ degrees: 3 }), []), report)
+  assert.throws(() => decodeReport(sent({ degrees: 'cold' }), sources))
+  assert.throws(() => assertDistinct([...sources, ...sources]), /two fields called weather/)
+  assert.throws(() => assertDistinct([reportSection('applied', z.number()).from(() => 1)]), /two fields called applied/)
 })

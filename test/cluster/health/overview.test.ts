@@ -2,13 +2,17 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ConsensusStatus } from '../../../cluster/consensus/consensus.ts'
 import { Reach } from '../../../cluster/consensus/members/reach.ts'
+import { indexHealth } from '../../../cluster/features/block-index/block-index-problems.ts'
+import { tokenHealth } from '../../../cluster/features/customers/token-problems.ts'
+import { gatewayHealth } from '../../../cluster/features/gateway/gateway-problems.ts'
+import { heldHealth } from '../../../cluster/features/trash/held-space.ts'
 import { overview, problems } from '../../../cluster/health/overview.ts'
 import type { Observed } from '../../../cluster/health/problems.ts'
 import type { Report } from '../../../cluster/health/report.ts'
 import type { PeerId } from '../../../src/types.ts'
 
 const [a, b, c] = ['a', 'b', 'c'] as [PeerId, PeerId, PeerId]
-const report = (changes: Partial<Report> = {}): Report => ({
+const report = (changes: Partial<Report> & Record<string, unknown> = {}): Report => ({
   name: '',
   version: '1',
   ipfsId: null,
@@ -78,7 +82,9 @@ function observed({
     isReplacing,
     awayMs: id => (connected.includes(id) ? 0 : awayMs),
     dutyOf: () => 'full',
-    hasTokens
+    otherClusters: [],
+    lagging: [],
+    features: [tokenHealth(() => hasTokens), gatewayHealth, heldHealth(() => 0), indexHealth]
   }
 }
 
@@ -265,7 +271,10 @@ test('held space is complete only if every peer has counted and sized its copies
   const held = { copies: 2, bytes: 50, unsized: 0 }
   const counted = report({ held, applied: 12, recordsAgeMs: 0 })
   const heldWith = (changes: Partial<Report>, connected = [b, c]) =>
-    overview({ ...observed({ connected, reports: { a: counted, b: counted, c: { ...counted, ...changes } } }), heldPins: 3 }).held
+    overview({
+      ...observed({ connected, reports: { a: counted, b: counted, c: { ...counted, ...changes } } }),
+      features: [heldHealth(() => 3)]
+    }).held
 
   assert.deepEqual(heldWith({}), { pins: 3, copies: 6, bytes: 150, isComplete: true })
   assert.deepEqual(heldWith({}, [b]), { pins: 3, copies: 4, bytes: 100, isComplete: false })
@@ -371,4 +380,13 @@ test('while the leader hands out pins, the short queue of a peer does not count 
   assert.deepEqual(overview(observed({ connected: [b, c], reports: { b: report({ fetching }) } })).peers[1]?.fetching, done)
   assert.deepEqual(shown({ running: 4 }), done, 'a leader of 0.2.0 reports no time left')
   assert.equal(shown({}, [c]), undefined, 'the last figures of a silent peer are not shown')
+})
+
+test('the problems of features are listed among those of the core, the worst first', () => {
+  const state = observed({ connected: [b], isOpen: true, reports: { b: report({ gatewayError: 'refused' }) } })
+
+  assert.deepEqual(
+    problems(state).map(({ code }) => code),
+    ['peer-unreachable', 'gateway-broken', 'no-secret']
+  )
 })

@@ -38,6 +38,7 @@ test('a report that says nothing new is sent every six seconds, and at the next 
         receive: () => {},
         onConnection: () => ({ [Symbol.dispose]: () => {} })
       },
+      sections: () => [],
       monitor: { retain: () => {} },
       clock: clock as Clock,
       log: silent,

@@ -54,5 +54,5 @@ test('an operation of a capability is proposed only if every member has said tha
 test('a report of a version without capabilities is read', () => {
   const counts = { queued: 0, pinning: 0, failed: 0, unpinning: 0, pinned: 0 }
   const old = { name: 'b', version: '0.1.0', ipfsId: null, ipfsAddresses: [], freeBytes: null, kuboError: '', counts, applied: 1 }
-  assert.equal(decodeReport(encode(old)).features, undefined)
+  assert.equal(decodeReport(encode(old), []).features, undefined)
 })

@@ -22,6 +22,7 @@ import { type TestPeer, TestPeers } from '../../support/consensus.ts'
 import { three } from '../../support/consensus-pins.ts'
 import { withoutEtcd } from '../../support/etcd.ts'
 import { EtcdPeers } from '../../support/etcd-peers.ts'
+import { idleTracker, pinHooks, trashHook } from '../../support/pin-hooks.ts'
 import { quotasOver } from '../../support/quotas.ts'
 import { collect, streamOf } from '../../support/stream.ts'
 
@@ -39,7 +40,7 @@ const summaryOf = (outcomes: readonly ChangeOutcome[]) =>
 class World {
   nowMs = Date.now()
   hasTrash = true
-  rowsMax: number | undefined
+  rowsMax = Number.POSITIVE_INFINITY
   readonly events: string[] = []
   /** The types of the proposed operations. */
   readonly proposed: string[] = []
@@ -72,10 +73,14 @@ class World {
     }
     const tokens = new Tokens({ ...parts, rpc: { self, call: () => assert.fail(), handle: () => {} } })
     const removals = new Removals({ ...parts, delayMs: () => 0 })
-    const tracker = { adopt: async () => true, reconcile: async () => {} }
+    const hooks = pinHooks({ quotas, trash: trashHook(removals) })
+    const tracker = idleTracker
     const defaults = { replicationMin: 3, replicationMax: 3 }
-    const pins = new Pins({ ...parts, removals, tracker, resolve: () => assert.fail(), verifier: { among: async () => [] } }, defaults)
-    const changes = new BulkChanges({ ...parts, pins, rowsMax: this.rowsMax })
+    const pins = new Pins(
+      { ...parts, hooks, isUnder: owners.isUnder, tracker, resolve: () => assert.fail(), verifier: { among: async () => [] } },
+      defaults
+    )
+    const changes = new BulkChanges({ ...parts, hooks, pins, rowsMax: this.rowsMax })
     const contentOf = async (some: readonly unknown[]) => some.map(() => 'present' as const)
     const trash = new Trash({ ...parts, pins, changes, contentOf }, { intervalMs: hour })
     const changePins = changes.change.bind(changes)

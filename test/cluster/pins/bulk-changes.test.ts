@@ -9,6 +9,7 @@ import type { ChangeOutcome, WishedChange } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { TestPeers } from '../../support/consensus.ts'
 import { three } from '../../support/consensus-pins.ts'
+import { idleTracker, pinHooks, withoutFeatures } from '../../support/pin-hooks.ts'
 import { collect, streamOf } from '../../support/stream.ts'
 import { until } from '../../support/until.ts'
 
@@ -22,16 +23,16 @@ function changesOn(peers: TestPeers, number: number, { hasOlder = false } = {}):
   const { consensus, pinset } = peer
   const requireState = () => {}
   const agreedTimeMs = () => systemClock.wallMs()
-  const unused = { adopt: async () => true, reconcile: async () => {} }
   const pins = new Pins(
     {
+      ...withoutFeatures,
       self: peer.id,
       consensus,
       pinset,
       clock: systemClock,
       resolve: async () => testCid('path'),
       candidates: () => [],
-      tracker: unused,
+      tracker: idleTracker,
       verifier: { among: async () => [] },
       agreedTimeMs,
       requireState
@@ -42,6 +43,8 @@ function changesOn(peers: TestPeers, number: number, { hasOlder = false } = {}):
     if (hasOlder) throw new ClusterError({ code: 'older_peers' }, 'upgrade peer-3')
   }
   return new BulkChanges({
+    hooks: pinHooks(),
+    rowsMax: Number.POSITIVE_INFINITY,
     consensus,
     pinset,
     pins,

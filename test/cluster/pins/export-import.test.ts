@@ -9,6 +9,7 @@ import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { ImportOptions, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { type TestPeer, TestPeers } from '../../support/consensus.ts'
+import { withoutFeatures } from '../../support/pin-hooks.ts'
 import { examplePin } from '../../support/pins.ts'
 import { collect, streamOf } from '../../support/stream.ts'
 import { until } from '../../support/until.ts'
@@ -22,7 +23,10 @@ async function three(): Promise<TestPeers> {
 
 function transferOf({ consensus, pinset }: TestPeer, { full = [] }: { full?: readonly PeerId[] } = {}): ExportImport {
   const candidates = () => consensus.status().members.map(({ id }) => ({ id, isAlive: true, freeBytes: full.includes(id) ? 0 : 1_000 }))
-  return new ExportImport({ consensus, pinset, clock: systemClock, candidates, requireState: () => {} }, { min: 2, max: 2 })
+  return new ExportImport(
+    { ...withoutFeatures, canBatch: () => false, consensus, pinset, clock: systemClock, candidates, requireState: () => {} },
+    { min: 2, max: 2 }
+  )
 }
 
 function pins(from: number, to: number, changes: Partial<Pin> = {}): Pin[] {
@@ -230,7 +234,7 @@ test('a pin that was renewed through another peer, or during an outage of consen
   }
   const consensus = { propose, readBarrier: (options?: Abortable) => peer.consensus.readBarrier(options) }
   const parts = { consensus, pinset: peer.pinset, clock: systemClock, candidates: () => [], requireState: () => {} }
-  await imported(new ExportImport(parts, { min: -1, max: -1 }), [given])
+  await imported(new ExportImport({ ...withoutFeatures, canBatch: () => false, ...parts }, { min: -1, max: -1 }), [given])
   assert.equal((await peer.pinset.get(given.cid))?.expireAt, hours(3))
 })
 
@@ -265,7 +269,10 @@ test('importing permanent pins for every peer reads no existing pins', async () 
     requireState: () => {}
   }
   const given = [...pins(0, 200), ...pins(200, 300, { replicationMin: 0, replicationMax: 0 })]
-  assert.equal((await imported(new ExportImport(parts, { min: -1, max: -1 }), given))?.added, 300)
+  assert.equal(
+    (await imported(new ExportImport({ ...withoutFeatures, canBatch: () => false, ...parts }, { min: -1, max: -1 }), given))?.added,
+    300
+  )
 })
 
 test('an entry that is refused, or whose outcome is unknown, is proposed again', async () => {
@@ -282,7 +289,10 @@ test('an entry that is refused, or whose outcome is unknown, is proposed again',
   }
   const consensus = { propose, readBarrier: async () => {} }
   const parts = { consensus, pinset: peer.pinset, clock: systemClock, candidates: () => [], requireState: () => {} }
-  assert.equal((await imported(new ExportImport(parts, { min: -1, max: -1 }), pins(0, 10)))?.added, 10)
+  assert.equal(
+    (await imported(new ExportImport({ ...withoutFeatures, canBatch: () => false, ...parts }, { min: -1, max: -1 }), pins(0, 10)))?.added,
+    10
+  )
   assert.equal(refusals.length, 0)
 })
 

@@ -8,6 +8,7 @@ import { requestsOf, withRequests } from '../../../src/pin-requests.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import type { Cid, IpfsPath, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
+import { idleTracker, withoutFeatures } from '../../support/pin-hooks.ts'
 
 const cid = inline('pins')
 const peers = [1, 2, 3].map(number => ({ id: `peer-${number}` as PeerId, isAlive: true, freeBytes: number * 100 }))
@@ -27,7 +28,6 @@ class Agreed {
   meanwhile: ((proposal: number) => void) | undefined
   /** Applies what this peer lags behind. */
   catchUp: (() => void) | undefined
-  hasOlderPeer = false
   #index = 10
 
   readonly consensus = {
@@ -49,6 +49,7 @@ class Agreed {
 
   readonly verbs = new Pins(
     {
+      ...withoutFeatures,
       consensus: this.consensus,
       pinset: {
         get: async at => this.pins.get(at),
@@ -65,8 +66,8 @@ class Agreed {
         if (!this.consensus.isReady) throw new ClusterError({ code: 'not_ready' }, 'it is catching up')
       },
       verifier: { among: async () => this.having },
-      hasOlderPeer: () => this.hasOlderPeer,
       tracker: {
+        ...idleTracker,
         adopt: async () => {
           this.reported.push(`adopt before ${this.proposals + 1}`)
           return this.isUploadPinned
@@ -100,12 +101,9 @@ test('an existing pin moves to the named peers, as far as they have free space',
   assert.deepEqual(await pinned(two), [one, two])
 })
 
-test('a pin is marked as placed by hand, but not while an older peer would show the mark to clients', async () => {
+test('a pin is marked as placed by hand', async () => {
   const agreed = new Agreed()
   const userAllocations = ['peer-1' as PeerId]
-  agreed.hasOlderPeer = true
-  assert.deepEqual((await agreed.verbs.pin(cid, { userAllocations })).metadata, {})
-  agreed.hasOlderPeer = false
   assert.deepEqual((await agreed.verbs.pin(cid, { userAllocations })).metadata, { 'flotilla/placed': 'true' })
 })
 

@@ -17,7 +17,9 @@ let wallMs = 100
 
 function after(before: Pin | undefined, call: PinCall, source?: Pin): Pin {
   const context = { cid, before, source, nowMs: () => 1_000, wallMs: ++wallMs, defaults: { min: 2, max: 2 }, size: null, prefixOf }
-  const { requests, mode } = call.rollBackTo ? rolledBack(call.rollBackTo, call, context) : pinned(call, context)
+  const { requests, mode } = call.rollBackTo
+    ? rolledBack(call.rollBackTo, call, context)
+    : pinned(call, { ...context, isListed: () => true })
   return withRequests({ ...examplePin, mode, version: (before?.version ?? 0) + 1 }, requests)
 }
 const afterAll = (...calls: PinCall[]) => calls.reduce<Pin | undefined>((pin, call) => after(pin, call), undefined) as Pin
@@ -190,7 +192,7 @@ test('a customer may choose the holders only of a pin that no other owner wants'
   const before = afterAll({ scope: a })
   const context = { cid, before, source: undefined, nowMs: () => 0, wallMs, defaults: { min: 2, max: 2 }, size: null }
   assert.deepEqual(
-    [a, b, undefined].map(scope => pinned({ scope }, context).mayPlace),
+    [a, b, undefined].map(scope => pinned({ scope }, { ...context, prefixOf: () => undefined, isListed: () => true }).mayPlace),
     [true, false, true]
   )
 })

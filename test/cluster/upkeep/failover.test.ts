@@ -59,7 +59,7 @@ function cluster(first: Partial<Pin> = {}) {
   }
   const wait = async () => {
     const stop = new AbortController()
-    const outcome = Array.fromAsync(waitForCopies({ ...parts, failover }, cid, stop)).then(
+    const outcome = Array.fromAsync(waitForCopies({ takedownOf: async () => undefined, ...parts, failover }, cid, stop)).then(
       steps => `${steps.at(-1)?.pinned} copies`,
       error => error.message
     )

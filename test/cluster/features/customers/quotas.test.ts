@@ -15,6 +15,7 @@ import { TestPeers } from '../../../support/consensus.ts'
 import { three } from '../../../support/consensus-pins.ts'
 import { withoutEtcd } from '../../../support/etcd.ts'
 import { EtcdPeers } from '../../../support/etcd-peers.ts'
+import { idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
 import { quotasOver } from '../../../support/quotas.ts'
 import { collect, streamOf } from '../../../support/stream.ts'
 
@@ -29,9 +30,13 @@ function partsOf({ id: self, consensus, pinset }: ReturnType<(TestPeers | EtcdPe
     ...{ candidates: () => [], prefixOf: (name: string) => owners.prefixOf(name) }
   }
   const removals = new Removals({ ...parts, delayMs: () => 3_600_000 })
-  const ipfs = { tracker: { adopt: async () => true, reconcile: async () => {} }, verifier: { among: async () => [] } }
-  const pins = new Pins({ ...parts, ...ipfs, removals, resolve: () => assert.fail() }, { replicationMin: -1, replicationMax: -1 })
-  const changes = new BulkChanges({ ...parts, pins, rowsMax: 124 })
+  const hooks = pinHooks({ quotas, trash: trashHook(removals) })
+  const ipfs = { tracker: idleTracker, verifier: { among: async () => [] } }
+  const pins = new Pins(
+    { ...parts, ...ipfs, hooks, isUnder: owners.isUnder, resolve: () => assert.fail() },
+    { replicationMin: -1, replicationMax: -1 }
+  )
+  const changes = new BulkChanges({ ...parts, hooks, pins, rowsMax: 124 })
   const contentOf = async (some: readonly unknown[]) => some.map(() => 'present' as const)
   return {
     pins,

@@ -13,6 +13,7 @@ import type { Cid, PeerId } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
 import { type TestPeer, TestPeers } from '../../../support/consensus.ts'
 import { three } from '../../../support/consensus-pins.ts'
+import { idleTracker, pinHooks, withoutFeatures } from '../../../support/pin-hooks.ts'
 import { quotasOver } from '../../../support/quotas.ts'
 
 /** What a peer needs for tokens. Its Kubo has everything, and each CID has a thousand bytes. */
@@ -42,12 +43,14 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
   tokens.start()
   const pins = new Pins(
     {
+      ...withoutFeatures,
+      hooks: pinHooks({ quotas }),
       ...parts,
       resolve: () => assert.fail(),
       candidates: () => [],
       verifier: { among: async () => [] },
       agreedTimeMs: nowMs,
-      tracker: { adopt: async () => true, reconcile: async () => {} }
+      tracker: idleTracker
     },
     { replicationMin: -1, replicationMax: -1 }
   )

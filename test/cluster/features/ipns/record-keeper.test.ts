@@ -5,7 +5,6 @@ import { nameValidMs, ownRecord, signName } from '../../../../cluster/features/i
 import { SigningKey } from '../../../../cluster/features/ipns/keys.ts'
 import { type KeptRecord, RecordKeeper, type RecordKeeperParts } from '../../../../cluster/features/ipns/record-keeper.ts'
 import { recordProblems } from '../../../../cluster/features/ipns/record-problems.ts'
-import type { Report } from '../../../../cluster/health/report.ts'
 import { KuboError } from '../../../../cluster/kubo/transport.ts'
 import type { CallHandler } from '../../../../cluster/net/rpc.ts'
 import { ClusterError } from '../../../../src/errors.ts'
@@ -66,7 +65,7 @@ class World implements AsyncDisposable {
 
   get problems() {
     const answering = ids.filter(id => !this.down.has(id))
-    const reportOf = (id: PeerId) => ({ records: this.keepers.get(id)?.reportSection }) as Report
+    const reportOf = (id: PeerId) => ({ records: this.keepers.get(id)?.reportSection }) as never
     return recordProblems(
       answering.map(id => ({ id })),
       reportOf,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { withOwnNames } from '../../../../cluster/content/resolve-path.ts'
+import { withOwnNames } from '../../../../cluster/features/names/name-paths.ts'
 import { type AgreedName, NameTable } from '../../../../cluster/features/names/name-table.ts'
 import { OwnNames } from '../../../../cluster/features/names/own-names.ts'
 import { Names } from '../../../../cluster/kubo/kubo-names.ts'

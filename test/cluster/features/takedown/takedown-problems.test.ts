@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { unfinishedTakedown } from '../../../../cluster/features/takedown/takedown-problems.ts'
-import type { Report } from '../../../../cluster/health/report.ts'
+import { type TakedownProgress, unfinishedTakedown } from '../../../../cluster/features/takedown/takedown-problems.ts'
 import type { PeerHealth } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
 
 const wallMs = 1_700_000_000_000
 
-function problemsOf(section: Partial<Report['takedown']>, kuboError = '') {
+function problemsOf(section: Partial<TakedownProgress> | undefined, kuboError = '') {
   const takedown = section && { pending: 0, pendingSince: null, kept: 0, examples: [], ...section }
-  const problems = unfinishedTakedown({ id: 'a', name: 'tern', kuboError } as PeerHealth, { takedown, wallMs } as Report)
+  const problems = unfinishedTakedown({ id: 'a', name: 'tern', kuboError } as PeerHealth, { takedown, wallMs } as never)
   return [problems].flat().map(({ code, urgency, sentences }) => `${code} ${urgency} ${sentences}`)
 }
 

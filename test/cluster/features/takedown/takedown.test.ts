@@ -142,7 +142,7 @@ class World implements AsyncDisposable {
       },
       records: { get: async () => undefined },
       trash: { async endHolds() {} },
-      pins: { prepareTakedown: () => assert.fail('the changes do not prepare anything') },
+      pins: { prepareRemoval: () => assert.fail('the changes do not prepare anything') },
       changes: {
         async *run(items) {
           for await (const item of items) {

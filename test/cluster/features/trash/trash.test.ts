@@ -16,6 +16,7 @@ import { type TestPeer, TestPeers } from '../../../support/consensus.ts'
 import { three } from '../../../support/consensus-pins.ts'
 import { withoutEtcd } from '../../../support/etcd.ts'
 import { EtcdPeers } from '../../../support/etcd-peers.ts'
+import { idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
 import { collect, streamOf } from '../../../support/stream.ts'
 
 const day = 86_400_000
@@ -62,17 +63,17 @@ class World {
       ...{ requireState: () => {}, isLeader: () => true, emit: () => {}, prefixOf: (name: string) => owners.prefixOf(name) }
     }
     const removals = new Removals({ ...parts, delayMs: () => this.delayMs })
-    const tracker = { adopt: async () => true, reconcile: async () => {} }
+    const hooks = pinHooks({ trash: trashHook(removals, (...removed) => void this.untrashed.push(removed)) })
+    const tracker = idleTracker
     const defaults = { replicationMin: 2, replicationMax: 2 }
-    const removalEvents = { addUntrashed: (...removed: unknown[]) => void this.untrashed.push(removed) }
     const pins = new Pins(
-      { ...parts, removals, removalEvents, tracker, resolve: () => assert.fail(), verifier: { among: async () => [] } },
+      { ...parts, hooks, isUnder: owners.isUnder, tracker, resolve: () => assert.fail(), verifier: { among: async () => [] } },
       defaults
     )
-    const changes = new BulkChanges({ ...parts, pins, rowsMax: 124 })
+    const changes = new BulkChanges({ ...parts, hooks, pins, rowsMax: 124 })
     const contentOf = async (some: readonly unknown[]) => some.map(() => 'present' as const)
     const trash = new Trash({ ...parts, pins, changes, contentOf }, { intervalMs: day, rowsMax: 400 })
-    const transfer = new ExportImport({ ...parts, canBatch: () => true }, { min: 2, max: 2 })
+    const transfer = new ExportImport({ ...parts, hooks, canBatch: () => true }, { min: 2, max: 2 })
     const get = async (of = cid) => {
       await consensus.readBarrier()
       return pinset.get(of)

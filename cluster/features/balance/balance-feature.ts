@@ -1,0 +1,69 @@
+/** Balance: moves copies from full Kubos to emptier ones when an operator asks for it. */
+
+import { z } from 'zod'
+import type { BalanceApi } from '../../../src/api/balance.ts'
+import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import type { PeerId } from '../../../src/types.ts'
+import { sizesAtHolders } from '../../copies/holder-sizes.ts'
+import { nameOf } from '../../health/name-lists.ts'
+import { reportSection } from '../../health/report-section.ts'
+import type { Core } from '../../parts/core.ts'
+import type { Feature } from '../../parts/feature.ts'
+import { workerOf } from '../../parts/feature.ts'
+import type { BalanceHook } from '../../parts/hooks.ts'
+import { BalanceCalls } from './balance-calls.ts'
+import { BalanceRecord } from './balance-record.ts'
+import { Balancer } from './balancer.ts'
+import { Marks } from './marks.ts'
+
+export interface BalanceFeature extends Feature<BalanceApi> {
+  readonly hook: BalanceHook
+}
+
+/** When the member first saw that all members mark pins that are placed by hand (`marks.ts`), in Unix milliseconds. */
+const marksSection = reportSection('marksSince', z.number())
+
+export function buildBalance(core: Core): BalanceFeature {
+  const { self, clock, log, settings, store, network, monitor, pinset, pins, ipfs, upkeep, emit } = core
+  const { consensus, requireState, isLeader } = core.agreed
+  const { candidates, roster, capabilities, nowMs } = core.peers
+  const { view, repositories } = core.copies
+  const shared = { pinset, pins, candidates, isLeader, emit, clock, log, view, nowMs, nameOf: (peer: PeerId) => nameOf(roster.peers, peer) }
+  const record = new BalanceRecord({ ...shared, consensus, capabilities })
+  const marks = new Marks({ store, capabilities, isReady: () => consensus.isReady, nowMs, clock })
+  const sizes = ({ signal }: Abortable) => repositories.sizes({ sizeOnly: true, signal })
+  const reportOf = (peer: PeerId) => {
+    if (peer === self) return { kuboDiskBytes: ipfs.informer.scarceDiskBytes ?? undefined, marksSince: marks.since }
+    const report = monitor.of(peer)?.report
+    return { kuboDiskBytes: report?.kuboDiskBytes, marksSince: marksSection.of(report) }
+  }
+  const holders = { rpc: network, members: () => roster.peers }
+  const balancer = new Balancer(
+    { ...shared, record, sizes, reportOf, repinner: upkeep.repinner, measure: (some, options) => sizesAtHolders(holders, some, options) },
+    settings.restoring
+  )
+  const calls = new BalanceCalls({ ...shared, record, sizes, reportOf, requireState }, { isFilling: settings.restoring.delayMs !== null })
+  return {
+    api: {
+      planBalance: options => calls.plan(options),
+      startBalance: options => calls.start(options),
+      stopBalance: options => calls.stop(options),
+      async balance() {
+        requireState()
+        return record.status
+      }
+    },
+    hook: {
+      bytesLeft: () => record.bytesLeft,
+      watchCollection: (results, peers, options) => calls.noting(results, peers, options)
+    },
+    health: {
+      sections: [marksSection.from(() => marks.since)],
+      overviewFields() {
+        const running = record.row?.endedAt === null ? record.status : null
+        return running ? { balance: running } : {}
+      }
+    },
+    workers: [workerOf('marks', marks), workerOf('balance', balancer)]
+  }
+}

@@ -1,0 +1,43 @@
+/** The one list of features. Every peer runs all of them, because every peer must apply every change of the agreed state. */
+import type { Core } from '../parts/core.ts'
+import type { Hooks } from '../parts/hooks.ts'
+import { buildBackup } from './backup/backup-feature.ts'
+import { buildBalance } from './balance/balance-feature.ts'
+import { buildBlockIndex } from './block-index/block-index-feature.ts'
+import { buildCustomers } from './customers/customers-feature.ts'
+import { buildFeed } from './feed/feed-feature.ts'
+import { buildFollowers } from './followers/followers-feature.ts'
+import { buildGateway } from './gateway/gateway-feature.ts'
+import { buildIpns } from './ipns/ipns-feature.ts'
+import { buildNames } from './names/names-feature.ts'
+import { buildSearch } from './search/search-feature.ts'
+import { buildTakedown } from './takedown/takedown-feature.ts'
+import { buildTrash } from './trash/trash-feature.ts'
+
+/** Builds each feature after those that it needs. */
+export function buildFeatures(core: Core) {
+  const search = buildSearch(core)
+  const feed = buildFeed(core)
+  const balance = buildBalance(core)
+  const trash = buildTrash(core)
+  const blockIndex = buildBlockIndex(core)
+  const takedown = buildTakedown(core, { blockIndex, trash })
+  const denials = takedown.hook
+  const ipns = buildIpns(core)
+  const followers = buildFollowers(core, { ipns })
+  const names = buildNames(core, { ipns, denials })
+  const gateway = buildGateway(core, { blockIndex, names, denials })
+  const customers = buildCustomers(core, { names })
+  const backup = buildBackup(core, { rules: takedown.rules, names: names.names })
+
+  const all = [search, feed, balance, trash, blockIndex, takedown, ipns, followers, names, gateway, customers, backup] as const
+  const hooks: Hooks = {
+    denials,
+    quotas: customers.hook,
+    trash: trash.hook,
+    balance: balance.hook,
+    locate: blockIndex.locate,
+    ...names.hooks
+  }
+  return { all, hooks, accessTo: customers.accessTo, content: gateway.content }
+}

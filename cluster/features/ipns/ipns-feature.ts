@@ -1,0 +1,46 @@
+/** IPNS: keeps the records of names and of published lists in the network. */
+
+import type { PeerId } from '../../../src/types.ts'
+import type { Core } from '../../parts/core.ts'
+import type { Feature } from '../../parts/feature.ts'
+import { RecordKeeper } from './record-keeper.ts'
+import { recordProblems, recordsSection } from './record-problems.ts'
+
+export interface IpnsFeature extends Feature {
+  readonly records: RecordKeeper
+}
+
+const defaults = { putMs: 4 * 3_600_000 }
+
+export function buildIpns({ self, clock, log, settings, network, monitor, tasks, agreed, ipfs, peers }: Core): IpnsFeature {
+  const { kubo, tracker, informer } = ipfs
+  const hasKubo = (peer: PeerId) => {
+    if (peer === self) return (tracker.kuboError || informer.identity.error) === ''
+    return peers.roster.isAlive(peer) && monitor.of(peer)?.report.kuboError === ''
+  }
+  const records = new RecordKeeper(
+    {
+      rpc: network,
+      blocks: kubo.blocks,
+      kubo: kubo.names,
+      isLeader: agreed.isLeader,
+      nowMs: peers.nowMs,
+      tasks,
+      clock,
+      log,
+      peers: () => agreed.members().filter(hasKubo),
+      isCurrent: () => agreed.consensus.status().isAvailable
+    },
+    { ...defaults, ...settings.publishing }
+  )
+  return {
+    records,
+    api: {},
+    health: {
+      sections: [recordsSection.from(() => records.reportSection)],
+      problems: ({ answering, reportOf }) => recordProblems(answering, reportOf, self)
+    },
+    start: () => records.lookup.start(),
+    workers: [records.worker]
+  }
+}

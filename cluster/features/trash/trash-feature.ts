@@ -1,0 +1,125 @@
+/** The trash: keeps removed pin requests so that they can be restored, and reports mass removals. */
+
+import type { TrashApi } from '../../../src/api/trash.ts'
+import type { FeatureHealth } from '../../health/feature-health.ts'
+import type { Core } from '../../parts/core.ts'
+import type { Feature } from '../../parts/feature.ts'
+import { workerOf } from '../../parts/feature.ts'
+import { isSmallList } from '../../pins/list-limits.ts'
+import type { TrashHook } from '../../pins/pin-hooks.ts'
+import { heldHealth, unpinDelaySection } from './held-space.ts'
+import { MassRemovals, massRemovalsSection } from './mass-removals.ts'
+import { RemovalEvents } from './removal-events.ts'
+import { Removals } from './removals.ts'
+import { RestoredContent } from './restored-content.ts'
+import { Trash } from './trash.ts'
+
+export interface TrashFeature extends Feature<TrashApi> {
+  readonly hook: TrashHook
+  readonly trash: Trash
+}
+
+export function buildTrash(core: Core): TrashFeature {
+  const { clock, settings, pinset, pins, changes, owners, lists, emit } = core
+  const { consensus, isLeader, requireState, requireFresh } = core.agreed
+  const { capabilities, agreedTimeMs, nowMs } = core.peers
+  const removals = new Removals({ pinset, capabilities, nowMs, delayMs: () => longestDelayMs(core) })
+  const events = new RemovalEvents({ pinset, isLeader, emit, clock })
+  const massRemovals = buildMassRemovals(core)
+  const restored = buildRestoredContent(core)
+  const trash = new Trash(
+    {
+      consensus,
+      pinset,
+      pins,
+      changes,
+      owners,
+      contentOf: (some, options) => restored.of(some, options),
+      capabilities,
+      isLeader,
+      agreedTimeMs,
+      nowMs,
+      requireState,
+      emit
+    },
+    { intervalMs: settings.expiryIntervalMs }
+  )
+  return {
+    trash,
+    api: {
+      trash: ({ consistency, reader, ...query } = {}) =>
+        lists.of('pins', { signal: query.signal, reader: isSmallList(query) ? undefined : reader }, async () => {
+          await requireFresh({ consistency, signal: query.signal })
+          return trash.list(owners.scoped(query))
+        }),
+      restoreTrash: (options = {}) => trash.restore(owners.scoped(options)),
+      emptyTrash: (options = {}) => trash.empty(owners.scoped(options))
+    },
+    hook: {
+      removalOf: (before, edit, cause) => removals.of(before, edit, cause),
+      onUntrashed: (count, author) => events.addUntrashed(count, author)
+    },
+    health: trashHealth(core, massRemovals),
+    async start(subscriptions) {
+      subscriptions.use(await massRemovals.start())
+      subscriptions.use(adoptReported(core, massRemovals))
+      restored.start()
+    },
+    earlyWorkers: [workerOf('removal events', events)],
+    workers: [workerOf('mass removals', massRemovals), trash.worker]
+  }
+}
+
+/** The longest delay of any member applies, so that it does not matter which peer takes a removal. */
+function longestDelayMs({ settings, agreed, monitor }: Core): number {
+  const delays = agreed.members().map(peer => unpinDelaySection.of(monitor.of(peer)?.report) ?? 0)
+  return Math.max(settings.unpinDelayMs, ...delays)
+}
+
+function buildRestoredContent({ network, pinset, agreed, ipfs: { kubo, tracker, isRecorded } }: Core): RestoredContent {
+  return new RestoredContent({
+    rpc: network,
+    pinset,
+    kubo,
+    tracker,
+    isRecorded,
+    readBarrier: options => agreed.consensus.readBarrier(options),
+    members: () => agreed.members().map(id => ({ id, isAlive: network.isConnected(id) }))
+  })
+}
+
+function buildMassRemovals({ clock, log, settings, pinset, agreed, peers, health }: Core): MassRemovals {
+  const isTrashOff = () => !peers.capabilities.has('trash') || agreed.consensus.status().limitation !== undefined
+  const onChange = () => {
+    health.episodes.wakeup.wake()
+    health.reporter.schedule()
+  }
+  return new MassRemovals(
+    { pinset, nowMs: peers.nowMs, folder: settings.dataFolder, clock, log, isTrashOff, onChange },
+    { threshold: settings.massRemovalThreshold }
+  )
+}
+
+/** Adopts the mass removals that other members report, once this peer has applied as much as they have. */
+function adoptReported({ monitor, agreed }: Core, massRemovals: MassRemovals): Disposable {
+  return monitor.onReport((peer, report) => {
+    const reported = massRemovalsSection.of(report)
+    if (reported === undefined) return
+    const { applied, leader } = agreed.consensus.status()
+    if (report.applied <= applied) massRemovals.merge(reported, { isLeader: peer === leader })
+  })
+}
+
+function trashHealth({ settings, pinset }: Core, massRemovals: MassRemovals): FeatureHealth {
+  return {
+    sections: [
+      unpinDelaySection.from(() => settings.unpinDelayMs || undefined),
+      massRemovalsSection.from(() => {
+        const rows = massRemovals.reportSection
+        return rows.length > 0 ? rows : undefined
+      })
+    ],
+    problems: () => massRemovals.problems,
+    ...heldHealth(() => pinset.trashCounts.held)
+  }
+}

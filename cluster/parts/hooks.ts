@@ -1,0 +1,27 @@
+/** Everything that the core asks of features. `features/features.ts` says which feature answers each hook. */
+import type { AgreedPin, PinCall } from '../../src/api/core.ts'
+import type { ContentApi } from '../../src/api/gateway.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Cid, Collected, IpfsPath, PeerId } from '../../src/types.ts'
+import type { PinHooks } from '../pins/pin-hooks.ts'
+
+export interface Hooks extends PinHooks {
+  readonly paths: PathHook
+  readonly balance: BalanceHook
+  /** Pins content for a limited time, until it becomes the version of a name. */
+  readonly stage: (target: Cid | IpfsPath, staging: NonNullable<PinCall['staging']>, options: PinCall) => Promise<AgreedPin>
+  /** Finds the members that have a block, so that the IPFS proxy can hand a call to one of them. */
+  readonly locate: ContentApi['locate']
+}
+
+/** Resolves paths as Kubo does, but also knows the names of the cluster. */
+export interface PathHook {
+  resolve(path: IpfsPath, options?: Abortable): Promise<Cid>
+}
+
+export interface BalanceHook {
+  /** The bytes that a running balance still has to move. They count for the progress of all moves. */
+  bytesLeft(): number | undefined
+  /** Passes on the results of a garbage collection on `peers`, and notes which of them have freed the space of moved copies. */
+  watchCollection(results: AsyncIterable<Collected>, peers: readonly PeerId[], options: Abortable): AsyncIterable<Collected>
+}

@@ -1,0 +1,77 @@
+/** The steps by which a peer that is built begins to work. */
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { assertDistinct } from '../health/report.ts'
+import { backfillRequestIndex } from '../state/request-backfill.ts'
+import type { Core } from './core.ts'
+import type { Feature } from './feature.ts'
+import { workerOf } from './feature.ts'
+import type { Hooks } from './hooks.ts'
+
+/** Peers that start together have elected a leader by then. */
+const catchUpMs = 5_000
+
+export function attachFeatures(core: Core, features: readonly Feature[], hooks: Hooks): void {
+  const health = features.flatMap(feature => feature.health ?? [])
+  const sections = health.flatMap(one => one.sections ?? [])
+  assertDistinct(sections)
+  core.features.set({ hooks, health, sections })
+}
+
+/** Serves the calls of other members, and subscribes to changes. This comes before consensus, so that no change is missed. */
+export async function listen(core: Core, features: readonly Feature[]): Promise<void> {
+  const { clock, tasks, agreed, ipfs, peers, copies, health, events, activity } = core
+  await agreed.removalTime.start()
+  for (const feature of features) await feature.start?.(ipfs.subscriptions)
+  peers.start()
+  copies.start()
+  health.shortPins.start()
+  events.start()
+  activity.start()
+  tasks.spawn(clock, ...features.flatMap(feature => feature.earlyWorkers ?? []), ...ipfs.workers)
+  ipfs.subscriptions.use(watchConsensus(core))
+}
+
+/** Founds a cluster, joins one, or returns to the one that the folder belongs to. */
+export async function enterCluster({ entrance, agreed, health }: Core, options: Abortable): Promise<void> {
+  entrance.nearby.start()
+  await entrance.enter(agreed.engine, agreed.me, options)
+  health.reporter.start()
+}
+
+/** Waits until this peer has caught up, so that the first calls usually succeed. If that takes long, calls fail with `not_ready`. */
+export async function catchUp({ kubos, ipfs, agreed: { consensus } }: Core, { signal }: Abortable): Promise<void> {
+  await kubos.start()
+  ipfs.desired.onStatus(consensus.status())
+  await consensus.caughtUp({ withinMs: catchUpMs, signal })
+}
+
+export function startWorkers(core: Core, features: readonly Feature[]): void {
+  const { clock, tasks, store, state, pinset, entrance, ipfs, changes, copies, upkeep, health, activity } = core
+  const addRequests = () => tasks.supervise('missing requests', stop => backfillRequestIndex({ store, state, pinset }, stop), clock)
+  ipfs.subscriptions.use(pinset.onReplaced(addRequests))
+  addRequests()
+  tasks.spawn(
+    clock,
+    workerOf('missing pins', ipfs.missing),
+    workerOf('lost pins', copies.lost),
+    workerOf('activity', activity),
+    workerOf('short pins', health.shortPins)
+  )
+  tasks.spawn(clock, workerOf('upkeep', upkeep.upkeep), workerOf('copies', upkeep.repinner), upkeep.expiry, copies.failover.worker)
+  tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.episodes.worker, changes.worker)
+  if (health.notices) tasks.spawn(clock, workerOf('notices', health.notices))
+  tasks.spawn(clock, ...features.flatMap(feature => feature.workers ?? []))
+}
+
+function watchConsensus({ log, settings, emit, agreed, ipfs, health }: Core): Disposable {
+  let ledTerm = 0
+  return agreed.consensus.onChange(status => {
+    const { role, leader, leaderTerm, isReady } = status
+    log.info({ role, leader, term: leaderTerm, isReady }, 'consensus changed')
+    if (role === 'leader' && ledTerm !== leaderTerm) emit('leader changed', `${settings.name} leads in term ${leaderTerm}`)
+    if (role === 'leader') ledTerm = leaderTerm
+    ipfs.desired.onStatus(status)
+    agreed.removalTime.onStatus(status)
+    health.reporter.schedule()
+  })
+}
