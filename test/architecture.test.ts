@@ -1,4 +1,4 @@
-/** Holds the rules of the house by reading the imports. */
+/** Enforces the rules of ARCHITECTURE.md by reading the imports. */
 import assert from 'node:assert/strict'
 import { existsSync, globSync, readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'

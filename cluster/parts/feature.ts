@@ -28,5 +28,5 @@ export function apiOf<Features extends readonly Feature[]>(features: Features): 
 
 /** A worker for a part that has a loop of its own. */
 export function workerOf(name: string, part: { run(stop: AbortSignal): Promise<void> }): Worker {
-  return { name, intervalMs: 0, work: stop => part.run(stop).then(() => aborted(stop)) }
+  return { name, intervalMs: 0, work: stop => part.run(stop).then<void>(() => aborted(stop)) }
 }
