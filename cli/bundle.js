@@ -141,7 +141,7 @@ function parts() {
   const peer = [
     ['cli/daemon/daemon.ts', 'daemonCommand'],
     ['cli/daemon/startup-server.ts', 'startupServer'],
-    ['cluster/peer.ts', 'startPeer'],
+    ['cluster/peer.ts', 'startPeer, systemIo'],
     ['proxy/servers.ts', 'openServers']
   ]
   const all = new Map(Object.entries({ commands, peer }))

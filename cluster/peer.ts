@@ -9,10 +9,12 @@ import type { Abortable } from '../src/runtime/lifetime.ts'
 import type { PeerId, PeerServices } from '../src/types.ts'
 import { buildFeatures } from './features/features.ts'
 import type { PinRequests } from './kubo/kubo.ts'
+import { Network } from './net/network.ts'
 import { buildCore } from './parts/core.ts'
 import { coreApi } from './parts/core-api.ts'
 import { apiOf } from './parts/feature.ts'
-import type { PeerParts, PeerSettings } from './parts/settings.ts'
+import { openFolder } from './parts/open-folder.ts'
+import type { PeerIo, PeerParts, PeerSettings } from './parts/settings.ts'
 import { attachFeatures, catchUp, enterCluster, listen, startWorkers } from './parts/start.ts'
 
 export interface Peer extends ClusterApi, AsyncDisposable {
@@ -36,6 +38,9 @@ export interface Peer extends ClusterApi, AsyncDisposable {
    */
   serveHttp(accept: (connection: Duplex) => void): Promise<AsyncDisposable>
 }
+
+/** The store in the data folder, and libp2p over TCP. */
+export const systemIo: PeerIo = { openStore: openFolder, createNetwork: (parts, settings) => new Network(parts, settings) }
 
 /** A leader that stops waits at most this long until another peer leads. Usually that takes some milliseconds. */
 const leadershipTransferMs = 1_000
@@ -69,8 +74,8 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const { consensus } = core.agreed
   const api: ClusterApi = { ...coreApi(core), ...apiOf(features.all) }
   const owned = opened.move()
-  return {
-    ...api,
+  // The peer is the very object that `access` calls, so a wrapper around one of its calls sees every caller.
+  return Object.assign<ClusterApi, Omit<Peer, keyof ClusterApi>>(api, {
     access: features.accessTo(api),
     content: features.content,
     failover: core.content.failover,
@@ -85,7 +90,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
       if (!owned.disposed && hasReportedFatal) await clock.sleep(flushMs)
       await owned.disposeAsync()
     }
-  }
+  })
 }
 
 /** Why this peer stops, as the other peers' health will show it. */

@@ -186,10 +186,13 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
       why = `this peer waits to join a cluster: ${reason}`
     }
     await using waiting = startupServer(servers, { reason: () => why, log, startsWithinMs: startupGraceMs })
-    const [{ startPeer }, { openServers }] = await Promise.all([import('../../cluster/peer.ts'), import('../../proxy/servers.ts')])
+    const [{ startPeer, systemIo }, { openServers }] = await Promise.all([
+      import('../../cluster/peer.ts'),
+      import('../../proxy/servers.ts')
+    ])
     const { notifyUrl } = config.flotilla
     const notify = notifyUrl ? new Webhook(notifyUrl) : undefined
-    const parts = { clock: systemClock, log, onFatal, onLeft, onWait, strayError: () => uncaught.sentence, notify }
+    const parts = { io: systemIo, clock: systemClock, log, onFatal, onLeft, onWait, strayError: () => uncaught.sentence, notify }
     await using peer = await startPeer(parts, settings, { signal })
     await waiting[Symbol.asyncDispose]()
     await using opened = await openServers(

@@ -49,6 +49,11 @@ interface Member {
   readonly addresses: readonly string[]
 }
 
+/** What the parts of a peer use of its network. */
+export interface PeerNetwork extends Omit<Network, 'carrier' | 'relayedCount'> {
+  readonly carrier: Pick<Carrier, 'open' | 'serve'>
+}
+
 export class Network implements Rpc, AsyncDisposable {
   readonly signatures: Signatures
   /** Streams for content, beside the links. */

@@ -17,7 +17,6 @@ import { buildHealth } from './health.ts'
 import type { FeatureParts, LaterParts } from './later.ts'
 import { Later } from './later.ts'
 import { openNetwork } from './network.ts'
-import { openFolder } from './open-folder.ts'
 import { buildPeers } from './peers.ts'
 import { buildPins, buildUpkeep } from './pins.ts'
 import type { Basis, PeerParts } from './settings.ts'
@@ -27,14 +26,14 @@ import { buildTracker, connectKubos } from './tracker.ts'
 export type Core = Awaited<ReturnType<typeof buildCore>>
 
 /** Opens the store and the network. Nothing is agreed or pinned before `start.ts` has run. */
-export async function buildCore(basis: Basis, { onFatal, onLeft, onWait, strayError, notify }: PeerParts) {
+export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, strayError, notify }: PeerParts) {
   const { self, clock, log, settings, opened } = basis
   const later = new Later<LaterParts>()
   const features = new Later<FeatureParts>()
 
-  const store = opened.use(await openFolder(settings.dataFolder, { self, log, onFailure: onFatal, ...settings.store }))
+  const store = opened.use(await io.openStore(settings.dataFolder, { self, log, onFailure: onFatal, ...settings.store }))
   const knownCluster = await clusterIdOf(store, self, settings.etcd === null ? 'raft' : 'etcd')
-  const entrance = await openNetwork(basis, { knownCluster, later, onWait })
+  const entrance = await openNetwork(basis, { io, knownCluster, later, onWait })
   const { network } = entrance
   const kubo = opened.use(new Kubo(settings.kubo))
   const state = await Spaces.open(store)

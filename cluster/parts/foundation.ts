@@ -2,7 +2,7 @@
 import type { Tasks } from '../../src/runtime/lifetime.ts'
 import type { EmitEvent } from '../health/events.ts'
 import type { Monitor } from '../health/monitor.ts'
-import type { Network } from '../net/network.ts'
+import type { PeerNetwork } from '../net/network.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Spaces } from '../state/spaces.ts'
 import type { Store } from '../state/store.ts'
@@ -13,7 +13,7 @@ export interface Foundation extends Basis {
   readonly store: Store
   readonly state: Spaces
   readonly pinset: Pinset
-  readonly network: Network
+  readonly network: PeerNetwork
   readonly monitor: Monitor
   readonly tasks: Tasks
   readonly emit: EmitEvent

@@ -3,16 +3,16 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Newcomer } from '../consensus/members/member-codec.ts'
 import { Discovery } from '../discovery/discovery.ts'
 import { Mdns } from '../discovery/mdns.ts'
-import { Network } from '../net/network.ts'
+import type { PeerNetwork } from '../net/network.ts'
 import { FounderElection } from '../peers/founding.ts'
 import { chooseBootstrap, refuseOtherCluster } from '../peers/joining.ts'
 import { allOf } from '../peers/secret-steps.ts'
 import type { Engine } from './consensus.ts'
 import type { Later, LaterParts } from './later.ts'
-import type { Basis } from './settings.ts'
+import type { Basis, PeerIo } from './settings.ts'
 
 export interface Entrance {
-  readonly network: Network
+  readonly network: PeerNetwork
   readonly nearby: Mdns
   readonly discovery: Discovery
   /** Starts consensus: it founds a cluster, joins one, or goes on in the one that its folder knows. */
@@ -26,12 +26,17 @@ export interface Entrance {
  */
 export async function openNetwork(
   { self, clock, log, settings, opened }: Basis,
-  { knownCluster, later, onWait }: { knownCluster: string | undefined; later: Later<LaterParts>; onWait: (reason: string) => void }
+  {
+    io,
+    knownCluster,
+    later,
+    onWait
+  }: { io: PeerIo; knownCluster: string | undefined; later: Later<LaterParts>; onWait: (reason: string) => void }
 ): Promise<Entrance> {
   const { bootstrap, invitedBy, peerAddresses, initPeerset } = settings.joining
   const [secret = null, ...otherSecrets] = settings.secrets.present === null ? [] : allOf(settings.secrets.present)
   const network = opened.use(
-    new Network(
+    io.createNetwork(
       { clock, log },
       { ...settings.network, secret, otherSecrets, name: settings.name, bootstrap: [...bootstrap, ...peerAddresses] }
     )

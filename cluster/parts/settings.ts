@@ -7,7 +7,7 @@ import type { PeerId } from '../../src/types.ts'
 import type { EtcdSettings } from '../consensus/etcd/settings.ts'
 import type { DriverSettings } from '../consensus/settings.ts'
 import type { KuboSettings } from '../kubo/kubo.ts'
-import type { NetworkSettings } from '../net/network.ts'
+import type { NetworkSettings, PeerNetwork } from '../net/network.ts'
 import type { JoiningSettings } from '../peers/joining.ts'
 import type { RosterSettings } from '../peers/roster.ts'
 import type { SecretKeeper } from '../peers/secret-rotation.ts'
@@ -15,8 +15,16 @@ import type { PinsSettings } from '../pins/pins.ts'
 import type { StoreSettings } from '../state/open-store.ts'
 import type { TrackerSettings } from '../tracker/tracker.ts'
 import type { RepinnerSettings } from '../upkeep/repinning.ts'
+import type { openFolder } from './open-folder.ts'
+
+/** How a peer opens its store and its network. */
+export interface PeerIo {
+  readonly openStore: typeof openFolder
+  readonly createNetwork: (parts: { readonly clock: Clock; readonly log: Log }, settings: NetworkSettings) => PeerNetwork
+}
 
 export interface PeerParts {
+  readonly io: PeerIo
   readonly clock: Clock
   readonly log: Log
   /** Called if the peer cannot go on. The owner must dispose it and end the process. */

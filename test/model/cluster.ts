@@ -9,7 +9,7 @@ import { SecretFile } from '../../cli/daemon/secret-file.ts'
 import { serverSettings } from '../../cli/daemon/server-settings.ts'
 import { Timing } from '../../cli/daemon/timing.ts'
 import { identityOf, initFolder } from '../../cli/folder/peer-folder.ts'
-import { type Peer, startPeer } from '../../cluster/peer.ts'
+import { type Peer, startPeer, systemIo } from '../../cluster/peer.ts'
 import { openServers } from '../../proxy/servers.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 import { openLog } from '../../src/runtime/log.ts'
@@ -144,7 +144,7 @@ export class ModelCluster implements AsyncDisposable {
     await using parts = new AsyncDisposableStack()
     const peer = parts.use(
       await startPeer(
-        { clock: this.clock, log, onFatal, strayError: () => null, notify: undefined, onWait() {}, onLeft() {} },
+        { io: systemIo, clock: this.clock, log, onFatal, strayError: () => null, notify: undefined, onWait() {}, onLeft() {} },
         { ...settings, ...pace }
       )
     )

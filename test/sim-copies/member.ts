@@ -1,7 +1,7 @@
 /** One member of the simulated cluster: its disk, its Kubo, and the processes that run the real `startPeer` on them. */
 import type { Rpc } from '../../cluster/net/rpc.ts'
 import type { PeerSettings } from '../../cluster/parts/settings.ts'
-import { type Peer, startPeer } from '../../cluster/peer.ts'
+import { type Peer, startPeer, systemIo } from '../../cluster/peer.ts'
 import type { Store } from '../../cluster/state/store.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -86,7 +86,7 @@ export class Member {
     hosts.set(name, host)
     const onFatal = (error: unknown) => life.aborted || world.crash(error)
     const peer = await startPeer(
-      { clock, log: this.#log(life), onFatal, strayError: () => null, notify: undefined, onWait() {}, onLeft() {} },
+      { io: systemIo, clock, log: this.#log(life), onFatal, strayError: () => null, notify: undefined, onWait() {}, onLeft() {} },
       this.#settings(name)
     )
     if (life.aborted) return
