@@ -70,7 +70,7 @@ function requireNoBetter(chosen: Snapshot, earlier: readonly Snapshot[], { witho
 
 /** By the origin, which a forced recovery keeps and a new setup does not. Where one has none, by the id. */
 export function isSameCluster(one: Snapshot, other: Snapshot): boolean {
-  // COMPAT(0.2.0): beside a member of that version, the id stands in for the origin.
+  // A snapshot that was made before the cluster could agree on an origin has the id in its place.
   const [first, second] = [one, other].map(({ origins: [origin], cluster }) => (origin === cluster ? undefined : origin))
   return first === undefined || second === undefined ? one.cluster === other.cluster : first === second
 }

@@ -254,7 +254,7 @@ async function send(
       items.push(...(await api.restoreState(page, { isTrial, withRemoved, completes, signal })))
     }
   } catch (error) {
-    // COMPAT(0.2.0): pins and content alone can be restored beside a member of that version.
+    // Pins and content alone can be restored before every member has reported the capability `backups`.
     if (!isFault(error, 'older_peers') || !savedPages(state).next().value?.done) throw error
   }
   return items

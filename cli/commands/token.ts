@@ -236,10 +236,7 @@ function undoOf({ prefix, since, until }: CustomerRemoval): string {
 function showCaller(caller: CallerRights, { json }: CommonOptions): void {
   if (json) printJson(callerJson.write(caller))
   else if (caller.expireAt !== undefined) printLines(describeToken(caller))
-  else if (caller.may === 'administer')
-    throw invalid('you use no token, or the peer has a version that does not report it: give a name from "flotilla token ls"')
-  // COMPAT(0.2.0): such a peer reports only the right and the prefix.
-  else printLines([...section(caller.name, rightRows(caller)), 'The peer has a version that does not report limits.'])
+  else throw invalid('you use no token, or the peer has a version that does not report it: give a name from "flotilla token ls"')
 }
 
 function describeToken(token: CallerRights & Partial<ListedToken>): readonly string[] {

@@ -1,11 +1,11 @@
-/** The calls between peers about copies. Those that only peers of the last release make or answer are in `legacy.ts`. */
+/** The calls between peers about copies. */
 import { z } from 'zod'
 import { type PinMode, shortageFilters, statuses } from '../../src/types.ts'
 import { binaryCid, bytes, converted, type Decoded, empty, endpoint, tuple, typed } from '../net/endpoint.ts'
 import type { LocalStatus } from '../tracker/tracker-api.ts'
 import { plainCopy } from './copy.ts'
 
-export const localStatus = typed<LocalStatus>(
+const localStatus = typed<LocalStatus>(
   z.object({
     status: z.enum(statuses),
     error: z.string(),
@@ -28,7 +28,7 @@ export const localStatus = typed<LocalStatus>(
 )
 
 /** Sends a pinned copy as its timestamp alone. */
-export const compactStatus = converted(z.union([z.number(), localStatus]), {
+const compactStatus = converted(z.union([z.number(), localStatus]), {
   decode: (sent): LocalStatus => (typeof sent === 'number' ? plainCopy('pinned', sent) : sent),
   encode: status => (status.status === 'pinned' ? status.timestamp : status)
 })
@@ -52,7 +52,7 @@ export const copyStatus = endpoint('pins/copy', {
 
 /** The most pins in one {@link ExceptionsQuery}. */
 export const queryPinsMax = 1_000
-export const versionedPins = z.array(tuple({ cid: binaryCid, version: z.number() })).max(queryPinsMax)
+const versionedPins = z.array(tuple({ cid: binaryCid, version: z.number() })).max(queryPinsMax)
 
 const exceptionsQuery = z.object({
   /** Checks the records of just these pins, which the peer should hold. Without it, the peer lists the operations that it has in memory. */
@@ -134,7 +134,7 @@ export type Finding = (typeof findingCodes)[number]
 const findingCodes = ['no', 'yes', 'unsure'] as const
 
 /** One byte for each pin of the request. */
-export const findings = converted(bytes, {
+const findings = converted(bytes, {
   decode: (codes): readonly Finding[] => Array.from(codes, code => findingCodes[code] ?? 'no'),
   encode: all => Uint8Array.from(all, finding => findingCodes.indexOf(finding))
 })
@@ -142,7 +142,7 @@ export const findings = converted(bytes, {
 /** Pins in one request of {@link findCopies}. Kubo looks up that many within a second. */
 export const findMax = 200
 const mode = converted(z.boolean(), { decode: (isDirect): PinMode => (isDirect ? 'direct' : 'recursive'), encode: is => is === 'direct' })
-export const pinsToFind = z.array(tuple({ cid: binaryCid, mode })).max(findMax)
+const pinsToFind = z.array(tuple({ cid: binaryCid, mode })).max(findMax)
 
 /** Whether the peer's Kubo has these pins now, holder or not. It first reads their blocks for up to `readMs`, to detect recent damage. */
 export const findCopies = endpoint('copies/find', {

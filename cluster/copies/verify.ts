@@ -10,7 +10,6 @@ import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 import { confirmCopy, type Finding, findCopies } from './endpoints.ts'
-import { findOnOlderPeer, isUnknownCall } from './legacy.ts'
 
 export interface CopyVerifierParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -52,7 +51,7 @@ export class CopyVerifier {
     })
   }
 
-  /** See {@link confirmCopy}. `null` also if the peer does not answer, or runs 0.2.0, which cannot check the blocks. */
+  /** See {@link confirmCopy}. `null` also if the peer does not answer. */
   confirm(peer: PeerId, { cid, version }: Pin, { readsBlocks, signal }: { readsBlocks: boolean } & Abortable): Promise<string | null> {
     return confirmCopy.callOr(this.#parts.rpc, peer, { cid, version, readsBlocks }, { signal, fallback: () => null })
   }
@@ -63,10 +62,7 @@ export class CopyVerifier {
     pins: readonly KuboPin[],
     { readMs = 0, signal }: { readMs?: number | undefined } & Abortable = {}
   ): Promise<readonly Finding[] | undefined> {
-    const { rpc } = this.#parts
-    // COMPAT(0.2.0): after the next release, the fallback is always `undefined`.
-    const fallback = (error: unknown) => (isUnknownCall(error) ? findOnOlderPeer(rpc, peer, pins, { signal }) : undefined)
-    const findings = await findCopies.callOr(rpc, peer, { pins, readMs }, { signal, fallback })
+    const findings = await findCopies.callOr(this.#parts.rpc, peer, { pins, readMs }, { signal, fallback: () => undefined })
     return findings?.length === pins.length ? findings : undefined
   }
 

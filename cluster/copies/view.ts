@@ -22,7 +22,6 @@ import {
   listManual
 } from './endpoints.ts'
 import type { KnownPeer } from './enough-copies.ts'
-import { exceptionsOfOlderPeer, isUnknownCall } from './legacy.ts'
 
 /** The exceptions of several peers, for one list or count. */
 export interface Snapshot {
@@ -67,11 +66,8 @@ export class CopiesView {
 
   /** The exceptions of one peer. @throws only the reason of `signal` */
   async read(peer: PeerId, query: ExceptionsQuery, { signal }: Abortable = {}): Promise<PeerCopies> {
-    // COMPAT(0.2.0): after the next release, this is a plain call.
-    const fallback = (error: unknown) =>
-      isUnknownCall(error) ? exceptionsOfOlderPeer(this.#rpc, peer, query, { signal }) : Promise.reject(error)
     try {
-      return new PeerCopies(peer, await listExceptions.callOr(this.#rpc, peer, query, { signal, fallback }), this.#clock)
+      return new PeerCopies(peer, await listExceptions.call(this.#rpc, peer, query, { signal }), this.#clock)
     } catch (error) {
       signal?.throwIfAborted()
       return new PeerCopies(peer, messageOf(error), this.#clock)

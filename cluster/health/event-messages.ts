@@ -1,8 +1,8 @@
-/** The endpoints by which a peer reads the events of another one. */
+/** The endpoint by which a peer reads the events of another one. */
 
 import { z } from 'zod'
 import { type ClusterEvent, eventKinds, ports } from '../../src/types.ts'
-import { converted, endpoint, tuple, typed } from '../net/endpoint.ts'
+import { converted, endpoint, typed } from '../net/endpoint.ts'
 
 /** An event of one peer. Its number increases monotonically, also across restarts, and is roughly its time in Unix milliseconds. */
 export interface OwnEvent extends Omit<ClusterEvent, 'id' | 'peer' | 'peerName'> {
@@ -54,17 +54,3 @@ export const listEvents = endpoint('events/list', {
 export function eventOf(value: unknown): OwnEvent | undefined {
   return event.safeParse(value).data as OwnEvent | undefined
 }
-
-/**
- * COMPAT(0.2.0): the call of peers without `events/list`; remove it after the next release. It returns the events from number `after` on.
- * Numbers begin at 0 with each `run`, and `next` is the number that the next event will get.
- */
-export const readOldEvents = endpoint('events/read', {
-  request: tuple({ run: z.string().max(64), after: z.int().nonnegative(), isWaiting: z.boolean() }),
-  response: tuple({
-    run: z.string(),
-    next: z.int().nonnegative(),
-    events: z.array(tuple({ timestamp: z.number(), kind: z.enum(eventKinds), text: z.string() }))
-  }),
-  timeoutMs
-})

@@ -3,7 +3,7 @@
  * that gets a request merges those of all members.
  */
 import type { EventsOptions } from '../../src/api/core.ts'
-import { invalid, isFault } from '../../src/errors.ts'
+import { invalid } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -11,7 +11,7 @@ import { parseTime } from '../../src/text/time.ts'
 import type { Author, ClusterEvent, EventKind, PeerId, ProblemMark } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { EventFile } from './event-file.ts'
-import { answerMs, type EventsQuery, listEvents, type OwnEvent, readOldEvents, waitMs } from './event-messages.ts'
+import { answerMs, type EventsQuery, listEvents, type OwnEvent, waitMs } from './event-messages.ts'
 
 export interface EventsParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -43,8 +43,6 @@ const perTopicMax = 20
 const windowMs = 60_000
 /** Time between two checks for new members, and for whether a slow reader has caught up. */
 const pollMs = 1_000
-/** COMPAT(0.2.0): the run id for `readOldEvents`, whose callers start over if it changes. It goes with that endpoint. */
-const oldRun = 'lasting'
 
 export class Events {
   readonly #parts: EventsParts
@@ -61,13 +59,7 @@ export class Events {
 
   /** Answers calls from other members. */
   start(): void {
-    const { rpc } = this.#parts
-    listEvents.serve(rpc, (query, options) => this.#page(query, options))
-    readOldEvents.serve(rpc, async ({ run, after, isWaiting }, options) => {
-      const from = run === oldRun ? after : 0
-      const events = await this.#page({ from, limit: pageMax, isWaiting }, options)
-      return { run: oldRun, next: Math.max(from, (events.at(-1)?.number ?? -1) + 1), events }
-    })
+    listEvents.serve(this.#parts.rpc, (query, options) => this.#page(query, options))
   }
 
   /** @param topic groups similar events for rate limiting, and is the message of the log line */
@@ -165,18 +157,16 @@ class PeerReader {
   readonly #parts: EventsParts
   /** The number of the first event that has not been read. */
   #next = 0
-  /** COMPAT(0.2.0): the cursor of a peer that only has `readOldEvents`. It goes with that endpoint. */
-  #old: { readonly run: string; readonly after: number } | undefined
 
   constructor(peer: PeerId, parts: EventsParts) {
     this.#peer = peer
     this.#parts = parts
   }
 
-  /** Empty if the peer is unreachable, or has a version without events. */
+  /** Empty if the peer is unreachable. */
   async newest(query: EventsQuery, { signal }: Abortable): Promise<readonly ClusterEvent[]> {
     try {
-      return this.#withPeer(await this.#ask(query, { signal }))
+      return await this.#read(query, { signal })
     } catch {
       signal?.throwIfAborted()
       return []
@@ -186,7 +176,7 @@ class PeerReader {
   /** Long-polls for the events since the last call. Empty after a few seconds without any. */
   async poll({ signal }: Abortable): Promise<readonly ClusterEvent[]> {
     try {
-      return this.#withPeer(await this.#ask({ from: this.#next, limit: pageMax, isWaiting: true }, { signal }))
+      return await this.#read({ from: this.#next, limit: pageMax, isWaiting: true }, { signal })
     } catch {
       signal?.throwIfAborted()
       await this.#parts.clock.sleep(answerMs, { signal })
@@ -194,29 +184,9 @@ class PeerReader {
     }
   }
 
-  async #ask(query: EventsQuery, { signal }: Abortable): Promise<readonly OwnEvent[]> {
-    const { rpc } = this.#parts
-    if (this.#old === undefined) {
-      try {
-        return await listEvents.call(rpc, this.#peer, query, { signal })
-      } catch (error) {
-        // An older version does not know the call.
-        if (!isFault(error, 'not_ready')) throw error
-      }
-    }
-    const request = { run: '', after: 0, ...this.#old, isWaiting: query.isWaiting ?? false }
-    const { run, next, events } = await readOldEvents.call(rpc, this.#peer, request, { signal })
-    this.#old = { run, after: next }
-    const { below = Number.POSITIVE_INFINITY } = query
-    let last = 0
-    return events
-      .map(event => ({ ...event, number: (last = Math.max(last + 1, Math.floor(event.timestamp))) }))
-      .filter(({ number }) => number < below)
-      .slice(-query.limit)
-  }
-
-  #withPeer(events: readonly OwnEvent[]): readonly ClusterEvent[] {
+  async #read(query: EventsQuery, { signal }: Abortable): Promise<readonly ClusterEvent[]> {
     const peer = this.#peer
+    const events = await listEvents.call(this.#parts.rpc, peer, query, { signal })
     const peerName = this.#parts.members().find(({ id }) => id === peer)?.name ?? ''
     this.#next = Math.max(this.#next, (events.at(-1)?.number ?? -1) + 1)
     return events.map(({ number, ...event }) => ({ id: `${number}-${peer}`, ...event, peer, peerName }))

@@ -94,17 +94,14 @@ export class Notices {
     for (const { report } of others()) if (report?.notices) sent.merge([...report.notices.told, ...(report.notices.toldRemovals ?? [])])
     sent.forget(clock.wallMs())
     this.#updateIncidents()
-    if (!this.#isSender(notices => notices.toldRemovals !== undefined)) return this.#resends.settle(clock.monotonicMs())
-    // COMPAT(0.2.0): if a peer of that version is the sender, this one sends the problems that it does not know.
-    const isSender = this.#isSender(() => true)
-    const isOwn = ({ code }: NoticedProblem) => isSender || code === 'mass-removal'
-    const due = this.#due().filter(isOwn)
+    if (!this.#isSender()) return this.#resends.settle(clock.monotonicMs())
+    const due = this.#due()
     const isUrgent = this.#failure === null && due.some(({ code, status }) => status === 'begins' && isImmediate(code))
     if (clock.monotonicMs() < this.#nextMs && !isUrgent) return
     const batch = this.#batchOf(due)
-    const isLate = this.#failure !== null && isSender
+    const isLate = this.#failure !== null
     if ((batch.length > 0 || isLate) && (await this.#send(batch, { signal }))) this.#markSent(batch)
-    if (receiver.needsRepeats && this.#failure === null) await this.#resend(isOwn, { signal })
+    if (receiver.needsRepeats && this.#failure === null) await this.#resend({ signal })
   }
 
   #updateIncidents(): void {
@@ -145,10 +142,9 @@ export class Notices {
     const { sent, clock } = this.#parts
     this.#incidents.delete(id)
     if ((sent.byProblem.get(id)?.at ?? 0) < (incident.end?.at ?? 0)) return
-    const { urgency: lastUrgency, ...ended } = this.#describe(id, incident)
-    // COMPAT(0.2.0): that version sent alerts without a severity. `undefined` goes after the next release.
-    for (const urgency of incident.isInherited ? [...urgencies, undefined] : [lastUrgency])
-      this.#resends.noteEnd({ ...ended, ...(urgency && { urgency }) }, clock.monotonicMs())
+    const ended = this.#describe(id, incident)
+    const alerts = incident.isInherited ? urgencies.map(urgency => ({ ...ended, urgency })) : [ended]
+    for (const alert of alerts) this.#resends.noteEnd(alert, clock.monotonicMs())
   }
 
   /** Whether a problem is gone and needs no further notification. */
@@ -189,13 +185,13 @@ export class Notices {
     return [{ ...first, text: titleOf(first.id), peers: [], help: [{ text: 'The health of the cluster has the details.' }] }]
   }
 
-  async #resend(isOwn: (problem: NoticedProblem) => boolean, { signal }: Abortable): Promise<void> {
+  async #resend({ signal }: Abortable): Promise<void> {
     const { clock } = this.#parts
     // This includes problems that are gone, until their end has been sent.
     const open = [...this.#incidents].flatMap(([id, incident]) =>
       this.#isOpen(id) && incident.problem !== null ? [this.#describe(id, { ...incident, end: null })] : []
     )
-    const due = this.#resends.due(open, clock.monotonicMs()).filter(isOwn)
+    const due = this.#resends.due(open, clock.monotonicMs())
     if (due.length > 0 && (await this.#send(due, { signal }))) this.#resends.settle(clock.monotonicMs())
   }
 
@@ -206,10 +202,10 @@ export class Notices {
   }
 
   /** Elects the sender among peers with a receiver: no failed delivery or the oldest failure first, then the leader, then the lowest id. */
-  #isSender(isRival: (notices: NonNullable<Report['notices']>) => boolean): boolean {
+  #isSender(): boolean {
     const { self, others, leader } = this.#parts
     const rivals = others().flatMap(({ id, isConnected, report }) =>
-      isConnected && report?.notices && isRival(report.notices) ? [{ id, failedAt: report.notices.failedAt ?? 0 }] : []
+      isConnected && report?.notices ? [{ id, failedAt: report.notices.failedAt ?? 0 }] : []
     )
     const own = { id: self, failedAt: this.#failure?.at ?? 0 }
     const [first] = [own, ...rivals].sort(

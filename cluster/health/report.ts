@@ -143,7 +143,7 @@ const shape = z.object({
   notices: z
     .object({
       told: sentRows,
-      /** COMPAT(0.2.0): the rows of mass removals. That version does not see these problems, so it would announce their end. */
+      /** The rows of mass removals. A peer of 0.3.0 leaves the sending of those only to a peer that reports this field. */
       toldRemovals: sentRows.optional(),
       error: z.string().optional(),
       failedAt: z.number().optional()

@@ -162,7 +162,7 @@ export class Carrier implements Disposable {
       return await ticketEndpoint.call(this.#parts.rpc, peer, { service }, { signal })
     } catch (error) {
       signal?.throwIfAborted()
-      // COMPAT(0.2.0): it lacks the endpoint.
+      // A peer that is still starting does not serve the endpoint yet.
       if (isFault(error, 'not_ready')) throw this.#remember(peer, unreachablePeer(peer, 'its version has no streams for content', error))
       throw error instanceof ClusterError ? error : unreachablePeer(peer, messageOf(error), error)
     }

@@ -1,7 +1,6 @@
 /** Builds the view of the copies on all peers, the calls that serve it, and its readers, including garbage collection. */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
-import { serveOlderPeers } from '../copies/legacy.ts'
 import { serveLocalCopies } from '../copies/local-copies.ts'
 import { LostPins } from '../copies/lost-pins.ts'
 import { Recovery } from '../copies/recovery.ts'
@@ -48,8 +47,6 @@ export function buildCopies(
     /** Begins to answer calls. */
     start() {
       serveLocalCopies({ rpc, pinset, tracker, records, sizes: ipfs.sizes, applied: () => consensus.status().applied, clock })
-      // COMPAT(0.2.0): remove this line after the next release.
-      serveOlderPeers(rpc, { pinset, tracker })
       verifier.start()
       recovery.start()
       repositories.start()

@@ -423,16 +423,8 @@ export class FounderElection {
   /** Calls over the existing connection. */
   async #askPeer(to: Reached, signal: AbortSignal): Promise<Outcome> {
     const { network } = this.#parts
-    const reached = { type: 'answer', ...to } as const
-    try {
-      return { ...reached, ...(await (this.#isCandidate ? campaign : probe).call(network, to.peer, network.addresses, { signal })) }
-    } catch (error) {
-      // COMPAT(0.2.0): a peer that lacks the call; this branch goes after the next release. It has a cluster, or admits this peer once it has
-      // one. It answers `not_ready` to peers that it counts as members, such as one whose first attempt to join was cut off.
-      if (isFault(error, 'not_a_member') || isFault(error, 'not_ready'))
-        return { ...reached, hasCluster: true, defers: false, referrals: [] }
-      throw error
-    }
+    const answered = await (this.#isCandidate ? campaign : probe).call(network, to.peer, network.addresses, { signal })
+    return { type: 'answer', ...to, ...answered }
   }
 
   // ---- explaining the wait ----

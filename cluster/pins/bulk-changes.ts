@@ -179,7 +179,7 @@ export class BulkChanges {
       if (now && isDone(now, one.number)) end(one, { isDone: true, isRepeated: true })
       else end(one, { isDone: false, fault: error.fault.code, error: messageOf(error) })
     }
-    // COMPAT(0.2.0): members of 0.2.0 check a quota for one change only.
+    // A quota for several changes belongs to the capability `trash`.
     const changesMax = scope !== undefined && hasQuota(scope) && !capabilities.has('trash') ? 1 : entryMax
     let open: readonly Numbered[] = group
     for (let attempt = 1; open.length > 0; attempt++) {
@@ -242,7 +242,7 @@ export class BulkChanges {
     { call, quota, signal }: { readonly call: CallPart | null; readonly quota: Quota | undefined } & Abortable
   ): Promise<readonly SingleOutcome[]> {
     const [first] = given
-    // COMPAT(0.2.0): a single change carries the quota itself, and members before 0.2.0 need an entry for each change.
+    // A single change carries the quota itself, because that form needs no capability.
     const operations = quota && given.length === 1 && first?.type === 'pin' ? [{ ...first, quota }] : given
     return agreeSeveral(
       { type: 'several', operations, call, ...(quota && operations === given && { quota }) },

@@ -9,7 +9,7 @@ import { parseCid } from '../../src/text/codec.ts'
 import { inline } from '../support/cids.ts'
 import { start } from '../support/command.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
-import { isKnown, released, releasedProgram } from '../support/releases.ts'
+import { isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -114,10 +114,10 @@ describe('customers of a running cluster', () => {
   })
 })
 
-const reason = (await isKnown(released)) ? false : `the released commit ${released} is not in this clone`
+const reason = (await isKnown(releases['0.2.0'])) ? false : 'the commit of 0.2.0 is not in this clone'
 
 test('a peer of 0.2.0 ignores no option, and its tokens can be changed once all members are upgraded', { skip: reason }, async () => {
-  await using cluster = await LocalCluster.start({ peers: 2, program: await releasedProgram(released) })
+  await using cluster = await LocalCluster.start({ peers: 2, program: await releasedProgram(releases['0.2.0']) })
   await using client = cluster.client(0)
   const { token } = await until('a token', () => client.addToken('ann', { prefix: 'ann/', pinsMax: 5 }).catch(() => undefined))
   const calls = [

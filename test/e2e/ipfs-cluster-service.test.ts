@@ -17,7 +17,7 @@ import { inline } from '../support/cids.ts'
 import { bin } from '../support/command.ts'
 import { ipfsClusterFolder, withoutIpfsCluster } from '../support/optional-programs.ts'
 import { examplePin } from '../support/pins.ts'
-import { isKnown, released, releasedProgram } from '../support/releases.ts'
+import { isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { streamOf } from '../support/stream.ts'
 
 const program = join(ipfsClusterFolder, 'ipfs-cluster-service')
@@ -60,7 +60,7 @@ for (const [consensus, count] of [
 }
 
 test('pins with several owners, one with a thousand, go through ipfs-cluster and 0.2.0 and come back with all', {
-  skip: skip || (!(await isKnown(released)) && `the released commit ${released} is not in this clone`)
+  skip: skip || (!(await isKnown(releases['0.2.0'])) && 'the commit of 0.2.0 is not in this clone')
 }, async () => {
   await using folder = await temporaryFolder()
   const at = (name: string) => join(folder.path, name)
@@ -77,7 +77,7 @@ test('pins with several owners, one with a thousand, go through ipfs-cluster and
   await run(program, ['--config', at('go'), 'init', '--consensus', 'raft'])
   await run(program, ['--config', at('go'), 'state', 'import', '--force', at('new')])
   await run(program, ['--config', at('go'), 'state', 'export', '--file', at('of-go')])
-  await through(await releasedProgram(released), 'new', 'of-release')
+  await through(await releasedProgram(releases['0.2.0']), 'new', 'of-release')
   for (const file of ['of-go', 'of-release']) {
     await through(bin, file, `${file}-back`)
     const back = (await linesOf(at(`${file}-back`))).map(line => storedForm(pinFromJson(JSON.parse(line))))

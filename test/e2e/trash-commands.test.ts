@@ -8,7 +8,7 @@ import { CommandHost } from '../support/command-host.ts'
 import { TestDaemon } from '../support/daemon.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
-import { isKnown, released, releasedProgram } from '../support/releases.ts'
+import { isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { collect, streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -50,16 +50,20 @@ test("an operator removes one customer's pins, and the printed command brings th
   assert.deepEqual(await collect(b.trash({ consistency: 'linearizable' })), [])
 })
 
-const skip = !(await isKnown(released)) && 'this clone lacks the commit of the last release'
+const skip = !(await isKnown(releases['0.2.0'])) && 'this clone lacks the commit of 0.2.0'
 
-test('a peer of 0.2.0 removes nothing for a call about one owner, and pin rm says that it cannot be undone there', { skip }, async () => {
+test('a peer of 0.2.0 removes nothing for a call about one owner', { skip }, async () => {
   await using kubo = await FakeKubo.start()
-  await using daemon = await TestDaemon.start(kubo.api, {}, { command: [process.execPath, await releasedProgram(released), 'daemon'] })
+  await using daemon = await TestDaemon.start(
+    kubo.api,
+    {},
+    { command: [process.execPath, await releasedProgram(releases['0.2.0']), 'daemon'] }
+  )
   await using operator = daemon.client()
   const cid = inline('shared')
   for (const name of ['a', 'b']) {
     await using customer = await customerOf(operator, name, daemon.rest)
-    for (const one of [cid, inline(name)]) await customer.pin(one, { name: 'logo' })
+    await customer.pin(cid, { name: 'logo' })
   }
   const before = await operator.allocation(cid)
   const calls = [
@@ -73,9 +77,4 @@ test('a peer of 0.2.0 removes nothing for a call about one owner, and pin rm say
   const [outcome] = await collect(operator.changePins(streamOf([{ cid, options: null, request: 'base' }])))
   assert.equal(outcome?.isDone, false)
   assert.deepEqual(await operator.allocation(cid), before)
-
-  const { code, err } = await host.run(['--host', daemon.rest, 'pin', 'rm', cid])
-  assert.equal(code, 0)
-  assert.match(err, /^This removes 2 requests of 2 owners: .*\nThe trash has not kept this/)
-  assert.match((await host.run(['--host', daemon.rest, 'pin', 'rm', inline('a')])).err, /^This removes 1 request of a\./)
 })

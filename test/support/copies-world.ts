@@ -2,7 +2,6 @@
 import { decode } from 'cborg'
 import { plainCopy } from '../../cluster/copies/copy.ts'
 import type { KnownPeer } from '../../cluster/copies/enough-copies.ts'
-import { serveOlderPeers } from '../../cluster/copies/legacy.ts'
 import { serveLocalCopies } from '../../cluster/copies/local-copies.ts'
 import { PinStatuses } from '../../cluster/copies/status.ts'
 import { CopiesView } from '../../cluster/copies/view.ts'
@@ -107,7 +106,7 @@ export class CopiesPeer {
   kuboError = ''
   applied = 5
   size: number | null = null
-  /** The calls that it does not know, like a peer of an earlier release. */
+  /** The calls that it does not serve, like a peer that is still starting. */
   unknownCalls: RegExp | undefined
   /** It never answers. */
   isFrozen = false
@@ -158,7 +157,6 @@ export class CopiesPeer {
     const sizesOf = async (pins: readonly unknown[]) => pins.map(() => this.size)
     const sizes = { of: sizesOf, measured: sizesOf }
     serveLocalCopies({ rpc, pinset, tracker, records, sizes, applied: () => this.applied, clock })
-    serveOlderPeers(rpc, { pinset, tracker })
     this.rpc = rpc
     this.view = new CopiesView({ rpc, clock })
     const requireState = () => {

@@ -2,8 +2,7 @@
 
 import { hasAllCopies } from '../../../src/api/json/shortage.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { isFault } from '../../../src/errors.ts'
-import { type Overview, pageLimitMax, type Shortage } from '../../../src/types.ts'
+import type { Overview, Shortage } from '../../../src/types.ts'
 import { counted } from '../../output.ts'
 
 export interface RestrictedView {
@@ -20,7 +19,7 @@ const attemptsMax = 5
 
 /** @returns `undefined` if the client sees the whole cluster */
 export async function restrictedView(client: FlotillaClient, first: Overview): Promise<RestrictedView | undefined> {
-  if (!first.peers.some(({ hasHiddenCounts }) => hasHiddenCounts)) return viewOfOlderPeer(client, first)
+  if (!first.peers.some(({ hasHiddenCounts }) => hasHiddenCounts)) return undefined
   let shortage: Shortage | null = null
   for (let attempt = 0; shortage === null && attempt < attemptsMax; attempt++) shortage = await client.shortage()
   const overview = await client.overview()
@@ -41,31 +40,4 @@ function summaryOf(shortage: Shortage | null, isComplete: boolean): string {
   ] as const
   const parts = kinds.flatMap(([count, what]) => (count === 0 ? [] : [`${count} with ${what}`]))
   return `Copies of your ${counted(pins, 'pin')}: ${parts.join(', ')}. "flotilla status --shortage short" lists the incomplete ones.`
-}
-
-/** COMPAT(0.2.0): such a peer hides all problems from the token, so these are the ones that it can see for itself. */
-async function viewOfOlderPeer(client: FlotillaClient, overview: Overview): Promise<RestrictedView | undefined> {
-  // A peer that reports problems hides none. Further calls are avoided, since it may be in trouble.
-  if (overview.problems.length > 0 || !(await hasPrefix(client))) return undefined
-  const { pins: failed } = await client.findPins({ status: ['pin_error'], limit: pageLimitMax })
-  const down = overview.peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '')
-  const problems = [
-    ...(overview.leader === null ? ['No peer leads, so pins cannot be changed.'] : []),
-    ...down.map(({ id, name }) => `${name || id} is out of service, so some of your pins may have fewer copies, or none.`),
-    ...(failed.length > 0 ? ['A copy of at least one of your pins has failed.'] : [])
-  ]
-  const { problemDetails: _none, ...known } = overview
-  const summary =
-    'Whether your pins have their copies is not known: the peer has a version that does not count them for a token with a prefix.'
-  return { overview: { ...known, problems }, isComplete: false, summary }
-}
-
-async function hasPrefix(client: FlotillaClient): Promise<boolean> {
-  try {
-    return (await client.caller()).prefix !== ''
-  } catch (error) {
-    // Versions without this route have no tokens.
-    if (isFault(error, 'older_peers')) return false
-    throw error
-  }
 }

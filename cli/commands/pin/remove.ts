@@ -17,7 +17,7 @@ import { connect } from '../../connection.ts'
 import { callsMax, forEachItem, type InputItems, inputItems } from '../../input-items.ts'
 import { counted, momentOf, noteLine, ProgressLine, printJson, printLine, shellWord } from '../../output.ts'
 import { withVersionHint } from './other-version.ts'
-import { ownerCount, requestsFor, requestsIn } from './requests.ts'
+import { ownerCount, requestsIn } from './requests.ts'
 
 interface Removal {
   readonly target: Cid | IpfsPath
@@ -151,7 +151,7 @@ async function affectedBy(client: FlotillaClient, { items, count }: InputItems<R
       const earlier = byCid.has(target) ? byCid.get(target) : []
       byCid.set(target, matched && earlier && [...earlier, ...matched])
     }
-    for (const [cid, requests] of Map.groupBy(await requestsFor(client, [...byCid.keys()]), ({ cid }) => cid))
+    for (const [cid, requests] of Map.groupBy(await Array.fromAsync(client.requestsFor([...byCid.keys()])), ({ cid }) => cid))
       affected.add(requests.filter(({ id }) => byCid.get(cid)?.includes(id) ?? true))
     done += batch.length
     if (done < count) progress.show(`looking up the owners: ${done} of ${count}`)

@@ -2,7 +2,7 @@
 
 import { requestJson } from '../../../src/api/json/requests.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { invalid, isFault, refused } from '../../../src/errors.ts'
+import { invalid, refused } from '../../../src/errors.ts'
 import { hasRequests, type Replication, requestId, requestsOf, storedForm } from '../../../src/pin-requests.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { Cid, OwnedRequest, Pin } from '../../../src/types.ts'
@@ -59,18 +59,6 @@ async function onlyRequest(client: FlotillaClient, cid: Cid): Promise<string> {
   throw refused(`the pin has ${others.length + 1} requests, so choose one by --request: "flotilla pin requests ${cid}" lists them`)
 }
 
-/** The requests for those of `cids` that are pinned. */
-export async function requestsFor(client: FlotillaClient, cids: readonly Cid[]): Promise<readonly OwnedRequest[]> {
-  try {
-    return await Array.fromAsync(client.requestsFor(cids))
-  } catch (error) {
-    if (!isFault(error, 'older_peers')) throw error
-  }
-  // COMPAT(0.2.0): such a peer has the requests only in its pins.
-  const pins = cids.map(cid => client.allocation(cid).catch(error => (isFault(error, 'not_pinned') ? undefined : Promise.reject(error))))
-  return (await Promise.all(pins)).flatMap(pin => (pin === undefined ? [] : requestsIn(pin)))
-}
-
 /** The requests in the metadata of a pin. Their owners are the users that made them, because only a peer knows the prefixes. */
 export function requestsIn(pin: Pin): readonly OwnedRequest[] {
   return requestsOf(storedForm(pin)).map(({ key, user, meta, created, expireAt = null, ...request }) => {
@@ -80,7 +68,7 @@ export function requestsIn(pin: Pin): readonly OwnedRequest[] {
 
 /** Lines for a person, if the metadata of a pin or a status contain requests. */
 export async function describeRequests(client: FlotillaClient, pin: Pick<Pin, 'cid' | 'metadata'>): Promise<readonly string[]> {
-  const requests = hasRequests(pin) ? await requestsFor(client, [pin.cid]) : []
+  const requests = hasRequests(pin) ? await Array.fromAsync(client.requestsFor([pin.cid])) : []
   if (requests.length === 0) return []
   const table = requestTable(requests.slice(0, shownMax))
   const more = requests.length > shownMax ? [`and ${requests.length - shownMax} more: flotilla pin requests ${pin.cid}`] : []

@@ -62,7 +62,7 @@ export class Ledger {
     const { pinset, capabilities, consensus, requireState } = this.#parts
     requireState()
     if (pinset.backups === null && capabilities.has('backups')) await this.change(row => row, options)
-    // COMPAT(0.2.0): while a member has that version, the row cannot be agreed.
+    // The row cannot be agreed until every member has reported the capability.
     if (pinset.backups === null) return [consensus.status().clusterId]
     const { origin, restores } = pinset.backups
     return [...new Set([origin, ...restores.toReversed().flatMap(({ origins }) => origins)])].slice(0, originsMax)

@@ -335,7 +335,7 @@ class LiveState {
         client.overview(),
         client.shortage().catch(() => null),
         // A customer's usage changes.
-        (!this.isRestricted && this.caller) || client.caller().catch(fullRightsOnOlderPeer)
+        (!this.isRestricted && this.caller) || client.caller()
       ])
       this.lastRemoval = overview.pins > 0 ? undefined : await lastRemovalIn(client)
       this.overview = overview
@@ -396,12 +396,6 @@ async function lastRemovalIn(client: ClientCalls): Promise<TrashedRequest | null
   } catch {
     return undefined
   }
-}
-
-/** COMPAT(0.2.0): a peer without `GET /caller` has no limited rights. This fallback goes after the next release. */
-function fullRightsOnOlderPeer(error: unknown): CallerRights {
-  if (isFault(error, 'older_peers')) return { name: '', may: 'administer', prefix: '' }
-  throw error
 }
 
 export const live = new LiveState()

@@ -1,33 +1,15 @@
 /** Who owns a pin, as the pages show it, and the field that chooses an owner. */
 
-import { isFault } from '../../../src/errors.ts'
 import { requestId, requestsOf, storedForm } from '../../../src/pin-requests.ts'
 import type { OwnedRequest, Pin, ShownPin } from '../../../src/types.ts'
 import { type Child, h, update } from './dom.ts'
 import { joinNames, plural, sanitize, someNames } from './format.ts'
 import { live, may } from './live.ts'
 
-export interface Requests {
-  /** The oldest first. */
-  readonly all: readonly OwnedRequest[]
-  /** Whether the peer can change or remove a single one. */
-  readonly isAddressable: boolean
-}
-
 /** Distinct owners. `names` may have only the first few. */
 export interface Owners {
   readonly names: readonly string[]
   readonly count: number
-}
-
-export async function readRequests(pin: Pin): Promise<Requests> {
-  try {
-    return { all: await live.client.requests(pin.cid), isAddressable: true }
-  } catch (error) {
-    // COMPAT(0.2.0): such a peer has no route for requests. They are in the metadata of the pin.
-    if (isFault(error, 'older_peers')) return { all: requestsIn(pin), isAddressable: false }
-    throw error
-  }
 }
 
 /** The requests in a pin from a response. The page does not know the prefixes, so each one's author stands for its owner. */

@@ -1,13 +1,11 @@
 /** Recovers pins, and edits their requests. */
 
 import { refused } from '../../../src/errors.ts'
-import { optionsOf } from '../../../src/pin-requests.ts'
-import type { OwnedRequest, Pin, PinOptions } from '../../../src/types.ts'
+import type { OwnedRequest, Pin } from '../../../src/types.ts'
 import { button, formDialog, openDialog, toast, tryChange } from './components.ts'
 import { h } from './dom.ts'
 import { plural, sanitize } from './format.ts'
 import { live, may } from './live.ts'
-import { type Requests, readRequests } from './owners.ts'
 import { copiesChoices, pinFields, replicationOf } from './pin-fields.ts'
 
 const callsMax = 6
@@ -46,12 +44,12 @@ export function copiesDialog(pins: readonly Pin[], { owner, onDone }: CopiesOpti
       box.close()
       const changed: Pin[] = []
       const change = async (pin: Pin) => {
-        const requests = await readRequests(pin)
-        const own = requests.all.filter(({ id }) => owner === undefined || pin.matched?.includes(id))
+        const requests = await live.client.requests(pin.cid)
+        const own = requests.filter(({ id }) => owner === undefined || pin.matched?.includes(id))
         // Which of several owners is meant is not the page's decision.
-        if (own.length === 0 || (owner === undefined && !live.isRestricted && own.length > 1) || !isEditable(requests)) return
+        if (own.length === 0 || (owner === undefined && !live.isRestricted && own.length > 1)) return
         for (const request of own)
-          await changeRequest(pin, { request, requests }, { ...replicationOf(String(chosen)), expireAt: request.expireAt })
+          await live.client.pin(pin.cid, { ...replicationOf(String(chosen)), expireAt: request.expireAt, request: request.id })
         changed.push(pin)
       }
       if (await tryChange(() => forEachPin(pins, change))) {
@@ -76,42 +74,31 @@ export function copiesDialog(pins: readonly Pin[], { owner, onDone }: CopiesOpti
 
 interface Edited {
   readonly request: OwnedRequest
-  /** All of its pin. */
-  readonly requests: Requests
+  /** All requests of the pin. */
+  readonly requests: readonly OwnedRequest[]
 }
 
-/** COMPAT(0.2.0): such a peer changes a pin by replacing its base request, and would add one to a pin that has none. */
-export function isEditable({ all, isAddressable }: Requests): boolean {
-  return isAddressable || (all.length === 1 && all[0]?.id === 'base')
-}
-
-export function changeDialog(pin: Pin, { onDone, ...edited }: Edited & { readonly onDone: () => void }): void {
-  const { request, requests } = edited
+export function changeDialog(pin: Pin, { request, requests, onDone }: Edited & { readonly onDone: () => void }): void {
   const fields = pinFields(request)
   const submit = async (box: HTMLDialogElement) => {
     const { name = '', ...options } = fields.options()
     await requireSameOwner(request.name, name)
     const isPermanent = options.expireAt === undefined && options.expireInMs === undefined
-    await changeRequest(pin, edited, { ...options, ...(isPermanent && { expireAt: null }), ...(name !== request.name && { name }) })
+    await live.client.pin(pin.cid, {
+      ...options,
+      request: request.id,
+      ...(isPermanent && { expireAt: null }),
+      ...(name !== request.name && { name })
+    })
     box.close()
     toast('Saved.')
     onDone()
   }
   const isOwn = live.isRestricted || request.owner === '' || request.owner === live.caller?.name
-  const title = isOwn
-    ? `Change this ${requests.all.length > 1 ? 'request' : 'pin'}`
-    : `Change the request of ${sanitize(request.owner, 60)}`
+  const title = isOwn ? `Change this ${requests.length > 1 ? 'request' : 'pin'}` : `Change the request of ${sanitize(request.owner, 60)}`
   const hint = 'Renaming moves nothing. New copies are made at once; a surplus copy is removed when the others are complete.'
-  const others = requests.all.length > 1 && ' The other requests stay as they are, and the pin has the most copies that any asks for.'
+  const others = requests.length > 1 && ' The other requests stay as they are, and the pin has the most copies that any asks for.'
   formDialog(title, { content: [fields.node, h('p.muted', hint, others)], command: 'flotilla pin edit', submitLabel: 'Save', submit })
-}
-
-/** What `options` leaves out stays as it is. It must state the expiry, which a peer of 0.2.0 does not keep. */
-function changeRequest(pin: Pin, { request, requests }: Edited, options: PinOptions): Promise<Pin> {
-  return live.client.pin(
-    pin.cid,
-    requests.isAddressable ? { ...options, request: request.id } : { ...optionsOf(pin), expireAt: null, ...options }
-  )
 }
 
 /** The name decides who owns a request. Only administrators may read the prefixes. @throws ClusterError `refused` */

@@ -23,9 +23,9 @@ import {
   timeAgo
 } from './format.ts'
 import { live, type Member, may } from './live.ts'
-import { affectsOthers, describeOwners, ownersAmong, type Requests, readRequests } from './owners.ts'
+import { affectsOthers, describeOwners, ownersAmong } from './owners.ts'
 import { type Page, poll } from './page.ts'
-import { changeDialog, isEditable } from './pin-changes.ts'
+import { changeDialog } from './pin-changes.ts'
 import {
   type Copies,
   type CopyState,
@@ -44,7 +44,7 @@ import { unpin } from './unpin.ts'
 
 interface PinDetails {
   readonly pin: Pin | null
-  readonly requests: Requests
+  readonly requests: readonly OwnedRequest[]
   /** Without a pin: its latest removal, if the trash has one. */
   readonly removal?: TrashedRequest | undefined
   readonly copies: Copies
@@ -108,7 +108,7 @@ async function readPin(cid: Cid, before: PinPlacement | undefined): Promise<PinD
   try {
     // The requests are read after the pin, so its version never covers an owner that the page does not show.
     const [{ pin, requests }, status, placement, outside] = await Promise.all([
-      live.client.allocation(cid).then(async pin => ({ pin, requests: await readRequests(pin) })),
+      live.client.allocation(cid).then(async pin => ({ pin, requests: await live.client.requests(pin.cid) })),
       live.client.status(cid),
       before ?? live.client.explain(cid).catch(() => undefined),
       copiesOutside(cid)
@@ -117,7 +117,7 @@ async function readPin(cid: Cid, before: PinPlacement | undefined): Promise<PinD
   } catch (error) {
     if (!isFault(error, 'not_pinned')) throw error
     const [removal] = await Array.fromAsync(live.client.trash({ cids: [cid], limit: 1 })).catch(() => [])
-    return { pin: null, requests: { all: [], isAddressable: false }, removal, copies: new Map(), placement: undefined }
+    return { pin: null, requests: [], removal, copies: new Map(), placement: undefined }
   }
 }
 
@@ -149,8 +149,8 @@ function pinView(pin: Pin, { requests, copies: reported, placement, outside }: P
   const summary = summarizePin(copies, pin)
   const size = knownSizes.get(cid) ?? [...copies.values()].map(({ progress }) => progress?.size).find(one => one !== undefined)
   const link = gatewayLink(cid)
-  const owners = ownersAmong(requests.all)
-  const [only] = requests.all.length === 1 && isEditable(requests) ? requests.all : []
+  const owners = ownersAmong(requests)
+  const [only] = requests.length === 1 ? requests : []
   const remove = () => {
     location.hash = '#/pins'
     void unpin([pin], { shownOwners: live.isRestricted ? undefined : owners.names, onKept: () => live.onChange() })
@@ -169,7 +169,7 @@ function pinView(pin: Pin, { requests, copies: reported, placement, outside }: P
   const state = h(summary.kind === 'failed' || summary.kind === 'unreachable' ? 'b.alarm' : 'b', `${titleOf(summary)}. `)
   const effect = affectsOthers(owners)
     ? `Unpin removes it for ${describeOwners(owners)}`
-    : requests.all.length > 1 && `Unpin removes all ${plural(requests.all.length, 'request')}`
+    : requests.length > 1 && `Unpin removes all ${plural(requests.length, 'request')}`
   const unpinButton = actionButton('Unpin', remove)
   if (effect) unpinButton.setAttribute('aria-describedby', 'unpin-effect')
   const actions = [
@@ -187,7 +187,7 @@ function pinView(pin: Pin, { requests, copies: reported, placement, outside }: P
     h('div.page-header', h('div', breadcrumb, title, h('p', state, explain(summary, copies))), side),
     h('section', gaugeList(live.members.map(member => copyGauge(member, copies.get(member.id), size))), placementReasons(placement)),
     drawRequests(pin, requests),
-    h('div.columns', detailsSection(pin, { size, outside }), historySection(requests.all, copies))
+    h('div.columns', detailsSection(pin, { size, outside }), historySection(requests, copies))
   ]
 }
 

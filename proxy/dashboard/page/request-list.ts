@@ -4,7 +4,7 @@ import { actionButton, section, type TableRow, table } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { formatDateTime, plural, sanitize } from './format.ts'
 import { live, may } from './live.ts'
-import { ownerName, ownersAmong, type Requests } from './owners.ts'
+import { ownerName, ownersAmong } from './owners.ts'
 import { changeDialog } from './pin-changes.ts'
 import { shortList } from './short-list.ts'
 import { unpin } from './unpin.ts'
@@ -13,7 +13,7 @@ import { unpin } from './unpin.ts'
 const metadataMax = 4
 
 /** @returns a function that draws the section. It remembers the search among many requests */
-export function requestsSection(reload: () => void): (pin: Pin, requests: Requests) => Child {
+export function requestsSection(reload: () => void): (pin: Pin, requests: readonly OwnedRequest[]) => Child {
   let rowOf: (request: OwnedRequest) => TableRow
   let columns: readonly string[]
   const list = shortList<OwnedRequest>({
@@ -23,9 +23,8 @@ export function requestsSection(reload: () => void): (pin: Pin, requests: Reques
     draw: shown => table(columns, shown.map(rowOf), 'requests')
   })
   return (pin, requests) => {
-    const { all, isAddressable } = requests
     // The buttons of the page act on an only request.
-    const hasActions = may('pin') && isAddressable && all.length > 1
+    const hasActions = may('pin') && requests.length > 1
     const actionsOf = (request: OwnedRequest) => {
       const label = sanitize(request.name, 60) || 'without a name'
       const remove = () => void unpin([pin], { request, onKept: reload }).then(reload)
@@ -37,10 +36,10 @@ export function requestsSection(reload: () => void): (pin: Pin, requests: Reques
     }
     columns = ['Name', ...(live.isRestricted ? [] : ['Owner']), 'Copies', 'Expires', 'Added', ...(hasActions ? [''] : [])]
     rowOf = request => ({ key: request.id, cells: [...cellsOf(request), ...(hasActions ? [actionsOf(request)] : [])] })
-    const { count } = ownersAmong(all)
-    const title = `${plural(all.length, 'request')}${count > 1 && !live.isRestricted ? ` of ${plural(count, 'owner')}` : ''}`
-    const rule = all.length > 1 && h('small', 'The pin stays while it has one, with the most copies that any asks for')
-    return section(title, rule, list(all))
+    const { count } = ownersAmong(requests)
+    const title = `${plural(requests.length, 'request')}${count > 1 && !live.isRestricted ? ` of ${plural(count, 'owner')}` : ''}`
+    const rule = requests.length > 1 && h('small', 'The pin stays while it has one, with the most copies that any asks for')
+    return section(title, rule, list(requests))
   }
 }
 

@@ -7,7 +7,7 @@ import type { OwnedRequest, Pin } from '../../../src/types.ts'
 import { asSentence, toast, tryChange } from './components.ts'
 import { plural, sanitize } from './format.ts'
 import { live } from './live.ts'
-import { describeOwners, ownersAmong, readRequests, requestsIn } from './owners.ts'
+import { describeOwners, ownersAmong, requestsIn } from './owners.ts'
 import { describePins, forEachPin } from './pin-changes.ts'
 import { RestoreTally } from './restore-tally.ts'
 
@@ -50,7 +50,7 @@ async function unpinOne(pin: Pin, { owner, request, shownOwners }: UnpinOptions)
   }
   // The version also changes with the options and the holders, which are no reason to stop.
   const latest = await client.allocation(cid)
-  const added = (await readRequests(latest)).all.filter(one => !shownOwners.includes(one.owner))
+  const added = (await live.client.requests(latest.cid)).filter(one => !shownOwners.includes(one.owner))
   if (added.length === 0) return client.unpin(cid, { version: latest.version })
   const affected = describeOwners(ownersAmong(added))
   throw new ClusterError({ code: 'conflict' }, `the pin has changed meanwhile, and stays. Unpinning it would also affect ${affected}`)

@@ -15,9 +15,7 @@ export function usageMeters(usage: Usage, pinsHref: string): Child {
   const { pins, pinsMax, bytes, bytesMax, unsizedPins } = usage
   if (typeof pins !== 'number') return 'unknown'
   const pinsText = typeof pinsMax === 'number' ? `${formatCount(pins)} of ${plural(pinsMax, 'pin')}` : plural(pins, 'pin')
-  // COMPAT(0.2.0): such a peer counts bytes only if they have a limit, and reports 0 otherwise.
-  const isCounted = typeof bytes === 'number' && (typeof unsizedPins === 'number' || typeof bytesMax === 'number')
-  const used = isCounted ? `${unsizedPins ? 'at least ' : ''}${formatBytes(bytes)}` : 'size unknown'
+  const used = typeof bytes === 'number' ? `${unsizedPins ? 'at least ' : ''}${formatBytes(bytes)}` : 'size unknown'
   return h(
     'div.usage',
     h('div', h('a', { href: pinsHref }, pinsText), meter(pins, pinsMax)),

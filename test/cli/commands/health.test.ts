@@ -41,22 +41,3 @@ test('a token with a prefix is told the state of its own pins, and is reassured 
   const metrics = await fetch(`${server.url}/monitor/metrics/pinqueue`, { headers: { authorization: `Bearer ${token}` } })
   assert.deepEqual(await metrics.json(), [])
 })
-
-test('COMPAT(0.2.0): at a peer that hides everything from the token, it gets no claim of health, and fails on what it can see', async () => {
-  const cluster = new MemoryCluster()
-  const example = await cluster.overview()
-  let overview = { ...example, peers: example.peers.slice(0, 2), problems: [], problemDetails: [] }
-  cluster.overview = async () => overview
-  cluster.access.holder = () => ({ author: { name: 'site', address: '' }, may: 'pin', prefix: 'site/', api: cluster })
-  await using server = await openTestServer(cluster)
-  const run = (...words: string[]) => start([...words, '--json', '--host', server.url], { FLOTILLA_TOKEN: 'flotilla_00' })
-  assert.equal(JSON.parse((await run('health')).out).healthy, null)
-
-  overview = { ...overview, peers: [...example.peers], leader: null }
-  await cluster.pin(testCid(1), { name: 'site/page' })
-  cluster.held.add(testCid(1))
-  cluster.failures.set(testCid(1), 'nobody has it')
-  const down = await run('health')
-  assert.deepEqual([down.code, JSON.parse(down.out).healthy], [1, false])
-  assert.match(JSON.parse(down.out).problems.join(), /No peer leads.*peer-2 is out of service.*has failed/)
-})

@@ -11,10 +11,10 @@ const errors: readonly Status[] = ['cluster_error', 'pin_error', 'unpin_error']
 const troubles = [`${failed} peer-b pin_error`, `${removed} peer-b unpin_error`].sort()
 
 /** Two peers that hold three pins. The second has failed to pin one of them, and to unpin another one. */
-function two(unknownCalls: RegExp | undefined) {
+function two() {
   const world = new CopiesWorld([a, b])
   for (const cid of [failed, busy, fine]) world.add(cid)
-  const peer = Object.assign(world.peer(b), { unknownCalls })
+  const peer = world.peer(b)
   peer.operations
     .set(failed, copy('pin_error', 'merkledag: not found'))
     .set(busy, copy('pinning'))
@@ -28,33 +28,23 @@ function two(unknownCalls: RegExp | undefined) {
   return { world, peer, find }
 }
 
-for (const [release, unknownCalls] of [
-  ['this release', undefined],
-  ['0.2.0', /^copies\//]
-] as const) {
-  test(`${release}: failed pins and unpins are found without asking about each pin`, async () => {
-    const { world, peer, find } = two(unknownCalls)
-    assert.deepEqual(await find(errors), troubles)
-    assert.deepEqual(await find(['pinning', 'pin_queued']), [`${busy} peer-b pinning`])
-    assert.deepEqual([peer.asked, world.scans], [[], 1], 'the one scan is for pins of former members')
-  })
+test('failed pins and unpins are found without asking about each pin', async () => {
+  const { world, peer, find } = two()
+  assert.deepEqual(await find(errors), troubles)
+  assert.deepEqual(await find(['pinning', 'pin_queued']), [`${busy} peer-b pinning`])
+  assert.deepEqual([peer.asked, world.scans], [[], 1], 'the one scan is for pins of former members')
+})
 
-  test(`${release}: a peer with more operations than it has in memory is asked about all pins`, async () => {
-    const { peer, find } = two(unknownCalls)
-    Object.assign(peer, { isPartial: true, status: copy('pin_error') })
-    assert.deepEqual(await find(errors), [...troubles, `${fine} peer-b pin_error`].sort())
-  })
+test('a peer with more operations than it has in memory is asked about all pins', async () => {
+  const { peer, find } = two()
+  Object.assign(peer, { isPartial: true, status: copy('pin_error') })
+  assert.deepEqual(await find(errors), [...troubles, `${fine} peer-b pin_error`].sort())
+})
 
-  test(`${release}: every copy on a Kubo that does not answer is found, and so is every copy of a peer that is away`, async () => {
-    const { world, peer, find } = two(unknownCalls)
-    peer.kuboError = 'Kubo does not answer'
-    assert.deepEqual(await find(errors), [...troubles, `${fine} peer-b cluster_error`].sort())
-    world.network.close(b)
-    assert.deepEqual(await find(errors), [failed, busy, fine].map(cid => `${cid} peer-b cluster_error`).sort())
-  })
-}
-
-test('a peer that cannot list its exceptions at all is asked about each pin', async () => {
-  const { find } = two(/^copies\/|unsettled/)
-  assert.deepEqual(await find(errors), [`${failed} peer-b pin_error`])
+test('every copy on a Kubo that does not answer is found, and so is every copy of a peer that is away', async () => {
+  const { world, peer, find } = two()
+  peer.kuboError = 'Kubo does not answer'
+  assert.deepEqual(await find(errors), [...troubles, `${fine} peer-b cluster_error`].sort())
+  world.network.close(b)
+  assert.deepEqual(await find(errors), [failed, busy, fine].map(cid => `${cid} peer-b cluster_error`).sort())
 })

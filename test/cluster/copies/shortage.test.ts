@@ -11,7 +11,7 @@ import { until } from '../../support/until.ts'
 
 const ids = ['peer-a', 'peer-b', 'peer-c'] as [PeerId, PeerId, PeerId]
 const [a, b, c] = ids
-const ofRelease020 = /^copies\//
+const shortageCall = /^copies\/shortage/
 
 /** Three peers. The first one counts. */
 class World extends CopiesWorld implements AsyncDisposable {
@@ -84,7 +84,7 @@ class World extends CopiesWorld implements AsyncDisposable {
   }
 }
 
-test('pins without enough copies are counted, also if thousands are missing, peers do not answer, or run 0.2.0', async () => {
+test('pins without enough copies are counted, also if thousands are missing or peers do not answer', async () => {
   const holders = [[a, b], [b, c], [a, c], [a], []]
   await using world = new World(Array.from({ length: 6_000 }, (_, number) => holders[number % holders.length] ?? []))
   assert.deepEqual(await world.settles('nothing is missing'), { short: 0, unreachable: 0, arriving: 0 })
@@ -109,8 +109,6 @@ test('pins without enough copies are counted, also if thousands are missing, pee
 
   world.silent.clear()
   await world.settles('the silent peer is back')
-  world.peer(b).unknownCalls = ofRelease020
-  await world.settles('the peer with the empty Kubo has an older version')
 })
 
 test('the copies of a peer that is reported as running, but does not answer, do not count', async () => {
@@ -185,14 +183,14 @@ test('a list goes on behind the pins that the count has kept, and without a lead
     assert.ok(world.flawed()[kind].length > 70, kind)
     assert.deepEqual(await listed(world.nonLeader, kind), world.flawed()[kind], kind)
   }
-  world.peer(a).unknownCalls = ofRelease020
+  world.peer(a).unknownCalls = shortageCall
   assert.deepEqual(await listed(world.nonLeader, 'unreachable'), world.flawed().unreachable)
 })
 
 test('pins without a peer that can take them are listed by the leader, or not at all', async () => {
   await using world = new World([[a, b]])
   for (const kind of ['stuck', 'unplaced'] as const) assert.deepEqual((await world.nonLeader.list(kind, null)).cids, [inline(kind)])
-  world.peer(a).unknownCalls = ofRelease020
+  world.peer(a).unknownCalls = shortageCall
   await assert.rejects(world.nonLeader.list('stuck', null), /only the leader lists these pins/)
 })
 

@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { encode } from 'cborg'
 import { CopyVerifier } from '../../../cluster/copies/verify.ts'
-import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -12,9 +10,9 @@ const [a, b, c] = ['peer-a', 'peer-b', 'peer-c'] as [PeerId, PeerId, PeerId]
 const [held, busy, lacking] = ['held', 'busy', 'lacking'].map(inline) as [Cid, Cid, Cid]
 const pins = [held, busy, lacking].map(cid => ({ cid, mode: 'recursive' as const }))
 
-test('a peer queries its Kubo, and falls back on its records if Kubo does not answer; older peers are asked by their own calls', async () => {
+test('a peer queries its Kubo, and falls back on its records if Kubo does not answer', async () => {
   const network = new MemoryNetwork()
-  const [first, second, old] = [a, b, c].map(id => {
+  const [first, second] = [a, b, c].map(id => {
     const rpc = network.open(id)
     rpc.setMembers([a, b, c].map(member => ({ id: member })))
     return rpc
@@ -44,17 +42,8 @@ test('a peer queries its Kubo, and falls back on its records if Kubo does not an
   }
   isThere = true
   assert.deepEqual(await verifier.among([a, b, c], { cid: busy, mode: 'recursive' }), [a, b])
-  const unknownCall = () => Promise.reject(new ClusterError({ code: 'not_ready' }, 'it runs another release'))
-  old.handle('copies/find', unknownCall)
-  old.handle('pins/found', async () => encode(Uint8Array.of(2, 1, 0)))
-  assert.deepEqual(await verifier.find(c, pins, { readMs: 100 }), ['unsure', 'yes', 'no'], '0.2.0')
-  old.handle('pins/found', unknownCall)
-  old.handle('pins/page', async () => encode([1, { ...nothing, status: 'pinning' }, { ...nothing, status: 'pin_error' }]))
-  assert.deepEqual(await verifier.find(c, pins), ['yes', 'no', 'no'])
   parts.tracker.isUnchecked = () => true
   assert.deepEqual(await verifier.find(b, pins), ['unsure', 'unsure', 'no'], 'copies that cannot be checked')
   network.close(c)
   assert.equal(await verifier.find(c, pins), undefined)
 })
-
-const nothing: Omit<LocalStatus, 'status'> = { error: '', attemptCount: 0, priorityPin: false, timestamp: 1, progress: null }

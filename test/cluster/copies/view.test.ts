@@ -100,29 +100,25 @@ test('a pin that was removed while a list is read is unpinned, not unexpectedly 
   assert.equal(await status(), 'unpinned')
 })
 
-for (const [release, unknownCalls] of [
-  ['this release', undefined],
-  ['0.2.0', /^copies\//]
-] as const)
-  test(`a peer of ${release} distinguishes missing and lost copies from those that are only renamed`, async () => {
-    const { world, view } = two()
-    const peer = Object.assign(world.peer(other), { unknownCalls })
-    const pins = ['lost', 'missing', 'renamed', 'direct only', 'pinned'].map(name => world.add(inline(name)))
-    peer.lack(inline('lost'), { ...intact, isDamaged: true })
-    peer.lack(inline('missing'))
-    peer.lack(inline('renamed'), intact)
-    peer.lack(inline('direct only'), { ...intact, mode: 'direct' })
-    for (const isPartial of [false, true]) {
-      peer.isPartial = isPartial
-      for (const query of [{}, { pins }]) {
-        const [copies] =
-          'pins' in query
-            ? [await view.read(other, { ...query, detail: 'lack' })]
-            : await (await view.snapshot([other], { detail: 'lack' })).about(pins)
-        assert.deepEqual(
-          pins.map(pin => copies?.lackOf(pin)),
-          ['lost', 'missing', null, 'missing', null]
-        )
-      }
+test('a peer distinguishes missing and lost copies from those that are only renamed', async () => {
+  const { world, view } = two()
+  const peer = world.peer(other)
+  const pins = ['lost', 'missing', 'renamed', 'direct only', 'pinned'].map(name => world.add(inline(name)))
+  peer.lack(inline('lost'), { ...intact, isDamaged: true })
+  peer.lack(inline('missing'))
+  peer.lack(inline('renamed'), intact)
+  peer.lack(inline('direct only'), { ...intact, mode: 'direct' })
+  for (const isPartial of [false, true]) {
+    peer.isPartial = isPartial
+    for (const query of [{}, { pins }]) {
+      const [copies] =
+        'pins' in query
+          ? [await view.read(other, { ...query, detail: 'lack' })]
+          : await (await view.snapshot([other], { detail: 'lack' })).about(pins)
+      assert.deepEqual(
+        pins.map(pin => copies?.lackOf(pin)),
+        ['lost', 'missing', null, 'missing', null]
+      )
     }
-  })
+  }
+})

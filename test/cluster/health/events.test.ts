@@ -3,11 +3,8 @@ import { appendFile, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { decode, encode } from 'cborg'
-import { z } from 'zod'
 import { EventFile } from '../../../cluster/health/event-file.ts'
 import { Events } from '../../../cluster/health/events.ts'
-import { ClusterError } from '../../../src/errors.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import type { ClusterEvent, PeerId } from '../../../src/types.ts'
@@ -137,57 +134,4 @@ test('events survive a restart and a damaged file, and a disk that takes nothing
   } finally {
     await rm(folder, { recursive: true })
   }
-})
-
-/** As db92149 writes and reads these calls. */
-const earlier = {
-  query: z.tuple([z.string().max(64), z.int().nonnegative(), z.boolean()]),
-  page: z.tuple([
-    z.string(),
-    z.int().nonnegative(),
-    z.array(z.tuple([z.number(), z.enum(['decision', 'alert_begins', 'alert_ends']), z.string()]))
-  ])
-}
-
-test('peers of the first version and of this one read the events of each other', async () => {
-  const network = new MemoryNetwork()
-  const peers = peersOf(network)
-  const [a] = peers.values()
-  assert.ok(a)
-  a.emit('new', 'of the new peer', { author: { name: 'ann', address: '' } })
-  const old = network.open(ids[1] as PeerId)
-  old.setMembers(ids.map(id => ({ id })))
-  const emitted = [[1_000, 'alert_begins', 'of the old peer']]
-  old.handle('events/read', async (_from, payload) => {
-    const [run, after, isWaiting] = earlier.query.parse(decode(payload))
-    for (let tries = 0; isWaiting && emitted.length <= after && tries < 50; tries++) await new Promise(resolve => setTimeout(resolve, 5))
-    return encode(['its run', emitted.length, emitted.slice(run === 'its run' ? after : 0)])
-  })
-  old.handle('events/list', async () => {
-    throw new ClusterError({ code: 'not_ready' }, 'the peer does not serve events/list')
-  })
-  const end = new AbortController()
-  const seen: string[] = []
-  const following = (async () => {
-    for await (const { text } of a.all({ follow: true, signal: end.signal })) seen.push(text)
-  })()
-  await until('both', () => seen.length === 2)
-  emitted.push([2_000, 'decision', 'later'])
-  await until('the next one', () => seen.length === 3)
-  end.abort(new Error('enough'))
-  await assert.rejects(following, /enough/)
-  assert.deepEqual(seen, ['of the old peer', 'of the new peer', 'later'])
-
-  const asked = async (run: string, after: number) =>
-    earlier.page.parse(decode(await old.call(ids[0] as PeerId, 'events/read', encode([run, after, false]))))
-  const [run, next, events] = await asked('', 0)
-  assert.deepEqual(
-    events.map(([, kind, text]) => [kind, text]),
-    [['decision', 'of the new peer']]
-  )
-  a.emit('newer', 'another')
-  assert.deepEqual(
-    (await asked(run, next))[2].map(([, , text]) => text),
-    ['another']
-  )
 })

@@ -35,8 +35,6 @@ class World {
   readonly hidden = new Set<number>()
   /** Pairs of peers with a connection. Either of them can call the other one. */
   readonly connections = new Set<string>()
-  /** Peers that all members count as one of them. */
-  readonly counted = new Set<PeerId>()
   readonly #carry: (what: string) => Promise<unknown>
 
   constructor(carry: (what: string) => Promise<unknown> = async () => {}) {
@@ -71,7 +69,7 @@ class World {
         if (!this.connections.has(pairOf(self, to))) throw new ClusterError({ code: 'peer_unreachable', peer: to }, 'no address is known')
         await this.#carry(`${self} asks ${to}`)
         const handler = this.handlers.get(to)?.get(method)
-        if (handler === undefined) throw new ClusterError({ code: this.counted.has(self) ? 'not_ready' : 'not_a_member' }, 'not served')
+        if (handler === undefined) throw new ClusterError({ code: 'not_a_member' }, 'not served')
         const answer = await handler(self, payload, { signal })
         await this.#carry(`${to} answers ${self}`)
         return answer
@@ -206,24 +204,6 @@ test('a founder that cannot be dialled, such as one behind NAT, is joined over t
   for await (const member of server.members()) {
     assert.equal(member, 'p1')
     break
-  }
-})
-
-test('a peer joins members of earlier versions, also if they count it as one of them since an attempt that was cut off', async () => {
-  for (const known of [[], ['joining/meet']]) {
-    for (const isCounted of [false, true]) {
-      const world = new World(async what => assert.notEqual(what, 'a pause', 'it waits for nothing'))
-      world.member(2)
-      const handlers = world.handlers.get(idOf(2)) ?? new Map()
-      for (const method of [...handlers.keys()]) if (!known.includes(method)) handlers.delete(method)
-      if (isCounted) world.counted.add(idOf(1))
-      const peer = world.peer(1, [2], { isAskedToJoin: true })
-      assert.equal(await peer.decide(), 'join')
-      for await (const member of peer.members()) {
-        assert.equal(member, 'p2')
-        break
-      }
-    }
   }
 })
 

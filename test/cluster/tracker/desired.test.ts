@@ -1,12 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decode, encode } from 'cborg'
-import { serveOlderPeers } from '../../../cluster/copies/legacy.ts'
 import { CopyVerifier } from '../../../cluster/copies/verify.ts'
 import { holds } from '../../../cluster/placement/allocator.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import { DesiredPins } from '../../../cluster/tracker/desired.ts'
-import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { MemoryNetwork } from '../../support/memory-rpc.ts'
@@ -84,7 +81,6 @@ class Member {
       isRecorded: async () => false
     })
     verifier.start()
-    serveOlderPeers(rpc, { pinset, tracker: { status: () => assert.fail('not called') } })
   }
 
   replace(after: Pin): void {
@@ -215,19 +211,12 @@ test('a pin that was replaced stays in Kubo until its successor is there, or is 
   assert.equal(await isSpare(third), true)
 })
 
-test('a holder whose Kubo lists the pin but cannot read it does not count, and neither does one of 0.2.0, which does not read it', async () => {
-  const network = new MemoryNetwork()
-  const [first, second] = [new Member(a, network), new Member(b, network)]
-  const earlier = network.open(c)
-  earlier.setMembers([a, b, c].map(id => ({ id })))
-  earlier.handle('pins/held', async () => encode('kubo of c'))
-  for (const member of [first, second]) member.apply(on([b, c], 1), 5)
+test('a holder whose Kubo lists the pin but cannot read it does not count', async () => {
+  const [first, second] = three()
+  for (const member of [first, second]) member.apply(on([b], 1), 5)
   Object.assign(second, { hasPin: true, isReadable: false })
-  const isHeldForEarlier = async () => decode(await earlier.call(b, 'pins/held', encode([cidBytes(cid), 5]), {})) !== null
-  assert.deepEqual([await isSpare(first), await isHeldForEarlier()], [false, false])
+  assert.equal(await isSpare(first), false)
   second.isReadable = true
-  assert.deepEqual([await isSpare(first), await isHeldForEarlier()], [false, true])
-  for (const member of [first, second]) member.apply(on([b], 1), 6)
   assert.equal(await isSpare(first), true)
 })
 

@@ -18,8 +18,8 @@ import { examplePin } from '../../../support/pins.ts'
 import { PinsetWorld } from '../../../support/pinset-world.ts'
 import { customerView, requestOf, sharedPin } from '../../../support/shared-pins.ts'
 
-const [self, other, old, silent] = ['peer-1', 'peer-2', 'peer-3', 'peer-4'] as [PeerId, PeerId, PeerId, PeerId]
-const members = [self, other, old, silent].map((id): KnownPeer => ({ id, name: id, ipfsId: null, ipfsAddresses: [], isAlive: true }))
+const [self, other, third, silent] = ['peer-1', 'peer-2', 'peer-3', 'peer-4'] as [PeerId, PeerId, PeerId, PeerId]
+const members = [self, other, third, silent].map((id): KnownPeer => ({ id, name: id, ipfsId: null, ipfsAddresses: [], isAlive: true }))
 
 const byBytes = (one: Cid, another: Cid) => Buffer.compare(cidBytes(one), cidBytes(another))
 
@@ -27,12 +27,11 @@ async function open(failing: ReadonlyMap<PeerId, readonly number[]> = new Map(),
   const world = await PinsetWorld.open()
   const numbers = Array.from({ length: 30 }, (_, number) => number)
   await world.merge(...numbers.map(number => ({ ...examplePin, cid: testCid(number), name: `pin ${number}`, timestamp: 1_000 + number })))
-  const peers = new CopiesWorld([self, other, old, silent])
+  const peers = new CopiesWorld([self, other, third, silent])
   for await (const pin of world.pinset.list()) peers.pins.set(pin.cid, pin)
   for (const { id } of members) peers.peer(id).applied = Number.MAX_SAFE_INTEGER
   for (const [id, numbers] of failing) for (const number of numbers) peers.peer(id).operations.set(testCid(number), copy('pin_error'))
-  peers.peer(old).unknownCalls = /^copies\//
-  peers.peer(old).size = 77
+  peers.peer(third).size = 77
   const index = new SearchIndex({ pinset: world.pinset })
   const subscription = index.start()
   const short = [3, 4, 7, 12, 20, 21, 28].map(number => testCid(number)).sort(byBytes)
@@ -76,15 +75,10 @@ test('a silent peer delays a page by a second, and its copies are not shown as p
     ['pinned', 'pinned', 'pinned', 'cluster_error']
   )
   assert.match(first?.copies.get(silent)?.error ?? '', /peer-4 did not answer within 1 s/)
-  // Only the peer of 0.2.0 knows the size.
+  // Only one peer knows the size.
   assert.equal(first?.size, 77)
-  const calls = ['peer-2 copies/exceptions 10', 'peer-3 copies/exceptions 10', 'peer-3 pins/shown', 'peer-4 copies/exceptions 10']
+  const calls = ['peer-2 copies/exceptions 10', 'peer-3 copies/exceptions 10', 'peer-4 copies/exceptions 10']
   assert.deepEqual(opened.peers.calls.toSorted(), calls)
-  // A peer of 0.1.0 is asked for the statuses alone.
-  opened.peers.peer(silent).isFrozen = false
-  opened.peers.peer(old).unknownCalls = /^copies\/|shown/
-  const [again] = (await opened.table.findPins({ limit: 10 })).pins
-  assert.deepEqual([again?.copies.get(old)?.status, again?.size], ['pinned', null])
 })
 
 test('pins with a failed copy are found on any peer or on one, and counted', async () => {
@@ -141,9 +135,9 @@ test('the pins of a count are listed page by page, each once, also with other fi
 test('pins are found by every beginning of their CID, and as lists abbreviate it', async () => {
   await using opened = await open(new Map(), members.slice(0, 1))
   const digests = await Promise.all(Array.from({ length: 2_100 }, (_, number) => sha256.digest(Buffer.from(`${number}`))))
-  const old = digests.map(digest => parseCid(CID.createV0(digest).toString()))
-  await opened.world.merge(...old.map(cid => ({ ...examplePin, cid })))
-  const all = [...old, ...Array.from({ length: 30 }, (_, number) => testCid(number))].sort(byBytes)
+  const third = digests.map(digest => parseCid(CID.createV0(digest).toString()))
+  await opened.world.merge(...third.map(cid => ({ ...examplePin, cid })))
+  const all = [...third, ...Array.from({ length: 30 }, (_, number) => testCid(number))].sort(byBytes)
   for (const cid of [all[0], all[29], all[30], all.at(-1)]) {
     assert.ok(cid)
     for (let length = 3; length <= cid.length; length++) {
