@@ -6,7 +6,6 @@ import type { Multiaddr } from '../../src/types.ts'
 import type { Config } from '../config/config.ts'
 import type { JoinTarget } from '../folder/invitation-file.ts'
 import { ownVersion } from '../own-version.ts'
-import type { SecretFile } from './secret-file.ts'
 import { proxyKuboAddress } from './server-settings.ts'
 import type { Timing } from './timing.ts'
 
@@ -19,7 +18,7 @@ interface StartConditions {
   readonly bootstrap: readonly Multiaddr[]
   readonly invitedBy: JoinTarget | undefined
   readonly timing: Timing
-  readonly secrets: SecretFile
+  readonly secrets: PeerSettings['secrets']
   readonly wayToPins: string | null
 }
 
