@@ -1,17 +1,10 @@
 /** Reads the body of a request as one JSON document, or as bytes. */
+
+import type { BodyLimit } from '../../src/api/params.ts'
 import { invalid, messageOf } from '../../src/errors.ts'
 
-/**
- * An empty body is `{}`.
- *
- * @param limit.tooLong the message for a body of more than `bytesMax`
- * @param limit.isSecret the body may contain keys, which the parser's error would quote
- * @throws ClusterError `invalid`
- */
-export async function jsonBody(
-  body: AsyncIterable<Uint8Array>,
-  { bytesMax, tooLong, isSecret }: { readonly bytesMax: number; readonly tooLong: string; readonly isSecret?: boolean }
-): Promise<unknown> {
+/** An empty body is `{}`. @throws ClusterError `invalid` */
+export async function jsonBody(body: AsyncIterable<Uint8Array>, { bytesMax, tooLong, isSecret }: BodyLimit): Promise<unknown> {
   const bytes = await boundedBody(body, { bytesMax, tooLong })
   try {
     return JSON.parse(new TextDecoder().decode(bytes) || '{}')
@@ -21,10 +14,7 @@ export async function jsonBody(
 }
 
 /** @throws ClusterError `invalid` */
-export async function boundedBody(
-  body: AsyncIterable<Uint8Array>,
-  { bytesMax, tooLong }: { readonly bytesMax: number; readonly tooLong: string }
-): Promise<Buffer> {
+export async function boundedBody(body: AsyncIterable<Uint8Array>, { bytesMax, tooLong }: BodyLimit): Promise<Buffer> {
   const chunks: Uint8Array[] = []
   let bytes = 0
   // The rest of a long body is read too: leaving the loop would close the connection before the error is sent.

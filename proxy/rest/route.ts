@@ -3,7 +3,7 @@ import type { FastifyReply } from 'fastify'
 import type { z } from 'zod'
 import type { Caller, ClusterApi } from '../../src/api/cluster-api.ts'
 import type { CallerRights } from '../../src/api/customers.ts'
-import type { Described, Json } from '../../src/api/json/fields.ts'
+import type { Described } from '../../src/api/json/fields.ts'
 import type { Right } from '../../src/api/rights.ts'
 import type { Method, RouteCall } from '../http/paths.ts'
 
@@ -37,6 +37,8 @@ export interface RouteDescription<Query extends z.ZodObject = z.ZodObject> {
    * because clients of ipfs-cluster send some that have no effect.
    */
   readonly query?: Schema<Query>
+  /** The parameters without which the handler fails, although their schemas are optional. OpenAPI marks them as required. */
+  readonly required?: readonly string[]
   /** Refuses unknown, empty and repeated parameters, because a filter that is lost would select more. */
   readonly isStrict?: boolean
   /** The JSON document of the response, or of each line of a stream. Without it the response is 204. */
@@ -56,7 +58,7 @@ export interface RouteDescription<Query extends z.ZodObject = z.ZodObject> {
 
 export interface RestRoute<Query extends z.ZodObject = z.ZodObject> extends RouteDescription<Query> {
   /** Returns the JSON document, if the route has one. Only the handler of a stream writes to `reply` itself. */
-  readonly answer: (call: RestCall<Query>, reply: FastifyReply) => Promise<Json | readonly unknown[]> | Promise<void>
+  readonly answer: (call: RestCall<Query>, reply: FastifyReply) => Promise<object | undefined> | Promise<void>
 }
 
 export interface RequestBody {

@@ -6,22 +6,20 @@ import type { Json } from '../../src/api/json/fields.ts'
 import { allows, type Right } from '../../src/api/rights.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Callers } from '../http/callers.ts'
-import { addPath, type Handler, withRawBodies } from '../http/paths.ts'
+import { addPath, type Handler, type Method, withRawBodies } from '../http/paths.ts'
 import { sendEmpty, sendJson } from '../http/reply.ts'
 import { uploadRoute } from './add-options.ts'
+import { declaredRoutes } from './declared-routes.ts'
 import { readOptions, refuseIgnored } from './options/read-options.ts'
 import { type RestRoute, type RouteDescription, schemaOf } from './route.ts'
-import { backupRoutes } from './routes/backups.ts'
 import { blockRoutes } from './routes/blocks.ts'
 import { bulkChangeRoutes } from './routes/bulk-changes.ts'
-import { denyRoutes } from './routes/deny.ts'
 import { descriptionRoute, tokenRoute } from './routes/description.ts'
 import { feedRoutes } from './routes/feed.ts'
 import { healthRoutes } from './routes/health.ts'
 import { nameRoutes } from './routes/names.ts'
 import { peerRoutes } from './routes/peers.ts'
 import { pinRoutes } from './routes/pins.ts'
-import { publicationRoutes } from './routes/publications.ts'
 import { requestRoutes } from './routes/requests.ts'
 import { stateRoutes } from './routes/state.ts'
 import { tokenRoutes } from './routes/tokens.ts'
@@ -32,21 +30,22 @@ export const routes: readonly RestRoute[] = [
   ...requestRoutes,
   ...bulkChangeRoutes,
   ...trashRoutes,
-  ...denyRoutes,
   ...nameRoutes,
   ...healthRoutes,
   ...feedRoutes,
   ...peerRoutes,
   ...stateRoutes,
-  ...backupRoutes,
   ...blockRoutes,
   ...tokenRoutes,
-  ...publicationRoutes,
+  ...declaredRoutes,
   descriptionRoute(() => described)
 ]
 
 /** Including the routes that are registered elsewhere. */
 export const described: readonly RouteDescription[] = [...routes, uploadRoute, tokenRoute]
+
+/** The header `Allow` has this order, also if some routes of a path are declared and others are written by hand. */
+const methodOrder: readonly Method[] = ['GET', 'POST', 'DELETE']
 
 /** @param parts.callers identifies callers. Without it, every caller may do everything. */
 export function addRoutes(app: FastifyInstance, { api, callers }: { api: ClusterApi; callers?: Callers | undefined }): void {
@@ -66,7 +65,8 @@ export function addRoutes(app: FastifyInstance, { api, callers }: { api: Cluster
       else if (!isStream && answerType === undefined) sendJson(reply, 200, document as Json) // such a route returns its document
     }
   for (const [path, ofPath] of Map.groupBy(routes, ({ path }) => path)) {
-    const handlers = Object.fromEntries(ofPath.map(route => [route.method, handlerOf(route)]))
+    const sorted = ofPath.toSorted((one, other) => methodOrder.indexOf(one.method) - methodOrder.indexOf(other.method))
+    const handlers = Object.fromEntries(sorted.map(route => [route.method, handlerOf(route)]))
     if (ofPath.some(({ body }) => body !== undefined)) withRawBodies(app, scope => addPath(scope, path, handlers))
     else addPath(app, path, handlers)
   }

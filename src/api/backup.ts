@@ -5,11 +5,13 @@ import { Secret } from '../secret.ts'
 import { latin1Bytes } from '../text/bytes.ts'
 import type { BackupReport } from '../types.ts'
 import type { Signed } from './call-options.ts'
-import { component, describeFields } from './descriptions.ts'
+import type { Declarations } from './declaration.ts'
+import { component, describeFields, doc, serverOnly } from './descriptions.ts'
 import { runFields } from './json/backup-status.ts'
 import { type Codec, field, object, optional, wrongType } from './json/fields.ts'
 import { choice, flag, list, nullable, parsed, storedText, text, textMap, texts, time, whole } from './json/values.ts'
 import { type Name, type NameVersion, nameJson, nameVersionJson } from './names.ts'
+import * as param from './params.ts'
 import { type Right, rights } from './rights.ts'
 import { type DenyRule, denyRuleJson } from './takedown.ts'
 
@@ -205,7 +207,7 @@ export const privateKeyJson: Codec<Secret<Uint8Array>> = {
   }
 }
 
-export const savedTokenJson = object<SavedToken>({
+const savedTokenJson = object<SavedToken>({
   name: field('name', storedText),
   hash: field('hash', hash),
   may: field('may', choice(rights, 'read')),
@@ -229,7 +231,7 @@ const signerJson = object<SavedSigner>({
   key: optional('key', privateKeyJson)
 })
 
-export const savedListJson = object<SavedList>({
+const savedListJson = object<SavedList>({
   name: field('name', storedText),
   prefix: field('prefix', storedText),
   metadata: field('metadata', textMap),
@@ -247,7 +249,7 @@ component(savedListJson, 'SavedList', 'A published pinset in a backup.', {
 const { id: _id, validUntil: _validUntil, ...nameFields } = nameJson.fields
 const { state: _state, ...versionFields } = nameVersionJson.fields
 
-export const savedNameJson = object<SavedName>({
+const savedNameJson = object<SavedName>({
   ...nameFields,
   versions: field('versions', list(object<SavedName['versions'][number]>(versionFields))),
   lastNumber: field('last_number', whole),
@@ -274,7 +276,7 @@ component(savedStateJson, 'SavedState', 'The agreed state beside the pins, or on
   prefix: 'only what belongs to it was saved'
 })
 
-export const savedPageJson = object<SavedPage>({ ...savedStateJson.fields, done: field('done', flag) })
+const savedPageJson = object<SavedPage>({ ...savedStateJson.fields, done: field('done', flag) })
 describeFields(savedPageJson, { done: 'the last page' })
 
 export const restoredItemJson = object<RestoredItem>({
@@ -289,9 +291,93 @@ component(restoredItemJson, 'RestoredItem', 'What became of one item of a saved 
   detail: 'what differs from the backup, and the way on'
 })
 
-export const backupReportJson = object<BackupReport>({ scope: field('scope', choice(['whole', 'limited'], 'limited')), ...runFields })
+const backupReportJson = object<BackupReport>({ scope: field('scope', choice(['whole', 'limited'], 'limited')), ...runFields })
 component(backupReportJson, 'BackupReport', 'How a backup has ended.', {
   scope: '`limited`: only a part of the cluster was saved, and the report is ignored',
   missing_pins: 'pins whose content was not saved',
   target: '`folder`, or `s3://` and the bucket'
 })
+
+// ---- calls ----
+
+const pageLimit = serverOnly({ bytesMax: 8 << 20, tooLong: 'the body is too long: send one page at a time', isSecret: true })
+const reportLimit = serverOnly({ bytesMax: 4 << 10, tooLong: 'the body is too long for the report of a backup' })
+
+const within: param.QueryParam<number | null> = {
+  ...param.query('within', param.nullAs('never', param.durationFormat), doc('a duration such as `192h`, or `never`', { absent: '`48h`' })),
+  fallback: defaultBackupWithinMs
+}
+
+const parseKind = serverOnly((given: string): SavedKind => {
+  const kind = savedKinds.find(known => known === given)
+  if (kind === undefined) throw invalid(`expected ${savedKinds.join(', ')}`)
+  return kind
+})
+
+export const backupCalls: Declarations<BackupApi> = {
+  saveState: {
+    route: 'GET /backup/state',
+    doc: doc('exports tokens, deny rules, published pinsets and names, in pages', { id: 'save_state' }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true,
+    isEndless: true,
+    options: {
+      prefix: param.text('prefix', doc('only the tokens and the names under it', { absent: 'everything' })),
+      withKeys: param.flag('keys', doc('includes the private keys, not encrypted', { absent: '`false`' }))
+    },
+    isStrict: true,
+    yields: savedPageJson,
+    isUncached: true,
+    client: { endsWithDone: true }
+  },
+  restoreState: {
+    route: 'POST /backup/state',
+    doc: doc('imports one such page, and takes nothing away', {
+      id: 'restore_state',
+      errors: { 409: 'a member has a version without backups' }
+    }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true,
+    args: [param.jsonBody(savedStateJson, pageLimit, doc('a page of `GET /backup/state`'))],
+    options: {
+      isTrial: param.flag('dry-run', doc('only tells what would happen', { absent: '`false`' })),
+      withRemoved: param.flag('removed', doc('also brings back what was removed from this cluster', { absent: '`false`' })),
+      completes: param.list(
+        'completes',
+        parseKind,
+        doc('kinds of which this is the last page: one that the cluster lacks later counts as removed', { absent: 'none' })
+      )
+    },
+    isStrict: true,
+    returns: list(restoredItemJson),
+    client: { isLong: true }
+  },
+  // With a lower right, a stolen token could hide that backups have stopped.
+  reportBackup: {
+    route: 'POST /backup/report',
+    doc: doc('tells the cluster how a backup has ended', {
+      id: 'report_backup',
+      errors: { 409: 'a member has a version without backups' }
+    }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true,
+    args: [param.jsonBody(backupReportJson, reportLimit, doc('the run that has just ended'))],
+    isStrict: true
+  },
+  expectBackups: {
+    route: 'POST /backup/expectation',
+    doc: doc('sets how long the cluster waits for a backup before it warns', {
+      id: 'expect_backups',
+      errors: { 409: 'a member has a version without backups' }
+    }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true,
+    args: [within],
+    isStrict: true,
+    client: { isRepeatable: true }
+  }
+}

@@ -3,10 +3,12 @@
 import type { Abortable } from '../runtime/lifetime.ts'
 import type { BalancedPeer, BalanceStatus, PeerId } from '../types.ts'
 import type { Signed } from './call-options.ts'
-import { component, describeFields } from './descriptions.ts'
+import type { Declarations } from './declaration.ts'
+import { component, describeFields, doc } from './descriptions.ts'
 import { amountFields, balancedPeerJson, balanceStatusJson, peerFields } from './json/balance-status.ts'
 import { converted, field, object } from './json/fields.ts'
 import { count, flag, list, nullable, text, time } from './json/values.ts'
+import * as param from './params.ts'
 
 export interface BalanceOptions {
   /** Also moves pins of which it is not known whether they were placed by hand: those of earlier releases, and imported ones. */
@@ -64,7 +66,7 @@ export interface BalanceApi {
 
 // ---- JSON ----
 
-export const unmovedJson = object<UnmovedPins>({
+const unmovedJson = object<UnmovedPins>({
   everywhere: field('everywhere', count),
   byHand: field('by_hand', count),
   older: field('older', count),
@@ -93,8 +95,55 @@ component(balancePlanJson, 'BalancePlan', 'What a balance would move.', {
   moves_since: 'earlier pins stay, because they may have been placed by hand; `null`: they move too'
 })
 
-export const lastBalanceJson = converted(object<{ last: BalanceStatus | null }>({ last: field('balance', nullable(balanceStatusJson)) }), {
+const lastBalanceJson = converted(object<{ last: BalanceStatus | null }>({ last: field('balance', nullable(balanceStatusJson)) }), {
   read: ({ last }) => last,
   write: last => ({ last })
 })
 component(lastBalanceJson, 'LastBalance', 'The running balance, or else the last one; `null` if there was none.')
+
+// ---- calls ----
+
+const includesOlder = param.flag(
+  'include-older',
+  doc('`true`: also imported pins and those of flotilla 0.2.0, which may have been placed by hand')
+)
+
+export const balanceCalls: Declarations<BalanceApi> = {
+  balance: {
+    route: 'GET /balance',
+    doc: doc('shows the running balance, or the last one'),
+    right: 'read',
+    customers: 'refused',
+    returns: lastBalanceJson
+  },
+  planBalance: {
+    route: 'GET /balance/plan',
+    doc: doc('shows what a balance would move', {
+      errors: { 409: 'a balance is running, or a member runs a version that does not support it' }
+    }),
+    right: 'administer',
+    customers: 'refused',
+    options: { includesOlder },
+    returns: balancePlanJson,
+    client: { isLong: true }
+  },
+  startBalance: {
+    route: 'POST /balance',
+    doc: doc('starts to move copies from full peers to empty ones', {
+      errors: { 409: 'a balance is running, the disks are even, or a member runs a version that does not support it' }
+    }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true,
+    options: { includesOlder },
+    returns: balanceStatusJson,
+    client: { isLong: true }
+  },
+  stopBalance: {
+    route: 'DELETE /balance',
+    doc: doc('stops the running balance', { errors: { 409: 'no balance is running' } }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true
+  }
+}

@@ -1,22 +1,37 @@
 /**
  * `ClusterApi`, the one interface between the cluster and its servers. The cluster implements it, the servers expose it, the typed client
  * implements it over HTTP, and the CLI uses it. The package exports it as `TypedClusterApi`, see `index.ts`.
+ *
+ * This is the one file in `src` that lists the features.
  */
 
 import type { ClusterError } from '../errors.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import type { Author, Port } from '../types.ts'
-import type { BackupApi } from './backup.ts'
-import type { BalanceApi } from './balance.ts'
+import { type BackupApi, backupCalls } from './backup.ts'
+import { type BalanceApi, balanceCalls } from './balance.ts'
 import type { CoreApi } from './core.ts'
-import type { CustomersApi, TokenAllowance } from './customers.ts'
-import type { FeedApi } from './feed.ts'
-import type { FollowersApi } from './followers.ts'
-import type { NamesApi } from './names.ts'
+import { coreCalls } from './core-calls.ts'
+import { type CustomersApi, customersCalls, type TokenAllowance } from './customers.ts'
+import type { Declaration } from './declaration.ts'
+import { type FeedApi, feedCalls } from './feed.ts'
+import { type FollowersApi, followersCalls } from './followers.ts'
+import { type NamesApi, namesCalls } from './names.ts'
 import type { Right } from './rights.ts'
-import type { SearchApi } from './search.ts'
-import type { TakedownApi } from './takedown.ts'
-import type { TrashApi } from './trash.ts'
+import { type SearchApi, searchCalls } from './search.ts'
+import { type TakedownApi, takedownCalls } from './takedown.ts'
+import { type TrashApi, trashCalls } from './trash.ts'
+
+// The package exports the types of each feature.
+export type * from './backup.ts'
+export type * from './balance.ts'
+export type * from './customers.ts'
+export type * from './feed.ts'
+export type * from './followers.ts'
+export type * from './names.ts'
+export type * from './search.ts'
+export type * from './takedown.ts'
+export type * from './trash.ts'
 
 export interface ClusterApi
   extends CoreApi,
@@ -29,6 +44,19 @@ export interface ClusterApi
     FeedApi,
     SearchApi,
     FollowersApi {}
+
+export const declarations: Readonly<Record<keyof ClusterApi, Declaration>> = {
+  ...coreCalls,
+  ...customersCalls,
+  ...trashCalls,
+  ...takedownCalls,
+  ...namesCalls,
+  ...backupCalls,
+  ...balanceCalls,
+  ...feedCalls,
+  ...searchCalls,
+  ...followersCalls
+}
 
 /** An authenticated caller and its rights. Servers obtain one for each request. */
 export interface Caller {

@@ -327,7 +327,7 @@ export interface PinCall extends PinOptions, RequestCall, Scoped, Abortable {
 
 /** Selects a request of a pin, and makes a change conditional. */
 export interface RequestCall {
-  /** The id of the one request that is changed or removed, see {@link ClusterApi.requests}. */
+  /** The id of the one request that is changed or removed, see {@link CoreApi.requests}. */
   readonly request?: string | undefined
   /** Compare-and-set: changes the pin only if it still has this version; 0: only if there is no pin. */
   readonly version?: number | undefined

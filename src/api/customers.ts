@@ -2,14 +2,17 @@
  * Tokens: secrets with limited rights, which all ports of all peers accept. A program sends one in the header `Authorization: Bearer …`, or as
  * the password of Basic authentication with any user name.
  */
+
 import { invalid, tryParse } from '../errors.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import type { Secret } from '../secret.ts'
 import type { Signed } from './call-options.ts'
-import { component } from './descriptions.ts'
+import type { Declarations } from './declaration.ts'
+import { component, doc, serverOnly } from './descriptions.ts'
 import { type Codec, type Field, field, object, optional } from './json/fields.ts'
 import { secretText } from './json/secret.ts'
-import { choice, count, flag, nullable, orEmpty, text, texts, time } from './json/values.ts'
+import { choice, count, flag, list, nullable, orEmpty, text, texts, time } from './json/values.ts'
+import * as param from './params.ts'
 import { type Right, rights } from './rights.ts'
 
 export interface TokenOptions {
@@ -292,3 +295,108 @@ component(callerJson, 'Caller', 'What the caller may do. Only a token has limits
   name: 'the user, or the name of the token; empty if the port needs neither',
   prefix: 'the prefix of the names of its pins; empty: all pins'
 })
+
+// ---- calls ----
+
+const tokenName = param.path('name', String)
+
+/** A missing name is passed on as an empty one, so that the cluster answers with the rules for names. */
+const newTokenName: param.QueryParam<string> = {
+  ...param.text('name', doc('name of the token: up to 64 letters, digits, `.`, `@`, `-` and `_`', { isRequired: true })),
+  fallback: ''
+}
+
+const parseLimit = serverOnly((given: string): number => {
+  if (!/^\d{1,16}$/.test(given)) throw invalid('expected a number, or "unlimited"')
+  return Number(given)
+})
+const limitFormat = param.nullAs('unlimited', { read: parseLimit })
+
+export const customersCalls: Declarations<CustomersApi> = {
+  tokens: {
+    route: 'GET /tokens',
+    doc: doc('lists the tokens, without their secrets', { id: 'tokens' }),
+    right: 'administer',
+    customers: 'refused',
+    returns: list(tokenJson)
+  },
+  addToken: {
+    route: 'POST /tokens',
+    doc: doc('makes a token', {
+      id: 'add_token',
+      errors: { 409: 'there is a token with this name, or a member has a version without tokens' }
+    }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true,
+    args: [newTokenName],
+    options: {
+      may: param.oneOf('may', rights, doc('what the token allows', { absent: '`pin`' })),
+      prefix: param.text('prefix', doc('its owner sees and changes only pins whose names begin with it', { absent: 'all pins' })),
+      forMs: param.duration('for', doc('validity, such as `720h`', { absent: 'until it is removed' })),
+      pinsMax: param.count('max-pins', doc('most pins under the prefix')),
+      bytesMax: param.count('max-bytes', doc('most bytes of these pins')),
+      copiesMax: param.count('max-copies', doc('most copies of each pin'))
+    },
+    returns: newTokenJson
+  },
+  token: {
+    route: 'GET /tokens/:name',
+    doc: doc('shows a token, without its secret', { id: 'get_token', errors: { 409: 'there is no such token' } }),
+    right: 'administer',
+    customers: 'refused',
+    args: [tokenName],
+    returns: tokenJson
+  },
+  changeToken: {
+    route: 'POST /tokens/:name',
+    doc: doc('changes the right, the expiry or the limits of a token', {
+      id: 'change_token',
+      errors: { 409: 'there is no such token, it is being removed, or a member has a version that cannot change tokens' }
+    }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true,
+    args: [tokenName],
+    options: {
+      may: param.oneOf('may', rights, doc('what the token allows', { absent: 'it stays' })),
+      forMs: param.query(
+        'for',
+        param.nullAs('unlimited', param.durationFormat),
+        doc('validity from now on, such as `720h`, or `unlimited`', { absent: 'it stays' })
+      ),
+      pinsMax: param.query('max-pins', limitFormat, doc('most pins under the prefix, or `unlimited`', { absent: 'it stays' })),
+      bytesMax: param.query('max-bytes', limitFormat, doc('most bytes of these pins, or `unlimited`', { absent: 'it stays' })),
+      copiesMax: param.query('max-copies', limitFormat, doc('most copies of each new pin, or `unlimited`', { absent: 'it stays' })),
+      endsGrace: param.flag('end-grace', doc('`true` ends the previous secret before its grace period is over'))
+    },
+    isStrict: true,
+    returns: changedTokenJson
+  },
+  rotateToken: {
+    route: 'POST /tokens/:name/rotate',
+    doc: doc('gives a token a new secret', {
+      id: 'rotate_token',
+      errors: { 409: 'there is no such token, it is being removed, or a member has a version that cannot change tokens' }
+    }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true,
+    args: [tokenName],
+    options: {
+      graceMs: param.duration('grace', doc('how long the previous secret stays valid, such as `1h`', { absent: 'it ends at once' }))
+    },
+    isStrict: true,
+    returns: rotatedTokenJson
+  },
+  removeToken: {
+    route: 'DELETE /tokens/:name',
+    doc: doc('revokes a token on all peers', { id: 'remove_token', errors: { 409: 'there is no such token' } }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true,
+    args: [tokenName],
+    returns: removedTokenJson
+  },
+  removeCustomer: { route: null, optionsAt: 1, right: 'administer', customers: 'refused', isSigned: true }
+}

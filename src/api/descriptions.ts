@@ -37,3 +37,8 @@ export interface Doc<Notes> {
 export function doc<Notes>(text: string, notes?: NoInfer<Notes>): Doc<Notes> {
   return { text, notes }
 }
+
+/** Marks a limit, a parser or a schema that only the server uses, so that it too stays out of browsers, where the result is `undefined`. */
+export function serverOnly<T>(value: T): T {
+  return value
+}

@@ -7,6 +7,7 @@ import type { z } from 'zod'
 import type { Abortable } from '../runtime/lifetime.ts'
 import type { Cid, ClusterEvent, Overview, PeerHealth, PeerId, PeerStatus, Pin } from '../types.ts'
 import type { Scoped } from './call-options.ts'
+import type { Declarations } from './declaration.ts'
 import { component, describeFields } from './descriptions.ts'
 import { type Codec, type Described, type Field, field, type Json, object, objectOf, optional } from './json/fields.ts'
 import { eventJson } from './json/monitoring.ts'
@@ -120,7 +121,7 @@ const knownLists: Codec<ResetItem['lists']> = {
   read: (json, name) => listNames.filter(list => texts.read(json, name).includes(list))
 }
 
-export const changeJsonByKind = {
+const changeJsonByKind = {
   pin: object<PinItem>({
     kind: kind('pin'),
     cid: field('cid', cid),
@@ -156,7 +157,7 @@ describeFields(changeJsonByKind.peers, { peers: 'all members, as in `GET /health
 describeFields(changeJsonByKind.problems, { problems: 'all present problems, as in `GET /health/overview`' })
 describeFields(changeJsonByKind.reset, { lists: 'read these again', peer: 'only the copies on this peer' })
 
-export const missingJson: Codec<MissingNews> = {
+const missingJson: Codec<MissingNews> = {
   ...object<MissingNews>({
     kind: field('kind', choice(['pin', 'copy'], 'copy')),
     peer: field('peer', peerId),
@@ -211,4 +212,10 @@ export function writeFeedOptions({ kinds, cids, search, since }: Omit<FeedOption
 
 function kind<const Kind extends string>(value: Kind): Field<Kind> {
   return { name: 'kind', read: () => value, write: () => value, schema: ({ z }) => z.literal(value) }
+}
+
+// ---- calls ----
+
+export const feedCalls: Declarations<FeedApi> = {
+  feed: { route: null, optionsAt: 0, right: 'read', customers: 'filtered', isEndless: true }
 }

@@ -9,9 +9,11 @@ import { withoutLogin } from '../secret.ts'
 import { parseCid } from '../text/codec.ts'
 import type { Cid } from '../types.ts'
 import type { Signed } from './call-options.ts'
-import { component, describeFields } from './descriptions.ts'
+import type { Declarations } from './declaration.ts'
+import { component, describeFields, doc, serverOnly } from './descriptions.ts'
 import { type Codec, converted, field, object, objectOf, optional } from './json/fields.ts'
-import { cid, count, flag, number, orEmpty, parsed, text, textList, textMap, time } from './json/values.ts'
+import { cid, count, flag, list, number, orEmpty, parsed, text, textList, textMap, time } from './json/values.ts'
+import * as param from './params.ts'
 
 export interface PublishOptions {
   /** Only pins whose names begin with it. Default: all pins. */
@@ -175,7 +177,7 @@ export interface FollowersApi {
 
 const flagOrMissing: Codec<boolean | undefined> = { ...flag, write: isSet => isSet ?? false }
 
-export const followerCopiesJson = object<OutsideCopies>({
+const followerCopiesJson = object<OutsideCopies>({
   followers: field('followers', count),
   proven: field('proven', count),
   silent: field('silent', count),
@@ -233,7 +235,7 @@ component(publicationJson, 'Publication', 'A published pinset.', {
 })
 
 /** `null`: the pin is in no published list. */
-export const outsideCopiesJson = converted(
+const outsideCopiesJson = converted(
   object<CopiesOutside & { isListed: boolean }>({
     isListed: field('listed', flag),
     copies: field('copies', count),
@@ -251,8 +253,74 @@ component(outsideCopiesJson, 'OutsideCopies', 'Copies of a pin that followers ho
 })
 
 /** Parses the query option `metadata`. @throws ClusterError `invalid` */
-export function metadataIn(text: string): Readonly<Record<string, string>> {
+const metadataIn = serverOnly((text: string): Readonly<Record<string, string>> => {
   const value = tryParse(() => objectOf(JSON.parse(text), 'metadata'))
   if (value && Object.values(value).every(each => typeof each === 'string')) return value as Readonly<Record<string, string>>
   throw invalid('expected a JSON object with texts, such as {"owner":"ann"}')
+})
+
+// ---- calls ----
+
+const publicationName = param.path('name', String)
+const metadataFormat: param.TextFormat<Publication['metadata']> = {
+  read: metadataIn,
+  write: metadata => metadata && JSON.stringify(metadata)
+}
+
+export const followersCalls: Declarations<FollowersApi> = {
+  publications: {
+    route: 'GET /publications',
+    doc: doc('lists the published pinsets, and what their followers hold', { id: 'publications' }),
+    right: 'read',
+    customers: 'refused',
+    returns: list(publicationJson)
+  },
+  publish: {
+    route: 'POST /publications/:name',
+    doc: doc('publishes pins, so that followers can hold copies', {
+      id: 'publish',
+      errors: { 409: 'no peer has a port for followers, or a member has a version without published pinsets' }
+    }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true,
+    args: [publicationName],
+    options: {
+      prefix: param.text('prefix', doc('publishes only pins whose names begin with it', { absent: 'all pins' })),
+      metadata: param.query(
+        'metadata',
+        metadataFormat,
+        doc('publishes only pins with these metadata, a JSON object with texts', { absent: 'all pins' })
+      ),
+      hasNames: param.flag(
+        'names',
+        doc('whether the list has the names of the pins; old lists stay readable for ever', { absent: '`false`' })
+      ),
+      addresses: param.list(
+        'addresses',
+        String,
+        doc('where followers reach the gateway ports of the cluster, such as `https://archive.example`', {
+          absent: 'the addresses of the peers with an open gateway port'
+        })
+      )
+    },
+    returns: publicationJson
+  },
+  unpublish: {
+    route: 'DELETE /publications/:name',
+    doc: doc('ends a published pinset; all pins stay', { id: 'unpublish', errors: { 409: 'no such pinset is published' } }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true,
+    args: [publicationName]
+  },
+  outsideCopies: {
+    route: 'GET /publications/copies/:cid',
+    doc: doc('shows how many followers hold a pin', { id: 'outside_copies' }),
+    right: 'read',
+    customers: 'refused',
+    args: [param.path('cid', parseCid)],
+    returns: outsideCopiesJson
+  },
+  answerFollower: { route: null, optionsAt: 1, right: 'administer', customers: 'refused' }
 }

@@ -2,17 +2,20 @@
  * Names that the cluster keeps: a label, an IPNS key, domains, and versions, each of which is a pin request. Times are Unix milliseconds.
  * docs/reference/names.md has the rules.
  */
+
 import { type ClusterError, invalid, refused, tryParse } from '../errors.ts'
 import { stagedKeyPrefix } from '../pin-requests.ts'
 import { Secret } from '../secret.ts'
 import { latin1Bytes } from '../text/bytes.ts'
+import { isPath, parseTarget } from '../text/codec.ts'
 import type { Cid, IpfsPath, PinProgress } from '../types.ts'
 import type { ReadOptions, Scoped, Signed } from './call-options.ts'
-import { component, describeFields } from './descriptions.ts'
+import type { Declarations } from './declaration.ts'
+import { component, describeFields, doc, serverOnly } from './descriptions.ts'
 import { type Codec, converted, field, object } from './json/fields.ts'
-import { durationText, queryOf } from './json/options.ts'
 import { pinProgressJson } from './json/pins.ts'
 import { choice, cid, count, flag, integer, list, nullable, orEmpty, parsed, text, texts, time } from './json/values.ts'
+import * as param from './params.ts'
 import type { Right } from './rights.ts'
 
 export interface Name {
@@ -214,7 +217,7 @@ export interface NamesApi {
    * with a new key. Nothing is changed if the call fails, or if the caller stops reading before the last item.
    *
    * @param target of a path under `/ipfs/`, the root is pinned; one under `/ipns/` is resolved once
-   * @throws ClusterError also as {@link ClusterApi.pin} and {@link ClusterApi.follow}
+   * @throws ClusterError also as `pin` and `follow`
    */
   setName(name: string, target: Cid | IpfsPath, options?: SetNameOptions & NameCall): AsyncIterable<NameProgress>
 
@@ -261,7 +264,7 @@ component(nameVersionJson, 'NameVersion', 'A version of a name.', {
   state: '`unpinned` if its request was removed, `denied` if its content was taken down'
 })
 
-export const trackingJson = object<Tracking>({
+const trackingJson = object<Tracking>({
   source: field(
     'source',
     parsed(path => path as IpfsPath)
@@ -301,7 +304,7 @@ component(nameJson, 'Name', 'A name that the cluster keeps, with its versions.',
   removed: 'when it was removed; only its key is left then'
 })
 
-export const nameProgressJson = object<NameProgress>({
+const nameProgressJson = object<NameProgress>({
   copies: field('copies', nullable(pinProgressJson)),
   name: field('name', nullable(nameJson)),
   isNewVersion: field('new_version', flag),
@@ -311,7 +314,7 @@ component(nameProgressJson, 'NameProgress', 'The copies of a new version, and at
   new_version: '`false` if the target was the current version already'
 })
 
-export const checkedNameJson = converted(object<{ readonly name: Name | null }>({ name: field('name', nullable(nameJson)) }), {
+const checkedNameJson = converted(object<{ readonly name: Name | null }>({ name: field('name', nullable(nameJson)) }), {
   read: ({ name }) => name,
   write: (name: Name | null) => ({ name })
 })
@@ -321,31 +324,202 @@ const base64Key: Codec<NameKey> = {
   write: key => btoa(String.fromCharCode(...key.reveal()))
 }
 
-export const nameKeyJson = converted(object<{ readonly key: NameKey }>({ key: field('key', base64Key) }), {
+const nameKeyJson = converted(object<{ readonly key: NameKey }>({ key: field('key', base64Key) }), {
   read: ({ key }) => key,
   write: (key: NameKey) => ({ key })
 })
 
-/** The label is in the query, because a reverse proxy may decode its slashes in a path. */
-export function writeNameOptions(
-  name: string,
-  options: NameSettings & SetNameOptions,
-  more: Parameters<typeof queryOf>[0] = {}
-): URLSearchParams {
-  const query = queryOf({
-    keep: options.keep,
-    domains: options.domains,
-    'replication-min': options.replicationMin,
-    'replication-max': options.replicationMax,
-    ttl: durationText(options.ttlMs),
-    lifetime: durationText(options.lifetimeMs),
-    message: options.message,
-    sequence: options.sequence,
-    staging: options.staging,
-    'must-exist': options.mustExist,
-    ...more
-  })
-  // An empty one is refused by the peer, and must not be left out.
-  query.set('name', name)
-  return query
+// ---- calls ----
+
+/** A label travels in the query, because a reverse proxy may decode its slashes in a path. */
+const label = param.text('name', doc('a label, or the IPNS name', { examples: ['books'] }))
+
+/** Unlike in the options of a pin, 0 is a value: it goes back to the default. */
+const copiesFormat: param.TextFormat<number> = serverOnly({
+  schema: { type: 'integer', minimum: -1, maximum: 999_999_999 },
+  read(given) {
+    if (!/^(-1|\d{1,9})$/.test(given)) throw invalid('expected a whole number, -1 for every peer')
+    return Number(given)
+  }
+})
+
+const largeCountFormat = param.countFormat({ digitsMax: 16 })
+
+const commonSettings = {
+  keep: param.count('keep', doc('how many versions stay pinned', { absent: `it stays; at first ${defaultKeep}` })),
+  domains: param.list('domains', parseDomain, doc('domains to add, comma-separated; only for administrators')),
+  replicationMin: param.query(
+    'replication-min',
+    copiesFormat,
+    doc("copies of each new version; -1 for every peer, 0 for the configuration's", { absent: 'it stays' })
+  ),
+  replicationMax: param.query('replication-max', copiesFormat, doc('the most copies, likewise', { absent: 'it stays' }))
+}
+
+const settings = {
+  ...commonSettings,
+  ttlMs: param.duration('ttl', doc('how long resolvers may cache a record', { absent: 'it stays', examples: ['1m'] }))
+}
+
+const versionOptions = {
+  ...settings,
+  message: param.text('message', doc('a note on the version')),
+  sequence: param.query('sequence', largeCountFormat, doc('of the new record', { absent: 'the next' })),
+  lifetimeMs: param.duration('lifetime', doc('how long the new record is valid', { absent: '30 days', examples: ['720h'] })),
+  mustExist: param.flag('must-exist', doc('`true`: fails instead of creating the name', { absent: '`false`' }))
+}
+
+const keyFile: param.BinaryBody<NameKey> = {
+  in: 'binary',
+  doc: doc('the file of `ipfs key export`'),
+  limit: serverOnly({ bytesMax: keyFileBytesMax, tooLong: 'the body is too long for a key: expected the file of "ipfs key export"' }),
+  read: bytes => new Secret(bytes),
+  write: key => key.reveal()
+}
+
+const parseSource = serverOnly((given: string): IpfsPath => {
+  const source = parseTarget(given)
+  if (!isPath(source)) throw invalid('a CID never changes, expected /ipns/ with a key or a domain')
+  return source
+})
+
+export const namesCalls: Declarations<NamesApi> = {
+  names: { route: null, optionsAt: 0, right: 'read', customers: 'scoped' },
+  name: { route: null, optionsAt: 1, right: 'read', customers: 'scoped' },
+  setName: {
+    route: 'POST /names/set',
+    doc: doc('pins content, waits for its copies, and makes it the current version of a name', {
+      id: 'set_name',
+      errors: {
+        409: 'the label or a domain is taken, or a member has a version without names; or fewer peers than the minimum can take the pin'
+      }
+    }),
+    right: 'pin',
+    customers: 'scoped',
+    isSigned: true,
+    takesRight: true,
+    isEndless: true,
+    args: [label, param.parsed('target', parseTarget, doc('a CID, or a path such as `/ipfs/<cid>/docs`'))],
+    options: { ...versionOptions, staging: param.text('staging', doc('as given to `POST /add`; that temporary request is removed')) },
+    isStrict: true,
+    yields: nameProgressJson,
+    client: { endsWithDone: true }
+  },
+  checkName: {
+    route: 'POST /names/check',
+    doc: doc('checks whether a name could be set, and changes nothing', {
+      id: 'check_name',
+      errors: { 409: 'the label or a domain is taken, or a member has a version without names' }
+    }),
+    right: 'pin',
+    customers: 'scoped',
+    isSigned: true,
+    takesRight: true,
+    args: [label],
+    options: versionOptions,
+    isStrict: true,
+    returns: checkedNameJson,
+    client: { isRepeatable: true }
+  },
+  rollBackName: {
+    route: 'POST /names/rollback',
+    doc: doc('makes a kept version the current one', {
+      id: 'roll_back_name',
+      errors: { 409: 'there is no such name or version, or the version is no longer pinned' }
+    }),
+    right: 'pin',
+    customers: 'scoped',
+    isSigned: true,
+    args: [label],
+    options: { to: param.count('to', doc('the number of a version', { absent: 'the one before the current' })) },
+    isStrict: true,
+    returns: nameJson
+  },
+  changeName: {
+    route: 'POST /names/edit',
+    doc: doc('changes the domains and the settings of a name', {
+      id: 'change_name',
+      errors: { 409: 'there is no such name, or a domain is taken' }
+    }),
+    right: 'pin',
+    customers: 'scoped',
+    isSigned: true,
+    takesRight: true,
+    args: [label],
+    options: { ...settings, withoutDomains: param.list('remove-domains', parseDomain, doc('domains to remove; only for administrators')) },
+    isStrict: true,
+    returns: nameJson,
+    client: { isRepeatable: true }
+  },
+  removeName: {
+    route: 'DELETE /names',
+    doc: doc('stops serving a name, and moves its versions into the trash', {
+      id: 'remove_name',
+      errors: { 409: 'there is no such name' }
+    }),
+    right: 'pin',
+    customers: 'scoped',
+    isSigned: true,
+    takesRight: true,
+    args: [label],
+    options: { forgetsKey: param.flag('delete-key', doc('`true`: also deletes the key, for good', { absent: 'the key is kept' })) },
+    isStrict: true,
+    returns: nameJson
+  },
+  importName: {
+    route: 'POST /names/import',
+    doc: doc('creates a name with an existing key', {
+      id: 'import_name',
+      errors: { 409: 'the label or a domain is taken, or a member has a version without names' }
+    }),
+    right: 'pin',
+    customers: 'scoped',
+    isSigned: true,
+    takesRight: true,
+    args: [label, keyFile],
+    options: {
+      ...settings,
+      sequence: param.query('sequence', largeCountFormat, doc('the last number that the key has signed', { absent: 'it is looked up' }))
+    },
+    isStrict: true,
+    returns: nameJson
+  },
+  // The method is not `GET`, so that no cache keeps the answer, and no link leads to it.
+  exportName: {
+    route: 'POST /names/export',
+    doc: doc('gives the private key of a name to an administrator, or to the customer who owns it', {
+      id: 'export_name',
+      errors: { 409: 'there is no such name, or it has no key' }
+    }),
+    right: 'pin',
+    customers: 'scoped',
+    isSigned: true,
+    takesRight: true,
+    args: [label],
+    isStrict: true,
+    returns: nameKeyJson,
+    client: { isRepeatable: true }
+  },
+  // The leader pins the versions of a tracked name, so no quota would apply to a customer.
+  trackName: {
+    route: 'POST /names/track',
+    doc: doc('pins each new version of a name of somebody else', {
+      id: 'track_name',
+      errors: { 409: 'the label or a domain is taken, or a member has a version without names' }
+    }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true,
+    args: [
+      label,
+      param.parsed('source', parseSource, doc('`/ipns/` with a key or a DNSLink domain', { examples: ['/ipns/books.example'] }))
+    ],
+    options: {
+      ...commonSettings,
+      bytesMax: param.query('max-bytes', largeCountFormat, doc('larger versions are not pinned', { absent: 'it stays; at first 10 GB' }))
+    },
+    isStrict: true,
+    returns: nameJson,
+    client: { isRepeatable: true }
+  }
 }

@@ -7,3 +7,5 @@ export function component(): void {}
 export function describeFields(): void {}
 
 export function doc(): void {}
+
+export function serverOnly(): void {}

@@ -2,6 +2,7 @@
 
 import type { PinQuery, PinsPage, ShownPin } from '../types.ts'
 import type { ListOptions, Scoped } from './call-options.ts'
+import type { Declarations } from './declaration.ts'
 import { component, describeFields } from './descriptions.ts'
 import { type Codec, describedObject, field, object, optional } from './json/fields.ts'
 import { queryOf, timeText } from './json/options.ts'
@@ -27,7 +28,7 @@ const observedJson = object<Pick<ShownPin, 'size' | 'copies' | 'owners' | 'owner
   ownerCount: optional('owner_count', count)
 })
 
-export const pinWithCopiesJson: Codec<ShownPin> = {
+const pinWithCopiesJson: Codec<ShownPin> = {
   ...describedObject([...pinFields, ...Object.values(observedJson.fields)]),
   read: (json, name) => ({ ...pinFromJson(json), ...observedJson.read(json, name) }),
   write: pin => ({ ...pinToJson(pin), ...observedJson.write(pin) })
@@ -63,4 +64,10 @@ export function writePinQuery(query: PinQuery): URLSearchParams {
   const rest = queryOf({ peer, status, shortage, cid, after: timeText(after), before: timeText(before), order, limit, cursor })
   const entries = Object.entries(metadata ?? {}).map(([key, value]): [string, string] => [`meta-${key}`, value])
   return new URLSearchParams([...queryOf({ owner, search }), ...entries, ...rest])
+}
+
+// ---- calls ----
+
+export const searchCalls: Declarations<SearchApi> = {
+  findPins: { route: null, optionsAt: 0, right: 'read', customers: 'filtered' }
 }

@@ -1,12 +1,15 @@
 /** Deny rules, which take content down. A rule names a multihash, so it covers every version and codec of a CID. Times are Unix milliseconds. */
-import { ClusterError } from '../errors.ts'
+
+import { ClusterError, invalid } from '../errors.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
-import { multihashOf } from '../text/codec.ts'
+import { multihashOf, parseCid } from '../text/codec.ts'
 import type { Cid, PeerId } from '../types.ts'
 import type { Signed } from './call-options.ts'
-import { component, describeFields } from './descriptions.ts'
-import { field, object } from './json/fields.ts'
+import type { Declarations } from './declaration.ts'
+import { component, describeFields, doc, serverOnly } from './descriptions.ts'
+import { type Codec, field, object, objectOf } from './json/fields.ts'
 import { choice, cid, count, flag, list, orEmpty, peerId, storedText, text, texts, time } from './json/values.ts'
+import * as param from './params.ts'
 
 export const denyRulesMax = 50_000
 /** In UTF-16 code units. */
@@ -131,7 +134,7 @@ export interface TakedownApi {
 
 // ---- JSON ----
 
-export const denyReasonJson = object<Pick<DenyRule, 'reason'>>({ reason: field('reason', storedText) })
+const denyReasonJson = object<Pick<DenyRule, 'reason'>>({ reason: field('reason', storedText) })
 describeFields(denyReasonJson, { reason: 'up to 500 characters, which only administrators see' })
 
 export const denyRuleJson = object<DenyRule>({
@@ -145,14 +148,14 @@ component(denyRuleJson, 'DenyRule', 'A CID that was taken down.', {
   created_by: 'the user or the token that added the rule'
 })
 
-export const keeperJson = object<Keeper>({ kind: field('kind', choice(keeperKinds, 'pin')), name: field('name', text) })
+const keeperJson = object<Keeper>({ kind: field('kind', choice(keeperKinds, 'pin')), name: field('name', text) })
 component(keeperJson, 'Keeper', 'What keeps a denied block in a Kubo.', {
   name: 'for the kind `pin` the CID of a manual pin, for `mfs` a path'
 })
 
 const state = choice(denyStates, 'unknown')
 
-export const peerDenyStateJson = object<PeerDenyState>({
+const peerDenyStateJson = object<PeerDenyState>({
   peer: field('peer', peerId),
   peerName: field('peername', text),
   state: field('state', state),
@@ -185,7 +188,7 @@ component(containingPinJson, 'ContainingPin', 'A pin that a deny rule would take
   held: 'the pin is removed already, and the trash holds its content'
 })
 
-export const denyPreviewJson = object<DenyPreview>({
+const denyPreviewJson = object<DenyPreview>({
   pins: field('pins', list(containingPinJson)),
   found: field('found', count),
   unindexed: field('unindexed', count),
@@ -198,3 +201,78 @@ component(denyPreviewJson, 'DenyPreview', 'One step of the search for the pins t
   unindexed: 'copies that the members have not indexed yet, in which the CID may be too',
   unsearched: 'names of the members that could not be searched'
 })
+
+// ---- calls ----
+
+const deniedCid = param.path('cid', parseCid)
+
+/** Other fields are refused, because one such as `dry_run` must not be ignored. */
+const onlyReasonJson: Codec<string> = {
+  ...denyReasonJson,
+  write: reason => denyReasonJson.write({ reason }),
+  read: serverOnly((json, name) => {
+    const { reason } = denyReasonJson.read(json, name)
+    const unknown = Object.keys(objectOf(json, name)).find(key => key !== 'reason')
+    if (unknown !== undefined) throw invalid(`the field "${unknown.slice(0, 100)}" is not known: the body has only "reason"`)
+    return reason
+  })
+}
+
+const reasonLimit = serverOnly({ bytesMax: 64 << 10, tooLong: `the body is too long: a reason has at most ${denyReasonMax} characters` })
+
+export const takedownCalls: Declarations<TakedownApi> = {
+  denyRules: {
+    route: 'GET /deny',
+    doc: doc('lists the deny rules, the newest first, and how far each peer has enforced them', { id: 'deny_rules' }),
+    right: 'administer',
+    customers: 'refused',
+    options: { cid: param.parsed('cid', parseCid, doc('only the rule for this CID, in any version', { absent: 'all rules' })) },
+    isStrict: true,
+    yields: listedDenyRuleJson
+  },
+  previewDeny: {
+    route: 'GET /deny/:cid/preview',
+    doc: doc('finds the pins that a rule for the CID would take down', { id: 'preview_deny' }),
+    right: 'administer',
+    customers: 'refused',
+    isEndless: true,
+    args: [deniedCid],
+    options: {
+      waitMs: param.duration(
+        'search-timeout',
+        doc('after this time, such as `1m`, what is indexed so far is searched', {
+          absent: 'it waits for the whole index',
+          examples: ['1m']
+        })
+      )
+    },
+    yields: denyPreviewJson,
+    client: { endsWithDone: true }
+  },
+  deny: {
+    route: 'POST /deny/:cid',
+    doc: doc('takes the CID down, with all pins that contain it', {
+      id: 'deny',
+      errors: { 409: 'there are too many rules, or a member has a version without deny rules' }
+    }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true,
+    args: [deniedCid],
+    options: { reason: param.jsonBody(onlyReasonJson, reasonLimit, doc('why the CID is taken down')) },
+    // An option such as `dry-run` must not be ignored here.
+    isStrict: true,
+    returns: denyRuleJson
+  },
+  removeDenyRule: {
+    route: 'DELETE /deny/:cid',
+    doc: doc('removes a deny rule; the pins stay in the trash', {
+      id: 'remove_deny_rule',
+      errors: { 409: 'there is no rule for the CID' }
+    }),
+    right: 'administer',
+    customers: 'refused',
+    isSigned: true,
+    args: [deniedCid]
+  }
+}

@@ -1,6 +1,7 @@
 /** Pin requests as their owners and operators see them, and the trash, which keeps removed requests. Times are Unix milliseconds. */
 import type { Author, Cid, OwnedRequest } from '../types.ts'
 import type { OfOwner, ReadOptions, Signed } from './call-options.ts'
+import type { Declarations } from './declaration.ts'
 import { component, describeFields } from './descriptions.ts'
 import { converted, field, object, optional } from './json/fields.ts'
 import { authorJson } from './json/monitoring.ts'
@@ -165,4 +166,13 @@ component(restoreJson, 'RestoreSelection', 'A filter, or `all`.', {
 
 export function hasFilter(options: TrashFilter & Owned): boolean {
   return Object.keys(trashFilterJson.write(options)).length > 0
+}
+
+// ---- calls ----
+
+export const trashCalls: Declarations<TrashApi> = {
+  trash: { route: null, optionsAt: 0, right: 'read', customers: 'filtered' },
+  restoreTrash: { route: null, optionsAt: 0, right: 'pin', customers: 'filtered', isSigned: true },
+  // With a lower right, a stolen token could end the protection that the trash gives.
+  emptyTrash: { route: null, optionsAt: 0, right: 'administer', customers: 'refused', isSigned: true }
 }

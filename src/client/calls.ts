@@ -1,6 +1,6 @@
 /**
  * Calls to the HTTP API of a peer: requests with failover, responses that are documents or streams of lines, and errors as faults. The
- * routes are in `client-calls.ts`.
+ * routes are in `declared-client.ts` and `client-calls.ts`.
  */
 
 import {

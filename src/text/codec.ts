@@ -3,16 +3,26 @@
  * input is one sentence that says what was expected.
  */
 
-import * as base2 from 'multiformats/bases/base2'
-import * as base8 from 'multiformats/bases/base8'
-import * as base10 from 'multiformats/bases/base10'
-import * as base16 from 'multiformats/bases/base16'
-import * as base32 from 'multiformats/bases/base32'
-import * as base36 from 'multiformats/bases/base36'
-import * as base58 from 'multiformats/bases/base58'
-import * as base64 from 'multiformats/bases/base64'
-import * as base256emoji from 'multiformats/bases/base256emoji'
-import * as identity from 'multiformats/bases/identity'
+import { base2 } from 'multiformats/bases/base2'
+import { base8 } from 'multiformats/bases/base8'
+import { base10 } from 'multiformats/bases/base10'
+import { base16, base16upper } from 'multiformats/bases/base16'
+import {
+  base32,
+  base32hex,
+  base32hexpad,
+  base32hexpadupper,
+  base32hexupper,
+  base32pad,
+  base32padupper,
+  base32upper,
+  base32z
+} from 'multiformats/bases/base32'
+import { base36, base36upper } from 'multiformats/bases/base36'
+import { base58btc, base58flickr } from 'multiformats/bases/base58'
+import { base64, base64pad, base64url, base64urlpad } from 'multiformats/bases/base64'
+import { base256emoji } from 'multiformats/bases/base256emoji'
+import { identity } from 'multiformats/bases/identity'
 import type { MultibaseDecoder } from 'multiformats/bases/interface'
 import { CID } from 'multiformats/cid'
 import { decode as decodeMultihash } from 'multiformats/hashes/digest'
@@ -24,9 +34,34 @@ import { bytesOfCid, textOfCid } from './base32.ts'
 import { textOfCidV0 } from './base58.ts'
 
 // Not from `multiformats/basics`, which would add its hash functions to browser bundles.
-const bases = { ...identity, ...base2, ...base8, ...base10, ...base16, ...base32, ...base36, ...base58, ...base64, ...base256emoji }
+const bases = [
+  base2,
+  base8,
+  base10,
+  base16,
+  base16upper,
+  base32,
+  base32hex,
+  base32hexpad,
+  base32hexpadupper,
+  base32hexupper,
+  base32pad,
+  base32padupper,
+  base32upper,
+  base32z,
+  base36,
+  base36upper,
+  base58btc,
+  base58flickr,
+  base64,
+  base64pad,
+  base64url,
+  base64urlpad,
+  base256emoji,
+  identity
+]
 /** All multibase decoders by their prefix character. Kubo accepts all of them. */
-const decoders = new Map<string, MultibaseDecoder<string>>(Object.values(bases).map(base => [base.prefix, base.decoder]))
+const decoders = new Map<string, MultibaseDecoder<string>>(bases.map(base => [base.prefix, base.decoder]))
 
 /**
  * Longest text in a base that is not a power of two, because decoding takes quadratic time. Kubo refuses hashes of more than 128 bytes,
@@ -39,7 +74,7 @@ const slowPrefixes = '9kKzZQ'
 function decodeCid(text: string): CID | undefined {
   if (text.length > slowDigitsMax && slowPrefixes.includes(text.charAt(0))) return undefined
   try {
-    // A CID of version 0 has no prefix, so no decoder begins with its "Q". The library then uses base58.base58btc.
+    // A CID of version 0 has no prefix, so no decoder begins with its "Q". The library then uses base58btc.
     return CID.parse(text, decoders.get(String.fromCodePoint(text.codePointAt(0) ?? 0)))
   } catch {
     return undefined
@@ -141,12 +176,12 @@ export function parsePeerId(text: string): PeerId {
 export function tryPeerId(text: string): PeerId | undefined {
   if (text.length > slowDigitsMax) return undefined
   try {
-    const multihash = /^(Qm|1)/.test(text) ? base58.base58btc.decode(`z${text}`) : libp2pKey(text)
+    const multihash = /^(Qm|1)/.test(text) ? base58btc.decode(`z${text}`) : libp2pKey(text)
     if (multihash === undefined) return undefined
     const { code, size } = decodeMultihash(multihash)
     // Short public keys are identity hashes, long ones are SHA-256 (libp2p specification, peer-ids).
     const isPeerId = (code === 0 && size > 0 && size <= 64) || (code === 0x12 && size === 32)
-    return isPeerId ? (base58.base58btc.encode(multihash).slice(1) as PeerId) : undefined
+    return isPeerId ? (base58btc.encode(multihash).slice(1) as PeerId) : undefined
   } catch {
     return undefined
   }

@@ -12,7 +12,8 @@ import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { Author, Port } from '../../../src/types.ts'
 import { type AgreedToken, removingHash, type Tokens } from '../../state/tokens.ts'
-import { OwnPins, type OwnPinsParts } from './own-pins.ts'
+import { intercepted, invoke, withOptions } from './interception.ts'
+import { customerApi, type OwnPinsParts } from './own-pins.ts'
 import type { Quotas } from './quotas.ts'
 
 export interface CallersParts extends OwnPinsParts {
@@ -23,106 +24,6 @@ export interface CallersParts extends OwnPinsParts {
   readonly beginUpload?: Quotas['beginUpload']
   /** Called with the name of a token each time it is used. */
   readonly onUse: (token: string) => void
-}
-
-interface Rule {
-  readonly right: Right
-  /** Index of the options argument, to which the caller is added as `author`. */
-  readonly optionsAt?: number
-  /** The options also get the caller's right, as `may`, because some of them need a higher one. */
-  readonly takesRight?: true
-  /** The result is a stream that can last for hours, so the token is checked again for each item. */
-  readonly isEndless?: true
-  /** So is the first argument. */
-  readonly hasEndlessInput?: true
-}
-
-/** What each call needs. A new call does not compile until it is here, and in `OwnPins`. */
-const rules: Readonly<Record<keyof ClusterApi, Rule>> = {
-  id: { right: 'read' },
-  version: { right: 'read' },
-  peers: { right: 'read' },
-  overview: { right: 'read' },
-  shortage: { right: 'read' },
-  activity: { right: 'read' },
-  allocation: { right: 'read' },
-  allocations: { right: 'read' },
-  findPins: { right: 'read' },
-  pinPages: { right: 'read' },
-  requested: { right: 'read' },
-  explain: { right: 'read' },
-  status: { right: 'read' },
-  statuses: { right: 'read' },
-  follow: { right: 'read', isEndless: true },
-  events: { right: 'read', isEndless: true },
-  feed: { right: 'read', isEndless: true },
-  repositories: { right: 'read' },
-  publications: { right: 'read' },
-  outsideCopies: { right: 'read' },
-  exportState: { right: 'read' },
-  requests: { right: 'read' },
-  trash: { right: 'read' },
-  names: { right: 'read' },
-  name: { right: 'read' },
-  checkName: { right: 'pin', optionsAt: 1, takesRight: true },
-  setName: { right: 'pin', optionsAt: 2, takesRight: true, isEndless: true },
-  rollBackName: { right: 'pin', optionsAt: 1 },
-  changeName: { right: 'pin', optionsAt: 1, takesRight: true },
-  removeName: { right: 'pin', optionsAt: 1, takesRight: true },
-  importName: { right: 'pin', optionsAt: 2, takesRight: true },
-  exportName: { right: 'pin', optionsAt: 1, takesRight: true },
-  // The leader pins its versions, so no quota would apply.
-  trackName: { right: 'administer', optionsAt: 2 },
-  restoreTrash: { right: 'pin', optionsAt: 0 },
-  // Otherwise a stolen token could end the protection that the trash gives.
-  emptyTrash: { right: 'administer', optionsAt: 0 },
-  previewDeny: { right: 'administer', isEndless: true },
-  deny: { right: 'administer', optionsAt: 1 },
-  denyRules: { right: 'administer' },
-  removeDenyRule: { right: 'administer', optionsAt: 1 },
-  // It makes Kubo fetch blocks that no quota counts.
-  resolve: { right: 'administer' },
-  pin: { right: 'pin', optionsAt: 1 },
-  unpin: { right: 'pin', optionsAt: 1 },
-  changePins: { right: 'pin', optionsAt: 1, hasEndlessInput: true },
-  recover: { right: 'pin' },
-  recoverAll: { right: 'pin' },
-  cancel: { right: 'pin' },
-  plan: { right: 'administer' },
-  balance: { right: 'read' },
-  planBalance: { right: 'administer' },
-  startBalance: { right: 'administer', optionsAt: 0 },
-  stopBalance: { right: 'administer', optionsAt: 0 },
-  removePeer: { right: 'administer', optionsAt: 1 },
-  leave: { right: 'administer', optionsAt: 0 },
-  invite: { right: 'administer', optionsAt: 0 },
-  invitations: { right: 'administer' },
-  revokeInvitation: { right: 'administer', optionsAt: 1 },
-  setDuty: { right: 'administer', optionsAt: 2 },
-  addToken: { right: 'administer', optionsAt: 1 },
-  tokens: { right: 'administer' },
-  token: { right: 'administer' },
-  changeToken: { right: 'administer', optionsAt: 1 },
-  rotateToken: { right: 'administer', optionsAt: 1 },
-  removeCustomer: { right: 'administer', optionsAt: 1 },
-  publish: { right: 'administer', optionsAt: 1 },
-  unpublish: { right: 'administer', optionsAt: 1 },
-  answerFollower: { right: 'administer' },
-  removeToken: { right: 'administer', optionsAt: 1 },
-  collectGarbage: { right: 'administer', optionsAt: 0 },
-  importPins: { right: 'administer', optionsAt: 1, hasEndlessInput: true },
-  saveState: { right: 'administer', optionsAt: 0, isEndless: true },
-  restoreState: { right: 'administer', optionsAt: 1 },
-  // Otherwise a stolen token could hide that backups have stopped.
-  readBlocks: { right: 'read' },
-  findBlocks: { right: 'read' },
-  // No quota counts the blocks.
-  writeBlocks: { right: 'administer' },
-  reportBackup: { right: 'administer', optionsAt: 1 },
-  expectBackups: { right: 'administer', optionsAt: 1 },
-  secretStatus: { right: 'administer' },
-  replaceSecret: { right: 'administer', optionsAt: 0 },
-  endOldSecret: { right: 'administer', optionsAt: 0 }
 }
 
 export class Callers implements Access {
@@ -140,7 +41,7 @@ export class Callers implements Access {
     this.#parts.onUse(token.name)
     const { name, may, prefix } = token
     const { api: whole, beginUpload } = this.#parts
-    const api = prefix === '' ? whole : new OwnPins(this.#parts, new LiveScope(token, this.#parts.tokens))
+    const api = prefix === '' ? whole : customerApi(this.#parts, new LiveScope(token, this.#parts.tokens))
     const author = { name, address, ...(port && { port }) }
     const current = () => {
       const present = this.#valid(hash)
@@ -225,7 +126,7 @@ interface Restrictions {
   readonly current?: () => AgreedToken
 }
 
-/** `api` with the rules above. */
+/** `api` with the checks that the declarations of its calls ask for. */
 function restricted(api: ClusterApi, { author, may, current }: Restrictions): ClusterApi {
   const requireRight = (own: Right, needed: Right) => {
     if (allows(own, needed)) return
@@ -234,26 +135,19 @@ function restricted(api: ClusterApi, { author, may, current }: Restrictions): Cl
       `the token ${author.name} may ${own}, and this needs the right to ${needed}`
     )
   }
-  return new Proxy(api, {
-    get(target, name) {
-      const call: unknown = Reflect.get(target, name, target)
-      const rule = Object.hasOwn(rules, name) ? rules[name as keyof ClusterApi] : undefined
-      if (rule === undefined || typeof call !== 'function') return undefined
-      const { right, optionsAt, takesRight, isEndless, hasEndlessInput } = rule
-      const requireValid = () => requireRight(current?.().may ?? may, right)
-      return (...given: readonly unknown[]) => {
-        // A change can come long after its request was authenticated, as at the end of an upload.
-        if (right === 'read' || isRollback(given[1])) requireRight(may, right)
-        else requireValid()
-        const args = [...given]
-        if (optionsAt !== undefined)
-          args[optionsAt] = { ...(args[optionsAt] as object | undefined), author, ...(takesRight && { may: current?.().may ?? may }) }
-        // The casts follow from the types of these calls.
-        if (hasEndlessInput && current) args[0] = whileValid(args[0] as AsyncIterable<unknown>, requireValid)
-        const answer: unknown = Reflect.apply(call, target, args)
-        return isEndless ? whileValid(answer as AsyncIterable<unknown>, requireValid) : answer
-      }
-    }
+  return intercepted((name, declared, given) => {
+    const { right, isSigned, takesRight, isEndless, hasEndlessInput } = declared
+    const requireValid = () => requireRight(current?.().may ?? may, right)
+    // A change can come long after its request was authenticated, as at the end of an upload.
+    if (right === 'read' || isRollback(given[1])) requireRight(may, right)
+    else requireValid()
+    let args = given
+    if (isSigned) args = withOptions(declared, args, options => ({ ...options, author }))
+    if (takesRight) args = withOptions(declared, args, options => ({ ...options, may: current?.().may ?? may }))
+    // The casts follow from the types of these calls.
+    if (hasEndlessInput && current) args = args.with(0, whileValid(args[0] as AsyncIterable<unknown>, requireValid))
+    const answer = invoke(api, name, args)
+    return isEndless ? whileValid(answer as AsyncIterable<unknown>, requireValid) : answer
   })
 }
 

@@ -5,7 +5,7 @@
 
 import type { ListOptions, ReadOptions, TokenScope } from '../../../src/api/call-options.ts'
 import type { ClusterApi } from '../../../src/api/cluster-api.ts'
-import type { AgreedPin, PinCall, StatusesOptions, UnpinCall } from '../../../src/api/core.ts'
+import type { AgreedPin, PinCall, StatusesOptions } from '../../../src/api/core.ts'
 import { underPrefix } from '../../../src/api/customers.ts'
 import type { Change, FeedOptions, FeedPage } from '../../../src/api/feed.ts'
 import { pagesOf } from '../../../src/api/pin-page.ts'
@@ -18,6 +18,7 @@ import type { Cid, ClusterEvent, IpfsPath, Pin, PinFilter, PinQuery, PinStatus, 
 import type { Owners } from '../../pins/owners.ts'
 import { hasExpired, notPinned, shareOf } from '../../pins/request-edits.ts'
 import { withMatched } from '../../state/pin-match.ts'
+import { intercepted, invoke, withOptions } from './interception.ts'
 import { ownOverview, withoutAddress } from './own-overview.ts'
 import { ownShortPage } from './own-short-page.ts'
 import type { OwnShortages } from './own-shortage.ts'
@@ -36,7 +37,29 @@ export interface OwnPinsParts {
 const pageMax = 100
 const statusPageMax = 1_000
 
-export class OwnPins implements ClusterApi {
+/** The cluster for a customer. Each call is treated as `customers` in its declaration says. */
+export function customerApi(parts: OwnPinsParts, scope: TokenScope): ClusterApi {
+  const own = new OwnPins(parts, scope)
+  return intercepted((name, declared, args) => {
+    switch (declared.customers) {
+      case 'refused':
+        throw aboutWholeCluster()
+      case 'scoped':
+        return invoke(
+          parts.api,
+          name,
+          withOptions(declared, args, options => withScope(scope, options))
+        )
+      case 'filtered':
+        return invoke(own, name, args)
+      case 'unfiltered':
+        return invoke(parts.api, name, args)
+    }
+  })
+}
+
+/** The calls that are declared as `filtered`, because passing on the scope is not enough for them. */
+export class OwnPins implements Partial<ClusterApi> {
   readonly #parts: OwnPinsParts
   readonly #scope: TokenScope
 
@@ -51,31 +74,12 @@ export class OwnPins implements ClusterApi {
     return this.#parts.api.pin(target, { ...options, scope: this.#scope }).catch(throwVisible)
   }
 
-  unpin(target: Cid | IpfsPath, options?: UnpinCall): Promise<Pin> {
-    return this.#parts.api.unpin(target, this.#scoped(options))
-  }
-
-  changePins(...[changes, options]: Parameters<ClusterApi['changePins']>): ReturnType<ClusterApi['changePins']> {
-    return this.#parts.api.changePins(changes, this.#scoped(options))
-  }
-
-  requests(...[cid, options]: Parameters<ClusterApi['requests']>): ReturnType<ClusterApi['requests']> {
-    return this.#parts.api.requests(cid, this.#scoped(options))
-  }
-
   trash(query: Parameters<ClusterApi['trash']>[0] = {}): ReturnType<ClusterApi['trash']> {
-    return this.#parts.api.trash(this.#scoped(this.#named(query)))
+    return this.#parts.api.trash(withScope(this.#scope, this.#named(query)))
   }
 
   restoreTrash(options: Parameters<ClusterApi['restoreTrash']>[0] = {}): ReturnType<ClusterApi['restoreTrash']> {
-    return this.#parts.api.restoreTrash(this.#scoped(this.#named(options)))
-  }
-
-  /** @throws ClusterError `unauthorized` if the call names another owner */
-  #scoped<Options extends object>(options: Options | undefined): Options & { readonly scope: TokenScope } {
-    const { owner = this.#scope.name, ...rest } = { ...options } as Options & { readonly owner?: string | undefined }
-    if (owner !== this.#scope.name) this.#refuse()
-    return { ...(rest as Options), scope: this.#scope }
+    return this.#parts.api.restoreTrash(withScope(this.#scope, this.#named(options)))
   }
 
   async recover(cid: Cid, options?: { local?: boolean | undefined } & Abortable): Promise<PinStatus> {
@@ -99,18 +103,6 @@ export class OwnPins implements ClusterApi {
     for await (const { cid } of this.statuses({ ...options, filter: failed })) yield this.recover(cid, options)
   }
 
-  // ---- names ----
-
-  names: ClusterApi['names'] = options => this.#parts.api.names(this.#scoped(options))
-  name: ClusterApi['name'] = (name, options) => this.#parts.api.name(name, this.#scoped(options))
-  checkName: ClusterApi['checkName'] = (name, options) => this.#parts.api.checkName(name, this.#scoped(options))
-  setName: ClusterApi['setName'] = (name, target, options) => this.#parts.api.setName(name, target, this.#scoped(options))
-  rollBackName: ClusterApi['rollBackName'] = (name, options) => this.#parts.api.rollBackName(name, this.#scoped(options))
-  changeName: ClusterApi['changeName'] = (name, options) => this.#parts.api.changeName(name, this.#scoped(options))
-  removeName: ClusterApi['removeName'] = (name, options) => this.#parts.api.removeName(name, this.#scoped(options))
-  importName: ClusterApi['importName'] = (label, key, options) => this.#parts.api.importName(label, key, this.#scoped(options))
-  exportName: ClusterApi['exportName'] = (name, options) => this.#parts.api.exportName(name, this.#scoped(options))
-
   // ---- pins ----
 
   async allocation(cid: Cid, options?: ReadOptions): Promise<Pin> {
@@ -120,12 +112,12 @@ export class OwnPins implements ClusterApi {
   }
 
   async *allocations(options: PinFilter & ReadOptions = {}): AsyncIterable<Pin> {
-    for await (const pin of this.#parts.api.allocations(this.#scoped(this.#named(options))))
+    for await (const pin of this.#parts.api.allocations(withScope(this.#scope, this.#named(options))))
       yield options.owner === undefined ? pin : withMatched(pin)
   }
 
   async findPins(query: PinQuery & ListOptions = {}): Promise<PinsPage> {
-    const scoped = this.#scoped(query)
+    const scoped = withScope(this.#scope, query)
     const page = query.shortage === undefined ? await this.#parts.api.findPins(scoped) : await this.#shortPage(query)
     const pins = page.pins.map(pin => ({ ...pin, copies: visibleCopies(pin.copies) }))
     return { ...page, pins: query.owner === undefined ? pins : pins.map(withMatched) }
@@ -245,10 +237,6 @@ export class OwnPins implements ClusterApi {
     return { ...info, ipfs: visibleError(info.ipfs) }
   }
 
-  version(options?: Abortable): Promise<string> {
-    return this.#parts.api.version(options)
-  }
-
   async overview(options?: Abortable): ReturnType<ClusterApi['overview']> {
     const { api, shortages, pinsUnder, nowMs } = this.#parts
     const count = await shortages.of(this.#scope.prefix, options)
@@ -313,59 +301,6 @@ export class OwnPins implements ClusterApi {
     }
   }
 
-  peers = this.#refuse
-  removePeer = this.#refuse
-  leave = this.#refuse
-  invite = this.#refuse
-  invitations = this.#refuse
-  revokeInvitation = this.#refuse
-  setDuty = this.#refuse
-  plan = this.#refuse
-  balance = this.#refuse
-  planBalance = this.#refuse
-  startBalance = this.#refuse
-  stopBalance = this.#refuse
-  addToken = this.#refuse
-  tokens = this.#refuse
-  token = this.#refuse
-  changeToken = this.#refuse
-  rotateToken = this.#refuse
-  removeCustomer = this.#refuse
-  removeToken = this.#refuse
-  trackName = this.#refuse
-  publish = this.#refuse
-  publications = this.#refuse
-  unpublish = this.#refuse
-  outsideCopies = this.#refuse
-  answerFollower = this.#refuse
-  repositories = this.#refuse
-  collectGarbage = this.#refuse
-  importPins = this.#refuse
-  emptyTrash = this.#refuse
-  previewDeny = this.#refuse
-  deny = this.#refuse
-  denyRules = this.#refuse
-  removeDenyRule = this.#refuse
-  resolve = this.#refuse
-  saveState = this.#refuse
-  restoreState = this.#refuse
-  reportBackup = this.#refuse
-  // No block says whose it is, and no quota counts blocks without a pin.
-  readBlocks = this.#refuse
-  findBlocks = this.#refuse
-  writeBlocks = this.#refuse
-  expectBackups = this.#refuse
-  secretStatus = this.#refuse
-  replaceSecret = this.#refuse
-  endOldSecret = this.#refuse
-
-  #refuse(): never {
-    throw new ClusterError(
-      { code: 'unauthorized', isKnown: true },
-      'this token is for some of the pins, and this call is about the whole cluster'
-    )
-  }
-
   // ---- the owner's share ----
 
   /** Fails as a list of the whole cluster would, and waits for a list slot. */
@@ -398,6 +333,20 @@ export class OwnPins implements ClusterApi {
   #shareOf(pin: Pin): Pin | undefined {
     return shareOf(pin, this.#scope.prefix, this.#parts.nowMs(), this.#parts.owners.isUnder)
   }
+}
+
+/** @throws ClusterError `unauthorized` if the call names another owner */
+function withScope<Options extends object>(scope: TokenScope, options: Options): Options & { readonly scope: TokenScope } {
+  const { owner = scope.name, ...rest } = options as Options & { readonly owner?: string | undefined }
+  if (owner !== scope.name) throw aboutWholeCluster()
+  return { ...(rest as Options), scope }
+}
+
+function aboutWholeCluster(): ClusterError {
+  return new ClusterError(
+    { code: 'unauthorized', isKnown: true },
+    'this token is for some of the pins, and this call is about the whole cluster'
+  )
 }
 
 function visibleStatus(status: PinStatus, { name, metadata, origins, timestamp }: Pin): PinStatus {

@@ -18,6 +18,7 @@ const notes: Readonly<Record<keyof Omit<OptionNotes, 'description'>, true>> = {
   unless: true,
   prefix: true,
   mayBeEmpty: true,
+  isRequired: true,
   isGeneral: true,
   isOurs: true
 }

@@ -64,14 +64,15 @@ function pathParametersOf(path: string): readonly object[] {
   }))
 }
 
-function optionsOf({ query }: RouteDescription, json: JsonSchema | undefined): readonly object[] {
+function optionsOf({ query, required = [] }: RouteDescription, json: JsonSchema | undefined): readonly object[] {
   if (query === undefined || json === undefined) return []
   const { shape } = schemaOf(query)
   return Object.entries(json.properties ?? {}).map(([name, schema]) => {
     const notes = notesOf(shape[name])
     if (notes.prefix !== undefined) return entriesOf(name, { ...notes, prefix: notes.prefix })
     const { description: _, ...type } = schema as JsonSchema
-    return { name, in: 'query', ...(json.required?.includes(name) && { required: true }), description: textOf(notes), schema: type }
+    const isRequired = required.includes(name) || json.required?.includes(name)
+    return { name, in: 'query', ...(isRequired && { required: true }), description: textOf(notes), schema: type }
   })
 }
 

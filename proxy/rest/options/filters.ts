@@ -1,23 +1,16 @@
 /** Options that filter lists, and choose which peers a call asks. */
 import { z } from 'zod'
 import { pinTypeFilter, statusFilter } from '../../../src/api/json/options.ts'
+import { consistency, local } from '../../../src/api/params.ts'
 import { invalid } from '../../../src/errors.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import { parseTime } from '../../../src/text/time.ts'
 import type { PinFilter } from '../../../src/types.ts'
 import { lazy, type OutputOf } from '../lazy-schema.ts'
-import { count, flag, list, oneOf, option, ownerName, parsed, text } from './kinds.ts'
+import { count, declaredOption, list, oneOf, option, ownerName, parsed, text } from './kinds.ts'
 
-/** Only describes the option: `../../http/paths.ts` reads it for every `GET`. */
-const consistency = () =>
-  oneOf(['local', 'linearizable']).meta({
-    description: '`linearizable`: also what any other peer has acknowledged before, which needs a majority',
-    absent: '`local`',
-    isGeneral: true,
-    isOurs: true
-  })
-
-export const consistencyOptions = lazy(() => z.object({ consistency: consistency() }))
+/** This schema only describes the option: `../../http/paths.ts` reads it for every `GET`. */
+export const consistencyOptions = lazy(() => z.object({ consistency: declaredOption(consistency) }))
 
 export const pinFilter = lazy(() =>
   z.object({
@@ -42,7 +35,7 @@ export const pinFilter = lazy(() =>
     }),
     order: oneOf(['oldest', 'newest']).meta({ description: '`oldest` or `newest` first', isOurs: true }),
     limit: count({ digitsMax: 9, expected: 'a number of pins' }).meta({ description: 'the largest number of pins', isOurs: true }),
-    consistency: consistency()
+    consistency: declaredOption(consistency)
   })
 )
 
@@ -60,18 +53,12 @@ export const statusOptions = lazy(() =>
       examples: ['pinned,error']
     }),
     cids: list(parseCid).meta({ description: 'only these, comma-separated; `filter` has no effect then' }),
-    local: local(),
-    consistency: consistency()
+    local: declaredOption(local),
+    consistency: declaredOption(consistency)
   })
 )
 
-export const localOptions = lazy(() => z.object({ local: local() }))
-
-export const localReadOptions = lazy(() => z.object({ local: local(), consistency: consistency() }))
-
-function local() {
-  return flag().meta({ description: '`true`: asks only the peer that answers' })
-}
+export const localOptions = lazy(() => z.object({ local: declaredOption(local) }))
 
 export function parseTimestamp(text: string): number {
   const ms = parseTime(text)

@@ -4,15 +4,13 @@
  */
 
 import { z } from 'zod'
-import { commaList } from '../../../src/api/json/options.ts'
+import { countFormat, flagFormat, listFormat, type ParamNotes, type QueryParam, type TextFormat } from '../../../src/api/params.ts'
 import { invalid, messageOf } from '../../../src/errors.ts'
 
 /** Fields of an option's `meta`, besides those of JSON Schema. */
-export interface OptionNotes {
+export interface OptionNotes extends ParamNotes {
   /** The value, in Markdown: a cell of the reference. Without it, the option is only there for clients of ipfs-cluster, and changes nothing. */
   readonly description?: string
-  /** What happens without the option. */
-  readonly absent?: string
   /** Aliases, in order of precedence. They count only if the usual name is missing. */
   readonly otherNames?: readonly string[]
   /** An option that overrides this one, which is then not even validated. */
@@ -21,10 +19,6 @@ export interface OptionNotes {
   readonly prefix?: string
   /** An empty value has a meaning, and does not count as missing. */
   readonly mayBeEmpty?: boolean
-  /** Many routes have it, and the reference explains it once for all. */
-  readonly isGeneral?: boolean
-  /** ipfs-cluster does not have it. */
-  readonly isOurs?: boolean
 }
 
 /** @param read throws ClusterError `invalid` with a complete message, which names the option */
@@ -66,29 +60,35 @@ export function ownerName() {
   return option(read).meta({ description: 'only the requests under the prefix of this token', mayBeEmpty: true })
 }
 
-/** Only the exact text `true` is true, as in ipfs-cluster. */
-export function flag() {
-  return option(text => text === 'true', { type: 'boolean' })
-}
-
-/** An unsigned integer. */
-export function count({ digitsMax = 15, expected = 'a number' } = {}) {
-  const read = (text: string) => {
-    if (!/^\d+$/.test(text) || text.length > digitsMax) throw invalid(`expected ${expected}`)
-    return Number(text)
-  }
-  return parsed(read, { type: 'integer', minimum: 0, maximum: 10 ** digitsMax - 1 })
-}
-
 /** An enumeration. */
 export function oneOf<const Values extends readonly [string, ...string[]]>(values: Values) {
   return z.enum(values).optional()
 }
 
-/** A comma-separated list; `undefined` if it is empty. */
+export function flag() {
+  return formatted(flagFormat)
+}
+
+export function count(limits?: Parameters<typeof countFormat>[0]) {
+  return formatted(countFormat(limits))
+}
+
 export function list<Value>(parse: (text: string) => Value) {
-  return parsed(text => {
-    const values = commaList(text).map(parse)
-    return values.length === 0 ? undefined : values
-  })
+  return formatted(listFormat(parse))
+}
+
+/** Calls that share a parameter share its schema, so that the reference explains it only once. */
+const declaredOptions = new Map<QueryParam<unknown>, z.ZodType>()
+
+/** The schema of a parameter from `src/api`. */
+export function declaredOption<Value>(param: QueryParam<Value>): z.ZodOptional<z.ZodType<Value | undefined>> {
+  if (!declaredOptions.has(param)) {
+    const schema = param.choices ? oneOf(param.choices) : formatted(param)
+    declaredOptions.set(param, schema.meta({ description: param.doc.text, ...param.doc.notes }))
+  }
+  return declaredOptions.get(param) as z.ZodOptional<z.ZodType<Value>> // it was made from this parameter
+}
+
+function formatted<Value>({ read, schema }: TextFormat<Value>) {
+  return parsed(read, schema)
 }

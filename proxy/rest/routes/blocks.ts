@@ -1,19 +1,19 @@
 /** Routes that move batches of blocks, for backups and restores. No call makes a Kubo fetch a block. */
 import type { FastifyReply } from 'fastify'
 import { z } from 'zod'
-import { blockCidsJson, blockFindingJson, missingBlockJson, refusedBlocksJson, wantedBlocksJson } from '../../../src/api/json/blocks.ts'
+import { kuboPeer } from '../../../src/api/core-calls.ts'
+import { blockListLimit, missingBlockJson, refusedBlocksJson, wantedBlocksJson } from '../../../src/api/json/blocks.ts'
 import { aheadMax, type Block, wantedMax, writtenBytesMax } from '../../../src/blocks/types.ts'
 import { blockStreamType, decodeBlocks, encodeBlocks } from '../../../src/client/block-stream.ts'
 import { invalid } from '../../../src/errors.ts'
 import { recycle } from '../../../src/runtime/chunks.ts'
 import { Limit, unlessAborted } from '../../../src/runtime/lifetime.ts'
-import { parsePeerId } from '../../../src/text/codec.ts'
 import { resetConnection } from '../../http/closing.ts'
 import { waitForDrain } from '../../http/reader.ts'
-import { begin, sendLines } from '../../http/reply.ts'
+import { begin } from '../../http/reply.ts'
 import { jsonBody } from '../json-body.ts'
 import { lazy } from '../lazy-schema.ts'
-import { count, flag, parsed } from '../options/kinds.ts'
+import { count, declaredOption, flag } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
 const readOptions = lazy(() =>
@@ -25,11 +25,8 @@ const readOptions = lazy(() =>
   })
 )
 
-const peerOptions = lazy(() =>
-  z.object({ peer: parsed(parsePeerId).meta({ description: 'the member whose Kubo is meant', absent: 'the answering peer' }) })
-)
+const peerOptions = lazy(() => z.object({ peer: declaredOption(kuboPeer) }))
 
-const bodyLimit = { bytesMax: 1 << 20, tooLong: `the body is too long: one call can ask for at most ${wantedMax} blocks` }
 /** A client that takes nothing for this long is dropped, because only a few calls can run at a time. */
 const stalledMs = 120_000
 const binary = () => z.string().meta({ format: 'binary' })
@@ -46,24 +43,8 @@ export const blockRoutes: readonly RestRoute[] = [
     answers: binary,
     answerType: blockStreamType,
     async answer({ api, options: { ahead, unverified }, body, signal }, reply) {
-      const wanted = wantedBlocksJson.read(await jsonBody(body, bodyLimit), 'body')
+      const wanted = wantedBlocksJson.read(await jsonBody(body, blockListLimit), 'body')
       await sendChunks(reply, encodeBlocks(api.readBlocks(wanted, { ahead, isUnverified: unverified, signal }), missingBlockJson))
-    }
-  }),
-  route({
-    method: 'POST',
-    path: '/blocks/find',
-    id: 'find_blocks',
-    right: 'read',
-    summary: 'tells which blocks the Kubo of a member has, with their links',
-    query: peerOptions,
-    isStrict: true,
-    body: { type: 'application/json', description: `up to ${wantedMax} CIDs`, schema: blockCidsJson },
-    answers: blockFindingJson,
-    isStream: true,
-    async answer({ api, options: { peer }, body, signal }, reply) {
-      const cids = blockCidsJson.read(await jsonBody(body, bodyLimit), 'body')
-      await sendLines(reply, api.findBlocks(cids, { peer, signal }), blockFindingJson.write)
     }
   }),
   route({

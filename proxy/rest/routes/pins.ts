@@ -1,18 +1,17 @@
-/** Routes for pins and their copies. */
+/** The irregular routes for pins and their copies. Most have the quirks of ipfs-cluster. */
 
 import { z } from 'zod'
 import { recordsAgeHeader } from '../../../src/api/json/fault.ts'
-import { pinJson, pinProgressJson, pinStatusJson, pinStatusToJson, pinToJson } from '../../../src/api/json/pins.ts'
-import { placementJson } from '../../../src/api/json/placement.ts'
+import { pinJson, pinStatusJson, pinToJson, resolvedJson } from '../../../src/api/json/pins.ts'
 import { pinStatusLine } from '../../../src/api/json/status-line.ts'
 import { pinsPageJson } from '../../../src/api/search.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
-import { parseCid, parseTarget } from '../../../src/text/codec.ts'
+import { isPath, parseCid, parseTarget } from '../../../src/text/codec.ts'
 import { recordsAgeMs } from '../../../src/text/records-age.ts'
 import { sendLines, sendTexts } from '../../http/reply.ts'
 import { lazy } from '../lazy-schema.ts'
-import { consistencyOptions, localOptions, localReadOptions, pinFilter, pinFilterOf, statusOptions } from '../options/filters.ts'
-import { count, oneOf } from '../options/kinds.ts'
+import { pinFilter, pinFilterOf, statusOptions } from '../options/filters.ts'
+import { count, parsed } from '../options/kinds.ts'
 import { pinOptions, pinOptionsOf } from '../options/pin-options.ts'
 import { pinQuery } from '../options/pin-query.ts'
 import { refuseOwnerOptions } from '../options/read-options.ts'
@@ -27,13 +26,8 @@ function rethrowUnresolved(target: string, error: unknown): never {
   throw target.startsWith('/') && isFault(error, 'kubo_error') ? invalid(`${target} leads to no content: ${error.message}`, error) : error
 }
 
-const progressOptions = lazy(() =>
-  z.object({
-    until: oneOf(['min', 'all']).meta({
-      description: '`all`: until all holders have their copies',
-      absent: '`min`: until the pin has its minimum of copies'
-    })
-  })
+const resolveOptions = lazy(() =>
+  z.object({ path: parsed(parseTarget).meta({ description: 'such as `/ipfs/<cid>/a/b.html` or `/ipns/<name>`' }) })
 )
 
 function cidOf(params: RestCall['params']) {
@@ -97,17 +91,6 @@ export const pinRoutes: readonly RestRoute[] = [
   }),
   route({
     method: 'GET',
-    path: '/allocations/:cid',
-    id: 'allocation',
-    right: 'read',
-    summary: 'shows a pin',
-    query: consistencyOptions,
-    answers: pinJson,
-    errors: notPinned,
-    answer: async ({ api, params, consistency, signal }) => pinToJson(await api.allocation(cidOf(params), { consistency, signal }))
-  }),
-  route({
-    method: 'GET',
     path: '/pins',
     id: 'statuses',
     right: 'read',
@@ -123,17 +106,6 @@ export const pinRoutes: readonly RestRoute[] = [
       await sendTexts(reply, api.statuses({ cids, filter, local, consistency, signal, reader }), pinStatusLine)
     }
   }),
-  route({
-    method: 'GET',
-    path: '/pins/:cid',
-    id: 'status',
-    right: 'read',
-    summary: 'shows the status of a CID on each peer',
-    query: localReadOptions,
-    answers: pinStatusJson,
-    answer: async ({ api, params, options, consistency, signal }) =>
-      pinStatusToJson(await api.status(cidOf(params), { local: options.local, consistency, signal }))
-  }),
   ...pinAndUnpinRoutes('/pins/:cid', cidOf, {
     pin: { id: 'pin', summary: 'pins a CID, or changes the options of its pin' },
     unpin: { id: 'unpin', summary: 'removes a pin from the cluster' }
@@ -145,61 +117,6 @@ export const pinRoutes: readonly RestRoute[] = [
     })
   ),
   route({
-    method: 'POST',
-    path: '/pins/recover',
-    id: 'recover_all',
-    right: 'pin',
-    summary: 'repairs all pins',
-    query: localOptions,
-    answers: pinStatusJson,
-    isStream: true,
-    answer: ({ api, options, signal }, reply) => sendLines(reply, api.recoverAll({ local: options.local, signal }), pinStatusToJson)
-  }),
-  route({
-    method: 'POST',
-    path: '/pins/:cid/recover',
-    id: 'recover',
-    right: 'pin',
-    summary: 'checks and repairs a pin on its holders',
-    query: localOptions,
-    answers: pinStatusJson,
-    errors: notPinned,
-    answer: async ({ api, params, options, signal }) => pinStatusToJson(await api.recover(cidOf(params), { local: options.local, signal }))
-  }),
-  route({
-    method: 'DELETE',
-    path: '/pins/:cid/operation',
-    id: 'cancel',
-    right: 'pin',
-    summary: 'stops fetching a pin',
-    query: localOptions,
-    answers: pinStatusJson,
-    errors: notPinned,
-    answer: async ({ api, params, options, signal }) => pinStatusToJson(await api.cancel(cidOf(params), { local: options.local, signal }))
-  }),
-  route({
-    method: 'GET',
-    path: '/pins/:cid/placement',
-    id: 'explain',
-    right: 'read',
-    summary: 'explains which peers hold a pin',
-    answers: placementJson,
-    answer: async ({ api, params, signal }) => placementJson.write(await api.explain(cidOf(params), { signal }))
-  }),
-  route({
-    method: 'GET',
-    path: '/pins/:cid/progress',
-    id: 'follow',
-    right: 'read',
-    summary: 'reports the progress of a pin until it has enough copies',
-    query: progressOptions,
-    answers: pinProgressJson,
-    isStream: true,
-    errors: { ...notPinned, 409: 'fewer members than the minimum are holders' },
-    answer: ({ api, params, options, signal }, reply) =>
-      sendLines(reply, api.follow(cidOf(params), { until: options.until ?? 'min', signal }), pinProgressJson.write)
-  }),
-  route({
     method: 'GET',
     path: '/pins/page',
     right: 'read',
@@ -210,6 +127,22 @@ export const pinRoutes: readonly RestRoute[] = [
     async answer({ api, options, signal, reader }) {
       const { shortage, cid, owner } = options
       return pinsPageJson.write({ ...(await api.findPins({ ...options, signal, reader })), shortage, cid, owner })
+    }
+  }),
+  route({
+    method: 'GET',
+    path: '/resolve',
+    id: 'resolve',
+    right: 'administer',
+    summary: 'tells the CID to which a path leads',
+    query: resolveOptions,
+    required: ['path'],
+    isStrict: true,
+    answers: resolvedJson,
+    errors: { 409: 'the path leads to no content' },
+    async answer({ api, options: { path }, signal }) {
+      if (path === undefined) throw invalid('the option "path" is missing')
+      return resolvedJson.write(isPath(path) ? await api.resolve(path, { signal }) : path)
     }
   })
 ]

@@ -7,7 +7,6 @@ import type { ReadOptions } from '../../../src/api/call-options.ts'
 import type { ClusterApi } from '../../../src/api/cluster-api.ts'
 import { pinJson, pinToJson } from '../../../src/api/json/pins.ts'
 import { requestJson } from '../../../src/api/json/requests.ts'
-import { list } from '../../../src/api/json/values.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import type { Cid, OwnedRequest } from '../../../src/types.ts'
@@ -37,23 +36,12 @@ const removalErrors = { ...errors, 409: `${errors[409]}, or \`owner\` is no toke
 export const requestRoutes: readonly RestRoute[] = [
   route({
     method: 'GET',
-    path: '/pins/:cid/requests',
-    id: 'requests',
-    right: 'read',
-    summary: 'lists who wants a CID, the oldest request first',
-    query: consistencyOptions,
-    answers: list(requestJson),
-    errors: { 404: 'the CID is not pinned' },
-    answer: async ({ api, params, consistency, signal }) =>
-      (await api.requests(parseCid(params.cid ?? ''), { consistency, signal })).map(requestJson.write)
-  }),
-  route({
-    method: 'GET',
     path: '/requests',
     id: 'requests_for',
     right: 'read',
     summary: 'lists who wants each of several CIDs',
     query: cidsOptions,
+    required: ['cids'],
     answers: requestJson,
     isStream: true,
     answer: ({ api, options: { cids }, consistency, signal }, reply) => {
@@ -68,6 +56,7 @@ export const requestRoutes: readonly RestRoute[] = [
     right: 'pin',
     summary: 'removes the requests of one `owner` for a CID',
     query: removalOptions,
+    required: ['owner'],
     isStrict: true,
     answers: pinJson,
     errors: removalErrors,

@@ -1,11 +1,11 @@
 /** Questions about blocks, and their answers, as JSON of the REST API. */
-import { type FoundBlock, type MissingBlock, missingKinds, type WantedBlock } from '../../blocks/types.ts'
+import { type FoundBlock, type MissingBlock, missingKinds, type WantedBlock, wantedMax } from '../../blocks/types.ts'
 import type { Cid } from '../../types.ts'
-import { component } from '../descriptions.ts'
+import { component, serverOnly } from '../descriptions.ts'
 import { converted, field, object, optional } from './fields.ts'
 import { choice, cid, list, text } from './values.ts'
 
-export const wantedBlockJson = object<{ readonly cid: Cid; readonly root?: Cid }>({ cid: field('cid', cid), root: optional('root', cid) })
+const wantedBlockJson = object<{ readonly cid: Cid; readonly root?: Cid }>({ cid: field('cid', cid), root: optional('root', cid) })
 component(wantedBlockJson, 'WantedBlock', undefined, { root: 'a pin that contains the block; its holders are asked first' })
 
 export const wantedBlocksJson = converted(
@@ -53,3 +53,8 @@ export const refusedBlocksJson = converted(
   object<{ readonly refused: readonly MissingBlock[] }>({ refused: field('refused', list(missingBlockJson)) }),
   { read: ({ refused }) => refused, write: refused => ({ refused }) }
 )
+
+export const blockListLimit = serverOnly({
+  bytesMax: 1 << 20,
+  tooLong: `the body is too long: one call can ask for at most ${wantedMax} blocks`
+})

@@ -69,7 +69,10 @@ export function statusFilter(text: string): readonly Status[] | undefined {
   const names = commaList(text.replaceAll(' ', ''))
   if (names.length === 0) return undefined
   const wanted = statuses.filter(status => names.includes(status) || names.some(name => composites[name]?.includes(status)))
-  if (wanted.every(status => status === 'undefined')) throw invalid(`invalid filter value: expected some of ${allStatusNames.join(', ')}`)
+  if (wanted.every(status => status === 'undefined')) {
+    const allStatusNames = [...statuses.filter(status => status !== 'undefined'), ...Object.keys(composites)]
+    throw invalid(`invalid filter value: expected some of ${allStatusNames.join(', ')}`)
+  }
   return wanted
 }
 
@@ -77,7 +80,6 @@ const composites: Readonly<Record<string, readonly Status[]>> = {
   error: ['cluster_error', 'pin_error', 'unpin_error'],
   queued: ['pin_queued', 'unpin_queued']
 }
-const allStatusNames = [...statuses.filter(status => status !== 'undefined'), ...Object.keys(composites)]
 
 /** As {@link statusFilter}, for pin types. `all` is also a name. */
 export function pinTypeFilter(text: string): readonly PinType[] | undefined {

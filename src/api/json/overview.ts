@@ -15,7 +15,7 @@ const indexProgressJson = object<IndexProgress>({
   blocks: field('blocks', count)
 })
 
-export const transferJson = object<Transfer>({
+const transferJson = object<Transfer>({
   pins: field('pins', count),
   pinsLeft: optional('pins_left', count),
   bytes: field('bytes', number),
@@ -66,7 +66,7 @@ component(peerHealthJson, 'PeerHealth', undefined, {
   held_bytes: 'the size of the content of removed pins that its Kubo keeps'
 })
 
-export const heldSpaceJson = object<HeldSpace>({
+const heldSpaceJson = object<HeldSpace>({
   pins: field('pins', count),
   copies: field('copies', count),
   bytes: field('bytes', number),

@@ -4,7 +4,7 @@ import { component, describeFields } from '../descriptions.ts'
 import { computed, converted, field, object, omitNull, optional } from './fields.ts'
 import { multiaddr, partialRecord, peerId, text, textList, texts } from './values.ts'
 
-export const kuboJson = object<KuboIdentity>({
+const kuboJson = object<KuboIdentity>({
   id: omitNull('id', text),
   addresses: field('addresses', texts),
   error: field('error', text)

@@ -100,7 +100,7 @@ component(pinJson, 'Pin', 'A pin, as the peers have agreed on it.', {
   }
 })
 
-export const fetchProgressJson = object<FetchProgress>({
+const fetchProgressJson = object<FetchProgress>({
   nodes: field('nodes', count),
   bytes: field('bytes', nullable(count)),
   size: optional('size', count),

@@ -25,7 +25,7 @@ component(placementJson, 'Placement', 'Why a pin is on its peers, or where it wo
   problem: 'why the CID could not be pinned now'
 })
 
-export const stayingJson = object<StayingPins>({
+const stayingJson = object<StayingPins>({
   stuck: field('stuck', count),
   named: field('named', textList(cid)),
   everywhere: field('everywhere', count)
@@ -36,7 +36,7 @@ describeFields(stayingJson, {
   everywhere: 'pins that are on every peer, and so stay on this one'
 })
 
-export const plannedPeerJson = object<PlannedPeer>({
+const plannedPeerJson = object<PlannedPeer>({
   peer: field('peer', peerId),
   peerName: field('peername', text),
   gains: field('gains', count),

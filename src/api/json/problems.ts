@@ -40,7 +40,7 @@ component(problemJson, 'Problem', 'One thing that is wrong.', {
 })
 
 /** An item of `GET /health/activity`. */
-export const activitySlotJson = object<ActivitySlot>({
+const activitySlotJson = object<ActivitySlot>({
   start: field('time', { ...timeOrZero, schema: text.schema }),
   pins: field('pins', integer),
   copies: field('copies', integer)

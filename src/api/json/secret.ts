@@ -8,7 +8,7 @@ import { choice, flag, list, parsed, peerId, text } from './values.ts'
 /** Writes the secret in plain text. */
 export const secretText: Codec<Secret<string>> = { ...parsed(text => new Secret(text)), write: secret => secret.reveal() }
 
-export const peerSecretJson = object<PeerSecret>({
+const peerSecretJson = object<PeerSecret>({
   id: field('id', peerId),
   name: field('name', text),
   knows: field('knows', choice(secretsKnown, 'unknown')),

@@ -2,6 +2,7 @@
 import { invalid, messageOf } from '../../errors.ts'
 import { parseCid, parseMultiaddr, parsePeerId } from '../../text/codec.ts'
 import { formatTime, parseTime } from '../../text/time.ts'
+import { serverOnly } from '../descriptions.ts'
 import { type Codec, converted, type Described, type Json, objectOf, wrongType } from './fields.ts'
 
 export const text = primitive<string>('', 'text', ({ z }) => z.string())
@@ -39,11 +40,13 @@ export const storedText: Codec<string> = {
   }
 }
 
-export const cid = parsed(parseCid, ({ z }) =>
-  z.string().meta({ examples: ['bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy'] })
+export const cid = parsed(
+  parseCid,
+  serverOnly(({ z }) => z.string().meta({ examples: ['bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy'] }))
 )
-export const peerId = parsed(parsePeerId, ({ z }) =>
-  z.string().meta({ examples: ['12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN'] })
+export const peerId = parsed(
+  parsePeerId,
+  serverOnly(({ z }) => z.string().meta({ examples: ['12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN'] }))
 )
 export const multiaddr = parsed(parseMultiaddr)
 
@@ -51,7 +54,7 @@ export const multiaddr = parsed(parseMultiaddr)
 export const time: Codec<number, string> = {
   ...parsed(
     text => instantOf(text) ?? 0,
-    ({ z }) => z.string().meta({ format: 'date-time' })
+    serverOnly(({ z }) => z.string().meta({ format: 'date-time' }))
   ),
   write: formatTime
 }
@@ -106,7 +109,7 @@ export function nullable<T>({ read, write, schema }: Codec<T>): Codec<T | null> 
   return {
     read: (json, name) => (isAbsent(json) ? null : read(json, name)),
     write: value => (value === null ? null : write(value)),
-    schema: tools => schema(tools).nullable()
+    schema: serverOnly(tools => schema(tools).nullable())
   }
 }
 
@@ -123,7 +126,7 @@ export function list<T>(item: Codec<T>): Codec<readonly T[], readonly unknown[]>
       return items.map(each => item.read(each, name))
     },
     write: items => items.map(each => item.write(each)),
-    schema: tools => tools.z.array(item.schema(tools))
+    schema: serverOnly(tools => tools.z.array(item.schema(tools)))
   }
 }
 
@@ -145,7 +148,7 @@ export function record<T>(value: Codec<T>): Codec<Readonly<Record<string, T>>> {
   return {
     read: (json, name) => Object.fromEntries(Object.entries(objectOf(json ?? {}, name)).map(([key, each]) => [key, value.read(each, key)])),
     write: values => Object.fromEntries(Object.entries(values).map(([key, each]) => [key, value.write(each)])),
-    schema: tools => tools.z.record(tools.z.string(), value.schema(tools))
+    schema: serverOnly(tools => tools.z.record(tools.z.string(), value.schema(tools)))
   }
 }
 
@@ -158,7 +161,7 @@ export function partialRecord<Key extends string, T>(keys: readonly Key[], value
       return Object.fromEntries(entries)
     },
     write: values => values,
-    schema: tools => tools.z.partialRecord(tools.z.enum(keys), value.schema(tools))
+    schema: serverOnly(tools => tools.z.partialRecord(tools.z.enum(keys), value.schema(tools)))
   }
 }
 

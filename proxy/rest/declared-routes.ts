@@ -1,0 +1,81 @@
+/** The routes that follow from the declarations of regular calls in `src/api`. */
+import { z } from 'zod'
+import { declarations } from '../../src/api/cluster-api.ts'
+import { type CallAccess, methodAndPathOf, type Regular } from '../../src/api/declaration.ts'
+import type { Json } from '../../src/api/json/fields.ts'
+import { type BinaryBody, consistency, type JsonBody, type Param, type QueryParam } from '../../src/api/params.ts'
+import { invalid } from '../../src/errors.ts'
+import { sendLines } from '../http/reply.ts'
+import { boundedBody, jsonBody } from './json-body.ts'
+import { lazy } from './lazy-schema.ts'
+import { declaredOption } from './options/kinds.ts'
+import type { RequestBody, RestCall, RestRoute } from './route.ts'
+
+type Body = JsonBody<unknown> | BinaryBody<unknown>
+
+export const declaredRoutes: readonly RestRoute[] = Object.entries(declarations).flatMap(([name, declared]) =>
+  declared.route === null ? [] : [routeOf(name, declared)]
+)
+
+function routeOf(name: string, declared: CallAccess & Regular): RestRoute {
+  const { right, doc, args = [], options = {}, returns, yields, isStrict, isUncached } = declared
+  const [method, path] = methodAndPathOf(declared)
+  const params = [...args, ...Object.values(options)]
+  const inQuery = params.filter(param => param.in === 'query')
+  const body = params.find(param => param.in === 'json' || param.in === 'binary')
+  return {
+    method,
+    path,
+    right,
+    summary: doc.text,
+    ...doc.notes,
+    ...(inQuery.length > 0 && { query: lazy(() => querySchemaOf(inQuery)) }),
+    required: inQuery.filter(param => isRequired(param, args)).map(param => param.name),
+    ...(isStrict && { isStrict }),
+    ...(body && { body: describeBody(body) }),
+    ...(returns && { answers: returns }),
+    ...(yields && { answers: yields, isStream: true }),
+    async answer(call, reply) {
+      const content = body && (await readBody(body, call.body))
+      if (isUncached) reply.header('cache-control', 'no-store')
+      // The compiler has checked the arguments and the result of the declaration against the method.
+      const result = Reflect.get(call.api, name).apply(call.api, argumentsOf(declared, call, content))
+      const value = await (yields ? sendLines(reply, result, item => yields.write(item) as Json) : result)
+      return returns?.write(value)
+    }
+  }
+}
+
+function querySchemaOf(params: readonly QueryParam<unknown>[]): z.ZodObject {
+  return z.object(Object.fromEntries(params.map(param => [param.name, declaredOption(param)])))
+}
+
+function isRequired(param: QueryParam<unknown>, args: readonly Param<unknown>[]): boolean {
+  return param.doc.notes?.isRequired ?? (args.includes(param) && param.fallback === undefined)
+}
+
+function describeBody(body: Body): RequestBody {
+  const description = body.doc.text
+  if (body.in === 'json') return { type: 'application/json', description, schema: body.codec }
+  const type = 'application/octet-stream'
+  return { type, description, schema: () => z.string().meta({ contentMediaType: type }) }
+}
+
+async function readBody(body: Body, bytes: AsyncIterable<Uint8Array>): Promise<unknown> {
+  return body.in === 'json' ? body.codec.read(await jsonBody(bytes, body.limit), 'body') : body.read(await boundedBody(bytes, body.limit))
+}
+
+/** @param content the value of the body @throws ClusterError `invalid` */
+function argumentsOf({ args = [], options = {}, takesReader }: Regular, call: RestCall, content: unknown): readonly unknown[] {
+  const read = (param: Param<unknown>): unknown => {
+    if (param.in === 'path') return param.read(call.params[param.name] ?? '')
+    if (param.in !== 'query') return content
+    const given = param === consistency ? call.consistency : call.options[param.name]
+    const value = given === undefined ? param.fallback : given
+    if (value === undefined && isRequired(param, args)) throw invalid(`parameter ${param.name} is missing`)
+    return value
+  }
+  const positional = args.map(read)
+  const named = Object.fromEntries(Object.entries(options).map(([key, param]) => [key, read(param)]))
+  return [...positional, { ...named, signal: call.signal, ...(takesReader && { reader: call.reader }) }]
+}
