@@ -10,6 +10,7 @@ import { StringDecoder } from 'node:string_decoder'
 import type { Dispatcher } from 'undici'
 import { z } from 'zod'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
+import { isFromReverseProxy } from '../../src/kubo/reverse-proxy.ts'
 import { Agent } from '../../src/runtime/http-agent.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import { unjoined } from '../../src/runtime/unjoined.ts'
@@ -327,9 +328,8 @@ export function hasStalled(error: unknown): boolean {
   return isFault(error, 'timeout') && error.cause instanceof Stalled
 }
 
-/** Kubo itself never sends these statuses. A reverse proxy does if Kubo is down, starting, or too slow. */
 function rejectProxyStatus(status: number): void {
-  if (status >= 502 && status <= 504) throw new Error(`a proxy in front of it answers with status ${status}`)
+  if (isFromReverseProxy(status)) throw new Error(`a proxy in front of it answers with status ${status}`)
 }
 
 async function readAtMost(bytesMax: number, body: AsyncIterable<Buffer>): Promise<Buffer> {

@@ -30,9 +30,9 @@ import type { ProxyWaitLevel } from './commands/context.ts'
 import { type NameDirectory, OwnNames } from './commands/own-names.ts'
 import { type CommandCall, commandIn, readCall, readNameCall, readUpload, unreadableCall } from './commands/read-call.ts'
 import { UnreplicatedCommands } from './commands/unreplicated.ts'
-import { Failover } from './failover/failover.ts'
 import { readImportSettings } from './failover/import-settings.ts'
 import { KuboProfile } from './failover/kubo-profile.ts'
+import { MemberRelay } from './failover/member-relay.ts'
 import { watchOutages } from './failover/outages.ts'
 import { layoutCondition, otherLayoutStatus, type Relay, relayableCall, relayOf } from './failover/relayed-request.ts'
 import { ReplayableExchange } from './failover/replayable-exchange.ts'
@@ -131,7 +131,7 @@ class IpfsProxy implements OpenServer {
   readonly #tasks: Tasks
   readonly #cluster: FailoverApi | undefined
   readonly #profile: KuboProfile
-  readonly #failover: Failover | undefined
+  readonly #failover: MemberRelay | undefined
   readonly #subscriptions = new DisposableStack()
   readonly #servers: Server[] = []
   readonly #connections = new Set<Connection>()
@@ -158,7 +158,7 @@ class IpfsProxy implements OpenServer {
     this.#tokenRunner = new CommandRunner(parts, { waitFor, keepsTrying, pinTimeoutMs, hasOwnSecrets: true })
     this.#cluster = cluster
     this.#profile = new KuboProfile({ ...parts, gate: this.#runner.gate }, { node: settings.node, file: settings.profileFile })
-    this.#failover = cluster && new Failover({ cluster, profile: this.#profile, log }, { waitFor })
+    this.#failover = cluster && new MemberRelay({ cluster, profile: this.#profile, log }, { waitFor })
   }
 
   async start(): Promise<void> {

@@ -6,11 +6,12 @@
 
 import { createHash } from 'node:crypto'
 import { ClusterError, isFault } from '../../../src/errors.ts'
+import { isFromReverseProxy } from '../../../src/kubo/reverse-proxy.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { deadline } from '../../../src/runtime/lifetime.ts'
 import { headerOf, headerPairs, valuesOf } from '../http/head.ts'
 import type { Header } from '../http/response-writer.ts'
-import { isFromReverseProxy, type KuboCall, type KuboResponse, type Upstream } from '../http/upstream.ts'
+import type { KuboCall, KuboResponse, Upstream } from '../http/upstream.ts'
 import { forKubo, type Ports } from './origins.ts'
 
 interface Admission {

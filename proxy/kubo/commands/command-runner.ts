@@ -11,7 +11,7 @@ import { Gate } from '../admission/gate.ts'
 import { HeadTranslator } from '../admission/head-translator.ts'
 import type { Ports } from '../admission/origins.ts'
 import { ArchiveForm } from '../archives/archive-form.ts'
-import type { Failover } from '../failover/failover.ts'
+import type { MemberRelay } from '../failover/member-relay.ts'
 import { ReplayableExchange } from '../failover/replayable-exchange.ts'
 import type { Decision, Exchange } from '../http/connection.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
@@ -43,7 +43,7 @@ interface Client extends Pick<UploadContext, 'checkEntry'> {
   readonly caller: Caller | undefined
   readonly author: Author
   /** Without it, a call that needs Kubo fails while that is down. */
-  readonly failover?: Failover | undefined
+  readonly failover?: MemberRelay | undefined
 }
 
 interface CommandRunnerSettings {

@@ -3,9 +3,10 @@
  * also fires for one broken connection, or if Kubo refuses only the peer's secret, and then clients must still reach Kubo.
  */
 import type { FailoverApi } from '../../../src/api/proxy-failover.ts'
+import { isFromReverseProxy } from '../../../src/kubo/reverse-proxy.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { Limit } from '../../../src/runtime/lifetime.ts'
-import { isFromReverseProxy, type KuboState, type Upstream } from '../http/upstream.ts'
+import type { KuboState, Upstream } from '../http/upstream.ts'
 
 interface OutageParts {
   readonly cluster: Pick<FailoverApi, 'isKuboSuspected' | 'checkKubo'>

@@ -270,11 +270,6 @@ async function bodyOf(answer: IncomingMessage): Promise<Buffer> {
   return Buffer.concat(chunks)
 }
 
-/** Kubo never sends these statuses. A reverse proxy in front of it does, if Kubo is down. */
-export function isFromReverseProxy(status: number): boolean {
-  return status >= 502 && status <= 504
-}
-
 /** `undefined` if the text is not JSON. */
 export function jsonOf(text: string): unknown {
   try {

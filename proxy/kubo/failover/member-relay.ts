@@ -22,7 +22,7 @@ import { MemberResponse } from './member-response.ts'
 import { otherLayoutStatus, type Relay, type RelayableCall, relayableCall, relayedHead, rootOf } from './relayed-request.ts'
 import type { ReplayableExchange } from './replayable-exchange.ts'
 
-interface FailoverParts {
+interface MemberRelayParts {
   readonly cluster: FailoverApi
   readonly profile: Pick<KuboProfile, 'imports' | 'allows'>
   readonly log: Log
@@ -49,12 +49,12 @@ const memberFailures: readonly number[] = [403, 502, otherLayoutStatus]
 /** How long the end of an upload's answer waits until this peer knows its pins. */
 const barrierMs = 2_000
 
-export class Failover {
-  readonly #parts: FailoverParts
+export class MemberRelay {
+  readonly #parts: MemberRelayParts
   readonly #waitFor: ProxyWaitLevel
   readonly #failures: RateLimitedLine
 
-  constructor(parts: FailoverParts, { waitFor }: { readonly waitFor: ProxyWaitLevel }) {
+  constructor(parts: MemberRelayParts, { waitFor }: { readonly waitFor: ProxyWaitLevel }) {
     this.#parts = parts
     this.#waitFor = waitFor
     this.#failures = new RateLimitedLine(parts.log)
