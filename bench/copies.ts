@@ -15,10 +15,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import Table from 'cli-table3'
 import { initFolder } from '../cli/folder/peer-folder.ts'
-import { Kubo } from '../cluster/kubo/kubo.ts'
 import { DaemonProcess, ownDaemon } from '../test/support/daemon-process.ts'
 import { Dags } from '../test/support/dags.ts'
 import { TestKubo } from '../test/support/kubo.ts'
+import { kuboClient } from '../test/support/kubo-client.ts'
 import { ipfsClusterFolder, withoutIpfsCluster } from '../test/support/optional-programs.ts'
 import { freeBase } from '../test/support/ports.ts'
 import { until } from '../test/support/until.ts'
@@ -101,7 +101,7 @@ const contents = {
   async chain(): Promise<Content> {
     const dags = new Dags()
     const head = dags.chain(scaled(2_000))
-    await using kubo = new Kubo({ api: source.address, requestTimeoutMs: 60_000, pinTimeoutMs: 60_000, unpinTimeoutMs: 60_000 })
+    await using kubo = kuboClient(source.address, { timeoutMs: 60_000 })
     await kubo.batches.write([...dags.below(head)], {})
     await call(source, `pin/add?arg=${head}`)
     return { title: `chain of ${scaled(2_000)} nodes`, roots: [head], blocks: dags.blocks.size }

@@ -35,7 +35,7 @@ async function secondsWith(dead: number): Promise<number> {
   await using cluster = await LocalCluster.start({ program: process.env.PROGRAM ?? bin })
   await using opened = new AsyncDisposableStack()
   const limits = { requestTimeoutMs: limitMs, pinTimeoutMs: limitMs, unpinTimeoutMs: limitMs }
-  const kubos = cluster.peers.map(({ kubo: api }) => opened.use(new Kubo({ api, ...limits })))
+  const kubos = cluster.peers.map(({ kubo: api }) => opened.use(new Kubo({ api, authorization: null, checksDisk: true, ...limits })))
   const blocks = Array.from({ length: goodPins + dead }, () => blockOf(randomBytes(1_024)))
   const good = blocks.slice(dead)
   await kubos[0]?.batches.write(good, {})

@@ -14,7 +14,7 @@ import { OwnMembership } from './members/own-membership.ts'
 import { removedError } from './members/view.ts'
 import type { DriverParts, DriverSettings } from './settings.ts'
 
-export type RaftConsensusParts = Omit<DriverParts, 'storage'> & { readonly admissions?: Admissions | undefined }
+export type RaftConsensusParts = Omit<DriverParts, 'storage'> & { readonly admissions: Admissions }
 
 export type RaftConsensusSettings = DriverSettings & {
   /** Name and addresses of this peer, for the others. */

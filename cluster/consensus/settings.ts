@@ -27,6 +27,7 @@ export interface DriverParts {
   readonly origin: string
   /** Called once if the peer cannot go on: the store failed, or an invariant is broken. */
   readonly onFatal: (error: unknown) => void
+  /** Default: `new Raft`. */
   readonly createCore?: CreateCore | undefined
 }
 

@@ -27,8 +27,8 @@ export interface KuboSettings extends TransportSettings {
   /** A pin fails after this time without a new block, and is tried again later. Within this time Kubo is called several times. */
   readonly pinTimeoutMs: number
   readonly unpinTimeoutMs: number
-  /** `false` if the blocks are not on the disk that Kubo measures, which is that of `$IPFS_PATH`. Default: `true`. */
-  readonly checksDisk?: boolean
+  /** `false` if the blocks are not on the disk that Kubo measures, which is that of `$IPFS_PATH`. */
+  readonly checksDisk: boolean
 }
 
 interface FetchOptions extends Abortable {
@@ -422,7 +422,7 @@ export class Kubo implements AsyncDisposable {
 
   /** Free bytes on the disk of the repository. `null` if Kubo does not say. */
   async diskSpace({ signal }: Abortable = {}): Promise<number | null> {
-    if (this.#settings.checksDisk === false) return null
+    if (!this.#settings.checksDisk) return null
     const diskinfo = (await this.#transport.jsonIfAllowed('diag/sys', schemas.diagSys, { signal }))?.diskinfo
     // On Linux, `total_space` is the free space for users other than root.
     return diskinfo ? Math.min(diskinfo.free_space, diskinfo.total_space) : null

@@ -20,7 +20,7 @@ export interface TransportSettings {
   /** Address of Kubo's RPC API: a multiaddress or a URL. */
   readonly api: string
   /** The `Authorization` header, for a Kubo with `API.Authorizations`. */
-  readonly authorization?: string | null
+  readonly authorization: string | null
   /** Time limit of calls that need no blocks. */
   readonly requestTimeoutMs: number
 }

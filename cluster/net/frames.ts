@@ -23,9 +23,10 @@ export interface FramesHandlers {
   /** Called once. `isClean`: the other side ended the stream with a frame of length zero. */
   readonly onClose: (reason: string, isClean: boolean) => void
   /** Called when bytes arrive, or when the other side has consumed ours: either proves that it is alive. */
-  readonly onActivity?: () => void
+  readonly onActivity: () => void
 }
 
+/** Only an inbound link has the optional limits, because it serves the calls of the other side. */
 export interface FramesSettings {
   /** Bytes that may wait to be sent. One frame may always wait, whatever its size. */
   readonly queueBytesMax: number
@@ -57,12 +58,12 @@ export class Frames {
     this.#settings = settings
     updateWindowByHalves(stream)
     stream.addEventListener('message', ({ data }: StreamMessageEvent) => {
-      handlers.onActivity?.()
+      handlers.onActivity()
       for (const chunk of data instanceof Uint8Array ? [data] : data) this.#receive(chunk)
     })
     // Not `onDrain()`: from its second use on it resolves at once (@libp2p/utils 7.4.1).
     stream.addEventListener('drain', () => {
-      handlers.onActivity?.()
+      handlers.onActivity()
       this.#isBlocked = false
       this.#flush()
     })

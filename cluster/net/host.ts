@@ -21,7 +21,7 @@ export interface HostSettings {
   /** 32 bytes. `null`: any peer that can reach this one may connect. */
   readonly secret: Uint8Array | null
   /** Further secrets that are accepted while the secret is replaced. */
-  readonly otherSecrets?: readonly Uint8Array[]
+  readonly otherSecrets: readonly Uint8Array[]
   readonly listen: readonly Multiaddr[]
   /** The addresses that are announced to others. Empty: those that this peer listens on. */
   readonly announce: readonly Multiaddr[]
@@ -43,17 +43,17 @@ type Proofs = Map<object, { readonly connection: MessageStream; readonly secret:
 export interface HostParts {
   readonly log: Log
   /** Called before the node listens, so that the first peer to connect finds the protocols. The upgrader turns streams into connections. */
-  readonly prepare?: (node: Libp2p, upgrader: Upgrader) => Promise<void>
+  readonly prepare: (node: Libp2p, upgrader: Upgrader) => Promise<void>
   /** Whether a member is known to be at that address, in the form of `addressOf`. */
-  readonly isMember?: (address: string) => boolean
-  /** Takes the connections of the carrier. Default: they are closed. */
-  readonly acceptTls?: AcceptTls
+  readonly isMember: (address: string) => boolean
+  /** Takes the connections of the carrier. */
+  readonly acceptTls: AcceptTls
 }
 
 /** @throws ClusterError `cannot_start` if an address cannot be listened on; nothing is left open then */
 export async function openHost(
-  { identity, secret, otherSecrets = [], listen, announce }: HostSettings,
-  { log, prepare = async () => {}, isMember = () => false, acceptTls = socket => socket.destroy() }: HostParts
+  { identity, secret, otherSecrets, listen, announce }: HostSettings,
+  { log, prepare, isMember, acceptTls }: HostParts
 ): Promise<Host> {
   const usable = listen.filter(address => !isUnsupported(address))
   if (usable.length < listen.length) {

@@ -41,7 +41,7 @@ export type NetworkSettings = HostSettings & {
   /** The peer's name, for display; at most 1,000 characters. */
   readonly name: string
   /** Further addresses of members, in case those that the cluster knows are out of date. `/p2p/<id>` may be missing. */
-  readonly bootstrap?: readonly Multiaddr[]
+  readonly bootstrap: readonly Multiaddr[]
 }
 
 interface Member {
@@ -135,7 +135,7 @@ export class Network implements Rpc, AsyncDisposable {
     node.addEventListener('connection:open', ({ detail }) => this.#keepers.get(parsePeerId(detail.remotePeer.toString()))?.retryNow())
     const served = () => [...this.#inbound.values()].flatMap(links => [...links])
     this.#resources.use(new FailureDetector(this.#clock, { keepers: () => [...this.#keepers.values()], served }))
-    const unnamed = this.#settings.bootstrap?.filter(address => !hasId(address)) ?? []
+    const unnamed = this.#settings.bootstrap.filter(address => !hasId(address))
     if (unnamed.length > 0) this.#tasks.supervise('seeking members', signal => this.#searchMembers(unnamed, signal), this.#clock)
   }
 
@@ -340,7 +340,7 @@ export class Network implements Rpc, AsyncDisposable {
 
   #addressesOf(peer: PeerId): readonly Multiaddr[] {
     const known = (this.#members.get(peer)?.addresses ?? []) as readonly Multiaddr[] // dial.ts checks them
-    const more = this.#settings.bootstrap?.filter(address => address.endsWith(`/${peer}`)) ?? []
+    const more = this.#settings.bootstrap.filter(address => address.endsWith(`/${peer}`))
     return [...new Set([...known, ...more])]
   }
 

@@ -34,7 +34,7 @@ export function buildCopies(
   const takedownOf = (cid: Cid) => features.parts.hooks.denials.takedownOf({ cid, mode: 'recursive' })
   const waitParts = { ...reader, readBarrier, failover, takedownOf }
   const collection = new GarbageCollector({ kubo, tracker, pinset, statuses, isLost, isOurs: pin => holds(self, pin), readBarrier })
-  const repositories = new Repositories({ rpc, kubo, collection, runs: new GcSessions({ collection, clock, tasks }), members })
+  const repositories = new Repositories({ rpc, kubo, collection, runs: new GcSessions({ collection, clock, tasks }), members, clock })
   return {
     repositories,
     collection,

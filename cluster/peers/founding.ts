@@ -35,7 +35,7 @@ export interface FounderElectionSettings {
    */
   readonly isAskedToJoin: boolean
   /** Addresses of members by which this peer was invited. */
-  readonly invitedBy?: readonly Multiaddr[] | undefined
+  readonly invitedBy: readonly Multiaddr[] | undefined
   readonly hasCluster: boolean
 }
 

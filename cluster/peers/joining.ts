@@ -18,7 +18,7 @@ export interface JoiningSettings {
   /** Members to join through. */
   readonly bootstrap: readonly Multiaddr[]
   /** The cluster to join if there is no bootstrap address. This peer joins no other. */
-  readonly invitedBy?: Omit<Invitation, 'secret'> | undefined
+  readonly invitedBy: Omit<Invitation, 'secret'> | undefined
   /** All founding members; each must be started with the same list. */
   readonly initPeerset: readonly PeerId[]
   /** Addresses of other peers. */

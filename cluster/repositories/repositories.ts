@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { z } from 'zod'
 import type { CollectOptions, RepositoriesOptions, Which } from '../../src/api/core.ts'
 import { messageOf } from '../../src/errors.ts'
-import { type Clock, systemClock } from '../../src/runtime/clock.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Collected, PeerId, RepositorySize } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
@@ -22,7 +22,7 @@ export interface RepositoriesParts {
   readonly collection: Pick<GarbageCollector, 'collect'>
   readonly runs: GcSessions
   readonly members: () => readonly PeerId[]
-  readonly clock?: Pick<Clock, 'monotonicMs'>
+  readonly clock: Pick<Clock, 'monotonicMs'>
 }
 
 type Size = Omit<RepositorySize, 'peer' | 'error'>
@@ -125,7 +125,7 @@ export class Repositories {
   }
 
   async #ownSize({ isSizeOnly, signal }: { readonly isSizeOnly: boolean; readonly signal: AbortSignal }): Promise<Size> {
-    const { kubo, clock = systemClock } = this.#parts
+    const { kubo, clock } = this.#parts
     const startMs = clock.monotonicMs()
     const last = this.#last.get(isSizeOnly)
     if (last !== undefined && this.#restsUntilMs - startMs > restLeftMsMin) return last

@@ -23,7 +23,7 @@ export interface DesiredPinsParts {
   /** The peer id of this peer's Kubo. `null` until it is known. */
   readonly kuboId: () => string | null
   /** The peer id of the Kubo that another member has last reported. */
-  readonly kuboOf?: (peer: PeerId) => string | null | undefined
+  readonly kuboOf: (peer: PeerId) => string | null | undefined
   /** Whether a member has been away for so long that its copies no longer count. */
   readonly isLost: (peer: PeerId) => boolean
 }
@@ -162,7 +162,7 @@ export class DesiredPins {
     const kubos = await Promise.all(pin.allocations.map(peer => this.#parts.confirm(peer, pin, options)))
     // Members that share a Kubo have one copy. If one of them should hold the pin, none of them may remove it.
     const own = this.#parts.kuboId()
-    const isShared = kubos.includes(own) || pin.allocations.some(peer => this.#parts.kuboOf?.(peer) === own)
+    const isShared = kubos.includes(own) || pin.allocations.some(peer => this.#parts.kuboOf(peer) === own)
     if (own === null || isShared) return false
     // With the minimum alone, a move would leave the pin with a copy fewer until the new holder has fetched it, or for good if that fails.
     const isAwaited = pin.allocations.some((peer, at) => kubos[at] === null && !this.#parts.isLost(peer))

@@ -42,7 +42,7 @@ export interface ExecutorParts extends Pick<PinBatchesParts, 'onBatchBytes'> {
   readonly kubo: Pick<Kubo, 'hasPin' | 'nameOf' | 'fewPins' | 'pin' | 'pinTogether' | 'unpin' | 'connect' | 'links' | 'complete'>
   readonly names: Pick<PinNames, 'nameOf' | 'areHidden'>
   readonly records: Records
-  readonly prefetcher?: Pick<Prefetcher, 'beside'> | undefined
+  readonly prefetcher: Pick<Prefetcher, 'beside'>
   readonly queue: Pick<Queue, 'count' | 'adaptTo' | 'wasPostponed'>
   /** Called if an operation begins for a CID whose failure was evicted from memory. */
   readonly onReadmitted: () => void
@@ -60,8 +60,11 @@ export interface ExecutorSettings {
   /** The most pins that Kubo fetches at a time, not counting stalled and long ones. */
   readonly concurrentPins: number
   /** Whether wanted pins that Kubo already has become ours, and may be removed later. For a Kubo that another cluster has filled. */
-  readonly takesOver?: boolean | undefined
-  /** Every pin that is made here has a name, so one without is manual. Kubo drops the name if a CID is pinned again without one. */
+  readonly takesOver: boolean
+  /**
+   * Only a follower sets this: each of its pins has a name, so one without is manual. Kubo drops the name if a CID is pinned again without
+   * one.
+   */
   readonly areAllNamed?: boolean | undefined
 }
 
@@ -160,7 +163,7 @@ export class Executor {
     // A newer version of the pin may arrive while the record is written. Write it again then.
     for (let written: Wanted | null = null; attempt.isCurrent() && attempt.operation().pin !== written; ) {
       written = attempt.operation().pin
-      const isOurs = Boolean(record?.isOurs || this.#settings.takesOver) || attempt.operation().isAdopted
+      const isOurs = record?.isOurs || this.#settings.takesOver || attempt.operation().isAdopted
       const after = {
         ...this.newRecord(held.mode),
         isOurs,
@@ -230,7 +233,7 @@ export class Executor {
   /** One `pin/add`, with a prefetch beside it if it is slow. */
   async #fetch(pin: NamedPin, { signal, onProgress, size = () => null }: PinOptions): Promise<void> {
     const { kubo, prefetcher } = this.#parts
-    using fetch = pin.mode === 'recursive' ? prefetcher?.beside(pin.cid, { size, signal }) : undefined
+    using fetch = pin.mode === 'recursive' ? prefetcher.beside(pin.cid, { size, signal }) : undefined
     let counted: FetchProgress | undefined
     let reported: FetchProgress | undefined
     const report = (progress: FetchProgress) => {

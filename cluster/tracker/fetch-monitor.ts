@@ -19,17 +19,17 @@ import type { Queue } from './queue.ts'
 export interface FetchMonitorParts {
   readonly kubo: Pick<Kubo, 'sizeOf' | 'providers' | 'missing' | 'isHoldingPins'>
   /** The free space of Kubo. `null` if it is unknown. */
-  readonly space?: () => KuboSpace | null
+  readonly space: () => KuboSpace | null
   /** Allocates a pin that needs `bytes` more than Kubo has free to another peer. @returns `false` if no other peer can take it */
-  readonly onNoSpace?: (cid: Cid, bytes: number) => Promise<boolean>
+  readonly onNoSpace: (cid: Cid, bytes: number) => Promise<boolean>
   /** Called four times a second while pins run. */
-  readonly onTick?: () => void
+  readonly onTick: () => void
   /** Called at each tick for each pin that has made no progress for a second. */
-  readonly onSilence?: () => void
+  readonly onSilence: () => void
   /** Called if Kubo has become unable to pin, or able again. */
-  readonly onKuboChange?: () => void
+  readonly onKuboChange: () => void
   /** Called when the last of the running pins has ended. */
-  readonly onDrained?: () => void
+  readonly onDrained: () => void
   readonly clock: Clock
 }
 
@@ -93,7 +93,7 @@ export class FetchMonitor {
 
   /** Free bytes in Kubo beyond those that running pins will take. 0 if its space is unknown. */
   get spareBytes(): number {
-    const space = this.#parts.space?.()
+    const space = this.#parts.space()
     if (!space) return 0
     return Math.min(space.limitBytes, (space.diskBytes ?? Number.POSITIVE_INFINITY) - space.reserveBytes) - this.missingBytes
   }
@@ -126,7 +126,7 @@ export class FetchMonitor {
     return {
       [Symbol.dispose]: () => {
         this.#attempts.delete(attempt)
-        if (this.#attempts.size === 0) this.#parts.onDrained?.()
+        if (this.#attempts.size === 0) this.#parts.onDrained()
         this.#stopTickerIfIdle()
       }
     }
@@ -146,7 +146,7 @@ export class FetchMonitor {
    */
   async requireSpace(attempt: Attempt, pin: KuboPin): Promise<void> {
     const { kubo, space } = this.#parts
-    const { diskBytes = null, reserveBytes = 0 } = space?.() ?? {}
+    const { diskBytes = null, reserveBytes = 0 } = space() ?? {}
     if (diskBytes === null || diskBytes - reserveBytes >= (missingBytesOf(attempt.operation()) ?? 0)) return
     const missing = await kubo.missing(pin, { signal: attempt.signal }).catch(error => {
       // Kubo may be configured to allow only some commands.
@@ -181,7 +181,7 @@ export class FetchMonitor {
       if (isBlocked || state.isBlocked) attempt.report({ type: 'blocked', isBlocked })
       const idleMs = isBlocked ? 0 : nowMs - state.progressMs
       const ageMs = nowMs - state.startedMs
-      if (idleMs >= silenceMs) this.#parts.onSilence?.()
+      if (idleMs >= silenceMs) this.#parts.onSilence()
       if (idleMs >= pauseMs && nowMs - this.#probedMs >= pauseMs) void this.#probeForCollection()
       const lane = queue.laneOf(cid)
       if (lane === undefined || lane === 'quick') continue
@@ -204,7 +204,7 @@ export class FetchMonitor {
     }
     if (queue.hasWaiting('stalled') && queue.isFull('stalled'))
       this.#abortLongestStalled(attempts => timeSliceMs * 2 ** Math.min(attempts, 4))
-    this.#parts.onTick?.()
+    this.#parts.onTick()
   }
 
   async #probeForCollection(): Promise<void> {
@@ -213,7 +213,7 @@ export class FetchMonitor {
     const wasBlocked = this.isKuboBlocked
     this.#blockedProbes = isLocked ? this.#blockedProbes + 1 : 0
     this.#probedMs = this.#parts.clock.monotonicMs()
-    if (this.isKuboBlocked !== wasBlocked) this.#parts.onKuboChange?.()
+    if (this.isKuboBlocked !== wasBlocked) this.#parts.onKuboChange()
     this.#stopTickerIfIdle()
   }
 
@@ -237,7 +237,7 @@ export class FetchMonitor {
   }
 
   #checkSpace(attempt: Attempt): void {
-    const space = this.#parts.space?.()
+    const space = this.#parts.space()
     if (!space) return
     const { limitBytes, diskBytes, reserveBytes } = space
     const missing = missingBytesOf(attempt.operation())
@@ -253,7 +253,7 @@ export class FetchMonitor {
     if (this.#offered.has(attempt) || !attempt.isCurrent()) return
     this.#offered.add(attempt)
     const missing = missingBytesOf(attempt.operation())
-    const isTaken = await this.#parts.onNoSpace?.(attempt.operation().cid, missing ?? 0).catch(() => false)
+    const isTaken = await this.#parts.onNoSpace(attempt.operation().cid, missing ?? 0).catch(() => false)
     if (isTaken || diskBytes === null) return
     const need = missing === undefined ? '' : `, and this pin needs ${formatSize(missing)} more`
     const reason = `${diskFullPrefix}${formatSize(diskBytes)} left${need}: make room there, or add a peer`

@@ -11,7 +11,7 @@ import { lookupValidMs } from './lookups.ts'
 export interface PinBatchesParts {
   readonly kubo: Pick<Kubo, 'hasPin' | 'pinTogether'>
   /** Called with the bytes of the pins of each call, if Kubo reports them. */
-  readonly onBatchBytes?: (bytes: number) => void
+  readonly onBatchBytes: (bytes: number) => void
   readonly clock: Clock
 }
 
@@ -145,7 +145,7 @@ export class PinBatches {
       for (const isQuiet of [false, true]) {
         const cids = members.filter((member, index) => stillMissing[index] && member.isQuiet === isQuiet).map(({ cid }) => cid)
         const bytes = cids.length > 0 && (await kubo.pinTogether(cids, { isQuiet, signal: end.signal }))
-        if (bytes) onBatchBytes?.(bytes)
+        if (bytes) onBatchBytes(bytes)
       }
       isPinned = true
     } catch {

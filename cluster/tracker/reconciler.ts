@@ -40,7 +40,7 @@ export interface ReconcilerParts {
   /** Starts an operation. `pin` is `null` to unpin. */
   readonly schedule: (cid: Cid, pin: Wanted | null, history: FailureHistory) => void
   readonly onUnreachable: (reason: string) => void
-  readonly emit?: (topic: string, text: string) => void
+  readonly emit: (topic: string, text: string) => void
   readonly clock: Clock
   readonly log: Log
 }
@@ -49,7 +49,7 @@ export interface ReconcilerSettings {
   /** Time between two sweeps. */
   readonly recoverIntervalMs: number
   /** Whether wanted pins that Kubo already has become ours, and may be removed later. */
-  readonly takesOver?: boolean | undefined
+  readonly takesOver: boolean
   /** Time between two lists of the removal check. The default notices a removed pin within a minute. For tests. */
   readonly listIntervalMs?: number | undefined
 }
@@ -249,7 +249,7 @@ export class Reconciler {
     })
     if (!isLost) return
     log.warn({ cid }, 'pin is gone from kubo')
-    this.#parts.emit?.('pins lost', `${cid} was missing in Kubo, and is pinned again`)
+    this.#parts.emit('pins lost', `${cid} was missing in Kubo, and is pinned again`)
     await this.reconcile(cid)
   }
 
@@ -461,7 +461,7 @@ export class Reconciler {
       return
     } else if (before && before.generation === sweep && !before.isOurs && !before.isDamaged && hasMode(before, pin.mode)) {
       // Kubo already has the pin, made by hand or by another cluster. It stays if this cluster removes the pin, except with `takesOver`.
-      yield { cid, change: { before, after: { ...before, isOurs: this.#settings.takesOver ?? false, version } } }
+      yield { cid, change: { before, after: { ...before, isOurs: this.#settings.takesOver, version } } }
     } else {
       yield { cid, difference: this.#parts.records.hasFailed(before) ? 'failures' : 'pins' }
     }

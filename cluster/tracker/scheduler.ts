@@ -28,8 +28,8 @@ export interface SchedulerParts {
   readonly tasks: Tasks
   readonly onUnreachable: (reason: string) => void
   readonly onFailed: (cid: Cid, reason: string) => void
-  readonly emit?: (topic: string, text: string) => void
-  readonly onIdle?: () => void
+  readonly emit: (topic: string, text: string) => void
+  readonly onIdle: () => void
   readonly clock: Clock
   readonly log: Log
 }
@@ -257,7 +257,7 @@ export class Scheduler {
     else if (progress) this.#fetched.set(cid, progress)
     this.#notify(cid)
     if (this.#operations.size < this.#windowMax / 4) this.#parts.backlog.wake()
-    if (this.#operations.size === 0) this.#parts.onIdle?.()
+    if (this.#operations.size === 0) this.#parts.onIdle()
   }
 
   #notify(cid: Cid): void {
@@ -335,7 +335,7 @@ export class Scheduler {
     log.warn({ cid, attempt: attempts, reason }, pin ? 'pin failed' : 'unpin failed')
     this.#parts.onFailed(cid, reason)
     // Only the first failure is an event. The status shows the others.
-    if (attempts === 1) emit?.('pins failed', `${cid} ${pin ? 'could not be pinned' : 'could not be removed'}: ${reason}`)
+    if (attempts === 1) emit('pins failed', `${cid} ${pin ? 'could not be pinned' : 'could not be removed'}: ${reason}`)
     // Failed operations must not fill the memory. Those above an eighth of it are evicted, and retried after the next sweep.
     if (!(await this.#recordFailure(after)) || this.counts.failed <= this.#windowMax / 8) return
     backlog.onEvicted()

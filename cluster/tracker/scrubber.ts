@@ -251,7 +251,7 @@ export class Scrubber {
     })
     if (!isRecorded) return null
     log.warn({ cid, damage: error }, 'pin is damaged')
-    this.#parts.emit?.('pins damaged', `${cid} is damaged${isUnreadable(error) ? '' : ', and is being repaired'}: ${error}`)
+    this.#parts.emit('pins damaged', `${cid} is damaged${isUnreadable(error) ? '' : ', and is being repaired'}: ${error}`)
     await onDamaged(cid, error)
     return null
   }

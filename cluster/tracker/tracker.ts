@@ -26,27 +26,25 @@ import { Scrubber } from './scrubber.ts'
 import type { LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
 import { WriteFailures } from './write-failures.ts'
 
-export interface TrackerParts extends FetchMonitorParts, Pick<ExecutorParts, 'isSpare'> {
+export interface TrackerParts extends Pick<FetchMonitorParts, 'space' | 'onNoSpace' | 'onKuboChange'>, Pick<ExecutorParts, 'isSpare'> {
   readonly kubo: ExecutorParts['kubo'] & FetchMonitorParts['kubo'] & Pick<Kubo, 'id' | 'version' | 'pins'>
   readonly store: Store
   /** The pins that this peer should hold, in the order of CID bytes, after `after`. */
   readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
   /** The current pin of a CID, if this peer should hold it. */
   readonly wantedPin: (cid: Cid) => Promise<Wanted | undefined>
-  /** The CIDs that the trash holds, in the same order as `wanted`. Without it nothing is held. */
-  readonly holds?: {
+  /** The CIDs that the trash holds, in the same order as `wanted`. */
+  readonly holds: {
     held(options: { after?: Cid | undefined }): AsyncIterable<Cid>
     isHeld(cid: Cid): Promise<boolean>
   }
-  readonly sizeOf?: ExecutorParts['sizeOf']
-  /** Without them only `pin/add` fetches blocks. */
-  readonly prefetchSources?: PrefetchSources
-  /** Without them a block that Bitswap does not send never arrives. */
-  readonly supplierSources?: SupplierSources
+  readonly sizeOf: ExecutorParts['sizeOf']
+  readonly prefetchSources: PrefetchSources
+  readonly supplierSources: SupplierSources
   /** Records an event (`cluster/health/events.ts`). */
-  readonly emit?: (topic: string, text: string) => void
+  readonly emit: (topic: string, text: string) => void
   /** Called when nothing is left to pin or to unpin. */
-  readonly onIdle?: () => void
+  readonly onIdle: () => void
   readonly clock: Clock
   readonly log: Log
 }
@@ -62,7 +60,6 @@ const confirmMs = 3_000
 const renewalMs = 30_000
 /** Time for running pins to end before a suspension preempts them. */
 const graceMs = 1_000
-const noHolds: NonNullable<TrackerParts['holds']> = { async *held() {}, isHeld: async () => false }
 
 export class KuboTracker implements Tracker {
   readonly #parts: TrackerParts
@@ -74,7 +71,7 @@ export class KuboTracker implements Tracker {
   readonly #scrubber: Scrubber
   readonly #executor: Executor
   readonly #monitor: FetchMonitor
-  readonly #prefetcher: Prefetcher | undefined
+  readonly #prefetcher: Prefetcher
   readonly #scheduler: Scheduler
   readonly #ownership: Ownership
   readonly #writeFailures: WriteFailures
@@ -85,7 +82,7 @@ export class KuboTracker implements Tracker {
   constructor(parts: TrackerParts, settings: TrackerSettings) {
     this.#parts = parts
     const { concurrentPins, stalledMax = 200 } = settings
-    const { holds = noHolds, sizeOf = async () => null } = parts
+    const { holds } = parts
     const isHeld = (cid: Cid) => holds.isHeld(cid)
     const tasks = new Tasks(logFailures(parts.log))
     const records = new Records(parts.store)
@@ -99,7 +96,7 @@ export class KuboTracker implements Tracker {
       tasks,
       onGone: () => {
         queue.pause()
-        parts.onKuboChange?.()
+        parts.onKuboChange()
       },
       onBack: ({ wasAway }) => this.#onKuboBack(queue, wasAway)
     })
@@ -134,38 +131,42 @@ export class KuboTracker implements Tracker {
       this.#writeFailures.requireSoundDatabase()
       return (await parts.isSpare(cid, options)) && !this.#ownership.isProtected(cid)
     }
-    const supplier =
-      parts.supplierSources &&
-      new Supplier({ ...parts.supplierSources, fetches: () => this.#monitor.fetches, tasks, clock: parts.clock, log: parts.log })
+    const supplier = new Supplier({
+      ...parts.supplierSources,
+      fetches: () => this.#monitor.fetches,
+      tasks,
+      clock: parts.clock,
+      log: parts.log
+    })
     const onTick = () => {
-      this.#prefetcher?.lookAhead()
-      supplier?.check()
+      this.#prefetcher.lookAhead()
+      supplier.check()
     }
-    const monitor = new FetchMonitor({ ...parts, onTick, onSilence: () => this.checkKubo(), onDrained: () => supplier?.reset() }, queue)
-    const prefetcher =
-      parts.prefetchSources &&
-      new Prefetcher({
-        ...parts.prefetchSources,
-        ...{ tasks, clock: parts.clock, log: parts.log },
-        spareBytes: () => monitor.spareBytes,
-        upcoming: options => queue.upcoming(options),
-        postpone: cid => queue.postpone(cid),
-        isRootLate: () => monitor.isRootLate,
-        isWanted: cid => {
-          const operation = this.#scheduler.operations.get(cid)
-          return operation?.pin?.mode === 'recursive' && operation.state.name !== 'cancelled'
-        }
-      })
+    const monitor = new FetchMonitor({ ...parts, onTick, onSilence: () => this.checkKubo(), onDrained: () => supplier.reset() }, queue)
+    const prefetcher = new Prefetcher({
+      ...parts.prefetchSources,
+      tasks,
+      clock: parts.clock,
+      log: parts.log,
+      spareBytes: () => monitor.spareBytes,
+      upcoming: options => queue.upcoming(options),
+      postpone: cid => queue.postpone(cid),
+      isRootLate: () => monitor.isRootLate,
+      isWanted: cid => {
+        const operation = this.#scheduler.operations.get(cid)
+        return operation?.pin?.mode === 'recursive' && operation.state.name !== 'cancelled'
+      }
+    })
     const onBatchBytes = (bytes: number) => this.#scheduler.addBytes(bytes)
     const executor = new Executor(
-      { ...parts, onBatchBytes, records, prefetcher, names, queue, isSpare, isHeld, sizeOf, onReadmitted: () => reconciler.onReadmitted() },
+      { ...parts, onBatchBytes, records, prefetcher, names, queue, isSpare, isHeld, onReadmitted: () => reconciler.onReadmitted() },
       settings
     )
     this.#prefetcher = prefetcher
     this.#executor = executor
     this.#monitor = monitor
     const onFailed = (cid: Cid, reason: string) => {
-      if (this.#writeFailures.add(cid, reason)) parts.onKuboChange?.()
+      if (this.#writeFailures.add(cid, reason)) parts.onKuboChange()
     }
     this.#scheduler = new Scheduler({ ...parts, onFailed, queue, executor, monitor, backlog: reconciler, tasks, onUnreachable }, settings)
     this.#ownership = new Ownership({ scheduler: this.#scheduler, executor, reconciler, records, names, signal: tasks.signal })
@@ -315,7 +316,7 @@ export class KuboTracker implements Tracker {
   async suspend({ signal = this.#tasks.signal }: Abortable = {}): Promise<Disposable & { readonly preempted: number }> {
     using suspension = new DisposableStack()
     suspension.use(this.#queue.suspend())
-    this.#prefetcher?.interrupt()
+    this.#prefetcher.interrupt()
     await sleepUnlessWoken(this.#parts.clock, graceMs, { woken: this.#queue.drained(), signal })
     const preempted = this.#monitor.preemptAll()
     return Object.assign(suspension.move(), { preempted })
@@ -425,7 +426,7 @@ export class KuboTracker implements Tracker {
 
   #onKuboBack(queue: Queue, wasAway: boolean): void {
     queue.resume()
-    this.#parts.onKuboChange?.()
+    this.#parts.onKuboChange()
     if (!wasAway) return
     this.#writeFailures.clear()
     this.#kuboBackMs = this.#parts.clock.monotonicMs()

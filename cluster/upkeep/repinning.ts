@@ -30,7 +30,7 @@ export interface RepinnerParts extends Omit<UpkeepParts, 'pins'> {
   readonly awayMs: (peer: PeerId) => number
   readonly nameOf: (peer: PeerId) => string
   /** What a running balance still has to move. */
-  readonly balanceBytes?: () => number | undefined
+  readonly balanceBytes: () => number | undefined
 }
 
 export interface RepinnerSettings {
@@ -106,7 +106,7 @@ export class Repinner {
     const lost = this.#candidates.filter(({ isLost }) => isLost).map(({ id }) => id)
     const { summary } = this.#stuck
     const stuck = this.#isDegraded && summary.count > 0 ? { stuck: summary } : {}
-    const balanceBytes = this.#parts.balanceBytes?.()
+    const balanceBytes = this.#parts.balanceBytes()
     const moves = this.#progress.read(balanceBytes)
     const progress = { ...(moves && { moves }), ...((this.isRepairing || balanceBytes !== undefined) && { hasMore: true }) }
     return { delayMs: this.#settings.delayMs, lost, moved: this.#moved, running: this.#running.size, ...stuck, ...progress }

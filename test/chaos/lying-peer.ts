@@ -59,6 +59,8 @@ async function talking(
       secret: new Uint8Array(32).fill(7),
       listen: [parseMultiaddr('/ip4/0.0.0.0/tcp/0')],
       announce: [],
+      otherSecrets: [],
+      bootstrap: [],
       name: liar.name
     }
   )

@@ -5,12 +5,12 @@ import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { Kubo } from '../../cluster/kubo/kubo.ts'
 import { cidFromBytes, otherVersionOf, parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { testCid } from '../support/cids.ts'
 import { type Daemon, Daemons } from '../support/daemons.ts'
 import { TestKubo } from '../support/kubo.ts'
+import { kuboClient } from '../support/kubo-client.ts'
 import { until } from '../support/until.ts'
 
 const owned = new AsyncDisposableStack()
@@ -94,7 +94,7 @@ test('a deleted index is built again', async () => {
 test('a list of blocks that ends at a missing one fails, and fetches nothing', async () => {
   const { root, below } = await add(5)
   await kubos[0].call(`block/rm?arg=${below[3]}`)
-  await using kubo = new Kubo({ api: kubos[0].address, requestTimeoutMs: 30_000, pinTimeoutMs: 30_000, unpinTimeoutMs: 30_000 })
+  await using kubo = kuboClient(kubos[0].address, { timeoutMs: 30_000 })
   const listed: Cid[] = []
   const list = async (cid: Cid) => {
     for await (const bytes of kubo.blocks.below(cid)) listed.push(cidFromBytes(bytes))

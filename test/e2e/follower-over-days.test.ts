@@ -34,7 +34,7 @@ test('a follower keeps its pins of earlier days while its Kubo is stopped, and p
   const log = openLog({ level: 'silent', name: 'follower' })
   await using follower = await startFollower(
     { follows: () => [follow], onEnded: async () => {}, clock, log, onFatal: assert.ifError },
-    { folder: folder.path, kubo: { api: kubo.address } }
+    { folder: folder.path, kubo: { api: kubo.address, authorization: null } }
   )
   const counts = () => `${follower.status[0]?.pins} whole, ${follower.status[0]?.missing} missing`
   const twoDaysLater = async () => {
@@ -81,7 +81,7 @@ test('a follower takes a new version that fits only because it shares blocks, an
   const log = openLog({ level: 'silent', name: 'follower' })
   await using follower = await startFollower(
     { follows: () => [follow], onEnded: async () => {}, clock, log, onFatal: assert.ifError },
-    { folder: folder.path, kubo: { api: kubo.address } }
+    { folder: folder.path, kubo: { api: kubo.address, authorization: null } }
   )
   const isPinned = async (cid: string) => (await kubo.call('pin/ls?type=recursive')).text.includes(cid)
   const holds = (pins: number) => until(`${pins} whole pins`, () => follower.status.find(list => list.pins === pins), 30_000)

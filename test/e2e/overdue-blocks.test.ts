@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { after, before, test } from 'node:test'
 import { encode } from '@ipld/dag-pb'
-import { Kubo } from '../../cluster/kubo/kubo.ts'
 import { blockBytesMax } from '../../cluster/tracker/overdue/oversized-blocks.ts'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
 import type { Cid } from '../../src/types.ts'
@@ -11,6 +10,7 @@ import { Daemons } from '../support/daemons.ts'
 import { Dags } from '../support/dags.ts'
 import { TestFollower } from '../support/follower.ts'
 import { type KuboConfig, TestKubo } from '../support/kubo.ts'
+import { kuboClient } from '../support/kubo-client.ts'
 import { until } from '../support/until.ts'
 
 const owned = new AsyncDisposableStack()
@@ -41,8 +41,7 @@ before(async () => {
 })
 after(() => owned.disposeAsync())
 
-const clientOf = ({ address: api }: TestKubo) =>
-  owned.use(new Kubo({ api, requestTimeoutMs: 60_000, pinTimeoutMs: 60_000, unpinTimeoutMs: 60_000 }))
+const clientOf = ({ address: api }: TestKubo) => owned.use(kuboClient(api, { timeoutMs: 60_000 }))
 const copyOf = async (cid: Cid) => [...(await client.status(cid, { local: true })).peers.values()][0]
 
 async function put(bytes: Uint8Array, options = ''): Promise<Cid> {

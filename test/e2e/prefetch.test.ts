@@ -1,13 +1,14 @@
 /** Prefetching on real Kubos: it gets the blocks there, and whatever happens to the source, `pin/add` has the last word. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { Kubo } from '../../cluster/kubo/kubo.ts'
+import type { Kubo } from '../../cluster/kubo/kubo.ts'
 import type { Block } from '../../src/blocks/types.ts'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
 import type { Cid } from '../../src/types.ts'
 import { Daemons } from '../support/daemons.ts'
 import { Dags } from '../support/dags.ts'
 import { TestKubo } from '../support/kubo.ts'
+import { kuboClient } from '../support/kubo-client.ts'
 import { until } from '../support/until.ts'
 
 const owned = new AsyncDisposableStack()
@@ -21,8 +22,7 @@ let client: FlotillaClient
 
 before(async () => {
   ;[source, receiver] = await Promise.all([TestKubo.start().then(kubo => owned.use(kubo)), TestKubo.start().then(kubo => owned.use(kubo))])
-  const clientOf = ({ address: api }: TestKubo) =>
-    owned.use(new Kubo({ api, requestTimeoutMs: 60_000, pinTimeoutMs: 60_000, unpinTimeoutMs: 60_000 }))
+  const clientOf = ({ address: api }: TestKubo) => owned.use(kuboClient(api, { timeoutMs: 60_000 }))
   ofSource = clientOf(source)
   ofReceiver = clientOf(receiver)
   const daemons = owned.use(await Daemons.open({ peers: 2 }))

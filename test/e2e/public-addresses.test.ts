@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
-import { Kubo } from '../../cluster/kubo/kubo.ts'
 import type { PeerId } from '../../src/types.ts'
 import { TestKubo } from '../support/kubo.ts'
+import { kuboClient } from '../support/kubo-client.ts'
 import { MachineKubo } from '../support/machine-kubo.ts'
 import { Machines, whyNoMachines } from '../support/machines.ts'
 import { until } from '../support/until.ts'
@@ -61,7 +61,7 @@ test('peerings in the configuration of a Kubo stay as they are', async () => {
   const [theirs, ours] = ['12D3KooWAR4NesK7UDYDPSDxcBPcgySDMpJW8ucUigZYDEmqC2BN', '12D3KooWBKgmX5pdLs4SVB5HT4u3Zc51bSe1K19GBYn4W8zf4oNf']
   const configured = { ID: theirs, Addrs: ['/ip4/127.0.0.1/tcp/9'] }
   await using test = await TestKubo.start({ configure: config => Object.assign(config, { Peering: { Peers: [configured] } }) })
-  await using kubo = new Kubo({ api: test.address, requestTimeoutMs: 30_000, pinTimeoutMs: 30_000, unpinTimeoutMs: 30_000 })
+  await using kubo = kuboClient(test.address, { timeoutMs: 30_000 })
   const before = await kubo.swarm.peerings()
   assert.deepEqual([...before], [[theirs, configured.Addrs]])
   await kubo.swarm.setPeerings('us', () => new Set([theirs, ours]))

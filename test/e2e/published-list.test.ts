@@ -4,14 +4,14 @@ import { test } from 'node:test'
 import { blockBytesMax, encodeRoot, encodeShard, linkOf } from '../../cluster/features/followers/format/list-format.ts'
 import { readRecord, signedRecord } from '../../cluster/features/ipns/ipns-record.ts'
 import { SigningKey } from '../../cluster/features/ipns/keys.ts'
-import { Kubo } from '../../cluster/kubo/kubo.ts'
 import { testCid } from '../support/cids.ts'
 import { TestKubo } from '../support/kubo.ts'
+import { kuboClient } from '../support/kubo-client.ts'
 
 test('Kubo takes a list with its name, and refuses an older one', async () => {
   // Without routing, Kubo takes every name and finds none.
   await using daemon = await TestKubo.start({ configure: config => void (config.Routing = { Type: 'dhtserver' }) })
-  await using kubo = new Kubo({ api: daemon.address, requestTimeoutMs: 30_000, pinTimeoutMs: 30_000, unpinTimeoutMs: 30_000 })
+  await using kubo = kuboClient(daemon.address, { timeoutMs: 30_000 })
   const { blocks } = kubo
   const shard = encodeShard([{ cid: testCid('nobody has this'), size: 1, name: 'lost' }])
   const shards = [{ link: linkOf(shard), pins: 1, bytes: 1 }]

@@ -215,7 +215,7 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
 
   test('a saved block is put back by the next process, unless a crash has cut its file', async () => {
     const kubo = world.kubo(1)
-    await using transport = new Transport({ api: `http://127.0.0.1:${kubo.rpc}`, requestTimeoutMs: 60_000 })
+    await using transport = new Transport({ api: `http://127.0.0.1:${kubo.rpc}`, authorization: null, requestTimeoutMs: 60_000 })
     const file = join(kubo.folder, 'removed-block')
     const open = () => new SavedBlock(new Blocks(transport), file)
     for (const cutAt of [0, 10, 100, undefined]) {

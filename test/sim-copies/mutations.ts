@@ -361,8 +361,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'goes-on-prefetching-after-an-unpin',
     file: 'tracker/executor',
-    line: 'prefetcher?.beside(pin.cid, { size, signal })',
-    wrong: 'prefetcher && { ...prefetcher.beside(pin.cid, { size }), [Symbol.dispose]() {} }'
+    line: 'prefetcher.beside(pin.cid, { size, signal })',
+    wrong: '{ ...prefetcher.beside(pin.cid, { size }), [Symbol.dispose]() {} }'
   },
   {
     name: 'goes-on-streaming-after-an-unpin',

@@ -4,8 +4,9 @@
  */
 import { createServer, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
-import { Kubo, type KuboSettings } from '../../cluster/kubo/kubo.ts'
+import type { Kubo, KuboSettings } from '../../cluster/kubo/kubo.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
+import { kuboClient } from './kubo-client.ts'
 
 export type Fault =
   /** Reads the request and never answers. */
@@ -90,7 +91,7 @@ export class FakeKubo implements AsyncDisposable {
   }
 
   client(settings: Partial<KuboSettings> = {}): Kubo {
-    return new Kubo({ api: this.api, requestTimeoutMs: 5_000, pinTimeoutMs: 5_000, unpinTimeoutMs: 5_000, ...settings })
+    return kuboClient(this.api, { timeoutMs: 5_000, ...settings })
   }
 
   /** Listens, on the same port as before if there was one. */

@@ -54,7 +54,10 @@ export class MemoryTokens {
 
   removeCustomer(api: ClusterApi, ...call: Parameters<ClusterApi['removeCustomer']>): ReturnType<ClusterApi['removeCustomer']> {
     const parts = { tokens: this.#service, consensus: { readBarrier: async () => {} }, pinset: this.#pinset, owners: this.owners }
-    return removeCustomer({ ...parts, changePins: api.changePins.bind(api), nowMs: () => this.nowMs(), emit: () => {} }, ...call)
+    return removeCustomer(
+      { ...parts, removeNames: async () => [], changePins: api.changePins.bind(api), nowMs: () => this.nowMs(), emit: () => {} },
+      ...call
+    )
   }
 
   accessTo(api: ClusterApi): Access {
@@ -102,6 +105,7 @@ export class MemoryTokens {
       get tokens() {
         return agreed()
       },
+      names: { rows: new Map() } as never, // tokens read only the labels
       get: async (cid: Cid) => pins.get(cid),
       async *under(prefix: string) {
         for (const pin of pins.values())

@@ -28,6 +28,8 @@ export async function openNetwork({ cluster, log = silent, clock = systemClock, 
       secret,
       listen: [parseMultiaddr(`/ip4/127.0.0.1/tcp/${port}`)],
       announce: [],
+      otherSecrets: [],
+      bootstrap: [],
       name: 'test',
       ...settings
     }

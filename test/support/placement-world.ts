@@ -41,6 +41,7 @@ import { MemoryDisk } from './memory-store.ts'
 import { ModelKubo, pinBytes } from './model-kubo.ts'
 import { withoutFeatures } from './pin-hooks.ts'
 import { examplePin } from './pins.ts'
+import { idleTrackerParts } from './tracker-parts.ts'
 
 const log = openLog({ level: 'silent', name: 'test' })
 const reportMs = 2_000
@@ -269,10 +270,12 @@ export class PlacementWorld implements Disposable {
       pinset,
       readBarrier,
       kuboId: () => kubo.identity,
+      kuboOf: peer => monitor.of(peer)?.report.ipfsId,
       isLost: peer => candidates().some(one => one.id === peer && one.isLost)
     })
     const tracker: KuboTracker = new KuboTracker(
       {
+        ...idleTrackerParts,
         kubo,
         store,
         wanted: options => desired.wanted(options),
@@ -281,7 +284,7 @@ export class PlacementWorld implements Disposable {
         clock,
         log
       },
-      { concurrentPins: 10, recoverIntervalMs: 720_000, priorityMaxAgeMs: 86_400_000, priorityMaxRetries: 5 }
+      { concurrentPins: 10, recoverIntervalMs: 720_000, priorityMaxAgeMs: 86_400_000, priorityMaxRetries: 5, takesOver: false }
     )
     desired.start(tracker)
     const holdings = new Records(store)
@@ -310,7 +313,10 @@ export class PlacementWorld implements Disposable {
     const isLeader = () => this.leader === member
     const shared = { emit: () => {}, nameOf: (peer: PeerId) => peer, awayMs: (peer: PeerId) => absences.of(peer) }
     const upkeep = new Upkeep({ pinset, pins, candidates, isLeader, clock, log, ...shared })
-    const repinner = new Repinner({ pinset, pins, view, candidates, isLeader, clock, log, ...shared }, this.#settings)
+    const repinner = new Repinner(
+      { pinset, pins, view, candidates, isLeader, balanceBytes: () => record.bytesLeft, clock, log, ...shared },
+      this.#settings
+    )
     const record = new BalanceRecord({ consensus, pinset, capabilities: { require: () => {} }, ...shared })
     const balancing = { record, pinset, view, candidates, clock, nowMs: () => Math.round(clock.wallMs()), ...shared }
     const measure = async (some: readonly Pin[]) => some.map(() => this.measuredBytes)

@@ -7,10 +7,11 @@ import { encodeCopies, encodeReply } from '../../cluster/features/followers/form
 import { headroomsOf } from '../../cluster/features/followers/format/share.ts'
 import { signedRecord } from '../../cluster/features/ipns/ipns-record.ts'
 import { SigningKey } from '../../cluster/features/ipns/keys.ts'
-import { Kubo } from '../../cluster/kubo/kubo.ts'
+import type { Kubo } from '../../cluster/kubo/kubo.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import type { TestKubo } from './kubo.ts'
+import { kuboClient } from './kubo-client.ts'
 
 export class TestPublisher implements AsyncDisposable {
   readonly key = new SigningKey(SigningKey.newSeed())
@@ -23,7 +24,7 @@ export class TestPublisher implements AsyncDisposable {
   nonsense: string | null = null
 
   private constructor(kubo: TestKubo, authorization: string | null) {
-    this.#kubo = new Kubo({ api: kubo.address, authorization, requestTimeoutMs: 5_000, pinTimeoutMs: 5_000, unpinTimeoutMs: 5_000 })
+    this.#kubo = kuboClient(kubo.address, { authorization, timeoutMs: 5_000 })
     this.#server = createServer((request, response) => {
       request.resume().on('end', () => {
         if (this.nonsense !== null) return response.writeHead(500).end(this.nonsense)

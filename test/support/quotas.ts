@@ -7,7 +7,14 @@ import { MemoryDisk } from './memory-store.ts'
 /** Each CID has a thousand bytes. Nothing runs in the background. */
 export function quotasOver(pinset: UsageParts['pinset'], expire: QuotasParts['expire'] = async () => 0): Quotas {
   const store = new MemoryDisk().open({ isOver: false })
-  const usage = new Usage({ pinset, store, clock, measure: async pins => pins.map(() => 1_000), tasks: new AbortController() })
+  const usage = new Usage({
+    pinset,
+    store,
+    clock,
+    measure: async pins => pins.map(() => 1_000),
+    canMeasure: () => true,
+    tasks: new AbortController()
+  })
   // The store is in memory, so this ends before the next change.
   void usage.start()
   return new Quotas({ pinset, usage, clock, expire, sizes: { estimate: async () => 1_000 } })

@@ -9,10 +9,11 @@ import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { MemoryDisk } from './memory-store.ts'
 import { streamOf } from './stream.ts'
+import { idleTrackerParts } from './tracker-parts.ts'
 import { VirtualKubo } from './virtual-kubo.ts'
 import { VirtualTime } from './virtual-time.ts'
 
-export interface WorldOptions extends Pick<TrackerParts, 'space' | 'onNoSpace' | 'onIdle'> {
+export interface WorldOptions extends Partial<Pick<TrackerParts, 'space' | 'onNoSpace' | 'onIdle'>> {
   readonly kubo?: Partial<KuboSettings>
   readonly tracker?: Partial<TrackerSettings>
 }
@@ -164,10 +165,12 @@ export class TrackerWorld implements AsyncDisposable {
       recoverIntervalMs: 300_000,
       listIntervalMs: 1e12,
       priorityMaxAgeMs: daysMs,
-      priorityMaxRetries: 5
+      priorityMaxRetries: 5,
+      takesOver: false
     }
     return new KuboTracker(
       {
+        ...idleTrackerParts,
         kubo: this.#client,
         store: this.store,
         wanted: options => this.#listWanted(options),

@@ -31,7 +31,7 @@ export interface EtcdConsensusParts extends Pick<MirrorParts, 'store' | 'state' 
   readonly rpc: Pick<Rpc, 'self' | 'setMembers' | 'isConnected'>
   /** A whole number from 0 to `below` - 1. */
   readonly random: (below: number) => number
-  readonly admissions?: Admissions | undefined
+  readonly admissions: Admissions
   /** Called once if the peer cannot go on, because the store failed. */
   readonly onFatal: (error: unknown) => void
 }

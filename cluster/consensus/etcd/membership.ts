@@ -17,7 +17,7 @@ import { newHead, transact } from './transactions.ts'
 
 export interface MembershipParts extends MirrorContext {
   readonly reads: Pick<Reads, 'barrier'>
-  readonly admissions?: Admissions | undefined
+  readonly admissions: Admissions
 }
 
 /** For removals while etcd is full. The leader adds more. */
@@ -56,12 +56,12 @@ export class Membership {
     const { id } = this.#self
     const isMember = () => mirror.metadata.members.some(member => member.id === id)
     await reads.barrier({ signal })
-    if (token !== undefined && !isMember()) await admissions?.admit(id, token, { signal })
+    if (token !== undefined && !isMember()) await admissions.admit(id, token, { signal })
     while (!isMember()) {
       const stamp = keys.row(stampKey)
       const found = readRange(await etcd.call(rangeMethod, rangeRequest({ key: stamp }), { signal })).rows[0]
       await reads.barrier({ signal })
-      const objection = admissions?.objection(id, { isInvited: token !== undefined })
+      const objection = admissions.objection(id, { isInvited: token !== undefined })
       if (objection !== undefined) throw cannotStart(objection)
       // A removal that is agreed meanwhile changes the stamp.
       const when = [{ key: stamp, changedAt: found?.changedAt ?? 0 }]

@@ -28,8 +28,7 @@ export interface Admissions {
 export interface MemberChangesParts extends Pick<DriverParts, 'storage' | 'rpc' | 'clock'> {
   readonly driver: Driver
   readonly clusterId: () => string
-  /** If it is missing, every peer that knows the secret may join. */
-  readonly admissions?: Admissions | undefined
+  readonly admissions: Admissions
 }
 
 /** A membership request on its way to the leader. */
@@ -195,9 +194,9 @@ export class MemberChanges {
     // If the peer is a member already, it used its invitation before, and the answer got lost.
     const isInvited = token !== undefined && !hasMember(driver.core.configuration, member.id)
     this.#requireNew(driver.core.configuration, member.id)
-    if (isInvited) await admissions?.admit(member.id, token, { signal })
+    if (isInvited) await admissions.admit(member.id, token, { signal })
     // The decision has to see every removal that was acknowledged before this request, by whichever peer.
-    else if (admissions) await driver.readBarrier({ signal })
+    else await driver.readBarrier({ signal })
     await this.#change(present => {
       this.#requireNew(present, member.id)
       this.#requireAdmitted(present, member.id, { isInvited })
@@ -232,7 +231,7 @@ export class MemberChanges {
   }
 
   #requireAdmitted(present: Configuration, id: PeerId, options: { readonly isInvited: boolean }): void {
-    const objection = hasMember(present, id) ? undefined : this.#parts.admissions?.objection(id, options)
+    const objection = hasMember(present, id) ? undefined : this.#parts.admissions.objection(id, options)
     if (objection !== undefined) throw cannotStart(objection)
   }
 

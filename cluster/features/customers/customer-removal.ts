@@ -25,7 +25,7 @@ export interface CustomerRemovalParts {
   readonly owners: Pick<Owners, 'prefixOf'>
   readonly changePins: ClusterApi['changePins']
   /** Removes the names under a prefix, whose current versions cannot be unpinned. @returns the CIDs that they had pinned */
-  readonly removeNames?: (prefix: string, options: Signed) => Promise<readonly Cid[]>
+  readonly removeNames: (prefix: string, options: Signed) => Promise<readonly Cid[]>
   /** Cluster time, in whole Unix milliseconds. */
   readonly nowMs: () => number
   readonly emit: EmitEvent
@@ -55,7 +55,7 @@ export async function* removeCustomer(
   for (let pass = 1, found = -1; found !== 0; pass++) {
     if (pass > passesMax) throw stopped(name, { code: 'conflict' }, `new pins keep appearing under ${prefix}`)
     await consensus.readBarrier({ signal })
-    const versions = new Set(await parts.removeNames?.(prefix, { author, signal }))
+    const versions = new Set(await parts.removeNames(prefix, { author, signal }))
     found = versions.size
     progress.removed += found
     if (found > 0) until = Math.max(until, nowMs())

@@ -39,7 +39,7 @@ import type { Quotas } from './quotas.ts'
 export interface TokensParts {
   readonly self: PeerId
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier' | 'members' | 'status'>
-  readonly pinset: Pick<Pinset, 'tokens'> & Partial<Pick<Pinset, 'names'>>
+  readonly pinset: Pick<Pinset, 'tokens' | 'names'>
   readonly capabilities: Pick<Capabilities, 'require'>
   readonly quotas: Pick<Quotas, 'use'>
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -111,7 +111,7 @@ export class Tokens {
     const isSecondToken = overlaps.equalTo(token).length > 0
     const warnings = [...(listed.warnings ?? []), ...(listed.pins && !isSecondToken ? [existingPinsWarning(token, listed.pins)] : [])]
     // Removed names count too, because their keys are kept.
-    const labels = [...(pinset.names?.rows.keys() ?? [])].filter(label => prefix !== '' && label.startsWith(prefix))
+    const labels = [...pinset.names.rows.keys()].filter(label => prefix !== '' && label.startsWith(prefix))
     if (labels.length > 0 && !isSecondToken) warnings.push(existingNamesWarning(token, labels))
     return { ...listed, ...(warnings.length > 0 && { warnings }), token: secret }
   }

@@ -25,8 +25,8 @@ export interface UsageParts {
   readonly store: Store
   /** The measured bytes of pins; `null` where no holder has them yet. */
   readonly measure: (pins: readonly Pin[], options: Abortable) => Promise<readonly (number | null)[]>
-  /** Whether the Kubo of any member answers. Default: yes. */
-  readonly canMeasure?: () => boolean
+  /** Whether the Kubo of any member answers. */
+  readonly canMeasure: () => boolean
   readonly clock: Clock
   readonly tasks: Pick<Tasks, 'signal'>
 }
@@ -178,7 +178,7 @@ export class Usage {
 
   /** @returns the pause until the next round */
   async #round(signal: AbortSignal): Promise<number> {
-    const { pinset, clock, canMeasure = () => true } = this.#parts
+    const { pinset, clock, canMeasure } = this.#parts
     await clock.sleep(roundMs, { signal })
     const max = this.#changes > busyChanges ? roundPins.busy : roundPins.idle
     this.#changes = 0

@@ -41,7 +41,6 @@ export interface TrashParts {
 export interface TrashSettings {
   /** Time between two runs of the leader's upkeep. */
   readonly intervalMs: number
-  readonly keepMs?: number
   /** Above this number of rows, the oldest that are not held are purged. */
   readonly rowsMax?: number
 }
@@ -198,7 +197,7 @@ export class Trash {
     try {
       if (!pinset.hasTrashMarker && pinset.trashCounts.rows === 0) await this.#propose([], { signal })
       if (pinset.trashCounts.rows === 0) return
-      await this.#purge(this.#rows({ until: nowMs - (this.#settings.keepMs ?? trashKeepMs) }), { signal })
+      await this.#purge(this.#rows({ until: nowMs - trashKeepMs }), { signal })
       for await (const ids of batches(pinset.trash.due(nowMs), editsMax))
         await this.#propose(
           ids.map(id => ({ id, change: 'release' })),

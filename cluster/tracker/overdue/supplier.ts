@@ -31,7 +31,7 @@ export interface SupplierSources {
   readonly localBlocks: Pick<LocalBlocks, 'walk'>
   /** Absent in a follower, which therefore gets only empty blocks. */
   readonly members?: () => MemberKubos
-  readonly isDenied?: (cid: Cid) => boolean
+  readonly isDenied: (cid: Cid) => boolean
 }
 
 export interface SupplierParts extends SupplierSources {
@@ -262,7 +262,7 @@ export class Supplier {
   #isNeeded(want: Want): boolean {
     const { isDenied, clock } = this.#parts
     const isJustSupplied = want.suppliedMs !== undefined && clock.monotonicMs() - want.suppliedMs < hedgeMs
-    return this.#wantlist.has(want) && !isJustSupplied && !isDenied?.(want.cid)
+    return this.#wantlist.has(want) && !isJustSupplied && !isDenied(want.cid)
   }
 
   #needsSender(want: Want): boolean {

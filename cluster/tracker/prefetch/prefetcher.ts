@@ -21,7 +21,7 @@ export interface PrefetchSources {
   readonly localBlocks: Pick<LocalBlocks, 'sizeOf'>
   /** Absent in a follower, which has no members, and does not trust its publishers. */
   readonly members?: () => MemberBlocks
-  readonly isDenied?: (cid: Cid) => boolean
+  readonly isDenied: (cid: Cid) => boolean
   /** The size that a pin should have at most. Its prefetch ends there, and `pin/add` finds out how large it is. Absent: no limit. */
   readonly bytesMax?: (pin: Cid) => number
   /** Prefetching pauses while the pins that it serves are faster than this. 0 or absent: no limit. */
@@ -130,7 +130,6 @@ interface SlowFetch {
 
 export class Prefetcher {
   readonly #parts: PrefetcherParts
-  readonly #isDenied: LevelsParts['isDenied']
   /** The fetches whose turn it is. */
   readonly #turns = { levels: new Set<SlowFetch>(), streams: new Set<SlowFetch>() }
   #rounds = 0
@@ -145,7 +144,6 @@ export class Prefetcher {
 
   constructor(parts: PrefetcherParts) {
     this.#parts = parts
-    this.#isDenied = parts.isDenied ?? (() => false)
   }
 
   /**
@@ -225,7 +223,7 @@ export class Prefetcher {
     // As `pin/add` names them, so that Bitswap gets each block once. Below a root in version 0, links usually have that version too.
     const nameOf = (cid: Cid) => (pin.startsWith('Qm') ? (versionsOf(cid).at(-1) ?? cid) : cid)
     const fetch: LevelsParts['fetch'] = (cids, { signal }) => this.#fetch(cids, { nameOf, allowance, signal })
-    const levels = new Levels({ kubo: this.#parts.kubo, isDenied: this.#isDenied, fetch }, pin)
+    const levels = new Levels({ kubo: this.#parts.kubo, isDenied: this.#parts.isDenied, fetch }, pin)
     const openedMs = this.#parts.clock.monotonicMs()
     return {
       ...{ openedMs, retryAtMs: openedMs + retryMs },
@@ -303,7 +301,7 @@ export class Prefetcher {
     this.#backlogs.add(limit)
     try {
       const allowance = this.#allowanceOf(pins)
-      const isAllowed = (cid: Cid) => isFetchable(cid, { isDenied: this.#isDenied })
+      const isAllowed = (cid: Cid) => isFetchable(cid, this.#parts)
       let level = pins.map(pin => ({ cid: blockCid(pin), pin })).filter(({ cid }) => isAllowed(cid))
       // Two samples tell content that is there already, which must not pay for a prefetch.
       const samples = [level.at(-1), level.at(level.length >> 1)].filter(block => block !== undefined)
@@ -376,7 +374,7 @@ export class Prefetcher {
     try {
       limit.signal.throwIfAborted()
       // A rule may have come while the round waited.
-      const allowed = cids.filter(cid => !this.#isDenied(cid))
+      const allowed = cids.filter(cid => !this.#parts.isDenied(cid))
       await kubo.fetch(allowed.map(nameOf), limit)
       const bytes = Number.isFinite(allowance.bytes) ? await kubo.sizeOf(allowed, limit) : 0
       allowance.bytes -= bytes

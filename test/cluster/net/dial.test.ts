@@ -4,12 +4,12 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { test } from 'node:test'
-import { openHost } from '../../../cluster/net/host.ts'
 import { createIdentity } from '../../../cluster/net/identity.ts'
 import { isFault } from '../../../src/errors.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
-import { introduce, loopback, openNetwork, placeOf, secret, silent } from '../../support/network.ts'
+import { openBareHost } from '../../support/host-pair.ts'
+import { introduce, loopback, openNetwork, placeOf, secret } from '../../support/network.ts'
 import { until } from '../../support/until.ts'
 
 const at = (text: string) => parseMultiaddr(text)
@@ -100,7 +100,7 @@ test('an old /ipfs/<id> address works, and malformed addresses and those without
 test('a libp2p node with the secret that is not a flotilla peer', async () => {
   await using a = await openNetwork()
   const identity = await createIdentity()
-  const stranger = await openHost({ identity, secret, listen: [loopback], announce: [] }, { log: silent })
+  const stranger = await openBareHost({ identity, secret })
   try {
     a.setMembers([{ id: identity.id, addresses: stranger.addresses() }])
     await assert.rejects(a.call(identity.id, 'echo', new Uint8Array()), says(/not a flotilla peer: it does not speak the peer protocol/))

@@ -5,7 +5,6 @@ import type { Stream } from '@libp2p/interface'
 import { streamPair } from '@libp2p/utils'
 import { multiaddr } from '@multiformats/multiaddr'
 import { Frames, frameBytesMax, lengthBytes } from '../../../cluster/net/frames.ts'
-import { openHost } from '../../../cluster/net/host.ts'
 import { createIdentity } from '../../../cluster/net/identity.ts'
 import { InboundLink } from '../../../cluster/net/inbound-link.ts'
 import {
@@ -23,7 +22,8 @@ import { protocols } from '../../../cluster/net/link-keeper.ts'
 import { OutboundLink } from '../../../cluster/net/outbound-link.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import fc from '../../support/fast-check.ts'
-import { loopback, openNetwork, placeOf, secret, silent } from '../../support/network.ts'
+import { openBareHost } from '../../support/host-pair.ts'
+import { openNetwork, placeOf, secret, silent } from '../../support/network.ts'
 import { until } from '../../support/until.ts'
 
 const { id: peer } = await createIdentity()
@@ -40,7 +40,7 @@ function reading(stream: Stream, settings = { queueBytesMax: 1 << 20 }): End {
   const ends: { reason: string; isClean: boolean }[] = []
   const frames = new Frames(
     stream,
-    { onFrame: frame => seen.push(Buffer.from(frame)), onClose: (reason, isClean) => ends.push({ reason, isClean }) },
+    { onFrame: frame => seen.push(Buffer.from(frame)), onClose: (reason, isClean) => ends.push({ reason, isClean }), onActivity() {} },
     settings
   )
   return { frames, seen, ends }
@@ -213,7 +213,7 @@ test('a calling end survives any bytes: every call is answered or fails', { time
 test('a peer that asks and never reads its answers gets no more of them than fit', async () => {
   await using a = await openNetwork()
   const identity = await createIdentity()
-  const greedy = await openHost({ identity, secret, listen: [loopback], announce: [] }, { log: silent })
+  const greedy = await openBareHost({ identity, secret })
   try {
     a.setMembers([{ id: identity.id, addresses: [] }])
     let served = 0
@@ -243,7 +243,7 @@ test('a peer that asks and never reads its answers gets no more of them than fit
 test('a stream that does not greet is closed', async () => {
   await using a = await openNetwork()
   const identity = await createIdentity()
-  const mute = await openHost({ identity, secret, listen: [loopback], announce: [] }, { log: silent })
+  const mute = await openBareHost({ identity, secret })
   try {
     const connection = await mute.node.dial(multiaddr(placeOf(a).bare))
     const streams = await Promise.all([protocols.calls, protocols.messages].map(protocol => connection.newStream(protocol)))

@@ -6,10 +6,10 @@ import { buffer, text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { multiaddr } from '@multiformats/multiaddr'
-import { openHost } from '../../../cluster/net/host.ts'
 import { createIdentity } from '../../../cluster/net/identity.ts'
 import { StreamSocket } from '../../../cluster/net/stream-socket.ts'
-import { introduce, loopback, openNetwork, placeOf, secret, silent } from '../../support/network.ts'
+import { openBareHost } from '../../support/host-pair.ts'
+import { introduce, openNetwork, placeOf, secret } from '../../support/network.ts'
 import { until } from '../../support/until.ts'
 
 const protocol = '/libp2p-http'
@@ -37,10 +37,7 @@ async function open(listener: RequestListener) {
     for (const node of nodes) await node.stop()
   })
   const guest = async () => {
-    const { node } = await openHost(
-      { identity: await createIdentity(), secret: Buffer.from(secret), listen: [loopback], announce: [] },
-      { log: silent }
-    )
+    const { node } = await openBareHost({ identity: await createIdentity(), secret: Buffer.from(secret) })
     nodes.push(node)
     return node.dial(multiaddr(placeOf(network).address))
   }
@@ -129,7 +126,7 @@ test('one connection has a bounded number of streams, all together too, and none
 test('a network without a secret serves nobody in this way', async () => {
   await using open = await openNetwork({ secret: null })
   await open.serveSockets(protocol, () => assert.fail('nobody may come'), { isOpen: true })
-  const { node } = await openHost({ identity: await createIdentity(), secret: null, listen: [loopback], announce: [] }, { log: silent })
+  const { node } = await openBareHost({ identity: await createIdentity(), secret: null })
   try {
     const connection = await node.dial(multiaddr(placeOf(open).address))
     await assert.rejects(connection.newStream(protocol), { name: 'UnsupportedProtocolError' })

@@ -89,7 +89,8 @@ class World {
     const callers = new Callers({ ...parts, api, tokens: () => pinset.tokens, onUse: () => {} } as never)
     return {
       ...{ tokens, pins, trash, pinset, changePins },
-      remove: (name: string, options = {}) => removeCustomer({ ...parts, tokens, changePins }, name, { author, ...options }),
+      remove: (name: string, options = {}) =>
+        removeCustomer({ ...parts, tokens, changePins, removeNames: async () => [] }, name, { author, ...options }),
       /** The cluster for a secret, once this peer has caught up. */
       async as({ token }: MadeToken): Promise<ClusterApi> {
         await real.readBarrier()

@@ -101,7 +101,7 @@ class World {
     const addresses = known.map(one => (typeof one === 'number' ? addressOf(one) : one))
     const election = new FounderElection(
       { network, nearby, clock, log, onWait },
-      { known: addresses, isAskedToJoin: false, hasCluster: false, ...settings }
+      { known: addresses, invitedBy: undefined, isAskedToJoin: false, hasCluster: false, ...settings }
     )
     election.serve()
     return election

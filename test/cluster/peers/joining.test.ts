@@ -12,7 +12,7 @@ const election = { decide: nobody, members: () => assert.fail('nobody is asked')
 const parts = { network: { dialAny: nobody }, election, clock: systemClock, log: openLog({ level: 'silent', name: 'test' }), onWait() {} }
 
 function begin(self: number, initPeerset: readonly PeerId[]) {
-  return chooseBootstrap(parts, { self: newcomer(self), bootstrap: [], initPeerset, peerAddresses: [] })
+  return chooseBootstrap(parts, { self: newcomer(self), invitedBy: undefined, bootstrap: [], initPeerset, peerAddresses: [] })
 }
 
 test('founders that were given the same list come to the same cluster, those with another list to another, which refuses them', async () => {

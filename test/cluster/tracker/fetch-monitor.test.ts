@@ -8,6 +8,7 @@ import { Queue } from '../../../cluster/tracker/queue.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
+import { idleTrackerParts } from '../../support/tracker-parts.ts'
 import { TrackerWorld, until } from '../../support/tracker-world.ts'
 
 const cid = inline('large')
@@ -133,7 +134,17 @@ for (const [what, movingMs, slots] of [
     const clock = new ManualClock()
     const never = () => new Promise<never>(() => {})
     const queue = new Queue({ main: 2, long: 2, stalled: 10, quick: 1 })
-    const monitor = new FetchMonitor({ kubo: { sizeOf: never, providers: never, missing: never, isHoldingPins: never }, clock }, queue)
+    const monitor = new FetchMonitor(
+      {
+        ...idleTrackerParts,
+        onTick() {},
+        onSilence() {},
+        onDrained() {},
+        kubo: { sizeOf: never, providers: never, missing: never, isHoldingPins: never },
+        clock
+      },
+      queue
+    )
     const started: { readonly attempt: Attempt; readonly startedMs: number }[] = []
     for (let number = 0; number < 100; number++) {
       const cid = inline(`dead ${number}`)

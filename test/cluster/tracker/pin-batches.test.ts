@@ -53,8 +53,9 @@ class World {
         }
       }
     }
-    const parts = { kubo, clock: this.clock, queue: { count: () => 0, adaptTo() {} } }
-    this.executor = new Executor(parts as unknown as ExecutorParts, { concurrentPins: 20 }) // all that `ensurePinned` uses here
+    const prefetcher: ExecutorParts['prefetcher'] = { beside: () => ({ onProgress: progress => progress, [Symbol.dispose]() {} }) }
+    const parts = { kubo, clock: this.clock, queue: { count: () => 0, adaptTo() {} }, prefetcher }
+    this.executor = new Executor(parts as unknown as ExecutorParts, { concurrentPins: 20, takesOver: false }) // all that `ensurePinned` uses here
   }
 
   pin(

@@ -13,7 +13,10 @@ const cid = inline('pin 0')
 function reconcilerOf(parts: Omit<ReconcilerParts, 'hasCapacity' | 'schedule'>) {
   const scheduled: string[] = []
   const schedule: ReconcilerParts['schedule'] = (cid, pin) => void scheduled.push(`${pin ? 'pin' : 'unpin'} ${cid}`)
-  return { scheduled, reconciler: new Reconciler({ ...parts, schedule, hasCapacity: () => true }, { recoverIntervalMs: 1e9 }) }
+  return {
+    scheduled,
+    reconciler: new Reconciler({ ...parts, schedule, hasCapacity: () => true }, { recoverIntervalMs: 1e9, takesOver: false })
+  }
 }
 
 test('a surplus copy stays ours if its operation ends between the list of a sweep and its merge', async () => {

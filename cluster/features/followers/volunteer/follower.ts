@@ -7,7 +7,7 @@ import { logFailures, Tasks } from '../../../../src/runtime/lifetime.ts'
 import { Informer } from '../../../health/informer.ts'
 import { Kubo, type KuboSettings } from '../../../kubo/kubo.ts'
 import { openStore } from '../../../state/open-store.ts'
-import { KuboTracker } from '../../../tracker/tracker.ts'
+import { KuboTracker, type TrackerParts } from '../../../tracker/tracker.ts'
 import { ListPinner } from '../format/list-pinner.ts'
 import { ChosenPins } from './chosen-pins.ts'
 import type { FollowStatus } from './follow.ts'
@@ -42,7 +42,7 @@ export interface Follower extends AsyncDisposable {
   hurry(): void
 }
 
-const kuboLimits = { requestTimeoutMs: 60_000, pinTimeoutMs: 120_000, unpinTimeoutMs: 600_000 }
+const kuboLimits = { requestTimeoutMs: 60_000, pinTimeoutMs: 120_000, unpinTimeoutMs: 600_000, checksDisk: true }
 const trackerSettings = {
   concurrentPins: 10,
   recoverIntervalMs: 3_600_000,
@@ -50,6 +50,15 @@ const trackerSettings = {
   priorityMaxRetries: 5,
   takesOver: false,
   areAllNamed: true
+}
+/** A follower has no trash that holds copies, no members that could take a pin, and no events or reports. */
+const withoutCluster: Pick<TrackerParts, 'holds' | 'sizeOf' | 'onNoSpace' | 'emit' | 'onIdle' | 'onKuboChange'> = {
+  holds: { async *held() {}, isHeld: async () => false },
+  sizeOf: async () => null,
+  onNoSpace: async () => false,
+  emit() {},
+  onIdle() {},
+  onKuboChange() {}
 }
 
 /** @throws ClusterError `cannot_start` */
@@ -62,13 +71,17 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
   const tracker: KuboTracker = opened.use(
     new KuboTracker(
       {
-        ...{ kubo, store, clock, log },
+        ...withoutCluster,
+        kubo,
+        store,
+        clock,
+        log,
         wanted: options => chosen.wanted(options),
         wantedPin: async cid => chosen.desired(cid),
         isSpare: async cid => chosen.desired(cid) === undefined,
         space: () => informer.watchSpace(),
-        supplierSources: { bitswap: kubo.bitswap, batches: kubo.batches, localBlocks: kubo.localBlocks },
-        prefetchSources: { kubo: kubo.batches, localBlocks: kubo.localBlocks, bytesMax: cid => chosen.sizeOf(cid) }
+        supplierSources: { bitswap: kubo.bitswap, batches: kubo.batches, localBlocks: kubo.localBlocks, isDenied: () => false },
+        prefetchSources: { kubo: kubo.batches, localBlocks: kubo.localBlocks, isDenied: () => false, bytesMax: cid => chosen.sizeOf(cid) }
       },
       trackerSettings
     )

@@ -45,6 +45,7 @@ function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFa
     farHolder: (_, options) => clock.sleep(450, options).then(() => (isFar ? ('far' as PeerId) : undefined))
   }
   const prefetcher = new Prefetcher({
+    isDenied: () => false,
     kubo: {
       async *read(cids, { ahead = 0 }) {
         for (const root of cids)
