@@ -1,5 +1,5 @@
 /**
- * The contract of the Kubo model in `test/sim-copies`: each scenario runs on the model and on a real Kubo, and both must give the same
+ * The contract of the Kubo model in `test/support/kubo-model`: each scenario runs on the model and on a real Kubo, and both must give the same
  * statuses, lines and errors. The real answers may have more fields.
  */
 import assert from 'node:assert/strict'
@@ -17,12 +17,14 @@ import { systemClock } from '../../src/runtime/clock.ts'
 import { Agent } from '../../src/runtime/http-agent.ts'
 import type { Cid } from '../../src/types.ts'
 import { Random } from '../sim/random.ts'
-import { type Block, blocksByCid, blocksOf, files, prefetched, smallFiles, withNames } from '../sim-copies/content.ts'
-import { Kubo } from '../sim-copies/kubo.ts'
-import { commands } from '../sim-copies/kubo-commands.ts'
-import { KuboServer } from '../sim-copies/kubo-server.ts'
+import { blocksByCid, files, prefetched, simulatedContent, smallFiles, withNames } from '../sim-copies/content.ts'
 import { blockOf } from '../support/dags.ts'
 import { TestKubo } from '../support/kubo.ts'
+import { type Block, blocksOf } from '../support/kubo-model/blocks.ts'
+import { commands } from '../support/kubo-model/commands.ts'
+import { ModelKubo } from '../support/kubo-model/model-kubo.ts'
+import { SimulatedServer } from '../support/kubo-model/simulated-server.ts'
+import { swarmOf } from '../support/kubo-model/swarm.ts'
 import { streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -147,7 +149,7 @@ const scenarios: Readonly<Record<string, (session: Session) => Promise<void>>> =
     for (const block of [plain, small]) {
       for (const command of ['dag/stat', 'block/stat', 'dag/get']) await s.ask(`${command}?arg=${block.cid}`)
       await s.ask(check(block))
-      await s.ask(`files/stat?arg=/ipfs/${block.cid}`)
+      for (const command of ['files/stat', 'resolve']) await s.ask(`${command}?arg=/ipfs/${block.cid}`)
     }
     await s.ask(check(absent))
     await s.ask(`block/stat?arg=${absent.cid}&progress=false&offline=true`)
@@ -239,7 +241,7 @@ const scenarios: Readonly<Record<string, (session: Session) => Promise<void>>> =
     s.answers.push(['the pin', await pin.answer])
   },
   async 'a restart keeps pins, and forgets peerings'(s) {
-    const add = `swarm/peering/add?arg=/sni/flotilla-a/p2p/${someNode}`
+    const add = `swarm/peering/add?arg=/sni/flotilla-a/p2p/${someNode}&arg=/sni/flotilla-b/p2p/${someNode}`
     const peerings = ({ lines }: Answer) => lines[0]?.Peers ?? []
     await s.ask(add)
     await s.ask('swarm/peering/ls', peerings)
@@ -304,8 +306,8 @@ function comparable(answers: unknown): readonly string[] {
 }
 
 function modelSubject(): Subject {
-  const kubo = new Kubo('model', { clock: systemClock, swarm: () => [], onChange() {} })
-  const server = new KuboServer({ kubo, random: new Random(1), onCall() {}, onFailure: assert.ifError })
+  const kubo = new ModelKubo('model', { clock: systemClock, swarm: swarmOf(() => []), ...simulatedContent, onChange() {} })
+  const server = new SimulatedServer({ kubo, random: new Random(1), onCall() {}, onFailure: assert.ifError })
   const client = { name: 'test', life: new AbortController().signal }
   return {
     dispatch: (path, handler, form) => server.dispatch(client, path, handler, form),

@@ -1,8 +1,9 @@
 /** The end of some runs, on the repaired cluster: one or two disks get all small pins, and a balance runs under faults. */
 import { ClusterError } from '../../src/errors.ts'
 import type { Random } from '../sim/random.ts'
+import type { Block } from '../support/kubo-model/blocks.ts'
 import type { Clients } from './clients.ts'
-import { type Block, files, smallFiles } from './content.ts'
+import { files, smallFiles } from './content.ts'
 import type { Faults } from './faults.ts'
 import type { Fault } from './plan.ts'
 import type { World } from './world.ts'

@@ -3,7 +3,7 @@ import { type Duplex, duplexPair } from 'node:stream'
 import { refused } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
-import { whenAborted } from './kubo-server.ts'
+import { whenAborted } from '../support/kubo-model/simulated-server.ts'
 
 /** Takes the time of the handshakes. `lost` aborts with the connection. */
 type Dial = (peer: PeerId, signal: AbortSignal | undefined) => Promise<{ carrier: ModelCarrier | undefined; lost: AbortSignal }>

@@ -1,20 +1,13 @@
 /** The content of a simulation: real UnixFS files with real CIDs, so that the contract test can put the same blocks into a real Kubo. */
+import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import * as dagPb from '@ipld/dag-pb'
 import { UnixFS } from 'ipfs-unixfs'
 import { CID } from 'multiformats/cid'
 import { create } from 'multiformats/hashes/digest'
 import { cidOf } from '../../src/text/codec.ts'
-import type { Cid } from '../../src/types.ts'
-
-export interface Block {
-  readonly cid: Cid
-  /** Stands for the CID in traces. */
-  readonly name: string
-  readonly bytes: Uint8Array
-  /** Empty if this block is raw. */
-  readonly links: readonly Block[]
-}
+import { type Block, blocksOf, keyOf } from '../support/kubo-model/blocks.ts'
+import type { ModelKuboParts } from '../support/kubo-model/model-kubo.ts'
 
 const rawCodec = 0x55
 const sha256Code = 0x12
@@ -49,24 +42,14 @@ export const prefetched = {
 export const lateFiles: readonly Block[] = Array.from({ length: 18 }, (_, number) => file(`late-${number}`, [raw(`late-leaf-${number}`)]))
 
 export const contents: readonly Block[] = [...files, ...smallFiles, ...lateFiles, ...Object.values(prefetched).flat()]
-const dags = new Map<Block, readonly Block[]>()
 export const blocksByCid: ReadonlyMap<string, Block> = new Map(contents.flatMap(blocksOf).map(block => [block.cid, block]))
 /** By {@link keyOf}. */
-export const blocksByKey: ReadonlyMap<string, Block> = new Map(blocksByCid.values().map(block => [keyOf(block.cid), block]))
+const blocksByKey: ReadonlyMap<string, Block> = new Map(blocksByCid.values().map(block => [keyOf(block.cid), block]))
 
-/** Level by level, the root first. */
-export function blocksOf(root: Block): readonly Block[] {
-  const known = dags.get(root)
-  if (known) return known
-  const blocks = [root]
-  for (const { links } of blocks) blocks.push(...links)
-  dags.set(root, blocks)
-  return blocks
-}
-
-/** The CID under which Kubo's store knows a block, whatever its codec is. */
-export function keyOf(cid: Cid): string {
-  return CID.createV1(rawCodec, CID.parse(cid).multihash).toString()
+/** The parts of a Kubo that knows only this content. Each block counts as 1,000 bytes of its repository. */
+export const simulatedContent: Pick<ModelKuboParts, 'blockOf' | 'repoBytes'> = {
+  blockOf: cid => blocksByCid.get(cid) ?? blocksByKey.get(cid) ?? assert.fail(`the simulation has no content ${cid}`),
+  repoBytes: ({ blocks }) => 1_000 * blocks.size
 }
 
 /** Replaces the CIDs in `text` by the names of their blocks. */

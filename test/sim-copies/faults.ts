@@ -1,5 +1,6 @@
 /** What goes wrong with peers, Kubos and disks, and what people do to a Kubo by hand. Most faults end by themselves after a while. */
-import { blocksByCid, blocksOf } from './content.ts'
+import { blocksOf } from '../support/kubo-model/blocks.ts'
+import { blocksByCid } from './content.ts'
 import { type Member, yearMs } from './member.ts'
 import type { Fault } from './plan.ts'
 import type { Step, World } from './world.ts'

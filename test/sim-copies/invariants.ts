@@ -7,8 +7,9 @@
 import type { PinChange } from '../../cluster/state/draft.ts'
 import type { RestoreOutcome } from '../../src/api/trash.ts'
 import type { Cid, PeerId, Pin, PinMode, PinStatus } from '../../src/types.ts'
-import { type Block, blocksByCid, blocksOf, contents } from './content.ts'
-import type { Call, Kubo, KuboPin } from './kubo.ts'
+import { type Block, blocksOf } from '../support/kubo-model/blocks.ts'
+import type { Call, KuboPin, ModelKubo } from '../support/kubo-model/model-kubo.ts'
+import { blocksByCid, contents } from './content.ts'
 import { epochMs, type Member, requestTimeoutMs } from './member.ts'
 import type { Fault } from './plan.ts'
 import type { World } from './world.ts'
@@ -111,14 +112,14 @@ export class Invariants {
     return { [Symbol.dispose]: () => (lasting.endMs = this.#nowMs) }
   }
 
-  pinnedByHand(kubo: Kubo, { cid }: Block): void {
+  pinnedByHand(kubo: ModelKubo, { cid }: Block): void {
     const pin = kubo.pins.get(cid)
     const copy = this.#copy(kubo, cid)
     const isAfterUpload = copy.uploadedMs !== null && copy.uploadedMs >= this.#nowMs - Math.max(uploadMs, this.#evidenceMs)
     if (pin) copy.manual = { ...pin, sinceMs: this.#nowMs, isAfterUpload }
   }
 
-  isManual(kubo: Kubo, { cid }: Block): boolean {
+  isManual(kubo: ModelKubo, { cid }: Block): boolean {
     return this.#copy(kubo, cid).manual !== null
   }
 
@@ -127,11 +128,11 @@ export class Invariants {
     return before?.pin?.name === '' && last !== undefined && last.atMs >= this.#nowMs - interruptedMs
   }
 
-  uploaded(kubo: Kubo, { cid }: Block): void {
+  uploaded(kubo: ModelKubo, { cid }: Block): void {
     this.#copy(kubo, cid).uploadedMs = this.#nowMs
   }
 
-  kuboAnswered(kubo: Kubo, path: string): void {
+  kuboAnswered(kubo: ModelKubo, path: string): void {
     const [, cid] = /^pin\/ls\?arg=(\w+)/.exec(path) ?? []
     if (cid !== undefined) this.#copy(kubo, cid as Cid).lookupsMs.push(this.#nowMs)
   }
@@ -171,7 +172,7 @@ export class Invariants {
     }
   }
 
-  kuboChanged(kubo: Kubo, call: Call | null): void {
+  kuboChanged(kubo: ModelKubo, call: Call | null): void {
     const byPeer = call?.peer ? call : null
     for (const content of contents) {
       const { cid } = content
@@ -198,7 +199,7 @@ export class Invariants {
 
   // ---- removals ----
 
-  #checkRemoval(kubo: Kubo, cid: Cid, mode: PinMode, { peer, command, receivedMs }: Call): void {
+  #checkRemoval(kubo: ModelKubo, cid: Cid, mode: PinMode, { peer, command, receivedMs }: Call): void {
     const sinceMs = receivedMs - this.#evidenceMs
     const versions = this.#versionsSince(cid, sinceMs, mode)
     if (versions === null) return
@@ -219,7 +220,7 @@ export class Invariants {
     if (recent.reduce((sum, { beganMs, endMs }) => sum + Math.min(endMs, this.#nowMs) - beganMs, 0) >= repinDelayMs - 5_000) return
     this.#world.count('holders removed by a balance')
     const { cid, mode, replicationMin } = after
-    const has = (kubo: Kubo) => this.#copy(kubo, cid).listed[mode].seemsTrueSince(this.#nowMs - this.#evidenceMs)
+    const has = (kubo: ModelKubo) => this.#copy(kubo, cid).listed[mode].seemsTrueSince(this.#nowMs - this.#evidenceMs)
     const copiesOf = (pin: Pin) => new Set(this.#holdersOf(pin).flatMap(({ kubo }) => (has(kubo) ? kubo : []))).size
     if (copiesOf(after) < Math.min(replicationMin, copiesOf(before)))
       this.#world.fail(
@@ -229,7 +230,7 @@ export class Invariants {
   }
 
   /** The only excuse is a recent moment at which the CID was neither held nor allocated to this Kubo. */
-  #checkHold(kubo: Kubo, cid: Cid, { peer, command, receivedMs }: Call): void {
+  #checkHold(kubo: ModelKubo, cid: Cid, { peer, command, receivedMs }: Call): void {
     const isHolder = (pin: Pin) => pin.allocations.length === 0 || pin.allocations.some(id => id === peer)
     const states = this.#holdsSince(cid, receivedMs - this.#evidenceMs)
     if (states?.at(-1)?.isHeld && states.every(({ pin, isHeld }) => isHeld || (pin && isHolder(pin))))
@@ -243,12 +244,12 @@ export class Invariants {
       this.#world.fail('held content is never removed', `${command} of ${peer} has removed the last copy of ${cid} from ${kubo.id}`)
   }
 
-  #hasOtherCopy(kubo: Kubo, cid: Cid, mode: PinMode, sinceMs: number): boolean {
+  #hasOtherCopy(kubo: ModelKubo, cid: Cid, mode: PinMode, sinceMs: number): boolean {
     return this.#world.kubos.some(other => other !== kubo && this.#copy(other, cid).listed[mode].seemsTrueSince(sinceMs))
   }
 
   /** Blocks without a pin are garbage once a holder has had its copy, and also if another Kubo still has them. */
-  #checkCollection(kubo: Kubo, cid: Cid, mode: PinMode, { peer, receivedMs }: Call): void {
+  #checkCollection(kubo: ModelKubo, cid: Cid, mode: PinMode, { peer, receivedMs }: Call): void {
     const askedMs = this.#collectionsMs.find(ms => ms >= receivedMs - slowEvidenceMs) ?? 0
     const copies = this.#world.kubos.map(one => this.#copy(one, cid))
     if (this.#versionsSince(cid, askedMs, mode) === null || this.#copy(kubo, cid).present[mode].sinceMs > askedMs) return
@@ -257,7 +258,7 @@ export class Invariants {
     this.#world.fail('garbage collection takes nothing that a pin waits for', `repo/gc of ${peer} has removed ${cid} from ${kubo.id}`)
   }
 
-  #checkManualPin(kubo: Kubo, cid: Cid, pin: KuboPin | undefined, call: Call | null): void {
+  #checkManualPin(kubo: ModelKubo, cid: Cid, pin: KuboPin | undefined, call: Call | null): void {
     const copy = this.#copy(kubo, cid)
     const { manual } = copy
     // The cluster may make a direct pin recursive.
@@ -438,7 +439,7 @@ export class Invariants {
     return this.#world.members.find(member => member.id === id) as Member // statuses name only peers of this world
   }
 
-  #copy({ id }: Kubo, cid: Cid): Copy {
+  #copy({ id }: ModelKubo, cid: Cid): Copy {
     const name = `${id} ${blocksByCid.get(cid)?.name}`
     const copy = this.#copies.get(name) ?? new Copy()
     this.#copies.set(name, copy)

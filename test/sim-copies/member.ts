@@ -9,11 +9,11 @@ import { Limit, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
 import { clockOf } from '../sim/clock.ts'
+import type { ModelKubo } from '../support/kubo-model/model-kubo.ts'
+import type { SimulatedServer } from '../support/kubo-model/simulated-server.ts'
 import type { MemoryRpc } from '../support/memory-rpc.ts'
 import { MemoryDisk } from '../support/memory-store.ts'
 import { ModelCarrier } from './carrier.ts'
-import type { Kubo } from './kubo.ts'
-import type { KuboServer } from './kubo-server.ts'
 import { type Host, hosts } from './replaced.ts'
 import type { World } from './world.ts'
 
@@ -26,8 +26,8 @@ const never = new Promise<never>(() => {})
 
 export class Member {
   readonly id: PeerId
-  readonly kubo: Kubo
-  readonly server: KuboServer
+  readonly kubo: ModelKubo
+  readonly server: SimulatedServer
   /** Set while a process runs and has started. */
   peer: Peer | null = null
   /** When that process started. */

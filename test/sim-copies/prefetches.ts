@@ -1,7 +1,8 @@
 /** The end of some runs, on the repaired cluster: content that is fetched slowly enough to be prefetched, first without faults, then with. */
 import { ClusterError } from '../../src/errors.ts'
 import type { Random } from '../sim/random.ts'
-import { type Block, blocksOf, prefetched } from './content.ts'
+import { type Block, blocksOf } from '../support/kubo-model/blocks.ts'
+import { prefetched } from './content.ts'
 import type { Faults } from './faults.ts'
 import type { Fault } from './plan.ts'
 import type { World } from './world.ts'

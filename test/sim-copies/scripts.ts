@@ -5,8 +5,9 @@
 import type { Peer } from '../../cluster/peer.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Random } from '../sim/random.ts'
+import type { Block } from '../support/kubo-model/blocks.ts'
 import { streamOf } from '../support/stream.ts'
-import { type Block, files } from './content.ts'
+import { files } from './content.ts'
 import { epochMs, type Member, yearMs } from './member.ts'
 import type { World } from './world.ts'
 

@@ -6,15 +6,17 @@ import { Agenda } from '../sim/agenda.ts'
 import { clockOf } from '../sim/clock.ts'
 import { Random } from '../sim/random.ts'
 import type { Run, RunOptions } from '../sim/runs.ts'
+import type { Block } from '../support/kubo-model/blocks.ts'
+import { ModelKubo } from '../support/kubo-model/model-kubo.ts'
+import { SimulatedServer } from '../support/kubo-model/simulated-server.ts'
+import { swarmOf } from '../support/kubo-model/swarm.ts'
 import { MemoryNetwork } from '../support/memory-rpc.ts'
 import { runBalance } from './balances.ts'
 import { Clients } from './clients.ts'
 import { AgreedLog } from './consensus.ts'
-import { type Block, files, smallFiles, withNames } from './content.ts'
+import { files, simulatedContent, smallFiles, withNames } from './content.ts'
 import { Faults } from './faults.ts'
 import { type Invariant, Invariants } from './invariants.ts'
-import { Kubo } from './kubo.ts'
-import { KuboServer } from './kubo-server.ts'
 import { Member } from './member.ts'
 import { type Call, calls, type Fault, type Plan, planOf, sequels, trashCalls, withEnding, withHolds } from './plan.ts'
 import { replace, takeOverPlatform } from './platform.ts'
@@ -61,9 +63,9 @@ export class World {
   readonly log: AgreedLog
   readonly members: readonly Member[]
   /** The Kubos of the members. */
-  readonly kubos: readonly Kubo[]
+  readonly kubos: readonly ModelKubo[]
   /** A node outside the cluster that has content for a while. */
-  readonly provider: Kubo
+  readonly provider: ModelKubo
   readonly invariants: Invariants
   readonly #trace: RunOptions['trace']
   readonly #counts: Record<string, number> = {}
@@ -85,13 +87,20 @@ export class World {
     })
     this.clock = clock
     const onFailure = (error: unknown) => this.crash(error)
-    this.provider = Object.assign(new Kubo('provider', { clock, swarm: () => [], onChange() {} }), { isPublic: true })
+    this.provider = Object.assign(new ModelKubo('provider', { clock, swarm: swarmOf(() => []), ...simulatedContent, onChange() {} }), {
+      isPublic: true
+    })
     const machines = Array.from({ length: plan.peers - Number(plan.isKuboShared) }, (_, number) => {
-      const swarm = (): Kubo[] => [this.provider, ...this.kubos.filter(other => other !== kubo)]
-      const kubo = new Kubo(`kubo-${number}`, { clock, swarm, onChange: (...change) => this.invariants.kuboChanged(...change) })
+      const swarm = (): ModelKubo[] => [this.provider, ...this.kubos.filter(other => other !== kubo)]
+      const kubo = new ModelKubo(`kubo-${number}`, {
+        clock,
+        swarm: swarmOf(swarm),
+        ...simulatedContent,
+        onChange: (...change) => this.invariants.kuboChanged(...change)
+      })
       kubo.blockMs = random.pick([2, 20, 400])
       kubo.collectionMs = random.pick([5, 3_000])
-      const server = new KuboServer({
+      const server = new SimulatedServer({
         kubo,
         random,
         onFailure,

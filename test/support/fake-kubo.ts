@@ -1,12 +1,18 @@
 /**
- * An HTTP server with the calls of Kubo's RPC that the cluster uses. It keeps pins in memory, fetches nothing, and fails if a test asks for
- * it.
+ * The model of Kubo (`kubo-model`) on a port, for tests that script it. It records its calls, and fails if a test asks for it. It has the
+ * content of every CID unless that is `lost`, reaches every node, and needs no time.
  */
-import { createServer, type Server, type ServerResponse } from 'node:http'
+import { once } from 'node:events'
+import { createServer, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Kubo, KuboSettings } from '../../cluster/kubo/kubo.ts'
-import type { Cid, PinMode } from '../../src/types.ts'
+import { systemClock } from '../../src/runtime/clock.ts'
+import type { Cid } from '../../src/types.ts'
 import { kuboClient } from './kubo-client.ts'
+import type { Block } from './kubo-model/blocks.ts'
+import { commands } from './kubo-model/commands.ts'
+import { CommandError, ModelKubo, type Swarm } from './kubo-model/model-kubo.ts'
+import { type Reply, socketReply } from './kubo-model/reply.ts'
 
 export type Fault =
   /** Reads the request and never answers. */
@@ -24,15 +30,16 @@ export type Fault =
   /** Answers with this text, and does nothing. */
   | { readonly type: 'body'; readonly text: string }
 
-interface FakePin {
-  readonly mode: PinMode
-  readonly name: string
-}
+/** The content here is invented, so commands that would show its bytes are not found. Neither are those about Kubo's own setup. */
+const servedCommands =
+  /^(id|version|resolve|diag\/sys|routing\/findprovs|pin\/.*|(repo|block|dag|files)\/stat|swarm\/(peer.*|connect|disconnect))$/
+const rootBytes = new Uint8Array(100)
+const noBytes = new Uint8Array()
 
 export class FakeKubo implements AsyncDisposable {
   /** Peer id of this Kubo. Members with the same id share one copy. */
-  readonly id: string
-  readonly pins = new Map<Cid, FakePin>()
+  id: string
+  readonly pins: ModelKubo['pins']
   /** Incomplete pins, each with its missing block. Other nodes have the block, unless `dag/stat` has a fault. */
   readonly lost = new Map<Cid, Cid>()
   /** Bytes of files, by root. */
@@ -45,11 +52,11 @@ export class FakeKubo implements AsyncDisposable {
   /** The list of recursive pins of a comparison has ended. */
   #isDirectNext = false
   /** Peer ids of connected nodes. */
-  readonly connections = new Set<string>()
+  readonly connections: ModelKubo['connections']
   /** Nodes that are connected only over a circuit relay. Kubo dials no other address meanwhile. */
   readonly relayed = new Set<string>()
   /** Peerings: peer ids with their addresses. */
-  readonly peerings = new Map<string, string[]>()
+  readonly peerings: ModelKubo['peerings']
   /** Every CID in a call of `pin/add`. */
   readonly pinned: Cid[] = []
   /** Those among them that Kubo was told not to announce. */
@@ -72,12 +79,26 @@ export class FakeKubo implements AsyncDisposable {
   onWalked: (() => Promise<void> | void) | undefined
   /** Time between two lines of a fault. */
   lineIntervalMs = 5
+  readonly #model: ModelKubo
+  /** The entries of `lost` whose blocks were taken out of the model. */
+  readonly #removedBlocks = new Map<Cid, Cid>()
   #server: Server | undefined
   #sockets = new Set<Socket>()
   #port = 0
 
   constructor({ id = 'kubo-id' }: { id?: string } = {}) {
     this.id = id
+    this.#model = new ModelKubo(id, {
+      clock: systemClock,
+      swarm: this.#swarm(),
+      blockOf: cid => this.#storeContent(cid),
+      repoBytes: () => this.repoBytes,
+      onChange: () => this.#forgetFetched()
+    })
+    this.#model.blockMs = 0
+    this.pins = this.#model.pins
+    this.connections = this.#model.connections
+    this.peerings = this.#model.peerings
   }
 
   static async start(options: { id?: string } = {}): Promise<FakeKubo> {
@@ -96,7 +117,7 @@ export class FakeKubo implements AsyncDisposable {
 
   /** Listens, on the same port as before if there was one. */
   async start(): Promise<void> {
-    const server = createServer((request, response) => void this.answer(request.url ?? '', response))
+    const server = createServer((request, response) => void this.answer(request.url ?? '', socketReply(response)))
     server.on('connection', socket => {
       this.#sockets.add(socket)
       socket.on('close', () => this.#sockets.delete(socket))
@@ -132,80 +153,77 @@ export class FakeKubo implements AsyncDisposable {
     await this.stop()
   }
 
-  protected async answer(path: string, response: ServerResponse): Promise<void> {
-    const url = new URL(path, 'http://kubo')
-    const command = url.pathname.replace('/api/v0/', '')
-    const argument = url.searchParams.get('arg') ?? ''
-    const name = argument === '' ? command : `${command} ${argument}`
-    this.calls.push(name)
-    const listed = name === 'pin/ls' ? url.searchParams.get('type') : null
-    if (listed === 'recursive' || (listed === 'direct' && this.#isDirectNext)) this.#lists++
-    if (listed === 'direct') this.#isDirectNext = false
-    if (command === 'pin/add') this.pinned.push(...(url.searchParams.getAll('arg') as Cid[]))
-    if (url.searchParams.get('fast-provide-root') === 'false' && command === 'pin/add')
-      this.quiet.push(...(url.searchParams.getAll('arg') as Cid[]))
-    let isGone = false
-    response.on('close', () => {
-      isGone = true
-      if (!response.writableEnded) this.cutOff.push(name)
-    })
+  protected async answer(path: string, reply: Reply): Promise<void> {
+    const { pathname, searchParams: query } = new URL(path, 'http://kubo')
+    const command = pathname.replace('/api/v0/', '')
+    this.#record(command, query, reply)
     // The first argument with a fault ends the call.
-    const args = url.searchParams.getAll('arg')
+    const args = query.getAll('arg')
     const fault = args.map(arg => this.faults.get(`${command} ${arg}`)).find(Boolean) ?? this.faults.get(command)
     const isPin = command === 'pin/add'
     if (isPin) this.runningMost = Math.max(this.runningMost, ++this.running)
     try {
       if (fault) {
-        const isOver = await this.#fail(command, fault, response, () => isGone)
-        if (isOver || isGone) return
+        await this.#inject(fault, command, reply)
+        if (fault.type !== 'slow' || reply.closed.aborted) return
       }
-      await this.#run(command, url.searchParams, response)
-      if (listed === 'recursive') this.#isDirectNext = true
+      await this.#run(command, query, reply)
+      if (listedMode(command, query) === 'recursive') this.#isDirectNext = true
     } finally {
       if (isPin) this.running--
     }
   }
 
-  /** @returns whether the fault was the whole answer */
-  async #fail(command: string, fault: Fault, response: ServerResponse, isGone: () => boolean): Promise<boolean> {
+  #record(command: string, query: URLSearchParams, reply: Reply): void {
+    const args = query.getAll('arg') as Cid[]
+    const name = args[0] ? `${command} ${args[0]}` : command
+    this.calls.push(name)
+    reply.closed.addEventListener('abort', () => this.cutOff.push(name))
+    const listed = listedMode(command, query)
+    if (listed === 'recursive' || (listed === 'direct' && this.#isDirectNext)) this.#lists++
+    if (listed === 'direct') this.#isDirectNext = false
+    if (command !== 'pin/add') return
+    this.pinned.push(...args)
+    if (query.get('fast-provide-root') === 'false') this.quiet.push(...args)
+  }
+
+  /** Each fault except `slow` is the whole answer. */
+  async #inject(fault: Fault, command: string, reply: Reply): Promise<void> {
     switch (fault.type) {
       case 'hang':
-        await new Promise(resolve => response.on('close', resolve))
-        return true
+        await once(reply.closed, 'abort')
+        return
       case 'stuck':
-        while (!isGone()) {
-          line(response, fault.nodes === undefined ? {} : { Progress: fault.nodes })
+        while (!reply.closed.aborted) {
+          reply.send(fault.nodes === undefined ? {} : { Progress: fault.nodes })
           await this.#pause()
         }
-        return true
-      case 'slow': {
-        let isOver = false
-        const end = fault.until.then(() => {
-          isOver = true
-        })
-        for (let nodes = 1; !isOver && !isGone(); nodes++) {
-          line(response, { Progress: nodes, Bytes: nodes * 100 })
-          await Promise.race([this.#pause(), end])
-        }
-        return false
-      }
+        return
+      case 'slow':
+        return this.#reportProgress(reply, fault.until)
       case 'close':
-        line(response, this.#first(command))
+        reply.send(this.#firstLine(command))
         await this.#pause()
-        response.destroy()
-        return true
+        return reply.destroy()
       case 'error':
-        refuse(response, fault)
-        return true
+        return fault.isText ? reply.refuse(fault.message, fault.status ?? 500) : reply.fail(fault.message, fault.status)
       case 'late':
-        line(response, this.#first(command))
-        response.addTrailers({ 'X-Stream-Error': fault.message })
-        response.end()
-        return true
+        reply.send(this.#firstLine(command))
+        return reply.fail(fault.message)
       case 'body':
-        head(response)
-        response.end(fault.text)
-        return true
+        if (fault.text !== '') reply.send(Buffer.from(fault.text))
+        return reply.end()
+    }
+  }
+
+  async #reportProgress(reply: Reply, until: Promise<unknown>): Promise<void> {
+    let isOver = false
+    const end = until.then(() => {
+      isOver = true
+    })
+    for (let nodes = 1; !isOver && !reply.closed.aborted; nodes++) {
+      reply.send({ Progress: nodes, Bytes: nodes * 100 })
+      await Promise.race([this.#pause(), end])
     }
   }
 
@@ -213,134 +231,73 @@ export class FakeKubo implements AsyncDisposable {
     return new Promise(resolve => setTimeout(resolve, this.lineIntervalMs))
   }
 
-  #addressOf(id: string): string {
-    return `/ip4/127.0.0.1/tcp/4001${this.relayed.has(id) ? '/p2p/relay/p2p-circuit' : ''}`
-  }
-
   /** The output before a late fault. */
-  #first(command: string): object {
+  #firstLine(command: string): object {
     return command === 'pin/ls' ? { Cid: [...this.pins.keys()][0], Type: 'recursive' } : { Progress: 1, Bytes: 100 }
   }
 
-  async #run(command: string, query: URLSearchParams, response: ServerResponse): Promise<void> {
-    const cid = (query.get('arg') ?? '') as Cid
-    const mode: PinMode = query.get('recursive') === 'false' ? 'direct' : 'recursive'
-    switch (command) {
-      case 'pin/add':
-        if (mode === 'direct' && this.pins.get(cid)?.mode === 'recursive') {
-          return refuse(response, { message: `pin: ${cid} already pinned recursively` })
-        }
-        for (const each of query.getAll('arg')) this.pins.set(each as Cid, { mode, name: query.get('name') ?? '' })
-        line(response, { Pins: query.getAll('arg') })
-        break
-      case 'pin/rm':
-        if (!this.pins.delete(cid)) return refuse(response, { message: 'not pinned or pinned indirectly' })
-        line(response, { Pins: [cid] })
-        break
-      case 'pin/ls':
-        if (cid !== '') {
-          const pin = this.pins.get(cid)
-          if (pin?.mode !== query.get('type')) return refuse(response, { message: `path '${cid}' is not pinned` })
-          const isNamed = query.get('names') === 'true' && Number(this.version.split('.')[1]) >= 38
-          line(response, { Keys: { [cid]: { Type: pin.mode, Name: isNamed ? pin.name : '' } } })
-          break
-        }
-        head(response)
-        for (const [listed, pin] of [...this.pins]) {
-          if (pin.mode !== query.get('type')) continue
-          await this.onListed?.()
-          const named = query.get('names') === 'true' && { Name: pin.name }
-          if (!line(response, { Cid: listed, Type: pin.mode, ...named })) await new Promise(resolve => response.once('drain', resolve))
-        }
-        break
-      case 'block/stat':
-      case 'dag/stat': {
-        const lost = this.lost.get(cid)
-        await this.onWalked?.()
-        if (lost !== undefined && query.get('offline') === 'true') {
-          return refuse(response, { message: `error traversing DAG: block was not found locally (offline): ipld: could not find ${lost}` })
-        }
-        this.lost.delete(cid)
-        line(response, { UniqueBlocks: 2, TotalSize: 100, Ratio: 1, DagStats: [{ Cid: cid, Size: 100, NumBlocks: 2 }] })
-        break
-      }
-      case 'version':
-        line(response, { Version: this.version })
-        break
-      case 'id':
-        line(response, { ID: this.id, Addresses: [`/ip4/127.0.0.1/tcp/4001/p2p/${this.id}`] })
-        break
-      case 'repo/stat':
-        line(response, { RepoSize: this.repoBytes, StorageMax: this.maxBytes })
-        break
-      case 'files/stat': {
-        const size = this.sizes.get(cid.replace('/ipfs/', '') as Cid)
-        if (size === undefined) return refuse(response, { message: 'not unixfs node (proto or raw)' })
-        line(response, { Hash: cid, Size: size, CumulativeSize: size, Blocks: 1, Type: 'file' })
-        break
-      }
-      case 'routing/findprovs':
-        for (let number = 0; number < (this.providers.get(cid) ?? 0); number++)
-          line(response, { Type: 4, ID: '', Extra: '', Responses: [{ ID: `node ${number}`, Addrs: [] }] })
-        head(response)
-        break
-      case 'diag/sys':
-        line(response, { diskinfo: { free_space: this.diskBytes, total_space: this.diskBytes } })
-        break
-      case 'resolve':
-        line(response, { Path: cid })
-        break
-      case 'swarm/peers':
-        line(response, { Peers: [...this.connections].map(Peer => ({ Addr: this.#addressOf(Peer), Peer })) })
-        break
-      case 'swarm/disconnect': {
-        const id = cid.replace(/.*\/p2p\//, '')
-        if (cid === `${this.#addressOf(id)}/p2p/${id}`) for (const ids of [this.connections, this.relayed]) ids.delete(id)
-        line(response, { Strings: [] })
-        break
-      }
-      case 'swarm/connect':
-        for (const address of query.getAll('arg')) this.connections.add(address.replace(/.*\/p2p\//, ''))
-        line(response, { Strings: [`connect ${cid} success`] })
-        break
-      case 'swarm/peering/ls':
-        line(response, { Peers: [...this.peerings].map(([ID, Addrs]) => ({ ID, Addrs })) })
-        break
-      case 'swarm/peering/add':
-        for (const [ID = '', addresses] of Map.groupBy(query.getAll('arg'), address => address.replace(/.*\/p2p\//, ''))) {
-          this.peerings.set(
-            ID,
-            addresses.map(address => address.replace(/\/p2p\/.*/, ''))
-          )
-          line(response, { ID, Status: 'success' })
-        }
-        break
-      case 'swarm/peering/rm':
-        for (const ID of query.getAll('arg')) {
-          this.peerings.delete(ID)
-          line(response, { ID, Status: 'success' })
-        }
-        break
-      default:
-        return refuse(response, { message: '404 page not found', status: 404, isText: true })
+  /** Has the model run the command, and then sends its answer at the pace of the test's hooks. */
+  async #run(command: string, query: URLSearchParams, reply: Reply): Promise<void> {
+    const run = commands[command]
+    if (run === undefined || !servedCommands.test(command)) return reply.refuse('404 page not found', 404)
+    const model = this.#model
+    model.id = this.id
+    model.version = this.version
+    model.storageMaxBytes = this.maxBytes
+    model.diskBytes = this.diskBytes
+    // A pin reports only the progress that a test has scripted.
+    if (command === 'pin/add') query.delete('progress')
+    const lines: unknown[] = []
+    let failure: CommandError | undefined
+    try {
+      await run(model, { peer: null, command, query, file: noBytes, receivedMs: 0, signal: model.life, emit: line => lines.push(line) })
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error
+      failure = error
     }
-    response.end()
+    if (command === 'dag/stat' || command === 'block/stat') await this.onWalked?.()
+    const isList = listedMode(command, query) !== null
+    for (const line of lines) {
+      if (isList) await this.onListed?.()
+      reply.send(line)
+    }
+    if (failure) reply.fail(failure.message)
+    else reply.end()
+  }
+
+  /** Invents the content of a CID by `sizes` and `lost`, and puts all of it but the lost block into the store of the model. */
+  #storeContent(cid: Cid): Block {
+    const lost = this.lost.get(cid)
+    const links = lost === undefined || lost === cid ? [] : [{ cid: lost, name: lost, bytes: noBytes, links: [] }]
+    this.#model.blocks.set(cid, 'readable')
+    if (lost !== undefined) {
+      this.#model.blocks.delete(lost)
+      this.#removedBlocks.set(cid, lost)
+    }
+    return { cid, name: cid, bytes: rootBytes, links, statedBytes: this.sizes.get(cid) ?? null }
+  }
+
+  /** A block that the model has fetched again is no longer lost. */
+  #forgetFetched(): void {
+    for (const [root, block] of this.#removedBlocks) {
+      if (!this.#model.blocks.has(block)) continue
+      this.#removedBlocks.delete(root)
+      this.lost.delete(root)
+    }
+  }
+
+  #swarm(): Swarm {
+    return {
+      providers: (_, { cid }) => Array.from({ length: this.providers.get(cid) ?? 0 }, (_, number) => `node ${number}`),
+      canFetch: () => true,
+      addressOf: id => `/ip4/127.0.0.1/tcp/4001${this.relayed.has(id) ? '/p2p/relay/p2p-circuit' : ''}`,
+      dial: () => true,
+      hangUp: (_, id) => void this.relayed.delete(id)
+    }
   }
 }
 
-function head(response: ServerResponse): void {
-  if (!response.headersSent) response.writeHead(200, { 'content-type': 'application/json', trailer: 'X-Stream-Error' })
-}
-
-function line(response: ServerResponse, value: object): boolean {
-  head(response)
-  return response.write(`${JSON.stringify(value)}\n`)
-}
-
-function refuse(
-  response: ServerResponse,
-  { message, status = 500, isText = false }: { message: string; status?: number; isText?: boolean }
-): void {
-  response.writeHead(status, { 'content-type': isText ? 'text/plain; charset=utf-8' : 'application/json' })
-  response.end(isText ? `${message}\n` : `${JSON.stringify({ Message: message, Code: 0, Type: 'error' })}\n`)
+/** The mode of which a call lists all pins, or `null` if it is no such call. */
+function listedMode(command: string, query: URLSearchParams): string | null {
+  return command === 'pin/ls' && !query.has('arg') ? query.get('type') : null
 }

@@ -20,10 +20,9 @@ export async function faulty(seed: number): Promise<readonly string[]> {
   await world.fill(30, { min: 2 })
   for (const { foreign, kubo } of world.members)
     for (let number = 0; number < 10; number++) {
-      const cid = inline(`of ${kubo.identity} ${number}`)
+      const cid = inline(`of ${kubo.id} ${number}`)
       foreign.add(cid)
-      kubo.blocks.add(cid)
-      kubo.pinned.set(cid, 'recursive')
+      kubo.addContent(cid, { isPinned: true })
     }
   for (let step = 0; step < 12; step++) {
     const member = world.members[random.below(world.members.length)]
@@ -41,10 +40,11 @@ export async function faulty(seed: number): Promise<readonly string[]> {
         else kubo.start()
         break
       case 3:
-        kubo.isFrozen = !kubo.isFrozen
+        if (kubo.isFrozen) kubo.thaw()
+        else kubo.isFrozen = true
         break
       case 4:
-        kubo.room = kubo.room === Number.POSITIVE_INFINITY ? kubo.blocks.size : Number.POSITIVE_INFINITY
+        kubo.room = kubo.room === Number.POSITIVE_INFINITY ? kubo.used : Number.POSITIVE_INFINITY
         break
       case 5:
         kubo.fetchMs = random.pick([10, 200, 20_000])
@@ -56,7 +56,7 @@ export async function faulty(seed: number): Promise<readonly string[]> {
         world.network.heal()
         break
       default:
-        kubo.collect()
+        kubo.startCollection()
     }
     await world.run(random.below(4 * minute))
   }
@@ -64,7 +64,8 @@ export async function faulty(seed: number): Promise<readonly string[]> {
   for (const member of world.members) {
     const { kubo } = member
     kubo.start()
-    Object.assign(kubo, { isFrozen: false, room: Number.POSITIVE_INFINITY, fetchMs: 200 })
+    kubo.thaw()
+    Object.assign(kubo, { room: Number.POSITIVE_INFINITY, fetchMs: 200 })
     await world.start(member)
   }
   await world.run(minute)
@@ -72,11 +73,11 @@ export async function faulty(seed: number): Promise<readonly string[]> {
   await world.run(20 * minute)
   const pins = await world.pins()
   const lacking = pins.filter(({ cid, allocations, replicationMin }) => {
-    const holders = world.members.filter(({ id, kubo }) => allocations.includes(id) && kubo.pinned.has(cid) && kubo.blocks.has(cid))
+    const holders = world.members.filter(({ id, kubo }) => allocations.includes(id) && kubo.hasCopy(cid))
     return holders.length < replicationMin
   })
   const lost = world.members.flatMap(({ id, foreign, kubo }) =>
-    [...foreign].filter(cid => !kubo.pinned.has(cid)).map(cid => `${id} has lost ${cid}`)
+    [...foreign].filter(cid => !kubo.pins.has(cid)).map(cid => `${id} has lost ${cid}`)
   )
   const budget = world.fetchesMost > 2 * settings.pinsAtOnce ? [`${world.fetchesMost} copies were on their way at a time`] : []
   const surplus = await world.surplus()
@@ -96,7 +97,7 @@ async function use({ leader, members, elsewhere }: PlacementWorld, random: Rando
   const fails = () => {}
   for (let number = 0; number < 3; number++) {
     const cid = inline(`asked for ${step} ${number}`)
-    elsewhere.blocks.add(cid)
+    elsewhere.addContent(cid, { isPinned: false })
     void life.pins.pin(cid, { replicationMin: 1 + random.below(2), replicationMax: 2 + random.below(2) }).catch(fails)
   }
   void life.pins.unpin(inline(`pin ${random.below(60)}`)).catch(fails)

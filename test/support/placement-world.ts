@@ -4,6 +4,7 @@
  * placement, upkeep and the return of lost copies.
  */
 
+import type { Dispatcher } from 'undici'
 import { serveLocalCopies } from '../../cluster/copies/local-copies.ts'
 import { CopyVerifier } from '../../cluster/copies/verify.ts'
 import { CopiesView } from '../../cluster/copies/view.ts'
@@ -13,6 +14,7 @@ import { Balancer } from '../../cluster/features/balance/balancer.ts'
 import { Absences } from '../../cluster/health/absences.ts'
 import { Monitor } from '../../cluster/health/monitor.ts'
 import type { Report } from '../../cluster/health/report.ts'
+import type { Kubo } from '../../cluster/kubo/kubo.ts'
 import { MachineDuties } from '../../cluster/peers/duties.ts'
 import { Roster } from '../../cluster/peers/roster.ts'
 import { Pins } from '../../cluster/pins/pins.ts'
@@ -33,14 +35,17 @@ import { openLog } from '../../src/runtime/log.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { Agenda } from '../sim/agenda.ts'
 import { clockOf } from '../sim/clock.ts'
-import { takeOverDeadlines } from '../sim/globals.ts'
 import { Random } from '../sim/random.ts'
+import { takeOverPlatform } from '../sim-copies/platform.ts'
 import { inline } from './cids.ts'
+import { kuboClient } from './kubo-client.ts'
+import { SimulatedServer } from './kubo-model/simulated-server.ts'
+import { swarmOf } from './kubo-model/swarm.ts'
 import { MemoryNetwork } from './memory-rpc.ts'
 import { MemoryDisk } from './memory-store.ts'
-import { ModelKubo, pinBytes } from './model-kubo.ts'
 import { withoutFeatures } from './pin-hooks.ts'
 import { examplePin } from './pins.ts'
+import { PlacementKubo, pinBytes } from './placement-kubo.ts'
 import { idleTrackerParts } from './tracker-parts.ts'
 
 const log = openLog({ level: 'silent', name: 'test' })
@@ -59,6 +64,8 @@ export interface WorldSettings extends RepinnerSettings {
 interface Life {
   isOver: boolean
   readonly stop: AbortController
+  /** Closes the connections to Kubo. */
+  readonly killed: AbortController
   readonly pinset: Pinset
   readonly pins: Pins
   readonly tracker: KuboTracker
@@ -75,14 +82,14 @@ interface Life {
 export class Member {
   readonly id: PeerId
   readonly disk = new MemoryDisk()
-  readonly kubo: ModelKubo
+  readonly kubo: PlacementKubo
   /** Pins that were made by hand in this Kubo. */
   readonly foreign = new Set<Cid>()
   life: Life | null = null
   /** Index of the last entry in the state on disk. */
   applied = 0
 
-  constructor(number: number, kubo: ModelKubo) {
+  constructor(number: number, kubo: PlacementKubo) {
     this.id = `peer-${number}` as PeerId
     this.kubo = kubo
   }
@@ -98,7 +105,7 @@ export class PlacementWorld implements Disposable {
   readonly members: readonly Member[]
   readonly network = new MemoryNetwork()
   /** A Kubo that belongs to no member, and has the content of all new pins. */
-  readonly elsewhere: ModelKubo
+  readonly elsewhere: PlacementKubo
   /** Number of new holders so far. */
   moves = 0
   /** The highest number of simultaneous fetches for new holders. Tests may reset it to 0. */
@@ -112,6 +119,8 @@ export class PlacementWorld implements Disposable {
   readonly #moved = new Set<string>()
   /** Resolves when the next entry is added to the log. */
   #news = Promise.withResolvers<void>()
+  /** Each start of a member has an origin of its own, so that a killed one reaches its Kubo no more. */
+  readonly #kuboServers = new Map<string, (path: string, handler: Dispatcher.DispatchHandler) => void>()
   readonly #globals: Disposable
   readonly #nextTask: () => Promise<void>
 
@@ -126,12 +135,15 @@ export class PlacementWorld implements Disposable {
     this.#nextTask = () => new Promise(resolve => setImmediate(resolve))
     this.#settings = settings
     this.random = new Random(settings.seed ?? 1)
-    this.#globals = takeOver(this.agenda, this.random)
+    this.#globals = takeOverPlatform(this.agenda, this.random, ({ origin, path }, handler) => {
+      this.#kuboServers.get(String(origin))?.(path, handler)
+    })
     const clock = this.#clock({ isOver: false })
-    const kubos = () => [...this.members.map(({ kubo }) => kubo), this.elsewhere]
-    this.elsewhere = new ModelKubo('elsewhere', 0, { clock, random: this.random, kubos })
+    const swarm = swarmOf(() => [...this.members.map(({ kubo }) => kubo), this.elsewhere])
+    this.elsewhere = new PlacementKubo('elsewhere', { clock, swarm })
     this.members = Array.from({ length: settings.peers }, (_, number) => {
-      const kubo = new ModelKubo(`kubo-${number}`, settings.fetchMs, { clock, random: this.random, kubos })
+      const kubo = new PlacementKubo(`kubo-${number}`, { clock, swarm })
+      kubo.fetchMs = settings.fetchMs
       kubo.onUnpin = cid => this.#checkUnpin(cid, kubo)
       return new Member(number, kubo)
     })
@@ -164,10 +176,7 @@ export class PlacementWorld implements Disposable {
     this.#log.push({ data: encodeOperation({ type: 'merge', records: pins.map(recordOf), existing: 'replace' }), result: undefined })
     for (const member of this.members) {
       const held = pins.filter(({ allocations }) => allocations.includes(member.id))
-      for (const { cid } of held) {
-        member.kubo.blocks.add(cid)
-        member.kubo.pinned.set(cid, 'recursive')
-      }
+      for (const { cid } of held) member.kubo.addContent(cid, { isPinned: true })
       const after = {
         isOurs: true,
         isPinned: true,
@@ -191,6 +200,8 @@ export class PlacementWorld implements Disposable {
     const ending = { isOver: false }
     const clock = this.#clock(ending)
     const store = member.disk.open(ending)
+    const killed = new AbortController()
+    const client = this.#connect(member, killed.signal)
     const rpc = this.network.open(id)
     const members = () => this.members.map(one => ({ id: one.id, name: one.id, addresses: [], isVoter: true }))
     rpc.setMembers(members())
@@ -221,16 +232,16 @@ export class PlacementWorld implements Disposable {
     const ownReport = () =>
       ({
         name: id,
-        ipfsId: kubo.identity,
+        ipfsId: kubo.id,
         ipfsAddresses: [],
-        freeBytes: kubo.isUp && !kubo.isFrozen ? Math.max(0, kubo.room - kubo.blocks.size) * pinBytes : null,
+        freeBytes: kubo.isUp && !kubo.isFrozen ? Math.max(0, kubo.room - kubo.used) * pinBytes : null,
         tags: {},
         away: absences.own,
         wallMs: clock.wallMs(),
         ...(tracker.kuboGoneMs !== null && { kuboGoneMs: tracker.kuboGoneMs })
       }) as unknown as Report
     const informer = {
-      identity: { id: kubo.identity, addresses: [], error: '' },
+      identity: { id: kubo.id, addresses: [], error: '' },
       get freeBytes() {
         return ownReport().freeBytes
       }
@@ -269,14 +280,14 @@ export class PlacementWorld implements Disposable {
       confirm: (...args) => verifier.confirm(...args),
       pinset,
       readBarrier,
-      kuboId: () => kubo.identity,
       kuboOf: peer => monitor.of(peer)?.report.ipfsId,
+      kuboId: () => kubo.id,
       isLost: peer => candidates().some(one => one.id === peer && one.isLost)
     })
     const tracker: KuboTracker = new KuboTracker(
       {
         ...idleTrackerParts,
-        kubo,
+        kubo: client,
         store,
         wanted: options => desired.wanted(options),
         wantedPin: cid => desired.wantedPin(cid),
@@ -289,7 +300,7 @@ export class PlacementWorld implements Disposable {
     desired.start(tracker)
     const holdings = new Records(store)
     const isRecorded = async (cid: Cid) => (await holdings.get(cid))?.isPinned ?? false
-    const verifier: CopyVerifier = new CopyVerifier({ rpc, pinset, tracker, kubo, kuboId: () => kubo.identity, isRecorded })
+    const verifier: CopyVerifier = new CopyVerifier({ rpc, pinset, tracker, kubo: client, kuboId: () => kubo.id, isRecorded })
     const view = new CopiesView({ rpc, clock })
     const sizes = { of: async () => [], measured: async () => [] }
     serveLocalCopies({ rpc, pinset, tracker, records: holdings, sizes, applied: () => pinset.index, clock })
@@ -323,7 +334,7 @@ export class PlacementWorld implements Disposable {
     const all = this.members
     async function* repositories() {
       for (const { id, kubo } of all) {
-        const [repoBytes, maxBytes] = [BigInt(kubo.blocks.size * pinBytes), BigInt(kubo.room * pinBytes)]
+        const [repoBytes, maxBytes] = [BigInt(kubo.used * pinBytes), BigInt(kubo.room * pinBytes)]
         yield { peer: id, repoBytes, maxBytes, objects: 0n, error: '' }
       }
     }
@@ -333,6 +344,7 @@ export class PlacementWorld implements Disposable {
     const stop = new AbortController()
     const life: Life = Object.assign(ending, {
       stop,
+      killed,
       pinset,
       pins,
       tracker,
@@ -358,6 +370,7 @@ export class PlacementWorld implements Disposable {
   kill(member: Member): void {
     if (!member.life) return
     member.life.isOver = true
+    member.life.killed.abort()
     member.life = null
     this.network.close(member.id)
   }
@@ -382,7 +395,7 @@ export class PlacementWorld implements Disposable {
   /** Pins with fewer copies than their minimum on members that are there. */
   async short(): Promise<number> {
     return (await this.pins()).filter(({ cid, allocations, replicationMin }) => {
-      const holders = this.members.filter(({ id, isAlive, kubo }) => allocations.includes(id) && isAlive && has(kubo, cid))
+      const holders = this.members.filter(({ id, isAlive, kubo }) => allocations.includes(id) && isAlive && kubo.hasCopy(cid))
       return holders.length < replicationMin
     }).length
   }
@@ -392,7 +405,7 @@ export class PlacementWorld implements Disposable {
     const pins = new Map((await this.pins()).map(pin => [pin.cid, pin]))
     return this.members.reduce(
       (sum, { id, kubo, foreign }) =>
-        sum + [...kubo.pinned.keys()].filter(cid => !foreign.has(cid) && !pins.get(cid)?.allocations.includes(id)).length,
+        sum + [...kubo.pins.keys()].filter(cid => !foreign.has(cid) && !pins.get(cid)?.allocations.includes(id)).length,
       0
     )
   }
@@ -407,6 +420,14 @@ export class PlacementWorld implements Disposable {
     const [first, ...others] = lives
     if (first === undefined) throw new Error('no member is running')
     return others.reduce((newest, life) => (life.applied > newest.applied ? life : newest), first)
+  }
+
+  #connect({ id, kubo }: Member, life: AbortSignal): Kubo {
+    const origin = `http://start-${this.#kuboServers.size}.invalid:5001`
+    const onFailure = (error: unknown) => this.violations.push(`${kubo.id}: ${error}`)
+    const server = new SimulatedServer({ kubo, random: this.random, onCall() {}, onFailure })
+    this.#kuboServers.set(origin, (path, handler) => server.dispatch({ name: id, life }, path, handler))
+    return kuboClient(origin, { timeoutMs: 60_000, pinTimeoutMs: 120_000 })
   }
 
   #clock(life: { readonly isOver: boolean }): Clock {
@@ -502,48 +523,16 @@ export class PlacementWorld implements Disposable {
   }
 
   /** Reports a removal that leaves a pin with fewer copies than its minimum. */
-  #checkUnpin(cid: Cid, kubo: ModelKubo): void {
+  #checkUnpin(cid: Cid, kubo: PlacementKubo): void {
     const member = this.members.find(one => one.kubo === kubo)
     if (member?.foreign.has(cid)) this.violations.push(`${member.id} lost ${cid}, which was pinned by hand, at ${this.agenda.now}`)
     void this.#newest.pinset.get(cid).then(pin => {
-      const copies = this.members.filter(one => one.kubo !== kubo && has(one.kubo, cid)).length
+      const copies = this.members.filter(one => one.kubo !== kubo && one.kubo.hasCopy(cid)).length
       if (pin && copies < pin.replicationMin) this.violations.push(`${cid} has ${copies} copies at ${this.agenda.now}`)
     })
   }
 }
 
-function has(kubo: ModelKubo, cid: Cid): boolean {
-  return kubo.pinned.has(cid) && kubo.blocks.has(cid)
-}
-
 function nobodyLeads(): ClusterError {
   return new ClusterError({ code: 'no_leader', voters: 0, reached: 0 }, 'there is no leader')
-}
-
-/** Replaces the global timers and random numbers by those of the simulation. */
-function takeOver(agenda: Agenda, random: Random): Disposable {
-  const { setTimeout, clearTimeout } = globalThis
-  const deadlines = takeOverDeadlines(agenda)
-  const chance = Math.random
-  interface Timer {
-    isOver: boolean
-    unref(): Timer
-  }
-  globalThis.setTimeout = ((work: () => void, ms = 1) => {
-    const timer: Timer = { isOver: false, unref: () => timer }
-    agenda.after(ms, () => timer.isOver || work())
-    return timer
-  }) as unknown as typeof setTimeout
-  globalThis.clearTimeout = ((timer?: Timer) => {
-    if (timer) timer.isOver = true
-  }) as unknown as typeof clearTimeout
-  Math.random = () => random.next() / 2 ** 32
-  return {
-    [Symbol.dispose]: () => {
-      globalThis.setTimeout = setTimeout
-      globalThis.clearTimeout = clearTimeout
-      deadlines[Symbol.dispose]()
-      Math.random = chance
-    }
-  }
 }

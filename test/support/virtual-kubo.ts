@@ -1,8 +1,7 @@
-/** The fake Kubo without sockets, for virtual time: it answers in place of undici's dispatcher, so the real client runs. */
-import { EventEmitter } from 'node:events'
-import type { ServerResponse } from 'node:http'
+/** `FakeKubo` without sockets, for virtual time: it answers in place of undici's dispatcher, so the real client runs. */
 import type { Dispatcher } from 'undici'
 import { FakeKubo } from './fake-kubo.ts'
+import { dispatcherReply, type Reply } from './kubo-model/reply.ts'
 
 export class VirtualKubo extends FakeKubo {
   /** As a real Kubo, which reports progress twice a second. */
@@ -25,59 +24,11 @@ export class VirtualKubo extends FakeKubo {
 
   /** A request takes a millisecond to arrive. */
   dispatch(path: string, handler: Dispatcher.DispatchHandler): void {
-    const reply = new Reply(handler)
+    const reply = dispatcherReply(handler)
     setTimeout(() => {
-      if (!this.#isUp || reply.isClosed) return reply.destroy()
+      if (!this.#isUp || reply.closed.aborted) return reply.destroy()
       this.#open.add(reply)
-      reply.on('close', () => this.#open.delete(reply))
-      void this.answer(path, reply as unknown as ServerResponse) // it has all that `answer` uses
+      void this.answer(path, reply).finally(() => this.#open.delete(reply))
     }, 1)
-  }
-}
-
-/** The part of `ServerResponse` that the fake uses. It passes the response to a handler of undici. */
-class Reply extends EventEmitter {
-  headersSent = false
-  writableEnded = false
-  isClosed = false
-  readonly #handler: Dispatcher.DispatchHandler
-  readonly #controller = { aborted: false, paused: false, reason: null, abort: (why: Error) => this.destroy(why), pause() {}, resume() {} }
-  readonly #trailers: Record<string, string> = {}
-
-  constructor(handler: Dispatcher.DispatchHandler) {
-    super()
-    this.#handler = handler
-    handler.onRequestStart?.(this.#controller, {})
-  }
-
-  writeHead(status: number): void {
-    this.headersSent = true
-    if (!this.isClosed) this.#handler.onResponseStart?.(this.#controller, status, {})
-  }
-
-  write(text: string): boolean {
-    if (!this.isClosed && text !== '') this.#handler.onResponseData?.(this.#controller, Buffer.from(text))
-    return true
-  }
-
-  addTrailers(trailers: Record<string, string>): void {
-    for (const [name, value] of Object.entries(trailers)) this.#trailers[name.toLowerCase()] = value
-  }
-
-  end(text = ''): void {
-    this.write(text)
-    this.writableEnded = true
-    this.#close(() => this.#handler.onResponseEnd?.(this.#controller, this.#trailers))
-  }
-
-  destroy(error = new Error('other side closed')): void {
-    this.#close(() => this.#handler.onResponseError?.(this.#controller, error))
-  }
-
-  #close(notifyClient: () => void): void {
-    if (this.isClosed) return
-    this.isClosed = true
-    notifyClient()
-    this.emit('close')
   }
 }

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
-import type { FakeKubo } from '../../support/fake-kubo.ts'
 import { TrackerWorld, until, type WorldOptions } from '../../support/tracker-world.ts'
 
 const many = (count: number): Cid[] => Array.from({ length: count }, (_, index) => inline(`removed ${index}`))
@@ -69,6 +68,6 @@ test('another Kubo is swept at once', async () => {
   // Only a sweep writes records that are as they were.
   const generation = async () => (await world.records().get(cid))?.generation
   const before = await generation()
-  Object.assign(world.fake, { id: 'another' } satisfies Partial<FakeKubo>)
+  world.fake.id = 'another'
   await until('a sweep', async () => (await generation()) !== before)
 })

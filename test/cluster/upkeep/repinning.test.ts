@@ -124,18 +124,18 @@ test('pins of a drained peer that no other peer can take are named until one can
   await world.fill(30, { min: 2 })
   const [first, second, drained] = world.members
   assert.ok(first && second && drained)
-  for (const { kubo } of [first, second]) kubo.room = kubo.blocks.size
+  for (const { kubo } of [first, second]) kubo.room = kubo.used
   await world.run(5_000)
   await Promise.all([first.life?.duties.set(drained.id, 'drained'), world.run(3 * minute)])
   const { count, named } = first.life?.repinner.reportSection?.stuck ?? {}
   assert.deepEqual([count, named?.length], [20, 3])
   const stuck = async () => (await first.life?.repinner.listStuck(null))?.cids
-  assert.deepEqual((await stuck())?.toSorted(), [...drained.kubo.pinned.keys()].sort())
+  assert.deepEqual((await stuck())?.toSorted(), [...drained.kubo.pins.keys()].sort())
   for (const { kubo } of [first, second]) kubo.room = Number.POSITIVE_INFINITY
   await world.run(5 * minute)
   assert.equal(first.life?.repinner.reportSection?.stuck, undefined)
   assert.deepEqual(await stuck(), [])
-  assert.deepEqual([drained.kubo.pinned.size, await world.short(), world.violations], [0, 0, []])
+  assert.deepEqual([drained.kubo.pins.size, await world.short(), world.violations], [0, 0, []])
 })
 
 test('the leader says how many pins are left to move, and its time left comes true', async () => {
@@ -190,7 +190,7 @@ test('a drained peer keeps each copy until the new holder has one, also if the m
   await Promise.all([first.life?.duties.set(drained.id, 'drained'), world.run(100)])
   for (let second = 0; second < 150; second++) {
     await world.run(1_000)
-    for (const { cid } of pins) assert.ok(world.members.filter(({ kubo }) => kubo.pinned.has(cid)).length >= 2, `after ${second} s`)
+    for (const { cid } of pins) assert.ok(world.members.filter(({ kubo }) => kubo.pins.has(cid)).length >= 2, `after ${second} s`)
   }
-  assert.equal(drained.kubo.pinned.size, 0)
+  assert.equal(drained.kubo.pins.size, 0)
 })

@@ -24,7 +24,7 @@ async function begun(more: Partial<WorldSettings> = {}, prepare?: (first: Member
   }
   await call(world.leader?.life?.balance.start({ includesOlder: true }))
   const status = () => world.leader?.life?.record.status
-  const counts = () => world.members.map(({ kubo }) => kubo.pinned.size)
+  const counts = () => world.members.map(({ kubo }) => kubo.pins.size)
   /** Every pin has its two holders, and only these have copies. */
   const isTidy = async () => (await world.pins()).every(({ allocations }) => allocations.length === 2) && (await world.surplus()) === 0
   /** Waits for a pin that has both its old and its new holder. */
@@ -57,7 +57,7 @@ test('a balance keeps the pace, removes no copy before the new one is whole, and
   const pins = await world.pins()
   for (let step = 0; step < 240; step++) {
     await world.run(250)
-    assert.ok(pins.every(({ cid }) => world.members.filter(({ kubo }) => kubo.pinned.has(cid)).length >= 2))
+    assert.ok(pins.every(({ cid }) => world.members.filter(({ kubo }) => kubo.pins.has(cid)).length >= 2))
   }
   assert.deepEqual([run.status()?.state, run.status()?.copies, await run.isTidy()], ['even', world.moves, true])
   assert.ok(run.counts().every(count => Math.abs(count - 40.5) < 2) && world.moves <= 42, `${run.counts()}`)
@@ -79,7 +79,7 @@ test('leaders that die at any moment move no more than one would', async () => {
     }
     await world.run(2 * minute)
     assert.deepEqual([run.status()?.state, await run.isTidy(), world.violations], ['even', true, []], `seed ${seed}`)
-    assert.ok(run.empty.kubo.blocks.size <= 42 && run.status()?.copies === run.counts()[3], `seed ${seed}: ${run.counts()}`)
+    assert.ok(run.empty.kubo.used <= 42 && run.status()?.copies === run.counts()[3], `seed ${seed}: ${run.counts()}`)
   }
 })
 
@@ -123,9 +123,9 @@ test('a large pin holds up no others', async () => {
   const pin = kubo.pin.bind(kubo)
   const large = Promise.withResolvers<void>()
   let calls = 0
-  kubo.pin = async (asked, options) => {
+  kubo.pin = async (...call) => {
     if (calls++ === 0) await large.promise
-    return pin(asked, options)
+    return pin(...call)
   }
   await run.world.run(40_000)
   assert.ok((run.status()?.copies ?? 0) > 30, run.status()?.text)
@@ -168,7 +168,7 @@ test('no holder gives way to a whole copy on a peer that is to be emptied', asyn
   world.kill(leader)
   const drained = run.call(world.leader?.life?.duties.set(empty.id, 'drained'))
   // The copy is whole at once, before the next leader looks.
-  empty.kubo.pinned.set(cid, 'recursive')
+  empty.kubo.pins.set(cid, { mode: 'recursive', name: '' })
   await drained
   await world.run(10_000)
   assert.deepEqual(await run.holdersOf(cid), [from, other].toSorted())
@@ -188,7 +188,7 @@ test('a balance says that it waits while its fetches do', async () => {
 test('copies that are manual pins are not moved, and the disks are not called even', async () => {
   using run = await begun({}, async ({ disk, kubo }) => {
     const records = new Records(disk.open({ isOver: false }))
-    await records.updateAll([...kubo.pinned.keys()], (_, now) => now && { ...now, isOurs: false })
+    await records.updateAll([...kubo.pins.keys()], (_, now) => now && { ...now, isOurs: false })
   })
   await run.world.run(2 * minute)
   assert.match(run.status()?.text ?? '', /not even, because peer-0 has copies that are manual pins/)
@@ -215,7 +215,7 @@ test('disks are not called even if pins share blocks, and less has arrived than 
   run.world.measuredBytes *= 4
   await run.world.run(minute)
   assert.match(run.status()?.text ?? '', /not even, because .* share blocks/)
-  assert.equal(run.status()?.bytes, run.empty.kubo.blocks.size * 1_000_000)
+  assert.equal(run.status()?.bytes, run.empty.kubo.used * 1_000_000)
 })
 
 test('a plan and a balance go by what the Kubos have, also if garbage was collected after the last reports', async () => {

@@ -2,9 +2,9 @@
  * A model of Kubo 0.43: its blocks, its pins, the lock between pins and garbage collection, and Bitswap. The steps of each operation are in
  * the order of boxo's `dspinner` and Kubo's `gc`. `test/e2e/kubo-model.test.ts` compares it with a real Kubo.
  */
-import type { Clock } from '../../src/runtime/clock.ts'
-import type { Cid, PinMode } from '../../src/types.ts'
-import { type Block, blocksByCid, blocksOf, keyOf } from './content.ts'
+import type { Clock } from '../../../src/runtime/clock.ts'
+import type { Cid, PinMode } from '../../../src/types.ts'
+import { type Block, blocksOf, keyOf } from './blocks.ts'
 
 export interface KuboPin {
   readonly mode: PinMode
@@ -21,12 +21,28 @@ export interface Call {
   readonly signal: AbortSignal
 }
 
-export interface KuboParts {
+/** The other nodes, as the Kubo `self` finds them. */
+export interface Swarm {
+  /** The peer ids of the nodes that announce a block. */
+  providers(self: ModelKubo, block: Block): readonly string[]
+  /** Whether Bitswap can get a block now. */
+  canFetch(self: ModelKubo, block: Block): boolean
+  /** The multiaddress of a node, without its peer id. */
+  addressOf(id: string): string
+  /** @returns whether the node has answered */
+  dial(self: ModelKubo, id: string): boolean
+  hangUp(self: ModelKubo, id: string): void
+}
+
+export interface ModelKuboParts {
   readonly clock: Clock
-  /** The other Kubos that exist. */
-  readonly swarm: () => readonly Kubo[]
+  readonly swarm: Swarm
+  /** The content of a CID, wherever it is stored. @throws Error if the test has no such content */
+  readonly blockOf: (cid: Cid) => Block
+  /** The size that the repository has on disk. */
+  readonly repoBytes: (kubo: ModelKubo) => number
   /** Called after pins or blocks have changed. `call` is `null` for a fault, and for what a person does. */
-  readonly onChange: (kubo: Kubo, call: Call | null) => void
+  readonly onChange: (kubo: ModelKubo, call: Call | null) => void
 }
 
 /** An error that Kubo sends to its client. */
@@ -39,8 +55,8 @@ export function notFound(cid: Cid): string {
 /** Time between two attempts to find a block that no connected node has. */
 const wantMs = 500
 
-export class Kubo {
-  readonly id: string
+export class ModelKubo {
+  id: string
   /** A block is `unreadable` if it was added with `--nocopy`, and its file has moved. */
   readonly blocks = new Map<Cid, 'readable' | 'unreadable'>()
   readonly pins = new Map<Cid, KuboPin>()
@@ -50,26 +66,35 @@ export class Kubo {
   readonly lists = new Map<string, { readonly bytes: Uint8Array; readonly links: readonly Cid[] }>()
   /** One entry for each read that waits for a block. */
   readonly wants = new Set<{ readonly cid: Cid }>()
-  readonly connections = new Set<Kubo>()
+  /** Peer ids of the connected nodes. */
+  readonly connections = new Set<string>()
   /** Addresses by peer id. */
   readonly peerings = new Map<string, readonly string[]>()
   /** Every Kubo finds the blocks of this one without a connection, as by a DHT. */
   isPublic = false
   /** As after SIGSTOP. */
   isFrozen = false
+  /** Only this differs in older versions: before 0.38 the name of a pin is only in the list of all pins. */
+  version = '0.43.1'
+  /** Free bytes on the disk, unless it is full. */
+  diskBytes = 100_000_000_000
   isDiskFull = false
+  /** Number of blocks that fit on the disk. */
+  blocksMax = Number.POSITIVE_INFINITY
   storageMaxBytes = 10_000_000_000
   /** Time in which one block arrives. */
   blockMs = 1
+  /** The time to walk over a stored block, or to list the pins, as a share of `blockMs`. */
+  diskTimeShare = 1 / 4
   /** Time that a garbage collection holds the lock. */
   collectionMs = 1
-  readonly #parts: KuboParts
+  readonly #parts: ModelKuboParts
   #life = new AbortController()
   #lockHolders = 0
   /** Resolves when the garbage collection that has the lock, or waits for it, has ended. */
   #collection: Promise<void> | null = null
 
-  constructor(id: string, parts: KuboParts) {
+  constructor(id: string, parts: ModelKuboParts) {
     this.id = id
     this.#parts = parts
   }
@@ -91,6 +116,19 @@ export class Kubo {
     return this.#parts.clock
   }
 
+  get swarm(): Swarm {
+    return this.#parts.swarm
+  }
+
+  get repoBytes(): number {
+    return this.#parts.repoBytes(this)
+  }
+
+  /** @param path a CID, with or without `/ipfs/` */
+  blockOf(path: string): Block {
+    return this.#parts.blockOf(path.replace('/ipfs/', '') as Cid)
+  }
+
   start(): void {
     if (!this.isUp) this.#life = new AbortController()
   }
@@ -99,11 +137,11 @@ export class Kubo {
     this.#life.abort(new Error('other side closed'))
     this.isFrozen = false
     this.peerings.clear()
-    for (const other of this.connections) this.disconnect(other.id)
+    for (const id of this.connections) this.disconnect(id)
   }
 
   /** Changes pins or blocks from outside, at once: a fault of the disk, or a command of a person. */
-  change(work: (kubo: Kubo) => void): void {
+  change(work: (kubo: ModelKubo) => void): void {
     work(this)
     this.#parts.onChange(this, null)
   }
@@ -122,6 +160,7 @@ export class Kubo {
 
   /** Takes `ms` of Kubo's time, which stands still while it is frozen. @throws the reason of `signal` */
   async work(ms: number, { signal }: Pick<Call, 'signal'>): Promise<void> {
+    if (ms === 0 && !this.isFrozen) return signal.throwIfAborted()
     do await this.clock.sleep(this.isFrozen ? wantMs : ms, { signal })
     while (this.isFrozen)
   }
@@ -134,15 +173,10 @@ export class Kubo {
       if (this.blocks.has(block.cid)) throw new CommandError(`open /data/${block.name}: no such file or directory`)
       if (isOffline) throw new CommandError(notFound(block.cid))
       this.wants.add(want)
-      const isAvailable = this.providers(block).length > 0
+      const isAvailable = this.swarm.canFetch(this, block)
       await this.work(isAvailable ? this.blockMs : wantMs, call)
-      if (isAvailable && this.providers(block).length > 0) this.put(block, call)
+      if (isAvailable && this.swarm.canFetch(this, block)) this.put(block, call)
     }
-  }
-
-  /** The nodes from which this one can fetch a block now. */
-  providers(block: Block): readonly Kubo[] {
-    return this.#parts.swarm().filter(other => (other.isPublic || this.connections.has(other)) && !other.isFrozen && other.canRead(block))
   }
 
   /** @param onBlock called for each block that the walk has read */
@@ -161,7 +195,7 @@ export class Kubo {
         }
         for (const block of blocksOf(root)) {
           await this.read(block, call)
-          await this.work(this.blockMs / 4, call)
+          await this.work(this.blockMs * this.diskTimeShare, call)
           onBlock(block)
         }
       }
@@ -192,7 +226,7 @@ export class Kubo {
     try {
       while (this.#lockHolders > 0) await this.work(wantMs, call)
       await this.work(this.collectionMs, call)
-      const roots = [...this.pins].flatMap(([cid, { mode }]) => (mode === 'recursive' ? (blocksByCid.get(cid) ?? []) : []))
+      const roots = [...this.pins].flatMap(([cid, { mode }]) => (mode === 'recursive' ? this.blockOf(cid) : []))
       const unreadable = roots.flatMap(root => blocksOf(root).find(block => block.links.length > 0 && !this.canRead(block))?.cid ?? [])
       if (unreadable.length > 0) return { removed: [], unreadable }
       const kept = new Set([...this.pins.keys(), ...roots.flatMap(blocksOf).map(({ cid }) => cid)])
@@ -209,24 +243,19 @@ export class Kubo {
 
   /** @returns whether the other node has answered */
   connect(id: string): boolean {
-    const other = this.#parts.swarm().find(one => one.id === id && one.isUp && !one.isFrozen)
-    if (other === undefined) return false
-    this.connections.add(other)
-    other.connections.add(this)
+    if (!this.swarm.dial(this, id)) return false
+    this.connections.add(id)
     return true
   }
 
   disconnect(id: string): void {
-    for (const other of this.connections) {
-      if (other.id !== id) continue
-      this.connections.delete(other)
-      other.connections.delete(this)
-    }
+    this.connections.delete(id)
+    this.swarm.hangUp(this, id)
   }
 
   put({ cid }: Block, call: Call): void {
     if (this.blocks.has(cid)) return
-    if (this.isDiskFull) throw new CommandError('write /data/blocks/temp: no space left on device')
+    if (this.isDiskFull || this.blocks.size >= this.blocksMax) throw new CommandError('write /data/blocks/temp: no space left on device')
     this.blocks.set(cid, 'readable')
     this.#parts.onChange(this, call)
   }

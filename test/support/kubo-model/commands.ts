@@ -1,13 +1,13 @@
 /** The commands of Kubo's RPC API that a peer uses, with Kubo's answers and error messages. */
 import { hash } from 'node:crypto'
-import { carHeader, readCar } from '../../src/blocks/car.ts'
-import { blockCidOf, rawCodec, withCodec } from '../../src/blocks/cids.ts'
-import { linksOf } from '../../src/blocks/links.ts'
-import { sectionHead } from '../../src/blocks/sections.ts'
-import type { Cid, PinMode } from '../../src/types.ts'
-import { streamOf } from '../support/stream.ts'
-import { type Block, blocksByCid, blocksByKey, blocksOf, keyOf } from './content.ts'
-import { type Call, CommandError, type Kubo, notFound } from './kubo.ts'
+import { carHeader, readCar } from '../../../src/blocks/car.ts'
+import { blockCidOf, rawCodec, withCodec } from '../../../src/blocks/cids.ts'
+import { linksOf } from '../../../src/blocks/links.ts'
+import { sectionHead } from '../../../src/blocks/sections.ts'
+import type { Cid, PinMode } from '../../../src/types.ts'
+import { streamOf } from '../stream.ts'
+import { type Block, blocksOf, keyOf } from './blocks.ts'
+import { type Call, CommandError, type ModelKubo, notFound } from './model-kubo.ts'
 
 export interface Request extends Call {
   readonly query: URLSearchParams
@@ -17,26 +17,26 @@ export interface Request extends Call {
   readonly emit: (line: unknown) => void
 }
 
-type Command = (kubo: Kubo, request: Request) => Promise<void> | void
+type Command = (kubo: ModelKubo, request: Request) => Promise<void> | void
 
-const diskBytes = 100_000_000_000
 const progressMs = 500
 
 /** A command throws `CommandError` for an error that Kubo would send. */
 export const commands: Readonly<Record<string, Command>> = {
-  id: (kubo, { emit }) => emit({ ID: kubo.id, Addresses: [`/dns4/${kubo.id}/tcp/4001/p2p/${kubo.id}`], AgentVersion: 'kubo/0.43.1' }),
-  version: (_, { emit }) => emit({ Version: '0.43.1' }),
+  id: (kubo, { emit }) =>
+    emit({ ID: kubo.id, Addresses: [`${kubo.swarm.addressOf(kubo.id)}/p2p/${kubo.id}`], AgentVersion: `kubo/${kubo.version}` }),
+  version: (kubo, { emit }) => emit({ Version: kubo.version }),
   config: (_, { query, emit }) => emit({ Key: query.get('arg'), Value: {} }),
-  'repo/stat': (kubo, { emit }) => emit({ RepoSize: 1_000 * kubo.blocks.size, StorageMax: kubo.storageMaxBytes, NumObjects: 0 }),
+  'repo/stat': (kubo, { emit }) => emit({ RepoSize: kubo.repoBytes, StorageMax: kubo.storageMaxBytes, NumObjects: 0 }),
   'diag/sys'(kubo, { emit }) {
-    const freeBytes = kubo.isDiskFull ? 0 : diskBytes
+    const freeBytes = kubo.isDiskFull ? 0 : kubo.diskBytes
     emit({ diskinfo: { free_space: freeBytes, total_space: freeBytes } })
   },
 
   async 'pin/add'(kubo, request) {
     const { query, emit } = request
     const pin = { mode: query.get('recursive') === 'false' ? 'direct' : 'recursive', name: query.get('name') ?? '' } as const
-    const roots = query.getAll('arg').map(blockOf)
+    const roots = query.getAll('arg').map(path => kubo.blockOf(path))
     const read: Block[] = []
     const report = () => emit(read.length === 0 ? {} : { Progress: read.length, Bytes: sizeOf(read) })
     const hasProgress = query.get('progress') === 'true'
@@ -46,7 +46,7 @@ export const commands: Readonly<Record<string, Command>> = {
     emit({ Pins: roots.map(({ cid }) => cid) })
   },
   async 'pin/rm'(kubo, request) {
-    const { cid } = argumentOf(request)
+    const { cid } = argumentOf(kubo, request)
     await kubo.unpin(cid, request)
     request.emit({ Pins: [cid] })
   },
@@ -63,21 +63,22 @@ export const commands: Readonly<Record<string, Command>> = {
     if (cid !== null) {
       const pin = kubo.pins.get(cid)
       if (pin?.mode !== Type) throw new CommandError(`path '${cid}' is not pinned`)
-      return emit({ Keys: { [cid]: { Type, Name: '', ...named(pin.name) } } })
+      const hasName = Number(kubo.version.split('.')[1]) >= 38
+      return emit({ Keys: { [cid]: { Type, Name: '', ...(hasName && named(pin.name)) } } })
     }
     const listed = [...kubo.pins].filter(([, { mode }]) => mode === Type)
     // The list is a snapshot, which is out of date when it arrives.
-    await kubo.work(kubo.blockMs / 4, request)
+    await kubo.work(kubo.blockMs * kubo.diskTimeShare, request)
     for (const [Cid, { name }] of listed) emit({ Cid, Type, ...named(name) })
   },
 
   async 'block/stat'(kubo, request) {
-    const block = argumentOf(request)
+    const block = argumentOf(kubo, request)
     await kubo.read(block, request, optionsOf(request))
     request.emit({ Key: block.cid, Size: block.bytes.length })
   },
   async 'block/get'(kubo, request) {
-    const block = argumentOf(request)
+    const block = argumentOf(kubo, request)
     await kubo.read(block, request, optionsOf(request))
     request.emit(block.bytes)
   },
@@ -88,7 +89,7 @@ export const commands: Readonly<Record<string, Command>> = {
     if (kubo.isDiskFull) throw new CommandError('write /data/blocks/temp: no space left on device')
     const cidWith = (codec: number) => blockCidOf(withCodec(codec, Uint8Array.of(0x12, 32, ...hash('sha256', file, 'buffer'))))
     if (query.has('cid-codec')) {
-      const block = blockOf(cidWith(Number(query.get('cid-codec'))))
+      const block = kubo.blockOf(cidWith(Number(query.get('cid-codec'))))
       kubo.put(block, request)
       return emit({ Key: block.cid, Size: file.length })
     }
@@ -97,7 +98,7 @@ export const commands: Readonly<Record<string, Command>> = {
   },
   async refs(kubo, request) {
     const { links } = await listOf(kubo, request)
-    const results = await Promise.allSettled(links.map(cid => kubo.read(blockOf(cid), request)))
+    const results = await Promise.allSettled(links.map(cid => kubo.read(kubo.blockOf(cid), request)))
     request.signal.throwIfAborted()
     for (const [at, result] of results.entries()) {
       if (result.status === 'rejected') return request.emit({ Ref: '', Err: result.reason.message })
@@ -111,7 +112,7 @@ export const commands: Readonly<Record<string, Command>> = {
     emit(carHeader())
     send({ cid: query.get('arg') as Cid, bytes })
     for (const cid of links) {
-      const root = blockOf(cid)
+      const root = kubo.blockOf(cid)
       // Named as raw, a block has no links.
       for (const block of cid === root.cid ? blocksOf(root) : [root]) {
         if (query.get('local-only') === 'true' && !kubo.blocks.has(block.cid)) continue
@@ -121,16 +122,16 @@ export const commands: Readonly<Record<string, Command>> = {
     }
   },
   async 'dag/import'(kubo, request) {
-    for await (const { cid } of readCar(streamOf([request.file]))) kubo.put(blockOf(cid), request)
+    for await (const { cid } of readCar(streamOf([request.file]))) kubo.put(kubo.blockOf(cid), request)
   },
   async 'dag/get'(kubo, request) {
-    const block = argumentOf(request)
+    const block = argumentOf(kubo, request)
     await kubo.read(block, request, optionsOf(request))
     const Links = block.links.map(({ cid, bytes }) => ({ Hash: { '/': cid }, Name: '', Tsize: bytes.length }))
     request.emit(Links.length > 0 ? { Links } : { '/': { bytes: Buffer.from(block.bytes).toString('base64').replace(/=+$/, '') } })
   },
   async 'dag/stat'(kubo, request) {
-    const root = argumentOf(request)
+    const root = argumentOf(kubo, request)
     const read: Block[] = []
     const stats = () => ({ TotalSize: sizeOf(read), DagStats: [{ Cid: root.cid, Size: sizeOf(read), NumBlocks: read.length }] })
     for (const block of blocksOf(root)) {
@@ -141,10 +142,13 @@ export const commands: Readonly<Record<string, Command>> = {
     request.emit({ UniqueBlocks: read.length, ...stats() })
   },
   async 'files/stat'(kubo, request) {
-    const root = argumentOf(request)
+    const root = argumentOf(kubo, request)
     await kubo.read(root, request, optionsOf(request))
-    request.emit({ Hash: root.cid, CumulativeSize: sizeOf(blocksOf(root)) })
+    if (root.statedBytes === null) throw new CommandError('not unixfs node (proto or raw)')
+    request.emit({ Hash: root.cid, CumulativeSize: root.statedBytes ?? sizeOf(blocksOf(root)) })
   },
+  /** Only for a path that is a CID. */
+  resolve: (_, { query, emit }) => emit({ Path: query.get('arg') }),
   async 'repo/gc'(kubo, request) {
     const { removed, unreadable } = await kubo.collect(request)
     for (const cid of removed) request.emit({ Key: { '/': keyOf(cid) } })
@@ -155,18 +159,21 @@ export const commands: Readonly<Record<string, Command>> = {
   },
 
   'routing/findprovs'(kubo, request) {
-    for (const { id } of kubo.providers(argumentOf(request))) request.emit({ Type: 4, Responses: [{ ID: id }] })
+    for (const id of kubo.swarm.providers(kubo, argumentOf(kubo, request))) request.emit({ Type: 4, Responses: [{ ID: id }] })
   },
-  'swarm/peers': (kubo, { emit }) => emit({ Peers: [...kubo.connections].map(({ id }) => ({ Addr: `/dns4/${id}/tcp/4001`, Peer: id })) }),
+  'swarm/peers': (kubo, { emit }) => emit({ Peers: [...kubo.connections].map(id => ({ Addr: kubo.swarm.addressOf(id), Peer: id })) }),
   'swarm/connect'(kubo, { query, emit }) {
-    const { id } = addressOf(query.get('arg') ?? '')
-    if (!kubo.connect(id)) throw new CommandError(`connect ${id} failure: failed to dial`)
-    emit({ Strings: [`connect ${id} success`] })
+    const ids = [...addressesOf(query).keys()]
+    for (const id of ids) if (!kubo.connect(id)) throw new CommandError(`connect ${id} failure: failed to dial`)
+    emit({ Strings: ids.map(id => `connect ${id} success`) })
   },
+  /** An address with a transport closes only a connection over that transport. */
   'swarm/disconnect'(kubo, { query, emit }) {
-    const { id } = addressOf(query.get('arg') ?? '')
-    kubo.disconnect(id)
-    emit({ Strings: [`disconnect ${id} success`] })
+    const closed = [...addressesOf(query)].filter(
+      ([id, transports]) => transports.includes('') || transports.includes(kubo.swarm.addressOf(id))
+    )
+    for (const [id] of closed) kubo.disconnect(id)
+    emit({ Strings: closed.map(([id]) => `disconnect ${id} success`) })
   },
   // As with `Routing.Type=none`.
   'provide/stat': (_, { emit }) => emit({ Legacy: { TotalReprovides: 0, AvgReprovideDuration: 0 } }),
@@ -174,8 +181,8 @@ export const commands: Readonly<Record<string, Command>> = {
   'swarm/filters': (_, { emit }) => emit({ Strings: null }),
   'swarm/peering/ls': (kubo, { emit }) => emit({ Peers: [...kubo.peerings].map(([ID, Addrs]) => ({ ID, Addrs })) }),
   'swarm/peering/add'(kubo, { query, emit }) {
-    for (const { id, transport } of query.getAll('arg').map(addressOf)) {
-      kubo.peerings.set(id, [transport])
+    for (const [id, transports] of addressesOf(query)) {
+      kubo.peerings.set(id, transports)
       emit({ ID: id, Status: 'success' })
     }
   },
@@ -187,12 +194,12 @@ export const commands: Readonly<Record<string, Command>> = {
   }
 }
 
-function argumentOf({ query }: Request): Block {
-  return blockOf(query.get('arg') ?? '')
+function argumentOf(kubo: ModelKubo, { query }: Request): Block {
+  return kubo.blockOf(query.get('arg') ?? '')
 }
 
 /** A list that a garbage collection has taken is nowhere, so Bitswap waits for it until the client leaves. */
-async function listOf(kubo: Kubo, request: Request) {
+async function listOf(kubo: ModelKubo, request: Request) {
   const cid = request.query.get('arg') as Cid
   for (;;) {
     const list = kubo.lists.get(keyOf(cid))
@@ -202,19 +209,18 @@ async function listOf(kubo: Kubo, request: Request) {
   }
 }
 
-function blockOf(path: string): Block {
-  const block = blocksByCid.get(path.replace('/ipfs/', '')) ?? blocksByKey.get(path)
-  if (block === undefined) throw new Error(`the model of Kubo has no content ${path}`)
-  return block
-}
-
 function optionsOf({ query }: Request): { readonly isOffline: boolean } {
   return { isOffline: query.get('offline') === 'true' }
 }
 
-function addressOf(address: string): { readonly transport: string; readonly id: string } {
-  const [transport = '', id = ''] = address.split('/p2p/')
-  return { transport, id }
+/** The multiaddresses in the arguments, without their last `/p2p/`, by peer id. */
+function addressesOf(query: URLSearchParams): ReadonlyMap<string, readonly string[]> {
+  const addresses = new Map<string, readonly string[]>()
+  for (const address of query.getAll('arg')) {
+    const [, transport = '', id = ''] = /^(.*)\/p2p\/(.*)$/.exec(address) ?? []
+    addresses.set(id, [...(addresses.get(id) ?? []), transport])
+  }
+  return addresses
 }
 
 function sizeOf(blocks: readonly Block[]): number {
