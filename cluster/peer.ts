@@ -7,7 +7,7 @@ import { messageOf } from '../src/errors.ts'
 import { diskFaultOf } from '../src/runtime/disk-fault.ts'
 import type { Abortable } from '../src/runtime/lifetime.ts'
 import type { PeerId, PeerServices } from '../src/types.ts'
-import { buildFeatures } from './features/features.ts'
+import { buildFeatures, tables } from './features/features.ts'
 import type { PinRequests } from './kubo/kubo.ts'
 import { Network } from './net/network.ts'
 import { buildCore } from './parts/core.ts'
@@ -57,7 +57,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   }
   await using opened = new AsyncDisposableStack()
   const self = settings.network.identity.id
-  const core = await buildCore({ self, clock, log, settings, opened }, { ...parts, onFatal })
+  const core = await buildCore({ self, clock, log, settings, opened }, { ...parts, onFatal }, tables)
   const features = buildFeatures(core)
   attachFeatures(core, features.all, features.hooks)
 

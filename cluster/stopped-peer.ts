@@ -10,6 +10,7 @@ import { type ClusterMetadata, readMetadata } from './consensus/etcd/cluster-met
 import { folderIdentityOf } from './consensus/folder-identity.ts'
 import { type LogPosition, StoppedLog } from './consensus/log/stopped-log.ts'
 import type { RaftMember } from './consensus/members/member-codec.ts'
+import { tables } from './features/features.ts'
 import { openFolder } from './parts/open-folder.ts'
 import { ExportImport } from './pins/export-import.ts'
 import { nothingDenied } from './pins/pin-hooks.ts'
@@ -66,7 +67,7 @@ export class StoppedPeer implements AsyncDisposable {
     await using opened = new AsyncDisposableStack()
     const store = opened.use(await openFolder(settings.dataFolder, { self: settings.self.id, ...settings.store }))
     const state = await Spaces.open(store)
-    const pinset = new Pinset({ state })
+    const pinset = new Pinset({ state, tables })
     await pinset.start()
     const peer = new StoppedPeer({ store, state, pinset }, settings)
     const identity = await folderIdentityOf(store, settings.self.id)

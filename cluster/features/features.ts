@@ -1,18 +1,27 @@
 /** The one list of features. Every peer runs all of them, because every peer must apply every change of the agreed state. */
 import type { Core } from '../parts/core.ts'
 import type { Hooks } from '../parts/hooks.ts'
+import type { Table } from '../state/table.ts'
 import { buildBackup } from './backup/backup-feature.ts'
+import { backupTable } from './backup/backup-table.ts'
 import { buildBalance } from './balance/balance-feature.ts'
+import { balanceTable } from './balance/balance-table.ts'
 import { buildBlockIndex } from './block-index/block-index-feature.ts'
 import { buildCustomers } from './customers/customers-feature.ts'
 import { buildFeed } from './feed/feed-feature.ts'
 import { buildFollowers } from './followers/followers-feature.ts'
+import { publicationTable } from './followers/publication-table.ts'
 import { buildGateway } from './gateway/gateway-feature.ts'
 import { buildIpns } from './ipns/ipns-feature.ts'
+import { nameTable } from './names/name-table.ts'
 import { buildNames } from './names/names-feature.ts'
 import { buildSearch } from './search/search-feature.ts'
+import { denyTable } from './takedown/deny-table.ts'
 import { buildTakedown } from './takedown/takedown-feature.ts'
 import { buildTrash } from './trash/trash-feature.ts'
+
+/** The agreed tables of all features. The list is static, because a stopped peer applies its log without building any feature. */
+export const tables: readonly Table[] = [publicationTable, denyTable, nameTable, backupTable, balanceTable]
 
 /** Builds each feature after those that it needs. */
 export function buildFeatures(core: Core) {

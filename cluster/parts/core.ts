@@ -7,9 +7,11 @@ import { EventFile } from '../health/event-file.ts'
 import { type EmitEvent, Events } from '../health/events.ts'
 import { Monitor } from '../health/monitor.ts'
 import { Kubo } from '../kubo/kubo.ts'
+import { RowWriter } from '../peers/row-writer.ts'
 import { ListLimiter } from '../pins/list-limits.ts'
 import { Pinset } from '../state/pinset.ts'
 import { Spaces } from '../state/spaces.ts'
+import type { Table } from '../state/table.ts'
 import { buildConsensus } from './consensus.ts'
 import { buildContent } from './content.ts'
 import { buildCopies } from './copies.ts'
@@ -26,7 +28,7 @@ import { buildTracker, connectKubos } from './tracker.ts'
 export type Core = Awaited<ReturnType<typeof buildCore>>
 
 /** Opens the store and the network. Nothing is agreed or pinned before `start.ts` has run. */
-export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, strayError, notify }: PeerParts) {
+export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, strayError, notify }: PeerParts, tables: readonly Table[]) {
   const { self, clock, log, settings, opened } = basis
   const later = new Later<LaterParts>()
   const features = new Later<FeatureParts>()
@@ -37,7 +39,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
   const { network } = entrance
   const kubo = opened.use(new Kubo(settings.kubo))
   const state = await Spaces.open(store)
-  const pinset = new Pinset({ state })
+  const pinset = new Pinset({ state, tables })
   await pinset.start()
 
   const file = opened.use(new EventFile({ folder: settings.dataFolder, log }))
@@ -61,6 +63,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
   const health = buildHealth(lower, { entrance, neighbours, peers, copies, upkeep, strayError, notify })
   const arrived = () => ipfs.tracker.arrived
   const activity = new Activity({ rpc: network, members: agreed.members, pinset, arrived, folder: settings.dataFolder, clock, log })
+  const rows = new RowWriter({ consensus: agreed.consensus, requireState: agreed.requireState, capabilities: peers.capabilities, pinset })
   const lists = new ListLimiter({ clock, log })
   later.set({
     consensus: agreed.consensus,
@@ -71,7 +74,24 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
     memberBlocks: content.memberBlocks,
     memberKubos: content.blocks
   })
-  return { ...lower, entrance, kubos, peers, pins, owners, changes, transfer, copies, content, upkeep, health, events, activity, lists }
+  return {
+    ...lower,
+    entrance,
+    kubos,
+    peers,
+    pins,
+    owners,
+    changes,
+    transfer,
+    copies,
+    content,
+    upkeep,
+    health,
+    events,
+    activity,
+    lists,
+    rows
+  }
 }
 
 /** Logs a failed background task and emits an event. A failed store needs no event, because it stops the peer. */

@@ -5,7 +5,6 @@ import type { Episodes } from '../health/episodes.ts'
 import type { Notices } from '../health/notices.ts'
 import type { Report } from '../health/report.ts'
 import type { Neighbours } from '../kubo/neighbours.ts'
-import { capabilities } from '../peers/capabilities.ts'
 import type { CopiesParts } from './copies.ts'
 import type { LowerLayers } from './lower-layers.ts'
 import type { PeersParts } from './peers.ts'
@@ -29,7 +28,13 @@ interface HealthSources {
 
 export function ownReport(
   { settings: { version, invitesOnly }, clock, pinset, network, agreed, ipfs }: LowerLayers,
-  { neighbours, peers: { roster, absences, removal }, copies: { lost }, upkeep: { upkeep, repinner }, strayError }: ReportSources,
+  {
+    neighbours,
+    peers: { roster, absences, removal, capabilities },
+    copies: { lost },
+    upkeep: { upkeep, repinner },
+    strayError
+  }: ReportSources,
   { disk, episodes, notices, shortPins }: HealthSources
 ): Report {
   const { tracker, informer, kuboSetup, findability, proxyKubo, missing } = ipfs
@@ -43,7 +48,7 @@ export function ownReport(
   return {
     ...roster.ownSummary,
     version,
-    features: [...capabilities],
+    features: [...capabilities.names],
     wallMs: clock.wallMs(),
     ...(invitesOnly && { invitesOnly }),
     away: absences.own,

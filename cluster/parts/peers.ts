@@ -48,17 +48,13 @@ export function buildPeers(lower: LowerLayers, { neighbours, onLeft }: { neighbo
     self,
     members: () => consensus.members,
     reportOf: peer => monitor.of(peer)?.report,
+    pinset,
     isInUse: {
       invitations: () => pinset.admission.invitations.size > 0,
       machines: () => pinset.machines.size > 0,
       tokens: () => pinset.tokens.byName.size > 0,
       changes: () => pinset.hasCalls,
-      publications: () => pinset.publications.size > 0,
-      trash: () => pinset.hasTrashMarker || pinset.trashCounts.rows > 0,
-      backups: () => pinset.backups !== null,
-      balance: () => pinset.balance !== null,
-      deny: () => pinset.denyRules.size > 0,
-      names: () => pinset.names.rows.size > 0
+      trash: () => pinset.hasTrashMarker || pinset.trashCounts.rows > 0
     }
   })
   const duties = new MachineDuties({ consensus, pinset, capabilities, agreedTimeMs, emit, requireState })

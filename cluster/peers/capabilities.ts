@@ -7,21 +7,15 @@ import { ClusterError } from '../../src/errors.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { ClusterMember } from '../consensus/consensus.ts'
 import type { Report } from '../health/report.ts'
+import type { Pinset } from '../state/pinset.ts'
+import type { Table } from '../state/table.ts'
 
-/** The capabilities that this version knows. Add a name only once this version applies all operations of the capability. */
-export const capabilities = [
-  'invitations',
-  'machines',
-  'tokens',
-  'changes',
-  'publications',
-  'trash',
-  'deny',
-  'names',
-  'backups',
-  'balance'
-] as const
-export type Capability = (typeof capabilities)[number]
+/** Add a name only once this version applies all operations of the capability. */
+const coreCapabilities = ['invitations', 'machines', 'tokens', 'changes', 'trash'] as const
+type CoreCapability = (typeof coreCapabilities)[number]
+
+/** Each agreed table is a capability too, and is reported by its name. */
+export type Capability = CoreCapability | Table
 
 export interface CapabilitiesParts {
   readonly self: PeerId
@@ -29,14 +23,21 @@ export interface CapabilitiesParts {
   /** The last report of a member since this peer started. `undefined` if there was none. */
   readonly reportOf: (peer: PeerId) => Pick<Report, 'version' | 'features'> | undefined
   /** Whether the agreed state already uses a capability. If so, all members supported it when that was proposed. */
-  readonly isInUse: Readonly<Record<Capability, () => boolean>>
+  readonly isInUse: Readonly<Record<CoreCapability, () => boolean>>
+  /** A table is in use while it has rows. */
+  readonly pinset: Pick<Pinset, 'tables' | 'table'>
 }
 
 export class Capabilities {
+  /** What this peer reports to the others. */
+  readonly names: readonly string[]
   readonly #parts: CapabilitiesParts
 
   constructor(parts: CapabilitiesParts) {
     this.#parts = parts
+    this.names = [...coreCapabilities, ...parts.pinset.tables.map(({ name }) => name)]
+    const repeated = this.names.find((name, at) => this.names.indexOf(name) !== at)
+    if (repeated !== undefined) throw new Error(`the name of the table ${repeated} is that of another capability`)
   }
 
   /** Whether {@link require} would pass. */
@@ -74,11 +75,17 @@ export class Capabilities {
 
   /** The members that are not known to support the capability. */
   #lacking(capability: Capability): ReturnType<CapabilitiesParts['members']> {
-    const { self, members, reportOf, isInUse } = this.#parts
+    const { self, members, reportOf } = this.#parts
+    const name = typeof capability === 'string' ? capability : capability.name
     return members().filter(({ id }) => {
       if (id === self) return false
       const report = reportOf(id)
-      return report === undefined ? !isInUse[capability]() : !report.features?.includes(capability)
+      return report === undefined ? !this.#isInUse(capability) : !report.features?.includes(name)
     })
+  }
+
+  #isInUse(capability: Capability): boolean {
+    const { isInUse, pinset } = this.#parts
+    return typeof capability === 'string' ? isInUse[capability]() : !capability.cache.isEmpty(pinset.table(capability))
   }
 }

@@ -23,10 +23,10 @@ import { isPath } from '../../src/text/codec.ts'
 import type { Author, Cid, IpfsPath, PeerId, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { CopyVerifier } from '../copies/verify.ts'
-import type { NameWrite } from '../features/names/name-table.ts'
 import { allocate, asPresent, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
-import { decodeResult, encodeOperation, type PinOperation, type SingleChange } from '../state/operations.ts'
+import { decodeResult, encodeOperation, type PinOperation, type SingleChange, tableOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { Table } from '../state/table.ts'
 import { authorOfRemoval, type Removal, type TrashRow } from '../state/trash.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 import { placed } from './holders.ts'
@@ -185,11 +185,12 @@ export class Pins {
   }
 
   /**
-   * Has the row of a name agreed, in one step with changes of the requests of its versions.
-   * @returns `false` if the name or one of the pins was changed meanwhile, and nothing was done
+   * Has a change of a table agreed in one step with edits of pin requests. The table's operation must carry pins.
+   * @returns `false` if the row or one of the pins was changed meanwhile, and nothing was done
    */
-  async changeWithName(
-    change: NameWrite,
+  async changeWithTable<Change>(
+    table: Table<unknown, unknown, Change>,
+    change: NoInfer<Change>,
     edits: ReadonlyMap<Cid, (present: readonly PinRequest[]) => Edit>,
     { author, signal }: Signed
   ): Promise<boolean> {
@@ -203,7 +204,7 @@ export class Pins {
         operations.push({ type: 'pin', pin: placed(pin, { before, candidates: this.#parts.candidates() }), basedOn: 0 })
       }
     }
-    return (await this.agree({ type: 'name', change, operations }, { signal })).result.status === 'done'
+    return (await this.agree(tableOperation(table, change, operations), { signal })).result.status === 'done'
   }
 
   /** Removes a pin with all its requests, including those that names serve. */

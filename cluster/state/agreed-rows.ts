@@ -1,14 +1,12 @@
 /**
- * Converts rows that etcd has committed into changes of the state. A pin's row becomes the change that an operation would have made. The
- * other rows are few: they are stored as they are, and the in-memory registry is then reloaded.
+ * Converts rows that etcd has committed into changes of the state. A pin's row becomes the change that an operation would have made, and so
+ * does a table's. The other rows are few: they are stored as they are, and the in-memory registry is then reloaded.
  */
 
 import { type PinRequest, requestsOf, withRequests } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
-import { type NameRow, NameTable, namePrefix, nameRowOf, namesMissing } from '../features/names/name-table.ts'
-import { type DenyChange, denyChangeOfRow, denyPrefix } from '../features/takedown/deny-table.ts'
 import { usedKey } from './calls.ts'
 import type { PinChange } from './draft.ts'
 import { isSameBytes, keyText, prefixRange } from './keys.ts'
@@ -16,49 +14,54 @@ import { pins } from './pin-rows.ts'
 import { decodePin, endsInVersion, recordOf, withVersion } from './record.ts'
 import type { AgreedRow, MissingRow } from './state-machine.ts'
 import type { Range, Row, Rows, WriteOp } from './store.ts'
+import type { Table } from './table.ts'
+import { tableOfRow } from './table-list.ts'
+import { agreedRowOf, decodeRow, TableViews, type WrittenRow } from './table-rows.ts'
 import { agreedValue, rowOfValue, type TrashChange, type TrashRow, TrashRows, trashKey, trashPrefix } from './trash.ts'
 
-/** Key prefixes of the agreed rows other than pins, see `keys.ts`. */
+/** Key prefixes of the core's agreed rows other than pins, see `keys.ts`. */
 const callLetter = 'y'
-const registryLetters = 'afiobehzBL'
+const registryLetters = 'afiobez'
 
 export interface ClassifiedRows {
   readonly pins: readonly (AgreedRow & { readonly cid: Cid; readonly cidBytes: Uint8Array })[]
   readonly trash: readonly (AgreedRow & { readonly id: Uint8Array })[]
   readonly calls: readonly WriteOp[]
-  readonly denyChanges: readonly DenyChange[]
-  readonly names: readonly NameRow[]
+  readonly tableRows: readonly WrittenRow[]
   /** Rows that are also cached in memory. */
   readonly registryRows: readonly WriteOp[]
 }
 
 /** @throws Error for a row of a later version */
-export function classifyRows(rows: readonly AgreedRow[]): ClassifiedRows {
+export function classifyRows(rows: readonly AgreedRow[], tables: readonly Table[]): ClassifiedRows {
   const found = {
     pins: [] as ClassifiedRows['pins'][number][],
     trash: [] as ClassifiedRows['trash'][number][],
     calls: [] as WriteOp[],
-    denyChanges: [] as DenyChange[],
-    names: [] as NameRow[],
+    tableRows: [] as WrittenRow[],
     registryRows: [] as WriteOp[]
   }
   for (const row of rows) {
-    const { key, value } = row
+    const { key } = row
     const letter = key[1] === 0x2f ? String.fromCharCode(key[0] ?? 0) : ''
     if (letter === pins[0]) {
       const cidBytes = key.subarray(pins.length)
       found.pins.push({ ...row, cidBytes, cid: cidFromBytes(cidBytes) })
     } else if (letter === trashPrefix[0] && key.length > trashPrefix.length)
       found.trash.push({ ...row, id: key.subarray(trashPrefix.length) })
-    else if (letter === denyPrefix[0]) found.denyChanges.push(denyChangeOfRow(key, value))
-    else if (letter === namePrefix[0]) found.names.push(nameRowOf(key, value, row.index))
-    else if (letter !== '' && (callLetter + registryLetters).includes(letter)) {
-      const write: WriteOp = value === null ? { type: 'delete', key } : { type: 'put', key, value }
-      if (letter !== callLetter) found.registryRows.push(write)
-      else found.calls.push(write, ...(value === null ? [] : [{ type: 'put', key: usedKey, value: Buffer.alloc(1) } as const]))
-    } else throw new Error(`the row ${JSON.stringify(keyText(key))} is of a kind that this version does not know: upgrade this peer`)
+    else if (letter === callLetter) found.calls.push(...callWritesOf(row))
+    else if (letter !== '' && registryLetters.includes(letter)) found.registryRows.push(writeOf(row))
+    else found.tableRows.push(decodeRow(tableOfRow(tables, key), row))
   }
   return found
+}
+
+function writeOf({ key, value }: AgreedRow): WriteOp {
+  return value === null ? { type: 'delete', key } : { type: 'put', key, value }
+}
+
+function callWritesOf(row: AgreedRow): readonly WriteOp[] {
+  return row.value === null ? [writeOf(row)] : [writeOf(row), { type: 'put', key: usedKey, value: Buffer.alloc(1) }]
 }
 
 /** @param present the current pins; the changes are applied to this map @throws Error for a damaged record */
@@ -82,13 +85,26 @@ export function trashChangesOf(rows: ClassifiedRows['trash'], present: Map<strin
   })
 }
 
-/** The deny rules, pins, requests, names and rows of the trash that another state lacks, a few hundred at a time, as writes of agreed rows. */
-export async function* rowsMissing(state: Rows, other: Pick<Rows, 'getMany' | 'rows'>): AsyncIterable<readonly MissingRow[]> {
-  for await (const page of state.pages(prefixRange(denyPrefix))) {
+type OtherState = Pick<Rows, 'getMany' | 'rows'>
+type MissingPages = AsyncIterable<readonly MissingRow[]>
+
+/** What a restored etcd lacks of this peer's state, a few hundred rows at a time, as writes of agreed rows. */
+export async function* rowsMissing(state: Rows, other: OtherState, tables: readonly Table[]): MissingPages {
+  for (const table of tables) if (table.afterEtcdRestore === 'put back missing rows') yield* tableRowsMissing(state, other, table)
+  yield* pinsMissing(state, other)
+  yield* mergedTableRows(state, other, tables)
+  yield* trashMissing(state, other)
+}
+
+async function* tableRowsMissing(state: Rows, other: OtherState, table: Table): MissingPages {
+  for await (const page of state.pages(prefixRange(table.row.prefix))) {
     const found = await other.getMany(page.map(([key]) => key))
-    const missing = page.filter((_, at) => found[at] === undefined)
-    if (missing.length > 0) yield missing.map(([key, value]) => ({ type: 'put', key, value, changedAt: 0 }))
+    const missing = page.filter((_, at) => found[at] === undefined).map(row => agreedRowOf(table, row))
+    if (missing.length > 0) yield missing.map(({ key, value }) => ({ type: 'put', key, value, changedAt: 0 }))
   }
+}
+
+async function* pinsMissing(state: Rows, other: OtherState): MissingPages {
   for await (const page of state.pages(prefixRange(pins))) {
     const found = await other.getMany(page.map(([key]) => key))
     const missing = page.flatMap(([key, value], at): MissingRow[] => {
@@ -101,9 +117,19 @@ export async function* rowsMissing(state: Rows, other: Pick<Rows, 'getMany' | 'r
     })
     if (missing.length > 0) yield missing
   }
-  // After the pins, so that no name is ahead of its content.
-  const names = namesMissing(await NameTable.read(state), await NameTable.read(other))
-  if (names.length > 0) yield names
+}
+
+async function* mergedTableRows(state: Rows, other: OtherState, tables: readonly Table[]): MissingPages {
+  const own = await TableViews.read(tables, state)
+  const restored = await TableViews.read(tables, other)
+  for (const table of tables) {
+    if (typeof table.afterEtcdRestore === 'string') continue
+    const missing = table.afterEtcdRestore.rowsToPutBack(own.of(table), restored.of(table))
+    if (missing.length > 0) yield missing
+  }
+}
+
+async function* trashMissing(state: Rows, other: OtherState): MissingPages {
   for await (const page of batches(new TrashRows(state).list(), 200)) {
     const found = await other.getMany(page.map(({ id }) => trashKey(id)))
     const missing = page.filter((_, at) => found[at] === undefined)

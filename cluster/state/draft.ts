@@ -2,20 +2,16 @@
 
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
-import { type AgreedBackups, changedBackups } from '../features/backup/backup-table.ts'
-import { type AgreedBalance, changedBalance } from '../features/balance/balance-table.ts'
-import { changedPublications, type Publications } from '../features/followers/publication-table.ts'
-import { NameDraft, type NameTable } from '../features/names/name-table.ts'
-import { type DenyChange, denyWrite } from '../features/takedown/deny-table.ts'
 import { type Admission, type AdmissionStep, changedAdmission, notedAdmission } from './admission.ts'
 import { type CallRecord, callKey, isDone, recorded, writeCall } from './calls.ts'
 import { isSameBytes, keyText } from './keys.ts'
 import { changedMachines, type Machines } from './machines.ts'
 import type { Note } from './notes.ts'
-import type { OperationResult, PinOperation, SingleChange } from './operations.ts'
+import type { OperationResult, PinOperation, SingleChange, TableOperation } from './operations.ts'
 import { encodePin, type PinRecord, recordOf, withVersion } from './record.ts'
 import type { SkippedEntry } from './skipped.ts'
 import type { WriteOp } from './store.ts'
+import { TablesDraft, type TableViews } from './table-rows.ts'
 import { changedTokens, lastPinOf, pinnedUnder, type Quota, type Tokens } from './tokens.ts'
 import { edited, type Removal, type TrashChange, type TrashEdit, type TrashRow, trashMarker } from './trash.ts'
 import type { Unreadable } from './unreadable.ts'
@@ -33,16 +29,13 @@ export interface PinChange {
   readonly index: number
 }
 
-/** The agreed state besides pins and calls. It is small, so all of it is cached in memory. */
+/** The core's agreed state besides pins, calls and the trash. It is small, so all of it is cached in memory. */
 export interface Registry {
   readonly admission: Admission
   /** Only with etcd: changes with every change of admission. `null` before the first. */
   readonly admissionStamp: number | null
   readonly machines: Machines
   readonly tokens: Tokens
-  readonly publications: Publications
-  readonly backups: AgreedBackups | null
-  readonly balance: AgreedBalance | null
   /** Whether the marker of the trash is agreed. */
   readonly hasTrash: boolean
 }
@@ -58,13 +51,12 @@ export interface Loaded {
 export class Draft {
   readonly changes: PinChange[] = []
   readonly trashChanges: TrashChange[] = []
-  readonly denyChanges: DenyChange[] = []
-  readonly names: NameDraft
+  readonly tables: TablesDraft
   readonly notes: { readonly index: number; readonly note: Note }[] = []
   readonly skipped: SkippedEntry[] = []
   /** Must be written after the notes, because they may delete some. */
   readonly admissionWrites: WriteOp[] = []
-  /** Rows of machines, tokens, publications, deny rules and calls. */
+  /** Rows of machines, tokens and calls. */
   readonly otherWrites: WriteOp[] = []
   /** After the operations so far. */
   registry: Registry
@@ -74,8 +66,8 @@ export class Draft {
   readonly #present: Map<Cid, Pin | undefined>
   readonly #trash: Loaded['trash']
 
-  constructor({ pins, calls, trash }: Loaded, registry: Registry, names: NameTable) {
-    this.names = new NameDraft(names)
+  constructor({ pins, calls, trash }: Loaded, registry: Registry, views: TableViews) {
+    this.tables = new TablesDraft(views)
     this.#present = pins
     this.#trash = trash
     this.registry = registry
@@ -102,18 +94,8 @@ export class Draft {
         return this.#update(changedMachines(this.registry.machines, operation.change))
       case 'token':
         return this.#update(changedTokens(this.registry.tokens, operation.change))
-      case 'publication':
-        return this.#update(changedPublications(this.registry.publications, operation.change))
-      case 'backups':
-        return this.#update(changedBackups(this.registry.backups, operation.change))
-      case 'balance':
-        return this.#update(changedBalance(this.registry.balance, operation.change))
-      case 'deny':
-        this.denyChanges.push(operation.change)
-        this.otherWrites.push(denyWrite(operation.change))
-        return { status: 'done' }
-      case 'name':
-        return this.#name(operation, index)
+      case 'table':
+        return this.#changeTable(operation, index)
       case 'several':
         return this.#several(operation, index)
       case 'forget':
@@ -129,10 +111,10 @@ export class Draft {
     }
   }
 
-  #name({ change, operations }: Extract<PinOperation, { type: 'name' }>, index: number): OperationResult {
-    if (!this.names.allows(change) || !operations.every(operation => this.#allows(operation))) return { status: 'conflict', version: 0 }
+  #changeTable({ table, change, operations }: TableOperation, index: number): OperationResult {
+    const arePinsCurrent = operations.every(operation => this.#allows(operation))
+    if (!arePinsCurrent || !this.tables.apply(table, change, index)) return { status: 'conflict', version: 0 }
     for (const operation of operations) this.#change(operation, index)
-    this.names.write(change, index)
     return { status: 'done' }
   }
 

@@ -37,8 +37,6 @@
  * | `z/` time, 6 bytes, cid bytes | the trash: requests that one change removed; the bare prefix: all members support it | state/trash.ts |
  * | `t/c/`, `t/e/`, `t/n` | held rows of the trash by CID and by the end of the hold, and the number of rows | state/trash.ts |
  * | `t/d/` cid bytes | the denied CID that a row of the trash names | state/trash.ts |
- * | `D/` multihash | a deny rule | state/deny-rules.ts |
- * | `N/` label | a name, with its secret key, versions and record; the bare prefix: the last claim of an id or a domain | state/names.ts |
  * | `y/` hash of a key | what a call with that idempotency key has done; without a hash: there was one | state/calls.ts |
  * | `a/` index | time and text of a note: a forced recovery, or a removed peer | state/notes.ts |
  * | `i/` hash | an invitation, by the hash of its token | state/admission.ts |
@@ -46,9 +44,8 @@
  * | `o/` peer | the duty of a member, and until when | state/machines.ts |
  * | `b/` name | a token, with the hash of its secret | state/tokens.ts |
  * | `e/` prefix | index of the last pin that was agreed under the quota of this prefix | state/tokens.ts |
- * | `h/` name | a published pinset, with its secret key and its current list | state/publications.ts |
- * | `B/` | the last backup, and the saved states that were restored into this cluster | state/backups.ts |
- * | `L/` | the running balance, or the last one | state/balance.ts |
+ * | `T/` table, `/`, key | revision and value of a row of a generic table | state/generic-table.ts |
+ * | `h/`, other capital letters | the rows of a table with a format of its own | the `*-table.ts` of a feature |
  * | `u/` index | an entry that no peer could read, and pins that it named | state/skipped.ts |
  * | `p/count` | number of pins; one more byte with the version of the request indexes that are complete | state/summary.ts |
  * | `p/hash` | index of the last change (if the folder was of format 1: of that or a later entry), hash of all pins | state/summary.ts |

@@ -7,11 +7,6 @@ import { decode, encode } from 'cborg'
 import { ClusterError, invalid } from '../../src/errors.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
-import { type AgreedBackups, backupsOfFields, fieldsOfBackups } from '../features/backup/backup-table.ts'
-import { type AgreedBalance, balanceOfFields, fieldsOfBalance } from '../features/balance/balance-table.ts'
-import { fieldsOfPublication, type PublicationChange, publicationOfFields } from '../features/followers/publication-table.ts'
-import { fieldsOfNameWrite, type NameWrite, nameWriteOfFields } from '../features/names/name-table.ts'
-import { type DenyChange, denyChangeOfFields, fieldsOfDenyChange } from '../features/takedown/deny-table.ts'
 import { type AdmissionChange, changeOfFields, type Denial, denials, fieldsOfChange } from './admission.ts'
 import { type CallPart, fieldsOfPart, isHash, partOfFields } from './calls.ts'
 import { fieldsOfMachine, type MachineChange, machineOfFields } from './machines.ts'
@@ -19,6 +14,8 @@ import type { Note } from './notes.ts'
 import { decodePin, encodePin, endsInVersion, type PinRecord } from './record.ts'
 import { requireRoundTrip, requireWhole } from './round-trip.ts'
 import { operationBytesMax } from './state-machine.ts'
+import type { Table } from './table.ts'
+import { tableOfOperation } from './table-list.ts'
 import { fieldsOfToken, isQuota, type Quota, swapOfFields, type TokenChange, tokenOfFields } from './tokens.ts'
 import { editOfFields, fieldsOfEdit, fieldsOfRemoval, type Removal, removalOfFields, type TrashEdit } from './trash.ts'
 import { type Unreadable, unreadable } from './unreadable.ts'
@@ -26,7 +23,7 @@ import { type Unreadable, unreadable } from './unreadable.ts'
 /** What a bulk change does to a pin that exists and differs. */
 export type Existing = 'replace' | 'keep'
 
-/** What a change of a pin does to the trash, if it is applied. May be proposed only if every member has the feature `trash`. */
+/** What a change of a pin does to the trash, if it is applied. May be proposed only if every member has the capability `trash`. */
 interface WithTrash {
   /** The requests that the change removes. */
   readonly removal?: Removal
@@ -37,7 +34,7 @@ interface WithTrash {
 export type PinOperation =
   /**
    * Sets a pin. `pin.version` is ignored, because the index of the entry becomes the version. `record` caches the encoded pin. With a
-   * `quota`, it is applied only if that is still current; this may be proposed only if every member has the feature `tokens`.
+   * `quota`, it is applied only if that is still current; this may be proposed only if every member has the capability `tokens`.
    */
   | ({ readonly type: 'pin'; readonly pin: Pin; readonly basedOn: number; readonly record?: PinRecord; readonly quota?: Quota } & WithTrash)
   | ({ readonly type: 'unpin'; readonly cid: Cid; readonly basedOn: number } & WithTrash)
@@ -46,35 +43,32 @@ export type PinOperation =
    */
   | { readonly type: 'merge'; readonly records: readonly PinRecord[]; readonly existing: Existing }
   | { readonly type: 'note'; readonly note: Note }
-  /** May be proposed only if every member has the feature `invitations`. */
+  /** May be proposed only if every member has the capability `invitations`. */
   | { readonly type: 'admission'; readonly change: AdmissionChange }
-  /** May be proposed only if every member has the feature `machines`. */
+  /** May be proposed only if every member has the capability `machines`. */
   | { readonly type: 'machine'; readonly change: MachineChange }
-  /** May be proposed only if every member has the feature `tokens`; a swap needs the feature `trash`. */
+  /** May be proposed only if every member has the capability `tokens`; a swap needs the capability `trash`. */
   | { readonly type: 'token'; readonly change: TokenChange }
   /**
    * Many changes in one entry, each with its own outcome. Changes that the call has already applied are skipped. This and `forget` may be
-   * proposed only if every member has the feature `changes`. A `quota` that is not current makes all changes conflicts; it needs the
-   * feature `trash`.
+   * proposed only if every member has the capability `changes`. A `quota` that is not current makes all changes conflicts; it needs the
+   * capability `trash`.
    */
   | { readonly type: 'several'; readonly operations: readonly SingleChange[]; readonly call: CallPart | null; readonly quota?: Quota }
-  /** Edits rows of the trash; those that do not exist are skipped. Without edits it records that every member has the feature `trash`. */
+  /** Edits rows of the trash; those that do not exist are skipped. Without edits it records that every member has the capability `trash`. */
   | { readonly type: 'trash'; readonly edits: readonly TrashEdit[] }
   /** Removes the records of old calls. */
   | { readonly type: 'forget'; readonly ids: readonly Uint8Array[] }
-  /** May be proposed only if every member has the feature `publications`. */
-  | { readonly type: 'publication'; readonly change: PublicationChange }
-  /** May be proposed only if every member has the feature `deny`. So may a removal or an edit of the trash with a `deniedCid`. */
-  | { readonly type: 'deny'; readonly change: DenyChange }
-  /** May be proposed only if every member has the feature `backups`. */
-  | { readonly type: 'backups'; readonly change: AgreedBackups }
-  /** May be proposed only if every member has the feature `balance`. */
-  | { readonly type: 'balance'; readonly change: AgreedBalance }
-  /**
-   * Changes a name together with the pins of its versions, each of which comes once: all of it is applied, or nothing. May be proposed only
-   * if every member has the feature `names`.
-   */
-  | { readonly type: 'name'; readonly change: NameWrite; readonly operations: readonly SingleChange[] }
+  | TableOperation
+
+/** A change of a declared table. It may be proposed only if every member knows the table. */
+export interface TableOperation {
+  readonly type: 'table'
+  readonly table: Table
+  readonly change: unknown
+  /** Changes of pins, each of another CID. They are applied together with the change of the table, or nothing is. */
+  readonly operations: readonly SingleChange[]
+}
 
 /** A change of one pin. */
 export type SingleChange = Extract<PinOperation, { readonly type: 'pin' | 'unpin' }>
@@ -102,6 +96,15 @@ export type OperationResult =
   | { readonly status: 'other_body' }
   /** Nothing was changed. */
   | { readonly status: 'denied'; readonly denial: Denial }
+
+export function tableOperation<Change>(
+  table: Table<unknown, unknown, Change>,
+  change: NoInfer<Change>,
+  operations: readonly SingleChange[] = []
+): TableOperation {
+  if (operations.length > 0 && !table.operation.carriesPins) throw new Error(`the operation of the table ${table.name} carries no pins`)
+  return { type: 'table', table, change, operations }
+}
 
 /**
  * Encodes an operation, and refuses one that would be read back differently. Every operation passes here before it is proposed, or
@@ -147,27 +150,21 @@ function requireOperationRoundTrip(op: PinOperation): void {
       if (machineOfFields(fieldsOfMachine(op.change)) === undefined) throw invalid('the duty of a peer needs a peer and a time')
       return
     case 'token':
-      if ((op.change.verb === 'swap' ? swapOfFields : tokenOfFields)(fieldsOfToken(op.change)) === undefined)
-        throw invalid('a token needs a name, a hash, a right and times')
-      return
-    case 'name':
-      if (nameWriteOfFields(fieldsOfNameWrite(op.change)) === undefined)
-        throw invalid('a name needs a label, whole numbers and short texts')
-      for (const operation of op.operations) requireOperationRoundTrip(operation)
-      return
-    case 'backups':
-      if (backupsOfFields(fieldsOfBackups(op.change)) === undefined) throw invalid('the record of a backup needs whole numbers and times')
-      return
-    case 'balance':
-      if (balanceOfFields(fieldsOfBalance(op.change)) === undefined) throw invalid('the record of a balance needs whole numbers and times')
-      return
-    case 'deny':
-      if (denyChangeOfFields(fieldsOfDenyChange(op.change)) === undefined) throw invalid('a deny rule needs a CID, a reason and a time')
-      return
-    case 'publication':
-      if (publicationOfFields(fieldsOfPublication(op.change)) === undefined)
-        throw invalid('a published pinset needs a name, a key and times')
+      return requireTokenRoundTrip(op.change)
+    case 'table':
+      return requireTableRoundTrip(op)
   }
+}
+
+function requireTokenRoundTrip(change: TokenChange): void {
+  const read = change.verb === 'swap' ? swapOfFields : tokenOfFields
+  if (read(fieldsOfToken(change)) === undefined) throw invalid('a token needs a name, a hash, a right and times')
+}
+
+function requireTableRoundTrip({ table, change, operations }: TableOperation): void {
+  const format = table.operation
+  if (format.changeOf(format.fieldsOf(change)) === undefined) throw invalid(format.requirement)
+  for (const operation of operations) requireOperationRoundTrip(operation)
 }
 
 function bytesOf(op: PinOperation): Uint8Array {
@@ -197,16 +194,11 @@ function bytesOf(op: PinOperation): Uint8Array {
       return encode([14, op.edits.map(fieldsOfEdit)])
     case 'forget':
       return encode([10, [...op.ids]])
-    case 'publication':
-      return encode([11, ...fieldsOfPublication(op.change)])
-    case 'backups':
-      return encode([18, ...fieldsOfBackups(op.change)])
-    case 'balance':
-      return encode([19, ...fieldsOfBalance(op.change)])
-    case 'deny':
-      return encode([16, ...fieldsOfDenyChange(op.change)])
-    case 'name':
-      return encode([17, op.operations.map(bytesOf), fieldsOfNameWrite(op.change)])
+    case 'table': {
+      const format = op.table.operation
+      const pins = format.carriesPins ? [op.operations.map(bytesOf)] : []
+      return encode([format.type, ...pins, ...format.fieldsOf(op.change)])
+    }
   }
 }
 
@@ -223,83 +215,132 @@ export function usesTrash({ removal, restored }: SingleChange): boolean {
 /**
  * Decodes an operation of the log. A damaged one is `unreadable`, and every peer comes to the same result.
  *
+ * @param tables may be left out for an operation that is known to be one of the core
  * @throws Error for an operation that only a later version knows
  */
-export function decodeOperation(data: Uint8Array): PinOperation | Unreadable {
+export function decodeOperation(data: Uint8Array, tables: readonly Table[] = []): PinOperation | Unreadable {
   try {
-    return operationOf(data)
+    const fields: unknown = decode(data)
+    const operation = Array.isArray(fields) ? (coreOperationOf(fields) ?? tableOperationOf(fields, tables)) : undefined
+    if (operation === undefined) throw new Error('not the fields of an operation')
+    return operation
   } catch (error) {
-    return unreadable(data, error)
+    return unreadable(data, error, { coreTypes, tables })
   }
 }
 
-function operationOf(data: Uint8Array): PinOperation {
-  const fields: unknown = decode(data)
-  const operation = Array.isArray(fields) ? operationOfFields(fields) : undefined
-  if (operation === undefined) throw new Error('not the fields of an operation')
-  return operation
+type Fields = readonly unknown[]
+type OperationOf<Type> = Extract<PinOperation, { readonly type: Type }>
+
+/** The inverse of `bytesOf`, by type. A decoder gets the fields after the type. If they are invalid, it throws or returns `undefined`. */
+const coreDecoders = new Map<number, (fields: Fields) => PinOperation | undefined>([
+  [1, pinOf],
+  [2, unpinOf],
+  [3, mergeOf],
+  [4, noteOf],
+  [5, fields => withChange('admission', changeOfFields(fields))],
+  [6, fields => withChange('machine', machineOfFields(fields))],
+  [7, fields => withChange('token', tokenOfFields(fields))],
+  [8, pinWithQuotaOf],
+  [9, severalWithoutTrashOf],
+  [10, forgetOf],
+  [12, withTrashOf],
+  [13, severalOf],
+  [14, trashEditsOf],
+  [15, fields => withChange('token', swapOfFields(fields))]
+])
+
+/** The types of operations that belong to no table. */
+export const coreTypes: readonly number[] = [...coreDecoders.keys()]
+
+function coreOperationOf(fields: Fields): PinOperation | undefined {
+  const type = fields[0]
+  return typeof type === 'number' ? coreDecoders.get(type)?.(fields.slice(1)) : undefined
 }
 
-/** The inverse of `bytesOf`; `undefined` if the fields are invalid. */
-function operationOfFields(fields: readonly unknown[]): PinOperation | undefined {
-  const [type, cid, ...rest] = fields
-  if (type === 1) return pinOf(cid, rest)
-  if (type === 2 && rest.length === 1 && cid instanceof Uint8Array && Number.isSafeInteger(rest[0]))
-    return { type: 'unpin', cid: cidFromBytes(cid), basedOn: rest[0] as number }
-  if (type === 3 && rest.length === 1) {
-    const records = decodeRecords(cid)
-    if (records !== undefined && (rest[0] === 0 || rest[0] === 1))
-      return { type: 'merge', records, existing: rest[0] === 1 ? 'keep' : 'replace' }
-  }
-  if (type === 4 && Number.isSafeInteger(cid) && typeof rest[0] === 'string' && rest.length === 1)
-    return { type: 'note', note: { at: cid as number, text: rest[0] } }
-  if (type === 5) return withChange('admission', changeOfFields(fields.slice(1)))
-  if (type === 6) return withChange('machine', machineOfFields(fields.slice(1)))
-  if (type === 7) return withChange('token', tokenOfFields(fields.slice(1)))
-  if (type === 15) return withChange('token', swapOfFields(fields.slice(1)))
-  if (type === 8 && fields.length === 6) {
-    const [prefix, lastPin] = fields.slice(4)
-    const operation = isQuota({ prefix, lastPin }) ? pinOf(cid, rest.slice(0, 2)) : undefined
-    return operation && { ...operation, quota: { prefix: prefix as string, lastPin: lastPin as number } }
-  }
-  if (type === 9 && rest.length === 1) {
-    const operation = severalOf(cid, rest[0])
-    return operation?.operations.some(usesTrash) ? undefined : operation
-  }
-  if (type === 10 && rest.length === 0 && Array.isArray(cid) && cid.every(isHash)) return { type: 'forget', ids: cid }
-  if (type === 11) return withChange('publication', publicationOfFields(fields.slice(1)))
-  if (type === 16) return withChange('deny', denyChangeOfFields(fields.slice(1)))
-  if (type === 17 && rest.length === 1) {
-    const [operations, change] = [severalOf(cid, fieldsOfPart(null))?.operations, nameWriteOfFields(rest[0])]
-    return operations && change && { type: 'name', change, operations }
-  }
-  if (type === 18) return withChange('backups', backupsOfFields(fields.slice(1)))
-  if (type === 19) return withChange('balance', balanceOfFields(fields.slice(1)))
-  if (type === 12 && rest.length === 2) return withTrashOf(cid, rest)
-  if (type === 13 && rest.length === 2) {
-    const operation = severalOf(cid, rest[0])
-    if (rest[1] === null) return operation
-    const [prefix, lastPin, ...more] = Array.isArray(rest[1]) ? (rest[1] as readonly unknown[]) : []
-    if (!isQuota({ prefix, lastPin }) || more.length > 0) return undefined
-    return operation && { ...operation, quota: { prefix: prefix as string, lastPin: lastPin as number } }
-  }
-  if (type === 14 && rest.length === 0 && Array.isArray(cid)) {
-    const edits = cid.flatMap(edit => editOfFields(edit) ?? [])
-    if (edits.length === cid.length) return { type: 'trash', edits }
-  }
-  return undefined
+function tableOperationOf(fields: Fields, tables: readonly Table[]): TableOperation | undefined {
+  const table = tableOfOperation(tables, fields)
+  if (table === undefined) return undefined
+  const { carriesPins } = table.operation
+  const operations = carriesPins ? singleChangesOf(fields[1]) : []
+  const change = table.operation.changeOf(fields.slice(carriesPins ? 2 : 1))
+  return operations === undefined || change === undefined ? undefined : { type: 'table', table, change, operations }
 }
 
-function severalOf(list: unknown, part: unknown): Extract<PinOperation, { readonly type: 'several' }> | undefined {
-  if (!Array.isArray(list)) return undefined
-  const operations = list.flatMap(bytes => singleChangeOf(bytes) ?? [])
-  const call = partOfFields(part, list.length)
-  return operations.length === list.length && call !== undefined ? { type: 'several', operations, call } : undefined
+function pinOf(fields: Fields): OperationOf<'pin'> | undefined {
+  const [cid, bytes, basedOn] = fields
+  if (!(cid instanceof Uint8Array && bytes instanceof Uint8Array) || fields.length !== 3 || !Number.isSafeInteger(basedOn)) return undefined
+  const pin = decodePin(cidFromBytes(cid), bytes)
+  const operation = { type: 'pin', pin, basedOn: basedOn as number } as const
+  if (pin.version === 0 && !endsInVersion(bytes)) throw new Error('the version of a pin is not one byte')
+  return pin.version === 0 ? { ...operation, record: { pin, cid, bytes } } : operation
 }
 
-function withTrashOf(fields: unknown, [removed, edit]: readonly unknown[]): SingleChange | undefined {
-  const change =
-    Array.isArray(fields) && [1, 2, 8].includes(fields[0]) ? (operationOfFields(fields) as SingleChange | undefined) : undefined
+function pinWithQuotaOf(fields: Fields): OperationOf<'pin'> | undefined {
+  const quota = quotaOf(fields.slice(3))
+  if (quota === undefined) return undefined
+  const operation = pinOf(fields.slice(0, 3))
+  return operation && { ...operation, quota }
+}
+
+function quotaOf(fields: unknown): Quota | undefined {
+  if (!Array.isArray(fields) || fields.length !== 2) return undefined
+  const [prefix, lastPin] = fields
+  return isQuota({ prefix, lastPin }) ? { prefix, lastPin } : undefined
+}
+
+function unpinOf(fields: Fields): OperationOf<'unpin'> | undefined {
+  const [cid, basedOn] = fields
+  if (fields.length !== 2 || !(cid instanceof Uint8Array) || !Number.isSafeInteger(basedOn)) return undefined
+  return { type: 'unpin', cid: cidFromBytes(cid), basedOn: basedOn as number }
+}
+
+function mergeOf(fields: Fields): OperationOf<'merge'> | undefined {
+  const [list, keeps] = fields
+  if (fields.length !== 2 || (keeps !== 0 && keeps !== 1)) return undefined
+  const records = decodeRecords(list)
+  return records && { type: 'merge', records, existing: keeps === 1 ? 'keep' : 'replace' }
+}
+
+function noteOf(fields: Fields): OperationOf<'note'> | undefined {
+  const [at, text] = fields
+  if (fields.length !== 2 || !Number.isSafeInteger(at) || typeof text !== 'string') return undefined
+  return { type: 'note', note: { at: at as number, text } }
+}
+
+function forgetOf(fields: Fields): OperationOf<'forget'> | undefined {
+  const [ids] = fields
+  return fields.length === 1 && Array.isArray(ids) && ids.every(isHash) ? { type: 'forget', ids } : undefined
+}
+
+function trashEditsOf(fields: Fields): OperationOf<'trash'> | undefined {
+  const [list] = fields
+  if (fields.length !== 1 || !Array.isArray(list)) return undefined
+  const edits = list.flatMap(edit => editOfFields(edit) ?? [])
+  return edits.length === list.length ? { type: 'trash', edits } : undefined
+}
+
+function severalOf(fields: Fields): OperationOf<'several'> | undefined {
+  if (fields.length !== 3) return undefined
+  const [list, part, limit] = fields
+  const operations = singleChangesOf(list)
+  if (operations === undefined) return undefined
+  const call = partOfFields(part, operations.length)
+  const quota = limit === null ? null : quotaOf(limit)
+  if (call === undefined || quota === undefined) return undefined
+  return { type: 'several', operations, call, ...(quota && { quota }) }
+}
+
+/** The older type has no field for a quota, and its changes cannot use the trash. */
+function severalWithoutTrashOf(fields: Fields): OperationOf<'several'> | undefined {
+  const operation = severalOf([...fields, null])
+  return operation?.operations.some(usesTrash) ? undefined : operation
+}
+
+function withTrashOf(fields: Fields): SingleChange | undefined {
+  if (fields.length !== 3) return undefined
+  const [inner, removed, edit] = fields
+  const change = Array.isArray(inner) && inner[0] !== 12 ? singleChangeOf(inner) : undefined
   const removal = removed === null ? null : removalOfFields(removed)
   const restored = edit === null ? null : editOfFields(edit)
   if (change === undefined || removal === undefined || restored === undefined) return undefined
@@ -312,18 +353,15 @@ function withChange<Type extends string, Change>(type: Type, change: Change | un
   return change === undefined ? undefined : { type, change }
 }
 
-/** @returns `undefined` if the fields are invalid */
-function pinOf(cid: unknown, rest: readonly unknown[]): Extract<PinOperation, { readonly type: 'pin' }> | undefined {
-  const [bytes, basedOn] = rest
-  if (!(cid instanceof Uint8Array && bytes instanceof Uint8Array) || rest.length !== 2 || !Number.isSafeInteger(basedOn)) return undefined
-  const pin = decodePin(cidFromBytes(cid), bytes)
-  const operation = { type: 'pin', pin, basedOn: basedOn as number } as const
-  if (pin.version === 0 && !endsInVersion(bytes)) throw new Error('the version of a pin is not one byte')
-  return pin.version === 0 ? { ...operation, record: { pin, cid, bytes } } : operation
+/** Each item of the list is an encoded change of one pin. */
+function singleChangesOf(list: unknown): SingleChange[] | undefined {
+  if (!Array.isArray(list) || !list.every(bytes => bytes instanceof Uint8Array)) return undefined
+  const changes = list.flatMap(bytes => singleChangeOf(decode(bytes)) ?? [])
+  return changes.length === list.length ? changes : undefined
 }
 
-function singleChangeOf(bytes: unknown): SingleChange | undefined {
-  const operation = bytes instanceof Uint8Array ? operationOf(bytes) : undefined
+function singleChangeOf(fields: unknown): SingleChange | undefined {
+  const operation = Array.isArray(fields) ? coreOperationOf(fields) : undefined
   return operation?.type === 'pin' || operation?.type === 'unpin' ? operation : undefined
 }
 

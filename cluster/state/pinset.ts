@@ -8,17 +8,11 @@
  */
 
 import type { PinPage } from '../../src/api/pin-page.ts'
-import type { DenyRule } from '../../src/api/takedown.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Requested, RequestFilter } from '../../src/pin-requests.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinFilter, StateExport } from '../../src/types.ts'
-import { type AgreedBackups, readBackups } from '../features/backup/backup-table.ts'
-import { type AgreedBalance, readBalance } from '../features/balance/balance-table.ts'
-import { type Publications, readPublications } from '../features/followers/publication-table.ts'
-import { type NameChange, type NameRow, NameTable, type NameView, storedNameWrite } from '../features/names/name-table.ts'
-import { applyDenyChange, blockKey, type DenyChange, type DenyRules, denyWrite, readDenyRules } from '../features/takedown/deny-table.ts'
 import { type Admission, emptyAdmission, readAdmission } from './admission.ts'
 import { changesOf, classifyRows, rowsAfter, rowsMissing, trashChangesOf } from './agreed-rows.ts'
 import { type CallRecord, callKey, callsBefore, decodeCall, usedKey } from './calls.ts'
@@ -27,7 +21,7 @@ import { isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from './k
 import { entriesUnder, isOrdered, type ListingOptions, listed, type NameIndexEntry, requestedUnder } from './listing.ts'
 import { type Machines, readMachines } from './machines.ts'
 import { writeNote } from './notes.ts'
-import { decodeOperation, encodeResult, type OperationResult, type PinOperation } from './operations.ts'
+import { coreTypes, decodeOperation, encodeResult, type OperationResult, type PinOperation } from './operations.ts'
 import { PinPages } from './pin-pages.ts'
 import { cidOfTimeKey, expiries, pinKey, pins, writesFor } from './pin-rows.ts'
 import { agreedWrites, guardsOf } from './plan.ts'
@@ -50,6 +44,9 @@ import {
   summaryOf,
   writeSummary
 } from './summary.ts'
+import type { Table, TableRow } from './table.ts'
+import { requireDistinct } from './table-list.ts'
+import { storedTableWrite, TableViews, type WrittenRow } from './table-rows.ts'
 import { noTokens, readTokens, type Tokens, withLastPinRows } from './tokens.ts'
 import { readTrashCounts, type TrashChange, type TrashCounts, type TrashRow, TrashRows, trashMarker, trashWrites } from './trash.ts'
 import type { Unreadable } from './unreadable.ts'
@@ -58,12 +55,23 @@ import { Watchers } from './watchers.ts'
 /** Size of the cache of recently read pins: a change is applied soon after its proposer has read the same pin. */
 const recentMax = 512
 
+export interface PinsetParts {
+  readonly state: Rows & Pick<Spaces, 'prefixedPages'>
+  /** All tables that this version knows. An operation or a row of any other one is an error. */
+  readonly tables: readonly Table[]
+}
+
+interface TableListener {
+  readonly table: Table
+  onRows(rows: readonly TableRow[]): void
+}
+
 export class Pinset implements StateMachine, RowMachine {
   readonly trash: TrashRows
+  readonly tables: readonly Table[]
   readonly #state: Rows
   readonly #trashListeners = new Set<(changes: readonly TrashChange[]) => void>()
-  readonly #denyListeners = new Set<(changes: readonly DenyChange[]) => void>()
-  readonly #nameListeners = new Set<(changes: readonly NameChange[]) => void>()
+  readonly #tableListeners = new Set<TableListener>()
   readonly #listeners = new Set<(changes: readonly PinChange[]) => void>()
   /** Pins as they are stored. `null`: there is none. A promise: it is being read. */
   #recent = new Recent<Cid, Pin | null | Promise<Pin | undefined>>(recentMax)
@@ -75,24 +83,22 @@ export class Pinset implements StateMachine, RowMachine {
   #summary = emptySummary
   #hasCalls = false
   #trashCounts: TrashCounts = { rows: 0, held: 0 }
-  /** Not in the registry, which is copied or read again with each change. */
-  #denyRules = new Map<string, DenyRule>()
-  #names = new NameTable()
+  #views: TableViews
   #skipped: readonly SkippedEntry[] = []
   #registry: Registry = {
     admission: emptyAdmission,
     admissionStamp: null,
     machines: new Map(),
     tokens: noTokens,
-    publications: new Map(),
-    backups: null,
-    balance: null,
     hasTrash: false
   }
   /** Index of the latest skipped entry that was in the state when this peer started. */
   #lastSkippedAtStart = 0
 
-  constructor({ state }: { readonly state: Rows & Pick<Spaces, 'prefixedPages'> }) {
+  constructor({ state, tables }: PinsetParts) {
+    requireDistinct(tables, coreTypes)
+    this.tables = tables
+    this.#views = new TableViews(tables)
     this.#state = state
     this.#pages = new PinPages({ state })
     this.trash = new TrashRows(state)
@@ -100,7 +106,7 @@ export class Pinset implements StateMachine, RowMachine {
 
   /** Loads the in-memory parts of the state. Call it once, before anything is applied. */
   async start(): Promise<void> {
-    this.#setCached(await readCachedState(this.#state))
+    this.#setCached(await readCachedState(this.#state, this.tables))
   }
 
   /** Number of agreed pins. */
@@ -138,39 +144,9 @@ export class Pinset implements StateMachine, RowMachine {
     return this.#registry.tokens
   }
 
-  /** Published pinsets, with their secret keys. */
-  get publications(): Publications {
-    return this.#registry.publications
-  }
-
-  /** With their secret keys. A snapshot replaces the view, so do not keep it. */
-  get names(): NameView {
-    return this.#names
-  }
-
-  get backups(): AgreedBackups | null {
-    return this.#registry.backups
-  }
-
-  get balance(): AgreedBalance | null {
-    return this.#registry.balance
-  }
-
-  get denyRules(): DenyRules {
-    return this.#denyRules
-  }
-
-  /** The rule for the multihash of `cid`. */
-  denyRuleOf(cid: Cid): DenyRule | undefined {
-    return this.#denyRules.size === 0 ? undefined : this.#denyRules.get(blockKey(cid))
-  }
-
-  /** The rule that forbids a pin: one for its root, or one that has taken down a recursive pin of this CID, as far as the trash remembers. */
-  async denyRuleAgainst({ cid, mode }: Pick<Pin, 'cid' | 'mode'>): Promise<DenyRule | undefined> {
-    const rule = this.denyRuleOf(cid)
-    if (rule !== undefined || this.#denyRules.size === 0 || mode === 'direct') return rule
-    const denied = await this.trash.deniedIn(cid)
-    return denied && this.denyRuleOf(denied)
+  /** The rows of a table, as far as this peer has applied the log. A change or a snapshot may replace the view, so do not keep it. */
+  table<View>(table: Table<View>): View {
+    return this.#views.of(table)
   }
 
   get trashCounts(): TrashCounts {
@@ -331,16 +307,11 @@ export class Pinset implements StateMachine, RowMachine {
     return { [Symbol.dispose]: () => this.#trashListeners.delete(listener) }
   }
 
-  /** As {@link onChange}, for deny rules. */
-  onDenyChange(listener: (changes: readonly DenyChange[]) => void): Disposable {
-    this.#denyListeners.add(listener)
-    return { [Symbol.dispose]: () => this.#denyListeners.delete(listener) }
-  }
-
-  /** As {@link onChange}, for names. Called after the listeners for the pins of the same batch; see also {@link onReplaced}. */
-  onNameChange(listener: (changes: readonly NameChange[]) => void): Disposable {
-    this.#nameListeners.add(listener)
-    return { [Symbol.dispose]: () => this.#nameListeners.delete(listener) }
+  /** As {@link onChange}, for a table. It is called after the listeners for the pins of the same batch; see also {@link onReplaced}. */
+  onTableChange<Value>(table: Table<unknown, Value>, onRows: (rows: readonly TableRow<Value>[]) => void): Disposable {
+    const listener: TableListener = { table, onRows }
+    this.#tableListeners.add(listener)
+    return { [Symbol.dispose]: () => this.#tableListeners.delete(listener) }
   }
 
   /** Called with a pin that was proposed. It may never be committed. Must neither throw nor wait. */
@@ -362,15 +333,15 @@ export class Pinset implements StateMachine, RowMachine {
 
   /** A dry run: the result that an operation would have now. */
   async dryRun(data: Uint8Array): Promise<OperationResult> {
-    const operation = decodeOperation(data)
-    return new Draft(await this.#loadAll([operation]), this.#registry, this.#names).apply(operation, 0)
+    const operation = decodeOperation(data, this.tables)
+    return new Draft(await this.#loadAll([operation]), this.#registry, this.#views).apply(operation, 0)
   }
 
   expect(data: Uint8Array): void {
     if (this.#expectedListeners.size === 0) return
     let operation: PinOperation | Unreadable
     try {
-      operation = decodeOperation(data)
+      operation = decodeOperation(data, this.tables)
     } catch {
       // Only a later version knows it. That matters once it is agreed, and `apply` says so.
       return
@@ -379,8 +350,8 @@ export class Pinset implements StateMachine, RowMachine {
   }
 
   async apply(operations: readonly Operation[]): Promise<Applied> {
-    const decoded = operations.map(({ index, data }) => ({ index, operation: decodeOperation(data) }))
-    const draft = new Draft(await this.#loadAll(decoded.map(({ operation }) => operation)), this.#registry, this.#names)
+    const decoded = operations.map(({ index, data }) => ({ index, operation: decodeOperation(data, this.tables) }))
+    const draft = new Draft(await this.#loadAll(decoded.map(({ operation }) => operation)), this.#registry, this.#views)
     const results = decoded.map(({ index, operation }) => encodeResult(draft.apply(operation, index)))
     const { changes, notes } = draft
     const skipped = skippedAfter(this.#skipped, draft.skipped, changes)
@@ -391,7 +362,7 @@ export class Pinset implements StateMachine, RowMachine {
       ...notes.map(writeNote),
       ...draft.admissionWrites,
       ...draft.otherWrites,
-      ...draft.names.written.map(storedNameWrite),
+      ...draft.tables.written.map(storedTableWrite),
       ...writeSkipped(this.#skipped, skipped)
     ]
     const summaries = summariesAfter(this.#summary, changes)
@@ -406,28 +377,27 @@ export class Pinset implements StateMachine, RowMachine {
         this.#registry = draft.registry
         this.#hasCalls ||= draft.hasCalls
         this.#trashCounts = trash.counts
-        this.#denyCommitted(draft.denyChanges)
-        this.#committed(changes, summaries, draft.names.written)
+        this.#committed(changes, summaries, draft.tables.written)
         this.#trashCommitted(draft.trashChanges)
       }
     }
   }
 
   async plan(data: Uint8Array, index: number): Promise<Plan> {
-    const operation = decodeOperation(data)
+    const operation = decodeOperation(data, this.tables)
     if (operation.type === 'unreadable') throw new Error(`a change that was made here cannot be read: ${operation.cause}`)
     const loaded = await this.#loadAll([operation])
     // No `await` from here on: the guards must describe the in-memory state that the draft reads.
     const pins = new Map([...loaded.pins].map(([cid, pin]) => [cid, { bytes: cidBytes(cid), pin }]))
     const trash = trashIdsOf(operation).map(id => ({ id, version: loaded.trash.get(keyText(id))?.version ?? 0 }))
-    const basis = { pins, trash, registry: this.#registry, names: this.#names, calls: new Map(loaded.calls) }
-    const draft = new Draft(loaded, this.#registry, this.#names)
+    const basis = { pins, trash, registry: this.#registry, views: this.#views, calls: new Map(loaded.calls) }
+    const draft = new Draft(loaded, this.#registry, this.#views)
     const result = encodeResult(draft.apply(operation, index))
     return { guards: guardsOf(operation, basis), writes: agreedWrites(draft, index), result }
   }
 
   async applyRows(rows: readonly AgreedRow[]): Promise<Step> {
-    const { pins, trash: trashRows, calls, denyChanges, names, registryRows } = classifyRows(rows)
+    const { pins, trash: trashRows, calls, tableRows, registryRows } = classifyRows(rows, this.tables)
     const trashChanges = trashChangesOf(trashRows, await this.#loadTrash(trashRows.map(({ id }) => id)))
     const trash = trashWrites(trashChanges, this.#trashCounts)
     const changes = changesOf(pins, await this.#load(pins.map(({ cid, cidBytes }) => ({ cid, bytes: cidBytes }))))
@@ -440,8 +410,7 @@ export class Pinset implements StateMachine, RowMachine {
         ...pinWrites(changes),
         ...trash.writes,
         ...calls,
-        ...denyChanges.map(denyWrite),
-        ...names.map(storedNameWrite),
+        ...tableRows.map(storedTableWrite),
         ...registryRows,
         ...(last ? writeSummary(last) : [])
       ],
@@ -449,23 +418,22 @@ export class Pinset implements StateMachine, RowMachine {
         if (registryRows.length > 0) this.#registry = registry
         this.#hasCalls ||= calls.length > 0
         this.#trashCounts = trash.counts
-        this.#denyCommitted(denyChanges)
-        this.#committed(changes, summaries, names)
+        this.#committed(changes, summaries, tableRows)
         this.#trashCommitted(trashChanges)
       }
     }
   }
 
   within(space: Space): Pinset {
-    return new Pinset({ state: space })
+    return new Pinset({ state: space, tables: this.tables })
   }
 
   missingIn(state: Pick<Rows, 'getMany' | 'rows'>): ReturnType<typeof rowsMissing> {
-    return rowsMissing(this.#state, state)
+    return rowsMissing(this.#state, state, this.tables)
   }
 
   async adopt(state: Rows): Promise<() => void> {
-    const cached = await readCachedState(state)
+    const cached = await readCachedState(state, this.tables)
     return () => {
       this.#setCached(cached)
       // A new map, so that reads in flight do not cache outdated pins.
@@ -476,9 +444,8 @@ export class Pinset implements StateMachine, RowMachine {
     }
   }
 
-  #setCached({ summary, skipped, hasCalls, registry, trashCounts, denyRules, names }: CachedState): void {
-    this.#names = names
-    this.#denyRules = denyRules
+  #setCached({ summary, skipped, hasCalls, registry, trashCounts, views }: CachedState): void {
+    this.#views = views
     this.#trashCounts = trashCounts
     this.#registry = registry
     this.#hasCalls = hasCalls
@@ -493,10 +460,11 @@ export class Pinset implements StateMachine, RowMachine {
     return value && decodePin(cid, value)
   }
 
-  #committed(changes: readonly PinChange[], summaries: readonly Summary[], names: readonly NameRow[]): void {
-    const nameChanges = names.flatMap(row => this.#names.apply(row) ?? [])
+  #committed(changes: readonly PinChange[], summaries: readonly Summary[], tableRows: readonly WrittenRow[]): void {
+    // The views come first, because the listeners for pins read them.
+    for (const row of tableRows) this.#views.apply(row)
     this.#pinsCommitted(changes, summaries)
-    if (nameChanges.length > 0) for (const listener of this.#nameListeners) listener(nameChanges)
+    if (tableRows.length > 0) this.#tablesCommitted(tableRows)
   }
 
   #pinsCommitted(changes: readonly PinChange[], summaries: readonly Summary[]): void {
@@ -512,9 +480,11 @@ export class Pinset implements StateMachine, RowMachine {
     for (const { cid } of changes) this.#watchers.notify(cid)
   }
 
-  #denyCommitted(changes: readonly DenyChange[]): void {
-    for (const change of changes) applyDenyChange(this.#denyRules, change)
-    if (changes.length > 0) for (const listener of this.#denyListeners) listener(changes)
+  #tablesCommitted(written: readonly WrittenRow[]): void {
+    for (const { table, onRows } of this.#tableListeners) {
+      const rows = written.filter(row => row.table === table)
+      if (rows.length > 0) onRows(rows)
+    }
   }
 
   #trashCommitted(changes: readonly TrashChange[]): void {
@@ -568,18 +538,16 @@ interface CachedState {
   readonly skipped: readonly SkippedEntry[]
   readonly hasCalls: boolean
   readonly trashCounts: TrashCounts
-  readonly denyRules: Map<string, DenyRule>
-  readonly names: NameTable
+  readonly views: TableViews
 }
 
-async function readCachedState(state: Rows): Promise<CachedState> {
+async function readCachedState(state: Rows, tables: readonly Table[]): Promise<CachedState> {
   return {
     summary: await readSummary(state),
     skipped: await readSkipped(state),
     hasCalls: (await state.get(usedKey)) !== undefined,
     trashCounts: await readTrashCounts(state),
-    denyRules: await readDenyRules(state),
-    names: await NameTable.read(state),
+    views: await TableViews.read(tables, state),
     registry: await readRegistry(state)
   }
 }
@@ -593,10 +561,7 @@ async function readRegistry(state: Pick<Rows, 'rows'>): Promise<Registry> {
     admission: await readAdmission(state),
     admissionStamp,
     machines: await readMachines(state),
-    tokens: await readTokens(state),
-    backups: await readBackups(state),
-    balance: await readBalance(state),
-    publications: await readPublications(state)
+    tokens: await readTokens(state)
   }
 }
 
@@ -615,7 +580,7 @@ function pinRefsOf(operation: PinOperation | Unreadable): readonly PinRef[] {
     case 'merge':
       return operation.records.map(({ pin, cid }) => ({ cid: pin.cid, bytes: cid }))
     case 'several':
-    case 'name':
+    case 'table':
       return operation.operations.flatMap(pinRefsOf)
     case 'forget':
     case 'trash':
@@ -623,10 +588,6 @@ function pinRefsOf(operation: PinOperation | Unreadable): readonly PinRef[] {
     case 'admission':
     case 'machine':
     case 'token':
-    case 'publication':
-    case 'deny':
-    case 'backups':
-    case 'balance':
     case 'unreadable':
       return []
   }
@@ -635,7 +596,7 @@ function pinRefsOf(operation: PinOperation | Unreadable): readonly PinRef[] {
 /** The existing rows of the trash that an operation changes. */
 function trashIdsOf(operation: PinOperation | Unreadable): readonly Uint8Array[] {
   if (operation.type === 'trash') return operation.edits.map(({ id }) => id)
-  if (operation.type === 'several' || operation.type === 'name') return operation.operations.flatMap(trashIdsOf)
+  if (operation.type === 'several' || operation.type === 'table') return operation.operations.flatMap(trashIdsOf)
   return 'restored' in operation && operation.restored ? [operation.restored.id] : []
 }
 

@@ -4,10 +4,6 @@
  */
 
 import type { Cid, Pin } from '../../src/types.ts'
-import { backupsRow } from '../features/backup/backup-table.ts'
-import { balanceRow } from '../features/balance/balance-table.ts'
-import { publicationRow } from '../features/followers/publication-table.ts'
-import { agreedNameWrite, type NameTable, nameGuards } from '../features/names/name-table.ts'
 import { stampKey, writeStamp } from './admission.ts'
 import { type CallRecord, callKey, recordRow, usedKey } from './calls.ts'
 import type { Draft, Registry } from './draft.ts'
@@ -18,6 +14,7 @@ import { pinKey } from './pin-rows.ts'
 import { recordOf } from './record.ts'
 import type { Guard } from './state-machine.ts'
 import type { WriteOp } from './store.ts'
+import { agreedTableWrite, type TableViews } from './table-rows.ts'
 import { lastPinRow, nameIn, tokenRow } from './tokens.ts'
 import { agreedValue, trashKey } from './trash.ts'
 
@@ -25,7 +22,7 @@ import { agreedValue, trashKey } from './trash.ts'
 export interface Basis {
   readonly pins: ReadonlyMap<Cid, { readonly bytes: Uint8Array; readonly pin: Pin | undefined }>
   readonly registry: Registry
-  readonly names: NameTable
+  readonly views: TableViews
   readonly calls: ReadonlyMap<string, CallRecord>
   readonly trash: readonly { readonly id: Uint8Array; readonly version: number }[]
 }
@@ -39,7 +36,7 @@ export function guardsOf(operation: PinOperation, basis: Basis): readonly Guard[
 
 function valueGuardsOf(operation: PinOperation, basis: Basis): readonly Guard[] {
   const { calls, registry } = basis
-  const { tokens, publications, admissionStamp } = registry
+  const { tokens, admissionStamp } = registry
   switch (operation.type) {
     case 'pin':
       return operation.quota === undefined ? [] : [lastPinRow(operation.quota.prefix, tokens)]
@@ -53,24 +50,17 @@ function valueGuardsOf(operation: PinOperation, basis: Basis): readonly Guard[] 
       const before = calls.get(keyText(call.id))
       return [...limited, { key: callKey(call.id), value: before ? recordRow(before) : null }]
     }
-    case 'name':
-      return [...operation.operations.flatMap(one => valueGuardsOf(one, basis)), ...nameGuards(operation.change, basis.names)]
+    case 'table': {
+      const { table, change, operations } = operation
+      return [...operations.flatMap(one => valueGuardsOf(one, basis)), ...table.guards(change, basis.views.of(table))]
+    }
     case 'note':
     case 'admission':
       return [{ key: stampKey, value: admissionStamp === null ? null : writeStamp(admissionStamp).value }]
-    case 'backups':
-      return [backupsRow(registry.backups)]
-    case 'balance':
-      return [balanceRow(registry.balance)]
     case 'token':
       return [tokenRow(nameIn(operation.change), tokens)]
-    case 'publication': {
-      const { change } = operation
-      return [publicationRow(change.verb === 'add' ? change.publication.name : change.name, publications)]
-    }
-    // No guards besides pins and rows of the trash: the last write of a duty or a deny rule wins, and expired call records are unused.
+    // No guards besides pins and rows of the trash: the last write of a duty wins, and expired call records are unused.
     case 'machine':
-    case 'deny':
     case 'forget':
     case 'trash':
     case 'unpin':
@@ -93,7 +83,7 @@ export function agreedWrites(draft: Draft, index: number): readonly WriteOp[] {
       ({ id, after }): WriteOp =>
         after ? { type: 'put', key: trashKey(id), value: agreedValue(after) } : { type: 'delete', key: trashKey(id) }
     ),
-    ...draft.names.written.map(agreedNameWrite),
+    ...draft.tables.written.map(agreedTableWrite),
     ...admissions,
     ...(admissions.length > 0 ? [writeStamp(index)] : []),
     ...otherWrites.filter(({ key }) => !isSameBytes(key, usedKey))

@@ -13,6 +13,7 @@
  * 2. Types and layouts count up. If fields, values or the way of applying change, the number does. What is accepted under a released
  *    number stays the same for ever, no more and no less, whatever library decodes it.
  * 3. A new number is proposed only if every member knows it (`../peers/capabilities.ts`).
+ * 4. The second item of type 20 is the name of a table. Rules 2 and 3 hold for that name as they do for a number.
  *
  * Damage on the disk of one peer is another matter: an entry with a wrong checksum stops that peer.
  */
@@ -20,7 +21,10 @@ import { decode } from 'cborg'
 import { messageOf } from '../../src/errors.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
+import { genericOperationType } from './generic-table.ts'
 import { flawOf, layout } from './record.ts'
+import type { Table } from './table.ts'
+import { tableOfOperation } from './table-list.ts'
 
 /** An operation that is skipped. */
 export interface Unreadable {
@@ -31,8 +35,12 @@ export interface Unreadable {
   readonly cids: readonly Cid[]
 }
 
-/** The highest type of an operation that this version knows. */
-const latestType = 19
+/** The operations that this version knows. */
+interface Known {
+  readonly coreTypes: readonly number[]
+  readonly tables: readonly Table[]
+}
+
 /** The most items of a list whose length fits into its first byte, and also the largest number that takes one byte. */
 const shortMax = 23
 
@@ -40,16 +48,30 @@ const shortMax = 23
  * @param error what decoding `data` threw
  * @throws Error if a later version may be able to read it, or if this peer had too little memory to decode it
  */
-export function unreadable(data: Uint8Array, error: unknown): Unreadable {
+export function unreadable(data: Uint8Array, error: unknown, known: Known): Unreadable {
   // V8 reports running out of memory only by this message. The peer stops, and reads the entry again after its next start.
   if (error instanceof RangeError && /allocation failed/i.test(messageOf(error))) throw error
   const type = numberOf(data)
-  if (type > latestType) throw newer(`an operation of type ${type}`)
+  if (type < 1) return skipped('its bytes are damaged')
   const fields = decoded(data)
-  if (type < 1 || !Array.isArray(fields)) return skipped('its bytes are damaged')
-  const [, subject, record] = fields as readonly unknown[]
-  if (type === 12 || type === 13 || type === 17)
-    return withTrash(type === 12 ? [subject] : Array.isArray(subject) ? subject.map(decoded) : [])
+  requireKnown(type, fields, known)
+  if (!Array.isArray(fields)) return skipped('its bytes are damaged')
+  const [, subject] = fields as readonly unknown[]
+  if (type === 12) return withTrash([subject])
+  if (type === 13 || tableOfOperation(known.tables, fields)?.operation.carriesPins)
+    return withTrash(Array.isArray(subject) ? subject.map(decoded) : [])
+  return withoutTrash(type, fields)
+}
+
+/** @throws Error for an unknown type or table */
+function requireKnown(type: number, fields: unknown, { coreTypes, tables }: Known): void {
+  const name: unknown = type === genericOperationType && Array.isArray(fields) ? fields[1] : undefined
+  if (typeof name === 'string' && tableOfOperation(tables, [type, name]) === undefined)
+    throw newer(`a change of the table ${JSON.stringify(name)}`)
+  if (!coreTypes.includes(type) && !tables.some(({ operation }) => operation.type === type)) throw newer(`an operation of type ${type}`)
+}
+
+function withoutTrash(type: number, [, subject, record]: readonly unknown[]): Unreadable {
   const pairs = type === 3 ? pairsOf(subject) : type === 9 ? pinsIn(subject) : [[subject, record] as const]
   const cids = pairs.flatMap(([cid]) => cidOf(cid) ?? [])
   if (type === 2 || (type > 3 && type !== 8 && type !== 9)) return skipped('its fields are not those of its type', type === 2 ? cids : [])

@@ -4,8 +4,9 @@ import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { test } from 'node:test'
 import { newName } from '../../cluster/features/names/name-edits.ts'
+import { nameTable } from '../../cluster/features/names/name-table.ts'
 import { openStore } from '../../cluster/state/open-store.ts'
-import { encodeOperation } from '../../cluster/state/operations.ts'
+import { encodeOperation, tableOperation } from '../../cluster/state/operations.ts'
 import type { WriteOp } from '../../cluster/state/store.ts'
 import { StoppedPeer } from '../../cluster/stopped-peer.ts'
 import { isFault } from '../../src/errors.ts'
@@ -42,7 +43,7 @@ async function stoppedThree(peers: TestPeers): Promise<void> {
   await Promise.all([1, 2, 3].map(number => peers.start(number, peers.found(1, 2, 3))))
   await until('a leader', () => peers.leader())
   const name = { ...newName('books', { createdAt: 1, createdBy: '' }), domains: ['books.example'] }
-  await peers.get(1).consensus.propose(encodeOperation({ type: 'name', change: { label: 'books', basedOn: 0, name }, operations: [] }))
+  await peers.get(1).consensus.propose(encodeOperation(tableOperation(nameTable, { label: 'books', basedOn: 0, name })))
   await pin(peers, 1, 'a', 'b', 'c')
   await until('all have it', () => [...peers.peers.values()].every(({ pinset }) => pinset.count === 3))
   for (const number of [1, 2, 3]) await peers.get(number).kill()
@@ -98,7 +99,7 @@ test('a survivor goes on alone with all it has, in another cluster, and others j
   )
   assert.equal(newcomer.consensus.status().clusterId, survivor.consensus.status().clusterId)
   assert.equal(newcomer.pinset.hash, survivor.pinset.hash)
-  assert.equal(newcomer.pinset.names.byDomain('books.example')?.label, 'books')
+  assert.equal(newcomer.pinset.table(nameTable).byDomain('books.example')?.label, 'books')
   await pin(peers, 4, 'e')
   for (const number of [3, 4]) await peers.get(number).kill()
   await using stopped = await openStopped(peers, 4)

@@ -5,6 +5,7 @@
  */
 import type { ClusterMember, Consensus, ConsensusStatus, Proposed } from '../../cluster/consensus/consensus.ts'
 import type { RaftConsensusParts } from '../../cluster/consensus/raft-consensus.ts'
+import { tables } from '../../cluster/features/features.ts'
 import type { PinChange } from '../../cluster/state/draft.ts'
 import { key, keyText, numberKey, numberOf } from '../../cluster/state/keys.ts'
 import { Pinset } from '../../cluster/state/pinset.ts'
@@ -125,7 +126,7 @@ export class AgreedLog {
 
   async #open(): Promise<{ state: Spaces; pinset: Pinset }> {
     const state = await Spaces.open(this.#store)
-    const pinset = new Pinset({ state })
+    const pinset = new Pinset({ state, tables })
     await pinset.start()
     pinset.onChange(changes => {
       for (const { cid, after } of changes) {

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Bootstrap, RaftConsensus } from '../../cluster/consensus/raft-consensus.ts'
 import type { SnapshotLimits } from '../../cluster/consensus/settings.ts'
+import { tables } from '../../cluster/features/features.ts'
 import { Invitations } from '../../cluster/peers/invitations.ts'
 import { openStore } from '../../cluster/state/open-store.ts'
 import { Pinset } from '../../cluster/state/pinset.ts'
@@ -89,7 +90,7 @@ export class TestPeers implements AsyncDisposable {
     const id = peerId(number)
     const opened = store ?? (await openStore(this.folderOf(number), { engine: 'leveldb' }))
     const state = await Spaces.open(opened)
-    const pinset = new Pinset({ state })
+    const pinset = new Pinset({ state, tables })
     const rpc = this.network.open(id)
     await pinset.start()
     const invitations = new Invitations({

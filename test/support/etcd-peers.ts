@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { EtcdConsensus } from '../../cluster/consensus/etcd/etcd-consensus.ts'
 import type { EtcdSettings } from '../../cluster/consensus/etcd/settings.ts'
+import { tables } from '../../cluster/features/features.ts'
 import { Invitations } from '../../cluster/peers/invitations.ts'
 import { openStore } from '../../cluster/state/open-store.ts'
 import { Pinset } from '../../cluster/state/pinset.ts'
@@ -73,7 +74,7 @@ export class EtcdPeers implements AsyncDisposable {
     const id = peerId(number)
     const store = await openStore(this.folderOf(number), { engine: 'leveldb' })
     const state = await Spaces.open(store)
-    const pinset = new Pinset({ state })
+    const pinset = new Pinset({ state, tables })
     await pinset.start()
     const rpc = this.network.open(id)
     const invitations = new Invitations({

@@ -1,14 +1,16 @@
 /** The names of `MemoryCluster`: the real calls and the real table, over pins in memory. */
 
-import { NameDraft, NameTable } from '../../cluster/features/names/name-table.ts'
+import { nameTable } from '../../cluster/features/names/name-table.ts'
 import { Names, type NamesParts } from '../../cluster/features/names/names.ts'
 import { isServed, sparing } from '../../cluster/features/names/version-requests.ts'
 import type { Edit } from '../../cluster/pins/request-edits.ts'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import { takenDown } from '../../src/api/takedown.ts'
 import { requestsOf } from '../../src/pin-requests.ts'
 import type { Author, Cid, Pin } from '../../src/types.ts'
 import type { MemoryDenyRules } from './memory-deny.ts'
 import type { MemoryTokens } from './memory-tokens.ts'
+import { MemoryTables } from './tables.ts'
 
 interface Host extends Pick<ClusterApi, 'pin' | 'unpin' | 'follow' | 'resolve'> {
   readonly pins: ReadonlyMap<Cid, Pin>
@@ -22,34 +24,34 @@ interface Hooks {
 }
 
 export class MemoryNames {
-  readonly table = new NameTable()
+  readonly #agreed = new MemoryTables()
+  readonly table = this.#agreed.table(nameTable)
   readonly names: Names
   /** Labels of the keys in the Kubo of peer-0. */
   readonly kuboKeys = new Set<string>()
   /** Sequence numbers that the network knows, by IPNS name. */
   readonly sequences = new Map<string, number>()
   readonly clock = { monotonicMs: () => 0 }
-  #revision = 0
 
   constructor(host: Host, { enter, store }: Hooks) {
-    const changeWithName: NamesParts['pins']['changeWithName'] = async (write, edits, { author }) => {
-      const draft = new NameDraft(this.table)
-      if (!draft.allows(write)) return false
+    const changeWithTable: NamesParts['pins']['changeWithTable'] = async (table, write, edits, { author }) => {
       const presentOf = (pin: Pin | undefined) => (pin ? requestsOf(pin) : [])
-      for (const [cid, edit] of [...edits].map(([cid, editOf]) => [cid, editOf(presentOf(host.pins.get(cid)))] as const))
-        store(cid, edit, author)
-      draft.write(write, ++this.#revision)
-      for (const row of draft.written) this.table.apply(row)
+      const edited = [...edits].map(([cid, editOf]) => [cid, editOf(presentOf(host.pins.get(cid)))] as const)
+      if (!this.#agreed.apply(table, write)) return false
+      for (const [cid, edit] of edited) store(cid, edit, author)
       return true
     }
     const parts: NamesParts = {
       pinset: {
-        names: this.table,
-        get: async cid => host.pins.get(cid),
-        denyRuleAgainst: async ({ cid }) => host.denied.list().find(rule => host.denied.contains(cid, rule.cid))
+        table: this.#agreed.table,
+        get: async cid => host.pins.get(cid)
       },
-      pins: { pin: (...call) => host.pin(...call), unpin: (...call) => host.unpin(...call), changeWithName },
-      denials: { requireAllowed: async ({ cid }) => host.denied.requireAllowed(cid) },
+      pins: { pin: (...call) => host.pin(...call), unpin: (...call) => host.unpin(...call), changeWithTable },
+      denials: {
+        takedownOf: async ({ cid }) =>
+          host.denied.list().some(rule => host.denied.contains(cid, rule.cid)) ? takenDown(cid, cid) : undefined,
+        requireAllowed: async ({ cid }) => host.denied.requireAllowed(cid)
+      },
       owners: host.known.owners,
       requireWritable: async ({ signal }) => enter(signal),
       requirePeers: () => {},
@@ -65,6 +67,6 @@ export class MemoryNames {
   }
 
   sparing(pin: Pin, edit: Edit, author: Author | undefined): Edit {
-    return sparing(edit, request => isServed({ names: this.table, index: pin.version }, pin, request), author)
+    return sparing(edit, request => isServed({ table: this.#agreed.table, index: pin.version }, pin, request), author)
   }
 }

@@ -11,6 +11,7 @@ import type { Access, ClusterApi } from '../../src/api/cluster-api.ts'
 import { requestsOf } from '../../src/pin-requests.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import type { Cid, PeerId, Pin, Shortage } from '../../src/types.ts'
+import { MemoryTables } from './tables.ts'
 
 export class MemoryTokens {
   /** The time that the cluster agrees on, in Unix milliseconds. */
@@ -102,6 +103,7 @@ export class MemoryTokens {
     const pins = this.#pins
     const agreed = () => this.#agreed
     return {
+      table: new MemoryTables().table,
       get tokens() {
         return agreed()
       },

@@ -2,6 +2,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { tables } from '../../cluster/features/features.ts'
 import { openStore } from '../../cluster/state/open-store.ts'
 import { encodeOperation, type PinOperation } from '../../cluster/state/operations.ts'
 import { Pinset } from '../../cluster/state/pinset.ts'
@@ -46,7 +47,7 @@ export class PinsetWorld implements AsyncDisposable {
       return getMany(keys)
     }
     this.state = await Spaces.open(store)
-    this.pinset = new Pinset({ state: this.state })
+    this.pinset = new Pinset({ state: this.state, tables })
     await this.pinset.start()
   }
 

@@ -11,6 +11,7 @@ import { CopiesView } from '../../cluster/copies/view.ts'
 import { BalanceCalls } from '../../cluster/features/balance/balance-calls.ts'
 import { BalanceRecord } from '../../cluster/features/balance/balance-record.ts'
 import { Balancer } from '../../cluster/features/balance/balancer.ts'
+import { tables } from '../../cluster/features/features.ts'
 import { Absences } from '../../cluster/health/absences.ts'
 import { Monitor } from '../../cluster/health/monitor.ts'
 import type { Report } from '../../cluster/health/report.ts'
@@ -206,7 +207,7 @@ export class PlacementWorld implements Disposable {
     const members = () => this.members.map(one => ({ id: one.id, name: one.id, addresses: [], isVoter: true }))
     rpc.setMembers(members())
     const state = await Spaces.open(store)
-    const pinset = new Pinset({ state })
+    const pinset = new Pinset({ state, tables })
     await pinset.start()
     const isConnected = (peer: PeerId) => rpc.isConnected(peer)
     const monitor = new Monitor({ clock })

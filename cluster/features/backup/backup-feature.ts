@@ -2,6 +2,7 @@ import type { BackupApi } from '../../../src/api/backup.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
 import { backupProblems, backupStatus } from './backup-problems.ts'
+import { backupTable } from './backup-table.ts'
 import { Ledger } from './ledger.ts'
 import { Restoration, type RestoreParts } from './restore.ts'
 import { saveState } from './save.ts'
@@ -14,7 +15,7 @@ export function buildBackup(
   const { consensus, requireState } = agreed
   const shared = { consensus, pinset, capabilities, nowMs, requireState, emit }
   const ledger = new Ledger(shared)
-  const status = () => backupStatus(pinset.backups, nowMs())
+  const status = () => backupStatus(pinset.table(backupTable), nowMs())
   return {
     api: {
       saveState: options => saveState({ ...shared, ledger }, options),

@@ -1,10 +1,8 @@
 /** What the cluster knows of its backups, and of restores into it: one row, changed by compare-and-set. Times are Unix milliseconds. */
-import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import type { SavedKind } from '../../../src/api/backup.ts'
 import type { BackupStatus } from '../../../src/types.ts'
-import { key, prefixRange } from '../../state/keys.ts'
-import type { Rows, WriteOp } from '../../state/store.ts'
+import { singleRowTable } from '../../state/single-row-table.ts'
 
 export interface AgreedBackups {
   /** Counts the changes of the row. A change is applied only if it has the next number. */
@@ -37,7 +35,17 @@ export interface Restore {
 export const originsMax = 16
 export const restoresMax = 1_000
 
-const prefix = 'B/'
+export const backupTable = singleRowTable<AgreedBackups>({
+  name: 'backups',
+  isInBackup: false,
+  afterEtcdRestore: 'roll back',
+  operationType: 18,
+  prefix: 'B/',
+  requirement: 'the record of a backup needs whole numbers and times',
+  fieldsOf: fieldsOfBackups,
+  read: backupsOfFields
+})
+
 /** A kind is stored as its position in this list, so the order must not change. */
 const kinds = ['token', 'deny_rule', 'list', 'name'] as const satisfies readonly SavedKind[]
 const text = z.string().max(200)
@@ -52,30 +60,7 @@ const shape = z.tuple([
   z.tuple([whole, whole]).nullable()
 ])
 
-export function changedBackups(
-  before: AgreedBackups | null,
-  backups: AgreedBackups
-): { readonly backups: AgreedBackups | null; readonly writes: readonly WriteOp[]; readonly isDone: boolean } {
-  if (backups.revision !== (before?.revision ?? 0) + 1) return { backups: before, writes: [], isDone: false }
-  return { backups, writes: [{ type: 'put', key: key(prefix), value: encode(fieldsOfBackups(backups)) }], isDone: true }
-}
-
-/** The row, and what it holds; `null`: there is none. */
-export function backupsRow(backups: AgreedBackups | null): { readonly key: Uint8Array; readonly value: Uint8Array | null } {
-  return { key: key(prefix), value: backups && encode(fieldsOfBackups(backups)) }
-}
-
-/** @throws Error for a damaged row */
-export async function readBackups(rows: Pick<Rows, 'rows'>): Promise<AgreedBackups | null> {
-  for await (const [, value] of rows.rows(prefixRange(prefix))) {
-    const backups = backupsOfFields(decode(value))
-    if (backups === undefined) throw new Error('the row of the backups is damaged')
-    return backups
-  }
-  return null
-}
-
-export function fieldsOfBackups({ revision, origin, expected, completeAt, last, restores, lists }: AgreedBackups): readonly unknown[] {
+function fieldsOfBackups({ revision, origin, expected, completeAt, last, restores, lists }: AgreedBackups): readonly unknown[] {
   return [
     revision,
     origin,
@@ -88,12 +73,14 @@ export function fieldsOfBackups({ revision, origin, expected, completeAt, last, 
 }
 
 /** The inverse of {@link fieldsOfBackups}; `undefined` if the fields are invalid. */
-export function backupsOfFields(fields: unknown): AgreedBackups | undefined {
+function backupsOfFields(fields: unknown): AgreedBackups | undefined {
   const read = shape.safeParse(fields)
   if (!read.success) return undefined
   const [revision, origin, expected, completeAt, run, restores, lists] = read.data
   return {
-    ...{ revision, origin, completeAt },
+    revision,
+    origin,
+    completeAt,
     expected: expected && { withinMs: expected[0], since: expected[1] },
     last: run && { endedAt: run[0], durationMs: run[1], isComplete: run[2], pins: run[3], missingPins: run[4], target: run[5] },
     restores: restores.map(([origins, kind, prefix, until, isMerged]) => ({

@@ -9,13 +9,13 @@ import type { BackupReport } from '../../../src/types.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
 import type { EmitEvent } from '../../health/events.ts'
 import type { Capabilities } from '../../peers/capabilities.ts'
-import { decodeResult, encodeOperation } from '../../state/operations.ts'
+import { decodeResult, encodeOperation, tableOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import { type AgreedBackups, originsMax, type Restore, restoresMax } from './backup-table.ts'
+import { type AgreedBackups, backupTable, originsMax, type Restore, restoresMax } from './backup-table.ts'
 
 export interface LedgerParts {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier' | 'status'>
-  readonly pinset: Pick<Pinset, 'backups'>
+  readonly pinset: Pick<Pinset, 'table'>
   readonly capabilities: Pick<Capabilities, 'has' | 'require'>
   /** Cluster time, in whole Unix milliseconds. */
   readonly nowMs: () => number
@@ -61,29 +61,30 @@ export class Ledger {
   async origins(options: Abortable): Promise<readonly string[]> {
     const { pinset, capabilities, consensus, requireState } = this.#parts
     requireState()
-    if (pinset.backups === null && capabilities.has('backups')) await this.change(row => row, options)
+    if (pinset.table(backupTable) === null && capabilities.has(backupTable)) await this.change(row => row, options)
     // The row cannot be agreed until every member has reported the capability.
-    if (pinset.backups === null) return [consensus.status().clusterId]
-    const { origin, restores } = pinset.backups
+    const row = pinset.table(backupTable)
+    if (row === null) return [consensus.status().clusterId]
+    const { origin, restores } = row
     return [...new Set([origin, ...restores.toReversed().flatMap(({ origins }) => origins)])].slice(0, originsMax)
   }
 
   /** {@link SavedState.continues}. Published pinsets are completed last, and only by a restore that has left nothing to do. */
   continues(): readonly string[] {
-    const restores = this.#parts.pinset.backups?.restores ?? []
+    const restores = this.#parts.pinset.table(backupTable)?.restores ?? []
     return [...new Set(restores.toReversed().flatMap(({ kind, origins }) => (kind === 'list' ? origins : [])))].slice(0, originsMax)
   }
 
   /** Whether this cluster is the saved one, or an ancestor of it. */
   isOrigin({ origins }: Source): boolean {
     const { pinset, consensus } = this.#parts
-    return origins.some(one => one === pinset.backups?.origin || one === consensus.status().clusterId)
+    return origins.some(one => one === pinset.table(backupTable)?.origin || one === consensus.status().clusterId)
   }
 
   /** Whether this cluster once had an item of a saved state, so that it lacks it on purpose. `undefined`: it no longer knows. */
   hasHad(kind: SavedKind, item: { readonly prefix?: string; readonly createdAt: number }, source: Source): boolean | undefined {
     if (this.isOrigin(source)) return true
-    const matches = (this.#parts.pinset.backups?.restores ?? []).filter(
+    const matches = (this.#parts.pinset.table(backupTable)?.restores ?? []).filter(
       restore =>
         restore.kind === kind &&
         item.createdAt <= restore.until &&
@@ -107,10 +108,10 @@ export class Ledger {
     requireState()
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
       await consensus.readBarrier({ signal })
-      capabilities.require('backups', 'the cluster keeps track of backups')
-      const before = pinset.backups ?? firstRow()
+      capabilities.require(backupTable, 'the cluster keeps track of backups')
+      const before = pinset.table(backupTable) ?? firstRow()
       const change = { ...edit(before), revision: before.revision + 1 }
-      const { result } = await consensus.propose(encodeOperation({ type: 'backups', change }), { signal })
+      const { result } = await consensus.propose(encodeOperation(tableOperation(backupTable, change)), { signal })
       if (decodeResult(result).status === 'done') return
     }
     throw new ClusterError({ code: 'conflict' }, `others have changed the record of the backups ${attemptsMax} times meanwhile: try again`)

@@ -22,20 +22,23 @@ import { ClusterError, invalid, isFault, tryParse } from '../../../src/errors.ts
 import { batches } from '../../../src/runtime/batches.ts'
 import { Secret } from '../../../src/secret.ts'
 import { multihashOf } from '../../../src/text/codec.ts'
-import { decodeResult, encodeOperation } from '../../state/operations.ts'
+import { decodeResult, encodeOperation, tableOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { digestOf } from '../../state/tokens.ts'
 import { checkedToken, tokensMax } from '../customers/tokens.ts'
+import { publicationTable } from '../followers/publication-table.ts'
 import { publicationsMax } from '../followers/publisher/publisher.ts'
 import { SigningKey } from '../ipns/keys.ts'
+import { nameTable } from '../names/name-table.ts'
 import type { Names } from '../names/names.ts'
+import { denyRuleOf, denyTable } from '../takedown/deny-table.ts'
 import { requireDeniable, requireReason } from '../takedown/refusals.ts'
 import type { Rules } from '../takedown/rules.ts'
-import { originsMax } from './backup-table.ts'
+import { backupTable, originsMax } from './backup-table.ts'
 import type { Ledger, LedgerParts } from './ledger.ts'
 
 export interface RestoreParts extends Omit<LedgerParts, 'pinset'> {
-  readonly pinset: Pick<Pinset, 'tokens' | 'denyRules' | 'denyRuleOf' | 'publications' | 'names' | 'count' | 'trashCounts'>
+  readonly pinset: Pick<Pinset, 'tokens' | 'table' | 'count' | 'trashCounts'>
   readonly ledger: Ledger
   readonly rules: Pick<Rules, 'preview'>
   readonly names: Pick<Names, 'restore'>
@@ -89,7 +92,7 @@ export class Restoration {
     const steps = this.#steps()
     requireState()
     await consensus.readBarrier({ signal })
-    capabilities.require('backups', 'tokens, deny rules, published pinsets and names can be restored')
+    capabilities.require(backupTable, 'tokens, deny rules, published pinsets and names can be restored')
     if (!isTrial) await this.#raiseListSequence()
     const items: RestoredItem[] = []
     try {
@@ -155,14 +158,14 @@ export class Restoration {
     requireDeniable(rule.cid)
     requireReason(rule.reason)
     if (rule.createdBy.length > 200 || !rule.createdBy.isWellFormed()) throw invalid('its author is not valid')
-    const operation = encodeOperation({ type: 'deny', change: { multihash: multihashOf(rule.cid), rule } })
+    const operation = encodeOperation(tableOperation(denyTable, { multihash: multihashOf(rule.cid), rule }))
     return async () => {
-      if (pinset.denyRuleOf(rule.cid) !== undefined) return present
+      if (denyRuleOf(pinset, rule.cid) !== undefined) return present
       const removal = this.#removal('deny_rule', rule)
       if (removal) return removal
       const harm = pinset.count + pinset.trashCounts.held === 0 ? undefined : await this.#harmOf(rule)
       if (harm !== undefined) return conflict(`was left out, because ${harm}: "flotilla deny add ${rule.cid}" adds it`)
-      return (await this.#add(operation, { count: pinset.denyRules.size, most: denyRulesMax })) ?? present
+      return (await this.#add(operation, { count: pinset.table(denyTable).size, most: denyRulesMax })) ?? present
     }
   }
 
@@ -182,9 +185,9 @@ export class Restoration {
     const { name, addresses } = options
     requirePublicationName(name)
     const { secret: seed, id } = signerOf({ key, ipns })
-    const operation = encodeOperation({ type: 'publication', change: { verb: 'add', publication: { ...options, seed, list: null } } })
+    const operation = encodeOperation(tableOperation(publicationTable, { verb: 'add', publication: { ...options, seed, list: null } }))
     const run = async (): Promise<Outcome> => {
-      const own = pinset.publications.get(name)
+      const own = pinset.table(publicationTable).get(name)
       if (own !== undefined && new SigningKey(own.seed).ipnsName === ipns) return present
       if (own !== undefined && key === undefined && own.createdAt === options.createdAt) return present
       if (own !== undefined) {
@@ -194,7 +197,7 @@ export class Restoration {
       }
       const outcome =
         this.#removal('list', { createdAt: options.createdAt }) ??
-        (await this.#add(operation, { count: pinset.publications.size, most: publicationsMax }))
+        (await this.#add(operation, { count: pinset.table(publicationTable).size, most: publicationsMax }))
       if (outcome !== restored || key !== undefined) return outcome ?? run()
       const link = this.#options.isTrial ? '' : ` ${linkText({ ipns: id, addresses })}`
       return { status: 'restored', detail: `gets a new key, so its followers need the new link${link}` }
@@ -219,9 +222,9 @@ export class Restoration {
       key: signer ? new Secret(signer.secret) : null,
       sequence: key ? raised(sequence ?? 0, skipped) : null
     }
-    encodeOperation({ type: 'name', change: { label, basedOn: 0, name: { ...name, record: null, revision: 0 } }, operations: [] })
+    encodeOperation(tableOperation(nameTable, { label, basedOn: 0, name: { ...name, record: null, revision: 0 } }))
     return async () => {
-      const own = pinset.names.anyByLabel(label)
+      const own = pinset.table(nameTable).anyByLabel(label)
       const isSame = own && (own.id === (ipns || null) || (key === undefined && own.createdAt === createdAt))
       if (own && !isSame) {
         const isReplaced = this.#isReplaced(own, saved)
@@ -262,7 +265,7 @@ export class Restoration {
   async #raiseListSequence(): Promise<void> {
     const { pinset, ledger, nowMs } = this.#parts
     const { lists, takenAt } = this.#page
-    if (lists.every(({ name }) => pinset.publications.has(name))) return
+    if (lists.every(({ name }) => pinset.table(publicationTable).has(name))) return
     const restoredAt = nowMs()
     const saved = Math.max(...lists.map(({ sequence }) => sequence ?? 0))
     const skipped = Math.max(Math.ceil((restoredAt - takenAt) / 1_000), Math.floor(restoredAt / 1_000) - saved, 0)

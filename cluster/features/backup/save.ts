@@ -6,13 +6,14 @@ import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import { Secret } from '../../../src/secret.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { removingHash } from '../../state/tokens.ts'
-import type { AgreedPublication } from '../followers/publication-table.ts'
+import { type AgreedPublication, publicationTable } from '../followers/publication-table.ts'
 import { SigningKey } from '../ipns/keys.ts'
-import type { AgreedName } from '../names/name-table.ts'
+import { type AgreedName, nameTable } from '../names/name-table.ts'
+import { denyTable } from '../takedown/deny-table.ts'
 import type { Ledger, LedgerParts } from './ledger.ts'
 
 export interface SaveParts extends Pick<LedgerParts, 'consensus' | 'nowMs' | 'emit'> {
-  readonly pinset: Pick<Pinset, 'tokens' | 'denyRules' | 'publications' | 'names'>
+  readonly pinset: Pick<Pinset, 'tokens' | 'table'>
   readonly ledger: Pick<Ledger, 'origins' | 'continues'>
 }
 
@@ -28,9 +29,9 @@ export async function* saveState(
     {
       ...{ origins, takenAt: nowMs(), prefix: '', ...(continues.length > 0 && { continues }) },
       tokens: [...pinset.tokens.byName.values()].filter(({ hash }) => hash !== removingHash),
-      denyRules: [...pinset.denyRules.values()],
-      lists: [...pinset.publications.values()].map(publication => savedList(publication, withKeys)),
-      names: [...pinset.names.rows.values()].map(name => savedName(name, withKeys))
+      denyRules: [...pinset.table(denyTable).values()],
+      lists: [...pinset.table(publicationTable).values()].map(publication => savedList(publication, withKeys)),
+      names: [...pinset.table(nameTable).rows.values()].map(name => savedName(name, withKeys))
     },
     prefix
   )

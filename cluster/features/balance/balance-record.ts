@@ -4,14 +4,14 @@ import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { BalancedPeer, BalanceStatus, PeerId } from '../../../src/types.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
 import type { Capabilities } from '../../peers/capabilities.ts'
-import { decodeResult, encodeOperation } from '../../state/operations.ts'
+import { decodeResult, encodeOperation, tableOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { garbageOn, surplusOf } from './balance-plan.ts'
-import { type AgreedBalance, type Disk, reasonLengthMax } from './balance-table.ts'
+import { type AgreedBalance, balanceTable, type Disk, reasonLengthMax } from './balance-table.ts'
 
 export interface BalanceRecordParts {
   readonly consensus: Pick<Consensus, 'propose'>
-  readonly pinset: Pick<Pinset, 'balance'>
+  readonly pinset: Pick<Pinset, 'table'>
   readonly capabilities: Pick<Capabilities, 'require'>
   readonly nameOf: (peer: PeerId) => string
 }
@@ -26,7 +26,7 @@ export class BalanceRecord {
   }
 
   get row(): AgreedBalance | null {
-    return this.#parts.pinset.balance
+    return this.#parts.pinset.table(balanceTable)
   }
 
   get status(): BalanceStatus | null {
@@ -57,7 +57,7 @@ export class BalanceRecord {
 
   /** @throws ClusterError `older_peers` */
   requireFeature(): void {
-    this.#parts.capabilities.require('balance', 'copies can be balanced')
+    this.#parts.capabilities.require(balanceTable, 'copies can be balanced')
   }
 
   /**
@@ -72,7 +72,7 @@ export class BalanceRecord {
       if (next === undefined) return false
       this.requireFeature()
       const change = { ...next, reason: next.reason.slice(0, reasonLengthMax).toWellFormed(), revision: (row?.revision ?? 0) + 1 }
-      const { result } = await this.#parts.consensus.propose(encodeOperation({ type: 'balance', change }), { signal })
+      const { result } = await this.#parts.consensus.propose(encodeOperation(tableOperation(balanceTable, change)), { signal })
       if (decodeResult(result).status === 'done') return true
     }
     throw new ClusterError({ code: 'conflict' }, 'the balance was changed by others meanwhile: try again')

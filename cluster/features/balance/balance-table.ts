@@ -2,12 +2,10 @@
  * The running balance, or else the last one: one row, changed by compare-and-set. It lets any leader go on where the last one was. It is
  * about the disks of these members, so no backup has it. Times are Unix milliseconds.
  */
-import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { tryCid } from '../../../src/text/codec.ts'
 import { type BalanceState, balanceStates, type Cid, type PeerId } from '../../../src/types.ts'
-import { key, prefixRange } from '../../state/keys.ts'
-import type { Rows, WriteOp } from '../../state/store.ts'
+import { singleRowTable } from '../../state/single-row-table.ts'
 
 export interface AgreedBalance {
   /** Counts the changes of the row. A change is applied only if it has the next number. */
@@ -58,7 +56,17 @@ export interface Move {
 export const movesMax = 200
 export const reasonLengthMax = 500
 
-const prefix = 'L/'
+export const balanceTable = singleRowTable<AgreedBalance>({
+  name: 'balance',
+  isInBackup: false,
+  afterEtcdRestore: 'roll back',
+  operationType: 19,
+  prefix: 'L/',
+  requirement: 'the record of a balance needs whole numbers and times',
+  fieldsOf: fieldsOfBalance,
+  read: balanceOfFields
+})
+
 const whole = z.int().nonnegative()
 const peer = z.custom<PeerId>(value => typeof value === 'string' && value !== '')
 const cid = z.custom<Cid>(value => typeof value === 'string' && tryCid(value) !== undefined)
@@ -73,30 +81,7 @@ const shape = z.tuple([
   z.tuple([whole, whole])
 ])
 
-export function changedBalance(
-  before: AgreedBalance | null,
-  balance: AgreedBalance
-): { readonly balance: AgreedBalance | null; readonly writes: readonly WriteOp[]; readonly isDone: boolean } {
-  if (balance.revision !== (before?.revision ?? 0) + 1) return { balance: before, writes: [], isDone: false }
-  return { balance, writes: [{ type: 'put', key: key(prefix), value: encode(fieldsOfBalance(balance)) }], isDone: true }
-}
-
-/** The row, and what it holds; `null`: there is none. */
-export function balanceRow(balance: AgreedBalance | null): { readonly key: Uint8Array; readonly value: Uint8Array | null } {
-  return { key: key(prefix), value: balance && encode(fieldsOfBalance(balance)) }
-}
-
-/** @throws Error for a damaged row */
-export async function readBalance(rows: Pick<Rows, 'rows'>): Promise<AgreedBalance | null> {
-  for await (const [, value] of rows.rows(prefixRange(prefix))) {
-    const balance = balanceOfFields(decode(value))
-    if (balance === undefined) throw new Error('the row of the balance is damaged')
-    return balance
-  }
-  return null
-}
-
-export function fieldsOfBalance(balance: AgreedBalance): readonly unknown[] {
+function fieldsOfBalance(balance: AgreedBalance): readonly unknown[] {
   const { revision, state, reason, startedAt, endedAt, movesSince, disks, cursor, hasMoved, moves, failed, failedInRow } = balance
   return [
     revision,
@@ -111,12 +96,21 @@ export function fieldsOfBalance(balance: AgreedBalance): readonly unknown[] {
 }
 
 /** The inverse of {@link fieldsOfBalance}; `undefined` if the fields are invalid. */
-export function balanceOfFields(fields: unknown): AgreedBalance | undefined {
+function balanceOfFields(fields: unknown): AgreedBalance | undefined {
   const read = shape.safeParse(fields)
   if (!read.success) return undefined
   const [revision, state, reason, [startedAt, endedAt, movesSince], disks, [cursor, hasMoved], moves, [failed, failedInRow]] = read.data
   return {
-    ...{ revision, state, reason, startedAt, endedAt, movesSince, cursor, hasMoved, failed, failedInRow },
+    revision,
+    state,
+    reason,
+    startedAt,
+    endedAt,
+    movesSince,
+    cursor,
+    hasMoved,
+    failed,
+    failedInRow,
     disks: disks.map(([peer, capacityBytes, usedBytes, garbageBytes, movedBytes, movedCopies, isCollected]) => {
       return { peer, capacityBytes, usedBytes, garbageBytes, movedBytes, movedCopies, isCollected }
     }),

@@ -6,6 +6,7 @@ import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Capabilities } from '../../peers/capabilities.ts'
 import { key, numberKey, numberOf } from '../../state/keys.ts'
 import type { Store } from '../../state/store.ts'
+import { balanceTable } from './balance-table.ts'
 
 export interface MarksParts {
   readonly store: Pick<Store, 'getMany' | 'write'>
@@ -36,7 +37,7 @@ export class Marks {
   async run(stop: AbortSignal): Promise<void> {
     const { store, capabilities, isReady, nowMs, clock } = this.#parts
     const [stored] = await store.getMany([key(row)])
-    while (stored === undefined && !(isReady() && capabilities.has('balance'))) await clock.sleep(checkMs, { signal: stop })
+    while (stored === undefined && !(isReady() && capabilities.has(balanceTable))) await clock.sleep(checkMs, { signal: stop })
     this.#since = stored === undefined ? nowMs() : numberOf('', stored)
     if (stored === undefined) await store.write([{ type: 'put', key: key(row), value: numberKey('', this.#since) }], { sync: false })
   }

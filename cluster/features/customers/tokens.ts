@@ -33,13 +33,14 @@ import type { Capabilities } from '../../peers/capabilities.ts'
 import { decodeResult, encodeOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { type AgreedToken, digestOf, removingHash, type TokenChange } from '../../state/tokens.ts'
+import { nameTable } from '../names/name-table.ts'
 import { existingNamesWarning, existingPinsWarning, PrefixOverlaps } from './prefix-overlaps.ts'
 import type { Quotas } from './quotas.ts'
 
 export interface TokensParts {
   readonly self: PeerId
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier' | 'members' | 'status'>
-  readonly pinset: Pick<Pinset, 'tokens' | 'names'>
+  readonly pinset: Pick<Pinset, 'tokens' | 'table'>
   readonly capabilities: Pick<Capabilities, 'require'>
   readonly quotas: Pick<Quotas, 'use'>
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -111,7 +112,7 @@ export class Tokens {
     const isSecondToken = overlaps.equalTo(token).length > 0
     const warnings = [...(listed.warnings ?? []), ...(listed.pins && !isSecondToken ? [existingPinsWarning(token, listed.pins)] : [])]
     // Removed names count too, because their keys are kept.
-    const labels = [...pinset.names.rows.keys()].filter(label => prefix !== '' && label.startsWith(prefix))
+    const labels = [...pinset.table(nameTable).rows.keys()].filter(label => prefix !== '' && label.startsWith(prefix))
     if (labels.length > 0 && !isSecondToken) warnings.push(existingNamesWarning(token, labels))
     return { ...listed, ...(warnings.length > 0 && { warnings }), token: secret }
   }

@@ -8,6 +8,7 @@ import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
 import type { IpnsFeature } from '../ipns/ipns-feature.ts'
 import { ListPinner } from './format/list-pinner.ts'
+import { publicationTable } from './publication-table.ts'
 import { Catalogue } from './publisher/catalogue.ts'
 import { Challenges } from './publisher/challenges.ts'
 import { FollowerEndpoint } from './publisher/follower-endpoint.ts'
@@ -36,7 +37,8 @@ export function buildFollowers(core: Core, { ipns: { records } }: { readonly ipn
     store,
     kubo,
     log,
-    lists: () => [...pinset.publications.values()].flatMap(({ name, list }) => (list === null ? [] : [[list.root, name] as const]))
+    lists: () =>
+      [...pinset.table(publicationTable).values()].flatMap(({ name, list }) => (list === null ? [] : [[list.root, name] as const]))
   })
   const challenges = new Challenges({ block, links: (cid, options) => kubo.links(cid, options), monotonicMs })
   const sizeOf = (cid: Cid, options: Abortable) => ipfs.sizes.toFetch(cid, options)
@@ -48,7 +50,7 @@ export function buildFollowers(core: Core, { ipns: { records } }: { readonly ipn
     const others = members().flatMap(peer => (peer === self ? [] : [monitor.of(peer)?.report.ipfsAddresses ?? []]))
     return addressesForFollowers([informer.identity.addresses, ...others], Math.random)
   }
-  const isPublishing = () => pinset.publications.size > 0
+  const isPublishing = () => pinset.table(publicationTable).size > 0
   const sync = new FollowerSync({ rpc: network, members, followers, isPublishing })
   const endpoint = new FollowerEndpoint({ catalogue, followers, challenges, kubos, clock }, pace)
   return {

@@ -4,12 +4,11 @@
  *
  * The key is on the disk of every member, like the rest of the state. No response, log line or error contains it.
  */
-import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
-import { key, prefixRange } from '../../state/keys.ts'
-import type { Rows, WriteOp } from '../../state/store.ts'
+import { isSameBytes } from '../../state/keys.ts'
+import { encodeRow, mapCache, type RowWrite, type Table } from '../../state/table.ts'
 
 export interface AgreedPublication {
   readonly name: string
@@ -45,10 +44,30 @@ export type PublicationChange =
   /** Does nothing unless the current list has the sequence `basedOn`: a former leader may still be publishing. */
   | { readonly verb: 'list'; readonly name: string; readonly basedOn: number; readonly list: SignedList }
 
-/** By name. */
+/** The publications by name. Each change makes a new map, so a reader can tell by identity whether there was one. */
 export type Publications = ReadonlyMap<string, AgreedPublication>
 
-const prefix = 'h/'
+const inPlace = mapCache<AgreedPublication>()
+
+export const publicationTable: Table<Publications, AgreedPublication, PublicationChange> = {
+  name: 'publications',
+  isInBackup: true,
+  afterEtcdRestore: 'roll back',
+  operation: {
+    type: 11,
+    requirement: 'a published pinset needs a name, a key and times',
+    fieldsOf: fieldsOfPublication,
+    changeOf: publicationOfFields
+  },
+  row: { prefix: 'h/', keyEncoding: 'utf8', storesRevision: false, fieldsOf, read: publicationOf, describe: () => 'a published pinset' },
+  cache: { ...inPlace, with: (publications, row) => inPlace.with(new Map(publications), row) },
+  decide: (change, draft) => rowsFor(change, draft.get(nameIn(change))),
+  guards(change, publications) {
+    const key = nameIn(change)
+    return [encodeRow(publicationTable.row, { key, value: publications.get(key) })]
+  }
+}
+
 const text = z.string().max(300)
 const name = z.string().min(1).max(64)
 const whole = z.int().nonnegative()
@@ -68,58 +87,33 @@ const shape = z.tuple([
 ])
 const verbs = ['add', 'remove', 'list'] as const
 
-export function changedPublications(
-  before: Publications,
-  change: PublicationChange
-): { readonly publications: Publications; readonly writes: readonly WriteOp[]; readonly isDone: boolean } {
-  const publications = new Map(before)
-  const present = before.get(change.verb === 'add' ? change.publication.name : change.name)
-  const put = (publication: AgreedPublication) => {
-    publications.set(publication.name, publication)
-    const writes = [{ type: 'put', key: rowOf(publication.name), value: encode(fieldsOf(publication)) }] as const
-    return { publications, writes, isDone: true }
-  }
-  if (change.verb === 'add' && (present === undefined || Buffer.compare(present.seed, change.publication.seed) === 0))
-    return put({ ...change.publication, list: present?.list ?? null })
-  if (change.verb === 'list' && present !== undefined && (present.list?.sequence ?? 0) === change.basedOn)
-    return put({ ...present, list: change.list })
-  if (change.verb === 'remove' && present !== undefined) {
-    publications.delete(change.name)
-    return { publications, writes: [{ type: 'delete', key: rowOf(change.name) }], isDone: true }
-  }
-  return { publications: before, writes: [], isDone: false }
+function nameIn(change: PublicationChange): string {
+  return change.verb === 'add' ? change.publication.name : change.name
 }
 
-/** @throws Error for a damaged row */
-export async function readPublications(rows: Pick<Rows, 'rows'>): Promise<Publications> {
-  const publications = new Map<string, AgreedPublication>()
-  for await (const [, value] of rows.rows(prefixRange(prefix))) {
-    const publication = publicationOf(decode(value))
-    if (publication === undefined) throw new Error('the row of a published pinset is damaged')
-    publications.set(publication.name, publication)
+function rowsFor(change: PublicationChange, present: AgreedPublication | undefined): readonly RowWrite<AgreedPublication>[] | undefined {
+  const key = nameIn(change)
+  switch (change.verb) {
+    case 'add':
+      if (present !== undefined && !isSameBytes(present.seed, change.publication.seed)) return undefined
+      return [{ key, value: { ...change.publication, list: present?.list ?? null } }]
+    case 'list':
+      if (present === undefined || (present.list?.sequence ?? 0) !== change.basedOn) return undefined
+      return [{ key, value: { ...present, list: change.list } }]
+    case 'remove':
+      return present && [{ key, value: undefined }]
   }
-  return publications
-}
-
-/** The row of a publication, as it is now. */
-export function publicationRow(name: string, publications: Publications): { readonly key: Uint8Array; readonly value: Uint8Array | null } {
-  const publication = publications.get(name)
-  return { key: rowOf(name), value: publication ? encode(fieldsOf(publication)) : null }
-}
-
-function rowOf(name: string): Uint8Array {
-  return key(prefix, Buffer.from(name))
 }
 
 /** Encodes a change as the fields that follow the type of an operation. */
-export function fieldsOfPublication(change: PublicationChange): readonly unknown[] {
+function fieldsOfPublication(change: PublicationChange): readonly unknown[] {
   const verb = verbs.indexOf(change.verb)
   if (change.verb === 'add') return [verb, fieldsOf(change.publication)]
   return change.verb === 'remove' ? [verb, change.name] : [verb, change.name, change.basedOn, fieldsOfList(change.list)]
 }
 
 /** The inverse of `fieldsOfPublication`; `undefined` if the fields are invalid. */
-export function publicationOfFields([verb, subject, basedOn, ...more]: readonly unknown[]): PublicationChange | undefined {
+function publicationOfFields([verb, subject, basedOn, ...more]: readonly unknown[]): PublicationChange | undefined {
   if (verb === 0 && basedOn === undefined && more.length === 0) {
     const publication = publicationOf(subject)
     return publication && { verb: 'add', publication }

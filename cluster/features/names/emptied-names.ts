@@ -7,10 +7,10 @@ import { namesOf } from '../../health/name-lists.ts'
 import { type DetectedProblem, detected } from '../../health/problem.ts'
 import type { PinChange } from '../../state/draft.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import { versionKey } from './name-table.ts'
+import { nameTable, versionKey } from './name-table.ts'
 
 export interface EmptiedNamesParts {
-  readonly pinset: Pick<Pinset, 'names' | 'get' | 'onChange' | 'onReplaced'>
+  readonly pinset: Pick<Pinset, 'table' | 'get' | 'onChange' | 'onReplaced'>
   readonly tasks: Pick<Tasks, 'run'>
 }
 
@@ -44,7 +44,7 @@ export class EmptiedNames {
   }
 
   #changed(changes: readonly PinChange[]): void {
-    if (this.#parts.pinset.names.rows.size === 0) return
+    if (this.#parts.pinset.table(nameTable).rows.size === 0) return
     for (const { before, after } of changes) {
       for (const { name, key } of versionsIn(before)) if (this.#currentKey(name) === key) this.#missing.set(name, key)
       for (const { name, key } of versionsIn(after)) if (this.#missing.get(name) === key) this.#missing.delete(name)
@@ -53,10 +53,10 @@ export class EmptiedNames {
 
   async #scan(signal: AbortSignal): Promise<void> {
     const { pinset } = this.#parts
-    for (const { label } of [...pinset.names.all()]) {
+    for (const { label } of [...pinset.table(nameTable).all()]) {
       // A change of the pin during the read is newer than its result, so a missing request is read twice.
       for (let reads = 0; reads < 2 && !signal.aborted; reads++) {
-        const name = pinset.names.byLabel(label)
+        const name = pinset.table(nameTable).byLabel(label)
         const version = name && currentVersion(name)
         if (version === undefined) break
         const key = versionKey(label, version.number)
@@ -70,7 +70,7 @@ export class EmptiedNames {
   }
 
   #currentKey(label: string): string | undefined {
-    const current = this.#parts.pinset.names.byLabel(label)?.current
+    const current = this.#parts.pinset.table(nameTable).byLabel(label)?.current
     return current == null ? undefined : versionKey(label, current)
   }
 }

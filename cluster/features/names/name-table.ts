@@ -6,7 +6,7 @@
  */
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import { decode, encode } from 'cborg'
+import { encode } from 'cborg'
 import { z } from 'zod'
 import type { Name, NameVersion } from '../../../src/api/names.ts'
 import { tryParse } from '../../../src/errors.ts'
@@ -14,9 +14,8 @@ import { versionKeyPrefix } from '../../../src/pin-requests.ts'
 import { Secret } from '../../../src/secret.ts'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { IpfsPath } from '../../../src/types.ts'
-import { key, prefixRange } from '../../state/keys.ts'
 import type { Guard, MissingRow } from '../../state/state-machine.ts'
-import type { Rows, WriteOp } from '../../state/store.ts'
+import { type RowWrite, rowKey, type Table, type TableDraft, type TableRow } from '../../state/table.ts'
 
 export interface AgreedName extends Omit<Name, 'versions' | 'validUntil'> {
   /** What `new SigningKey` takes. `null` for a tracked name. */
@@ -63,32 +62,47 @@ export interface NameWrite {
   readonly name: AgreedName | null
 }
 
-export interface NameChange {
-  readonly label: string
-  readonly before: AgreedName | undefined
-  readonly after: AgreedName | undefined
+/** The row with this key is rewritten whenever a name claims an id or a domain. On etcd it guards against two such claims at once. */
+const claimsKey = ''
+
+/** The row of claims holds `null`. */
+type NameValue = AgreedName | null
+
+export const nameTable: Table<NameView, NameValue, NameWrite> = {
+  name: 'names',
+  isInBackup: true,
+  afterEtcdRestore: { rowsToPutBack: namesMissing },
+  operation: {
+    type: 17,
+    carriesPins: true,
+    requirement: 'a name needs a label, whole numbers and short texts',
+    fieldsOf: ({ label, basedOn, name }) => [[label, basedOn, name && fieldsOf(name)]],
+    changeOf: fields => (fields.length === 1 ? nameWriteOfFields(fields[0]) : undefined)
+  },
+  row: {
+    prefix: 'N/',
+    keyEncoding: 'utf8',
+    storesRevision: true,
+    fieldsOf: name => name && fieldsOf(name),
+    read: (fields, label, revision) => (label === claimsKey ? null : { ...nameOf(label, fields), revision }),
+    describe: label => `the name ${label}`
+  },
+  cache: {
+    empty: () => new NameIndex(),
+    isEmpty: names => names.rows.size === 0,
+    get: (names, label) => names.anyByLabel(label),
+    with: (names: NameIndex, row) => names.apply(row)
+  },
+  decide: rowsFor,
+  guards: nameGuards
 }
 
-/** The bare prefix is a row that is rewritten whenever a name claims an id or a domain. On etcd it guards against two such claims at once. */
-export const namePrefix = 'N/'
-const claimsKey = Buffer.from(namePrefix)
-
-export class NameTable implements NameView {
+class NameIndex implements NameView {
   readonly rows = new Map<string, AgreedName>()
   /** Only with etcd: the index of the row of claims; 0 if there is none. */
   claimsRevision = 0
   /** Labels by {@link claimsOf}. */
   readonly #claims = new Map<string, string>()
-
-  /** @throws Error for a damaged row */
-  static async read(rows: Pick<Rows, 'rows'>): Promise<NameTable> {
-    const table = new NameTable()
-    for await (const [row, value] of rows.rows(prefixRange(namePrefix))) {
-      const [revision, agreed] = decode(value) as [number, Uint8Array]
-      table.apply(nameRowOf(row, agreed, revision))
-    }
-    return table
-  }
 
   byLabel(label: string): AgreedName | undefined {
     return live(this.rows.get(label))
@@ -119,60 +133,38 @@ export class NameTable implements NameView {
     return label === undefined ? undefined : this.rows.get(label)
   }
 
-  /** @returns no change for the row of claims */
-  apply({ label, name, revision }: NameRow): NameChange | undefined {
-    if (label === '') {
+  apply({ key: label, value: name, revision }: TableRow<NameValue>): this {
+    if (label === claimsKey) {
       this.claimsRevision = revision
-      return undefined
+      return this
     }
     const before = this.rows.get(label)
     // While a whole state is read from etcd, the new holder of a claim may come first.
     for (const claim of claimsOf(before)) if (this.#claims.get(claim) === label) this.#claims.delete(claim)
     for (const claim of claimsOf(name)) this.#claims.set(claim, label)
-    if (name === undefined) this.rows.delete(label)
-    else this.rows.set(label, name)
-    return { label, before, after: name }
+    if (name) this.rows.set(label, name)
+    else this.rows.delete(label)
+    return this
   }
 }
 
-/** A written or deleted row. The label of the row of claims is empty. */
-export interface NameRow {
-  readonly label: string
-  readonly name: AgreedName | undefined
-  readonly revision: number
+/** A write is a conflict if its row was changed, or if another name has its id or one of its domains. */
+function rowsFor(
+  { label, basedOn, name }: NameWrite,
+  draft: TableDraft<NameIndex, NameValue>,
+  revision: number
+): readonly RowWrite<NameValue>[] | undefined {
+  const before = draft.get(label) ?? undefined
+  const claims = newClaims(before, name)
+  if ((before?.revision ?? 0) !== basedOn || claims.some(claim => isClaimed(claim, draft))) return undefined
+  const row: RowWrite<NameValue> = { key: label, value: name === null ? undefined : { ...name, revision } }
+  return claims.length === 0 ? [row] : [{ key: claimsKey, value: null }, row]
 }
 
-/** The names during a batch of operations. The table is not changed, and not copied. */
-export class NameDraft {
-  readonly written: NameRow[] = []
-  readonly #table: NameTable
-  readonly #changed = new Map<string, AgreedName | undefined>()
-
-  constructor(table: NameTable) {
-    this.#table = table
-  }
-
-  /** Whether the row is unchanged, and no other name has the id or one of the domains. */
-  allows({ label, basedOn, name }: NameWrite): boolean {
-    const before = this.#get(label)
-    if ((before?.revision ?? 0) !== basedOn) return false
-    return newClaims(before, name).every(claim => {
-      const stored = this.#table.claimant(claim)
-      if (stored !== undefined && !this.#changed.has(stored.label)) return false
-      return !this.#changed.values().some(other => claimsOf(other).includes(claim))
-    })
-  }
-
-  write({ label, name }: NameWrite, revision: number): void {
-    if (newClaims(this.#get(label), name).length > 0) this.written.push({ label: '', name: undefined, revision })
-    const after = name === null ? undefined : { ...name, revision }
-    this.#changed.set(label, after)
-    this.written.push({ label, name: after, revision })
-  }
-
-  #get(label: string): AgreedName | undefined {
-    return this.#changed.has(label) ? this.#changed.get(label) : this.#table.rows.get(label)
-  }
+function isClaimed(claim: string, { view, written }: TableDraft<NameIndex, NameValue>): boolean {
+  const stored = view.claimant(claim)
+  if (stored !== undefined && !written.has(stored.label)) return true
+  return written.values().some(({ value }) => claimsOf(value).includes(claim))
 }
 
 /** The key of the pin request of a version. It is derived, so that the pins of an export fit the names of a backup. */
@@ -184,7 +176,7 @@ export function versionKey(label: string, number: number): string {
  * The rows that put the names of `own` into a state from an older backup, so that no key is lost and no sequence number goes down. A name
  * that was deleted since stays, without the id and the domains that others have now.
  */
-export function namesMissing(own: NameTable, older: NameTable): readonly MissingRow[] {
+function namesMissing(own: NameView, older: NameView): readonly MissingRow[] {
   const isNewer = (name: AgreedName) => {
     const old = older.rows.get(name.label)
     if (old === undefined) return true
@@ -219,45 +211,19 @@ function live(name: AgreedName | undefined): AgreedName | undefined {
   return name?.removedAt === null ? name : undefined
 }
 
-export function nameGuards({ label, name }: NameWrite, table: NameTable): readonly Guard[] {
+function nameGuards({ label, name }: NameWrite, table: NameIndex): readonly Guard[] {
   const before = table.rows.get(label)
   const claims = newClaims(before, name).map(claim => table.claimant(claim))
   const others = [...new Set(claims)].flatMap(other => (other ? [{ key: nameKey(other.label), changedAt: other.revision }] : []))
   const own = { key: nameKey(label), changedAt: before?.revision ?? 0 }
-  return claims.length === 0 ? [own] : [own, ...others.slice(0, 1), { key: claimsKey, changedAt: table.claimsRevision }]
+  return claims.length === 0 ? [own] : [own, ...others.slice(0, 1), { key: nameKey(claimsKey), changedAt: table.claimsRevision }]
 }
 
-export function nameKey(label: string): Uint8Array {
-  return key(namePrefix, Buffer.from(label))
+function nameKey(label: string): Uint8Array {
+  return rowKey(nameTable.row, label)
 }
 
-/** The row in etcd, whose own revision becomes that of the name. */
-export function agreedNameWrite({ label, name }: Pick<NameRow, 'label' | 'name'>): WriteOp {
-  if (label !== '' && name === undefined) return { type: 'delete', key: nameKey(label) }
-  return { type: 'put', key: nameKey(label), value: encode(name ? fieldsOf(name) : null) }
-}
-
-export function storedNameWrite(row: NameRow): WriteOp {
-  const write = agreedNameWrite(row)
-  return write.type === 'delete' ? write : { ...write, value: encode([row.revision, write.value]) }
-}
-
-/** The inverse of {@link agreedNameWrite}. @throws Error for a damaged row */
-export function nameRowOf(row: Uint8Array, value: Uint8Array | null, revision: number): NameRow {
-  const label = Buffer.from(row.subarray(namePrefix.length)).toString()
-  if (value === null || label === '') return { label, name: undefined, revision: value === null ? 0 : revision }
-  // The error of the decoder could quote the key.
-  const name = tryParse(() => nameOf(label, decode(value)))
-  if (name === undefined) throw new Error(`the row of the name ${label} is damaged`)
-  return { label, name: { ...name, revision }, revision }
-}
-
-export function fieldsOfNameWrite({ label, basedOn, name }: NameWrite): readonly unknown[] {
-  return [label, basedOn, name && fieldsOf(name)]
-}
-
-/** The inverse of {@link fieldsOfNameWrite}; `undefined` if the fields are invalid. */
-export function nameWriteOfFields(fields: unknown): NameWrite | undefined {
+function nameWriteOfFields(fields: unknown): NameWrite | undefined {
   const read = writeShape.safeParse(fields)
   if (!read.success) return undefined
   const [label, basedOn, row] = read.data
@@ -312,7 +278,16 @@ function nameOf(label: string, fields: unknown): AgreedName {
       return { number, cid: cidFromBytes(cid), path, message, createdAt, createdBy }
     }),
     record: record && { bytes: new Uint8Array(record[0]), sequence: record[1], signedAt: record[2], validUntil: record[3] },
-    ...{ current, lastNumber, sequence, keep, ttlMs, replicationMin, replicationMax, createdAt, createdBy, removedAt },
+    current,
+    lastNumber,
+    sequence,
+    keep,
+    ttlMs,
+    replicationMin,
+    replicationMax,
+    createdAt,
+    createdBy,
+    removedAt,
     revision: 0
   }
 }

@@ -17,6 +17,7 @@ import type { KeptRecord } from '../ipns/record-keeper.ts'
 import { EmptiedNames } from './emptied-names.ts'
 import { memberWithKey, serveKuboLabels } from './kubo-labels.ts'
 import { withOwnNames } from './name-paths.ts'
+import { nameTable } from './name-table.ts'
 import { Names } from './names.ts'
 import { OwnNames } from './own-names.ts'
 import { TrackedNames } from './tracked-names.ts'
@@ -38,8 +39,12 @@ interface Needs {
 export function buildNames(core: Core, needs: Needs): NamesFeature {
   const { network, pinset, owners, agreed, ipfs } = core
   const { records } = needs.ipns
-  const ownNames = new OwnNames({ names: () => pinset.names, isOfCustomer: label => owners.prefixOf(label) !== undefined })
-  const paths = withOwnNames({ kubo: ipfs.kubo, ownName: name => ownNames.find(name), hasNames: () => pinset.names.rows.size > 0 })
+  const ownNames = new OwnNames({ names: () => pinset.table(nameTable), isOfCustomer: label => owners.prefixOf(label) !== undefined })
+  const paths = withOwnNames({
+    kubo: ipfs.kubo,
+    ownName: name => ownNames.find(name),
+    hasNames: () => pinset.table(nameTable).rows.size > 0
+  })
   const names = buildNameCalls(core, needs, paths)
   const tracked = buildTrackedNames(core, names)
   const emptied = new EmptiedNames(core)
@@ -60,7 +65,7 @@ export function buildNames(core: Core, needs: Needs): NamesFeature {
       serveKuboLabels({ rpc: network, kubo: ipfs.kubo })
       records.keep(() => keptRecords(core, names))
       subscriptions.use(emptied.start())
-      subscriptions.use(pinset.onNameChange(onChange))
+      subscriptions.use(pinset.onTableChange(nameTable, onChange))
       subscriptions.use(pinset.onReplaced(onChange))
       subscriptions.use(agreed.consensus.onChange(() => tracked.wake()))
     },
@@ -101,10 +106,10 @@ function directoryOf({ pinset, agreed }: Core, ownNames: OwnNames): NamesFeature
     },
     ownKey(text) {
       const id = tryIpnsName(text)
-      const name = pinset.names.byLabel(text) ?? (id === undefined ? undefined : pinset.names.byId(id))
+      const name = pinset.table(nameTable).byLabel(text) ?? (id === undefined ? undefined : pinset.table(nameTable).byId(id))
       return name?.id ? { label: name.label } : undefined
     },
-    hasOwnKeys: () => Iterator.from(pinset.names.all()).some(({ id }) => id !== null)
+    hasOwnKeys: () => Iterator.from(pinset.table(nameTable).all()).some(({ id }) => id !== null)
   }
 }
 
@@ -122,7 +127,7 @@ function buildNameCalls(core: Core, { ipns, denials }: Needs, paths: PathHook): 
       emit,
       async requireWritable({ signal }) {
         await agreed.requireFresh({ consistency: 'linearizable', signal })
-        peers.capabilities.require('names', 'names can be used')
+        peers.capabilities.require(nameTable, 'names can be used')
       },
       wait: copies.wait,
       resolve: (path, options) => resolvePath(paths, path, options),
@@ -146,7 +151,7 @@ function buildTrackedNames({ clock, network, tasks, pinset, agreed, ipfs, peers,
     kubo: ipfs.kubo,
     tasks,
     clock,
-    names: () => pinset.names,
+    names: () => pinset.table(nameTable),
     addVersion: (label, cid, options) => names.setName(label, cid, { ...options, mustExist: true }),
     async measure(cid, options) {
       const pin = await pinset.get(cid)
@@ -159,7 +164,7 @@ function buildTrackedNames({ clock, network, tasks, pinset, agreed, ipfs, peers,
 }
 
 function* keptRecords({ pinset }: Core, names: Names): Iterable<KeptRecord> {
-  for (const name of pinset.names.all()) {
+  for (const name of pinset.table(nameTable).all()) {
     const { id: ipns, label, record, sequence } = name
     if (ipns === null || record === null || sequence === null) continue
     yield { ...record, sequence, ipns, kind: 'name', label, renew: options => names.renew(name, options) }

@@ -58,12 +58,12 @@ import {
   withSettings,
   withVersion
 } from './name-edits.ts'
-import { type AgreedName, type AgreedVersion, versionKey } from './name-table.ts'
+import { type AgreedName, type AgreedVersion, nameTable, versionKey } from './name-table.ts'
 
 export interface NamesParts {
-  readonly pinset: Pick<Pinset, 'names' | 'get' | 'denyRuleAgainst'>
-  readonly pins: Pick<Pins, 'pin' | 'unpin' | 'changeWithName'>
-  readonly denials: Pick<DenialHook, 'requireAllowed'>
+  readonly pinset: Pick<Pinset, 'table' | 'get'>
+  readonly pins: Pick<Pins, 'pin' | 'unpin' | 'changeWithTable'>
+  readonly denials: Pick<DenialHook, 'requireAllowed' | 'takedownOf'>
   readonly owners: Pick<Owners, 'prefixOf' | 'isUnder'>
   /** Waits until this peer has all agreed changes. @throws ClusterError `no_leader`, `not_ready`, `older_peers` */
   readonly requireWritable: (options: Abortable) => Promise<void>
@@ -120,17 +120,17 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   }
 
   async *list({ withRemoved, scope }: { readonly withRemoved?: boolean | undefined } & Scoped): AsyncIterable<Name> {
-    const all = [...this.#parts.pinset.names.rows.values()]
+    const all = [...this.#parts.pinset.table(nameTable).rows.values()]
     const own = all.filter(({ label, removedAt }) => label.startsWith(scope?.prefix ?? '') && (withRemoved || removedAt === null))
     for (const { label } of own.sort((one, other) => (one.label < other.label ? -1 : 1))) {
       // Read again, so that the versions are not older than their pins.
-      const name = this.#parts.pinset.names.anyByLabel(label)
+      const name = this.#parts.pinset.table(nameTable).anyByLabel(label)
       if (name && (withRemoved || name.removedAt === null)) yield await this.#shown(name, { scope })
     }
   }
 
   async get(given: string, call: Scoped): Promise<Name | null> {
-    const name = this.#parts.pinset.names.byLabel(this.#labelOf(given, call))
+    const name = this.#parts.pinset.table(nameTable).byLabel(this.#labelOf(given, call))
     return name ? this.#shown(name, call) : null
   }
 
@@ -147,7 +147,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const { pinset, pins } = this.#parts
     // A bad label is refused when the name is set. Here an error would leave Kubo's own pin of an upload behind.
     const label = this.#labelOf(given, call)
-    const name = pinset.names.anyByLabel(label)
+    const name = pinset.table(nameTable).anyByLabel(label)
     const current = name && currentVersion(name)
     const held = current && (await pinset.get(current.cid))
     // The version that this one pushes out makes room under a quota.
@@ -178,7 +178,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     let switched: { readonly before: AgreedName | undefined; readonly after: AgreedName } | undefined
     try {
       const { label } = await this.#check(given, call)
-      const highest = this.#highestOf(pinset.names.anyByLabel(label), call)
+      const highest = this.#highestOf(pinset.table(nameTable).anyByLabel(label), call)
       for await (const copies of this.#replicate(content, { label, id }, call))
         yield { copies, name: null, isNewVersion: false, done: false }
       if (content.path !== '') await resolve(pathOfVersion(content) as IpfsPath, { signal }) // it begins with /ipfs/
@@ -197,7 +197,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   async rollBackName(given: string, call: { readonly to?: number | undefined } & NameCall = {}): Promise<Name> {
     const { pinset, denials, emit } = this.#parts
     const label = await this.#enter(given, call)
-    const above = await this.#highestOf(pinset.names.byLabel(label), call)
+    const above = await this.#highestOf(pinset.table(nameTable).byLabel(label), call)
     const { before, after } = await this.#change(label, call, async present => {
       const name = existing(label, present)
       const version = rollbackTarget(name, call.to)
@@ -245,7 +245,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   async removeUnder(prefix: string, call: Signed): Promise<readonly Cid[]> {
     const { pinset, owners } = this.#parts
     const cids: Cid[] = []
-    for (const name of [...pinset.names.all()].filter(({ label }) => owners.prefixOf(label) === prefix)) {
+    for (const name of [...pinset.table(nameTable).all()].filter(({ label }) => owners.prefixOf(label) === prefix)) {
       const { versions } = await this.#shown(name, {})
       await this.removeName(name.label, call)
       cids.push(...versions.flatMap(({ cid, state }) => (state === 'pinned' ? [cid] : [])))
@@ -263,7 +263,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       const name = present ?? { ...this.#newName(label, call), id, key: new Secret(key.secret) }
       return pruned(this.#withSettings({ ...name, removedAt: null }, call))
     }
-    decide(pinset.names.anyByLabel(label))
+    decide(pinset.table(nameTable).anyByLabel(label))
     await this.#requireNoKuboKey(label, call)
     const found = await highestSequence(id, { isThorough: true, signal: call.signal }).catch(error => {
       if (call.sequence === undefined || call.signal?.aborted) throw error
@@ -283,7 +283,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   async exportName(given: string, call: NameCall = {}): Promise<NameKey> {
     const label = this.#labelOf(given, call)
     this.#requireKeyRight(label, call, 'export')
-    const name = this.#parts.pinset.names.anyByLabel(label)
+    const name = this.#parts.pinset.table(nameTable).anyByLabel(label)
     if (name === undefined) throw noSuchName(label)
     if (name.key === null) throw refused(`the name ${label} has no key${name.tracking ? `: it tracks ${name.tracking.source}` : ''}`)
     this.#parts.emit('name exported', `the key of the name ${label} was exported`, { author: call.author })
@@ -315,7 +315,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   async renew(name: AgreedName, { above, signal }: { readonly above?: number | undefined } & Abortable = {}): Promise<boolean> {
     await this.#parts.requireWritable({ signal })
     const write = { label: name.label, basedOn: name.revision, name: this.#signed(name, { above }) }
-    return this.#parts.pins.changeWithName(write, new Map(), { signal })
+    return this.#parts.pins.changeWithTable(nameTable, write, new Map(), { signal })
   }
 
   /**
@@ -347,13 +347,13 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
         return { name: isRaised ? this.#signed({ ...present, sequence: saved.sequence }, {}) : present }
       }
       if (present === undefined) this.#newName(label, {}, { isSaved: true })
-      const leftOutDomains = saved.domains.filter(domain => pinset.names.byDomain(domain))
+      const leftOutDomains = saved.domains.filter(domain => pinset.table(nameTable).byDomain(domain))
       restored = { result: 'created', leftOutDomains }
       const domains = saved.domains.filter(domain => !leftOutDomains.includes(domain))
       const lastNumber = Math.max(saved.lastNumber, present?.lastNumber ?? 0)
       return this.#serving({ ...saved, domains, lastNumber, sequence, record: null, revision: 0 })
     }
-    await decide(pinset.names.anyByLabel(label))
+    await decide(pinset.table(nameTable).anyByLabel(label))
     if (call.isTrial || restored.result === 'kept') return restored
     await this.#change(label, call, decide)
     emit('name restored', `the name ${label} was restored from a backup`, { author: call.author })
@@ -382,7 +382,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   /** Refuses what {@link setName} would refuse at its end. */
   async #check(given: string, call: SetCall): Promise<AgreedName> {
     const label = await this.#enter(given, call)
-    const name = this.#settable(label, this.#parts.pinset.names.anyByLabel(label), call)
+    const name = this.#settable(label, this.#parts.pinset.table(nameTable).anyByLabel(label), call)
     await this.#requireNoKuboKey(label, call)
     return name
   }
@@ -406,7 +406,11 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const { scope, author, signal } = call
     const request = stagingKey(staging.id)
     const pin = async () => {
-      const { keep, replicationMin, replicationMax } = this.#settable(staging.label, pinset.names.anyByLabel(staging.label), call)
+      const { keep, replicationMin, replicationMax } = this.#settable(
+        staging.label,
+        pinset.table(nameTable).anyByLabel(staging.label),
+        call
+      )
       await this.stage(cid, { ...staging, keep }, { replicationMin, replicationMax, scope, author, signal })
       return clock.monotonicMs()
     }
@@ -465,10 +469,10 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const { pinset, pins } = this.#parts
     using _lock = await this.#locks.lock(label, { signal })
     for (let attempt = 1; attempt <= attemptsMax; attempt++) {
-      const before = pinset.names.anyByLabel(label)
+      const before = pinset.table(nameTable).anyByLabel(label)
       const { name, serve } = await decide(before)
       const write = { label, basedOn: before?.revision ?? 0, name }
-      if (await pins.changeWithName(write, requestEdits(before, name, serve), { author, signal }))
+      if (await pins.changeWithTable(nameTable, write, requestEdits(before, name, serve), { author, signal }))
         return { before, after: name ?? newName(label, this.#created({ author })) }
     }
     throw new ClusterError({ code: 'conflict' }, `the name ${label} was changed by others ${attemptsMax} times while this change was tried`)
@@ -505,13 +509,13 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const prefix = scope?.prefix ?? ''
     const id = tryIpnsName(given)
     if (id === undefined) return underPrefix(prefix, given)
-    const label = this.#parts.pinset.names.anyById(id)?.label
+    const label = this.#parts.pinset.table(nameTable).anyById(id)?.label
     return label?.startsWith(prefix) ? label : id
   }
 
   /** @throws ClusterError `invalid` for the label; `refused` at a limit */
   #newName(label: string, call: NameCall, { isSaved = false } = {}): AgreedName {
-    const { rows } = this.#parts.pinset.names
+    const { rows } = this.#parts.pinset.table(nameTable)
     const prefix = call.scope?.prefix
     if (tryIpnsName(label) !== undefined) throw noSuchName(label)
     // The token that made a saved label valid may be gone.
@@ -528,7 +532,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   }
 
   #withSettings(name: AgreedName, call: NameEdit & NameCall): AgreedName {
-    const changed = withSettings(name, call, { names: this.#parts.pinset.names, isAdministrator: isAdministrator(call) })
+    const changed = withSettings(name, call, { names: this.#parts.pinset.table(nameTable), isAdministrator: isAdministrator(call) })
     factorsOf(changed, this.#defaults)
     const cap = call.scope?.copiesMax ?? null
     if (cap !== null && [call.replicationMin, call.replicationMax].some((copies = 0) => copies === -1 || copies > cap))
@@ -545,7 +549,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   }
 
   #requireSameKey(label: string, id: string | null, { scope }: Scoped): void {
-    const { names } = this.#parts.pinset
+    const names = this.#parts.pinset.table(nameTable)
     const present = names.anyByLabel(label)
     if (present !== undefined && present.id !== id) {
       const which = present.removedAt === null ? `the name ${label} exists` : `the key of the removed name ${label} is kept`
@@ -560,7 +564,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   }
 
   async #requireNoKuboKey(label: string, { signal }: Abortable): Promise<void> {
-    if (this.#parts.pinset.names.byLabel(label)) return
+    if (this.#parts.pinset.table(nameTable).byLabel(label)) return
     const member = await this.#parts.memberWithKey(label, { signal })
     if (member === undefined) return
     const ways = 'choose another label, or move it in with "ipfs key export", "ipfs key rm" and "flotilla name import"'
@@ -577,7 +581,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       const pin = await pinset.get(cid)
       const key = versionKey(label, number)
       const isPinned = pin !== undefined && requestsOf(pin).some((request: PinRequest) => request.key === key)
-      const isDenied = (await pinset.denyRuleAgainst({ cid, mode: 'recursive' })) !== undefined
+      const isDenied = (await this.#parts.denials.takedownOf({ cid, mode: 'recursive' })) !== undefined
       return { ...version, createdBy: seen(version.createdBy), state: isDenied ? 'denied' : isPinned ? 'pinned' : 'unpinned' }
     }
     return {

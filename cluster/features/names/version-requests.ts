@@ -6,9 +6,9 @@ import type { Author, Cid, Pin } from '../../../src/types.ts'
 import type { VersionHook } from '../../pins/pin-hooks.ts'
 import type { Edit } from '../../pins/request-edits.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import { versionKey } from './name-table.ts'
+import { nameTable, versionKey } from './name-table.ts'
 
-export function versionHook(pinset: Pick<Pinset, 'names' | 'index'>): VersionHook {
+export function versionHook(pinset: Pick<Pinset, 'table' | 'index'>): VersionHook {
   return {
     spareServed: (before, edit, author) => sparing(edit, request => isServed(pinset, before, request), author),
     isListed: (before, request) => isListed(pinset, before, request)
@@ -16,10 +16,10 @@ export function versionHook(pinset: Pick<Pinset, 'names' | 'index'>): VersionHoo
 }
 
 /** Whether a request is that of the version which a name serves. */
-export function isServed({ names, index }: Pick<Pinset, 'names' | 'index'>, pin: Pin, { key, name: label }: PinRequest): boolean {
+export function isServed(pinset: Pick<Pinset, 'table' | 'index'>, pin: Pin, { key, name: label }: PinRequest): boolean {
   if (!isVersion({ key })) return false
-  requireApplied(pin, index)
-  const name = names.byLabel(label)
+  requireApplied(pin, pinset.index)
+  const name = pinset.table(nameTable).byLabel(label)
   const current = name && currentVersion(name)
   return current?.cid === pin.cid && versionKey(label, current.number) === key
 }
@@ -29,12 +29,12 @@ export function isServed({ names, index }: Pick<Pinset, 'names' | 'index'>, pin:
  * @param pin as the caller has read it
  */
 export function isListed(
-  { names, index }: Pick<Pinset, 'names' | 'index'>,
+  pinset: Pick<Pinset, 'table' | 'index'>,
   pin: Pin | undefined,
   { cid, key }: { readonly cid: Cid; readonly key: string }
 ): boolean {
-  if (pin !== undefined) requireApplied(pin, index)
-  return Iterator.from(names.all()).some(({ label, versions }) =>
+  if (pin !== undefined) requireApplied(pin, pinset.index)
+  return Iterator.from(pinset.table(nameTable).all()).some(({ label, versions }) =>
     versions.some(one => one.cid === cid && versionKey(label, one.number) === key)
   )
 }

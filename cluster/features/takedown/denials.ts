@@ -4,25 +4,26 @@ import type { ClusterError } from '../../../src/errors.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
 import type { DenialHook } from '../../pins/pin-hooks.ts'
 import type { Pinset } from '../../state/pinset.ts'
+import { denyRuleAgainst, denyRuleOf, denyTable } from './deny-table.ts'
 
 export class Denials implements DenialHook {
-  readonly #pinset: Pick<Pinset, 'denyRules' | 'denyRuleOf' | 'denyRuleAgainst'>
+  readonly #pinset: Pick<Pinset, 'table' | 'trash'>
   readonly #listeners = new Set<(rule: DenyRule) => void>()
 
-  constructor(pinset: Pick<Pinset, 'denyRules' | 'denyRuleOf' | 'denyRuleAgainst'>) {
+  constructor(pinset: Pick<Pinset, 'table' | 'trash'>) {
     this.#pinset = pinset
   }
 
   get hasRules(): boolean {
-    return this.#pinset.denyRules.size > 0
+    return this.#pinset.table(denyTable).size > 0
   }
 
   isDenied(block: Cid): boolean {
-    return this.#pinset.denyRuleOf(block) !== undefined
+    return denyRuleOf(this.#pinset, block) !== undefined
   }
 
   async takedownOf(pin: Pick<Pin, 'cid' | 'mode'>): Promise<ClusterError | undefined> {
-    const rule = await this.#pinset.denyRuleAgainst(pin)
+    const rule = await denyRuleAgainst(this.#pinset, pin)
     return rule && takenDown(pin.cid, rule.cid)
   }
 
@@ -31,7 +32,7 @@ export class Denials implements DenialHook {
    * @param contained a block that the pin is known to contain
    */
   async refusalOf(pin: Pick<Pin, 'cid' | 'mode'>, contained?: Cid): Promise<ClusterError | undefined> {
-    const rule = (contained && this.#pinset.denyRuleOf(contained)) ?? (await this.#pinset.denyRuleAgainst(pin))
+    const rule = (contained && denyRuleOf(this.#pinset, contained)) ?? (await denyRuleAgainst(this.#pinset, pin))
     if (rule === undefined) return undefined
     for (const listener of this.#listeners) listener(rule)
     return takenDown(pin.cid, rule.cid)

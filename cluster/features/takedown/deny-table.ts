@@ -1,11 +1,11 @@
 /** The agreed deny rules, one row for each multihash. All are in memory too, because the gateway asks for each request. */
-import { decode, encode } from 'cborg'
 import type { DenyRule } from '../../../src/api/takedown.ts'
 import { tryParse } from '../../../src/errors.ts'
 import { cidBytes, cidFromBytes, multihashOf } from '../../../src/text/codec.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
-import { key, keyText, prefixRange } from '../../state/keys.ts'
-import type { Rows, WriteOp } from '../../state/store.ts'
+import { keyText } from '../../state/keys.ts'
+import type { Pinset } from '../../state/pinset.ts'
+import { mapCache, type Table } from '../../state/table.ts'
 
 /** By {@link blockKey}. */
 export type DenyRules = ReadonlyMap<string, DenyRule>
@@ -16,7 +16,39 @@ export interface DenyChange {
   readonly rule: DenyRule | null
 }
 
-export const denyPrefix = 'D/'
+export const denyTable: Table<DenyRules, DenyRule, DenyChange> = {
+  name: 'deny',
+  isInBackup: true,
+  afterEtcdRestore: 'put back missing rows',
+  operation: {
+    type: 16,
+    requirement: 'a deny rule needs a CID, a reason and a time',
+    fieldsOf: ({ multihash, rule }) => [multihash, rule && fieldsOfRule(rule)],
+    changeOf
+  },
+  row: { prefix: 'D/', keyEncoding: 'latin1', storesRevision: false, fieldsOf: fieldsOfRule, read: ruleOf, describe: () => 'a deny rule' },
+  cache: mapCache(),
+  // The last write of a rule wins, so a change reads nothing.
+  decide: ({ multihash, rule }) => [{ key: keyText(multihash), value: rule ?? undefined }],
+  guards: () => []
+}
+
+/** The rule for the multihash of `cid`. */
+export function denyRuleOf(pinset: Pick<Pinset, 'table'>, cid: Cid): DenyRule | undefined {
+  const rules = pinset.table(denyTable)
+  return rules.size === 0 ? undefined : rules.get(blockKey(cid))
+}
+
+/** The rule that forbids a pin: one for its root, or one that has taken down a recursive pin of this CID, as far as the trash remembers. */
+export async function denyRuleAgainst(
+  pinset: Pick<Pinset, 'table' | 'trash'>,
+  { cid, mode }: Pick<Pin, 'cid' | 'mode'>
+): Promise<DenyRule | undefined> {
+  const rule = denyRuleOf(pinset, cid)
+  if (rule !== undefined || pinset.table(denyTable).size === 0 || mode === 'direct') return rule
+  const denied = await pinset.trash.deniedIn(cid)
+  return denied && denyRuleOf(pinset, denied)
+}
 
 /** The multihash of a CID, as a key of a `Map`. */
 export function blockKey(cid: Cid): string {
@@ -28,45 +60,20 @@ export function reaches(pin: Pick<Pin, 'cid' | 'mode'>, block: Cid): boolean {
   return pin.mode === 'recursive' || blockKey(pin.cid) === blockKey(block)
 }
 
-export function denyWrite({ multihash, rule }: DenyChange): WriteOp {
-  const row = key(denyPrefix, multihash)
-  return rule === null ? { type: 'delete', key: row } : { type: 'put', key: row, value: encode(fieldsOfRule(rule)) }
-}
-
-/** The inverse of {@link denyWrite}. @throws Error for a damaged row */
-export function denyChangeOfRow(row: Uint8Array, value: Uint8Array | null): DenyChange {
-  const change = denyChangeOfFields([row.subarray(denyPrefix.length), value && decode(value)])
-  if (change === undefined) throw new Error('the row of a deny rule is damaged')
-  return change
-}
-
-/** @throws Error for a damaged row */
-export async function readDenyRules(rows: Pick<Rows, 'rows'>): Promise<Map<string, DenyRule>> {
-  const rules = new Map<string, DenyRule>()
-  for await (const [row, value] of rows.rows(prefixRange(denyPrefix))) applyDenyChange(rules, denyChangeOfRow(row, value))
-  return rules
-}
-
-export function applyDenyChange(rules: Map<string, DenyRule>, { multihash, rule }: DenyChange): void {
-  if (rule === null) rules.delete(keyText(multihash))
-  else rules.set(keyText(multihash), rule)
-}
-
-/** Encodes a change as the fields that follow the type of an operation. */
-export function fieldsOfDenyChange({ multihash, rule }: DenyChange): readonly unknown[] {
-  return [multihash, rule && fieldsOfRule(rule)]
-}
-
-/** The inverse of {@link fieldsOfDenyChange}; `undefined` if the fields are invalid. */
-export function denyChangeOfFields([multihash, fields, ...more]: readonly unknown[]): DenyChange | undefined {
+function changeOf([multihash, fields, ...more]: readonly unknown[]): DenyChange | undefined {
   if (!(multihash instanceof Uint8Array) || multihash.length === 0 || more.length > 0) return undefined
   if (fields === null) return { multihash, rule: null }
+  const rule = ruleOf(fields, keyText(multihash))
+  return rule && { multihash, rule }
+}
+
+function ruleOf(fields: unknown, key: string): DenyRule | undefined {
   if (!Array.isArray(fields) || fields.length !== 4) return undefined
   const [bytes, reason, createdAt, createdBy] = fields as readonly unknown[]
   const cid = bytes instanceof Uint8Array ? tryParse(() => cidFromBytes(bytes)) : undefined
-  if (cid === undefined || blockKey(cid) !== keyText(multihash)) return undefined
+  if (cid === undefined || blockKey(cid) !== key) return undefined
   if (typeof reason !== 'string' || typeof createdBy !== 'string' || !Number.isSafeInteger(createdAt)) return undefined
-  return { multihash, rule: { cid, reason, createdAt: Number(createdAt), createdBy } }
+  return { cid, reason, createdAt: Number(createdAt), createdBy }
 }
 
 function fieldsOfRule({ cid, reason, createdAt, createdBy }: DenyRule): readonly unknown[] {

@@ -20,13 +20,13 @@ import type { Store } from '../../state/store.ts'
 import type { Tracker } from '../../tracker/tracker-api.ts'
 import type { LocalIndex } from '../block-index/block-index.ts'
 import { type BlockRemover, mendingOf, partlyIndexed, type Slice } from './block-remover.ts'
-import { blockKey } from './deny-table.ts'
+import { blockKey, denyTable } from './deny-table.ts'
 import type { Keepers } from './keepers.ts'
 import type { SavedBlock } from './saved-block.ts'
 
 export interface LeftoversParts {
   readonly store: Pick<Store, 'rows' | 'write'>
-  readonly pinset: Pick<Pinset, 'denyRules'>
+  readonly pinset: Pick<Pinset, 'table'>
   readonly blocks: Pick<LocalBlocks, 'has' | 'walk' | 'mfsRoot'>
   readonly index: Pick<LocalIndex, 'status' | 'copiesWith' | 'partlyIndexed'>
   readonly tracker: Pick<Tracker, 'operations'>
@@ -264,7 +264,7 @@ export class Leftovers {
   }
 
   #isDenied({ rows }: Leftover): boolean {
-    return rows.some(({ rule }) => this.#parts.pinset.denyRules.has(rule))
+    return rows.some(({ rule }) => this.#parts.pinset.table(denyTable).has(rule))
   }
 
   async #isInCopy(cid: Cid, options: Abortable): Promise<boolean> {

@@ -17,10 +17,10 @@ import type { Pinset } from '../../state/pinset.ts'
 import { pinOfRow } from '../../state/trash.ts'
 import type { BlockIndex } from '../block-index/index-api.ts'
 import type { Trash } from '../trash/trash.ts'
-import { blockKey, reaches } from './deny-table.ts'
+import { blockKey, denyRuleOf, denyTable, reaches } from './deny-table.ts'
 
 export interface PinTakedownParts {
-  readonly pinset: Pick<Pinset, 'get' | 'denyRules' | 'denyRuleOf' | 'trash' | 'trashCounts'>
+  readonly pinset: Pick<Pinset, 'get' | 'table' | 'trash' | 'trashCounts'>
   readonly pins: Pick<Pins, 'prepareRemoval'>
   readonly changes: Pick<BulkChanges, 'run'>
   readonly trash: Pick<Trash, 'endHolds'>
@@ -66,7 +66,7 @@ export class PinTakedown {
       if (key === undefined) return undefined
       urgent.delete(key)
       routine.delete(key)
-      const rule = this.#parts.pinset.denyRules.get(key)
+      const rule = this.#parts.pinset.table(denyTable).get(key)
       try {
         if (rule !== undefined) await this.takeDown(this.#rootsOf(rule, { signal }), rule, { signal })
         this.#error = ''
@@ -98,7 +98,7 @@ export class PinTakedown {
         if (roots.length === 0) continue
         // The rule may have been lifted while this peer was cut off.
         await readBarrier({ signal })
-        if (!pinset.denyRules.has(blockKey(rule.cid))) return
+        if (!pinset.table(denyTable).has(blockKey(rule.cid))) return
         const prepare = (cid: Cid) => this.#prepare(cid, rule.cid)
         const items = async function* () {
           for (const cid of roots) yield { cid, isRemoval: true, prepare: () => prepare(cid) }
@@ -137,7 +137,7 @@ export class PinTakedown {
     const before = await pinset.get(cid)
     if (before === undefined || !reaches(before, denied)) throw notPinned(cid)
     // The rule is read after the pin, which may have been restored since the rule was lifted.
-    const rule = pinset.denyRuleOf(denied)
+    const rule = denyRuleOf(pinset, denied)
     if (rule === undefined) throw refused(`${denied} is no longer denied`)
     return pins.prepareRemoval(before, { reason: 'denied', author: { name: rule.createdBy, address: '' }, deniedCid: rule.cid })
   }

@@ -14,14 +14,14 @@ import type { Pinset } from '../../state/pinset.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
 import type { LocalIndex } from '../block-index/block-index.ts'
 import { type BlockRemover, mendingOf, partlyIndexed } from './block-remover.ts'
-import { blockKey } from './deny-table.ts'
+import { blockKey, denyTable } from './deny-table.ts'
 import type { Keepers } from './keepers.ts'
 import type { Leftovers } from './leftovers.ts'
 import type { PinTakedown } from './pin-takedown.ts'
 import type { TakedownProgress } from './takedown-problems.ts'
 
 export interface PurgerParts {
-  readonly pinset: Pick<Pinset, 'denyRules'>
+  readonly pinset: Pick<Pinset, 'table'>
   readonly blocks: Pick<LocalBlocks, 'has' | 'mfsRoot' | 'mfsCid'>
   readonly tracker: Pick<KuboTracker, 'kuboError' | 'kuboBackMs' | 'recover'>
   readonly index: Pick<LocalIndex, 'status' | 'copiesWith' | 'partlyIndexed'>
@@ -95,7 +95,7 @@ export class Purger {
   /** Has a rule checked soon, or forgotten if it was removed. Without a key: all rules. Returns at once. */
   request(key?: string): void {
     if (key === undefined) this.#progress.clear()
-    else if (this.#parts.pinset.denyRules.has(key)) for (const keys of [this.#urgent, this.#unconfirmed]) keys.add(key)
+    else if (this.#parts.pinset.table(denyTable).has(key)) for (const keys of [this.#urgent, this.#unconfirmed]) keys.add(key)
     else for (const keys of [this.#progress, this.#unconfirmed]) keys.delete(key)
     this.#wakeup.wake()
   }
@@ -103,7 +103,7 @@ export class Purger {
   /** @param options.isFresh asks Kubo now whether a removed block is still gone, or a kept one still kept */
   async stateOf(key: string, { isFresh, signal }: { readonly isFresh: boolean } & Abortable): Promise<LocalDenyState> {
     const { pinset, tracker, blocks, clock } = this.#parts
-    const rule = pinset.denyRules.get(key)
+    const rule = pinset.table(denyTable).get(key)
     const last = this.#progress.get(key)
     const other = (state: 'pending' | 'unknown', detail: string) => ({ state, detail, keptBy: [], checkedAt: last?.checkedAt ?? null })
     if (tracker.kuboError !== '') return other('unknown', 'its Kubo does not answer')
@@ -141,7 +141,7 @@ export class Purger {
       if (present.length > 0) await this.#purge(present, { signal })
     }
     const pauseMs = this.#summarize()
-    return pinset.denyRules.size === 0 ? undefined : tracker.kuboError === '' ? pauseMs : 1_000
+    return pinset.table(denyTable).size === 0 ? undefined : tracker.kuboError === '' ? pauseMs : 1_000
   }
 
   #due(): readonly DenyRule[] {
@@ -149,8 +149,9 @@ export class Purger {
     const nowMs = clock.monotonicMs()
     const due = new Set(this.#urgent.values().take(checksMax))
     for (const key of due) this.#urgent.delete(key)
-    for (const key of pinset.denyRules.keys()) if (due.size < checksMax && (this.#progress.get(key)?.dueMs ?? nowMs) <= nowMs) due.add(key)
-    return [...due].flatMap(key => pinset.denyRules.get(key) ?? [])
+    for (const key of pinset.table(denyTable).keys())
+      if (due.size < checksMax && (this.#progress.get(key)?.dueMs ?? nowMs) <= nowMs) due.add(key)
+    return [...due].flatMap(key => pinset.table(denyTable).get(key) ?? [])
   }
 
   /** @throws `error` unless it is an operating fault */
@@ -278,7 +279,7 @@ export class Purger {
     for (const rule of rules) {
       const key = blockKey(rule.cid)
       if (await this.#isInCopies(rule, options)) continue
-      const outcome = slice.isOver || !pinset.denyRules.has(key) ? 'later' : await slice.remove(rule.cid, mfsRoot)
+      const outcome = slice.isOver || !pinset.table(denyTable).has(key) ? 'later' : await slice.remove(rule.cid, mfsRoot)
       if (typeof outcome === 'string') {
         this.#set(rule, 'pending', { detail: outcome === 'mfs changed' ? 'MFS has changed during the search' : 'it is removing blocks' })
         if (outcome === 'removed') this.request(key)
@@ -306,10 +307,13 @@ export class Purger {
     const pauseMs =
       state === 'removed' || state === 'kept'
         ? recheckMs[state]
-        : Math.min(Math.max(pendingMs.max, pendingMsPerRule * pinset.denyRules.size), Math.max(pendingMs.min, (checkedAt - since) / 10))
+        : Math.min(
+            Math.max(pendingMs.max, pendingMsPerRule * pinset.table(denyTable).size),
+            Math.max(pendingMs.min, (checkedAt - since) / 10)
+          )
     const dueMs = clock.monotonicMs() + (state === 'removed' && this.#unconfirmed.delete(key) ? confirmMs : pauseMs)
     const progress = { state, detail, keptBy, mfsCids, isSpared, checkedAt, since, dueMs }
-    if (pinset.denyRules.has(key)) this.#progress.set(key, progress)
+    if (pinset.table(denyTable).has(key)) this.#progress.set(key, progress)
     return progress
   }
 
@@ -320,7 +324,7 @@ export class Purger {
     const report: TakedownProgress = { pending: 0, pendingSince: null, kept: 0, examples: [] }
     let dueMs = nowMs + (this.#urgent.size > 0 ? 0 : lookMs)
     let oldest = Number.POSITIVE_INFINITY
-    for (const [key, { cid }] of pinset.denyRules) {
+    for (const [key, { cid }] of pinset.table(denyTable)) {
       const progress = this.#progress.get(key)
       dueMs = Math.min(dueMs, progress?.dueMs ?? nowMs)
       if (progress?.state === 'kept') {
@@ -331,7 +335,7 @@ export class Purger {
       }
     }
     const before = JSON.stringify(this.#report)
-    this.#report = pinset.denyRules.size === 0 ? undefined : { ...report, pendingSince: report.pending > 0 ? oldest : null }
+    this.#report = pinset.table(denyTable).size === 0 ? undefined : { ...report, pendingSince: report.pending > 0 ? oldest : null }
     if (JSON.stringify(this.#report) !== before) onChange()
     return Math.max(0, dueMs - nowMs)
   }

@@ -21,21 +21,22 @@ import type { Consensus } from '../../consensus/consensus.ts'
 import type { EmitEvent } from '../../health/events.ts'
 import { bytes, endpoint, tuple } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
+import type { Capabilities } from '../../peers/capabilities.ts'
 import type { Owners } from '../../pins/owners.ts'
 import { keyText } from '../../state/keys.ts'
-import { decodeResult, encodeOperation } from '../../state/operations.ts'
+import { decodeResult, encodeOperation, tableOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { pinOfRow } from '../../state/trash.ts'
 import type { BlockSearch, SearchedMember } from '../block-index/index-api.ts'
-import { reaches } from './deny-table.ts'
+import { denyRuleOf, denyTable, reaches } from './deny-table.ts'
 import type { LocalDenyState, Purger } from './purger.ts'
 import { requireDeniable, requireReason } from './refusals.ts'
 
 export interface RulesParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
-  readonly pinset: Pick<Pinset, 'get' | 'denyRules' | 'denyRuleOf' | 'trash'>
-  readonly capabilities: { require(feature: 'deny', what: string): void }
+  readonly pinset: Pick<Pinset, 'get' | 'table' | 'trash'>
+  readonly capabilities: Pick<Capabilities, 'require'>
   readonly members: () => readonly { readonly id: PeerId; readonly name: string; readonly isAlive: boolean }[]
   readonly search: BlockSearch
   readonly owners: Pick<Owners, 'ownersOf'>
@@ -84,9 +85,9 @@ export class Rules {
     requireDeniable(cid)
     requireReason(reason)
     await this.#enter({ signal })
-    capabilities.require('deny', 'content can be denied')
-    const before = pinset.denyRuleOf(cid)
-    if (before === undefined && pinset.denyRules.size >= denyRulesMax)
+    capabilities.require(denyTable, 'content can be denied')
+    const before = denyRuleOf(pinset, cid)
+    if (before === undefined && pinset.table(denyTable).size >= denyRulesMax)
       throw refused(`there are ${denyRulesMax} deny rules, and no more are possible: "flotilla deny rm" removes one`)
     const rule = { cid, createdAt: nowMs(), createdBy: (author?.name ?? '').slice(0, 200).toWellFormed(), ...before, reason }
     await this.#agree(cid, rule, { signal })
@@ -99,9 +100,9 @@ export class Rules {
   async remove(cid: Cid, { author, signal }: Signed = {}): Promise<void> {
     const { pinset, capabilities, emit } = this.#parts
     await this.#enter({ signal })
-    const rule = pinset.denyRuleOf(cid)
+    const rule = denyRuleOf(pinset, cid)
     if (rule === undefined) throw refused(`there is no deny rule for ${cid}: "flotilla deny ls" lists them`)
-    capabilities.require('deny', 'a deny rule can be removed')
+    capabilities.require(denyTable, 'a deny rule can be removed')
     await this.#agree(cid, null, { signal })
     emit('deny rule removed', `${rule.cid} is no longer denied`, { author })
   }
@@ -109,7 +110,7 @@ export class Rules {
   async *list({ cid, signal }: { readonly cid?: Cid | undefined } & Abortable = {}): AsyncIterable<ListedDenyRule> {
     const { rpc, pinset, members, requireState } = this.#parts
     requireState()
-    const rules = cid === undefined ? [...pinset.denyRules.values()] : [pinset.denyRuleOf(cid) ?? []].flat()
+    const rules = cid === undefined ? [...pinset.table(denyTable).values()] : [denyRuleOf(pinset, cid) ?? []].flat()
     rules.sort((one, other) => other.createdAt - one.createdAt || (one.cid < other.cid ? -1 : 1))
     const peers = members()
     // Each page would wait for them again.
@@ -161,7 +162,7 @@ export class Rules {
   }
 
   async #agree(cid: Cid, rule: DenyRule | null, options: Abortable): Promise<void> {
-    const operation = encodeOperation({ type: 'deny', change: { multihash: multihashOf(cid), rule } })
+    const operation = encodeOperation(tableOperation(denyTable, { multihash: multihashOf(cid), rule }))
     decodeResult((await this.#parts.consensus.propose(operation, options)).result)
   }
 

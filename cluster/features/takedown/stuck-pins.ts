@@ -9,10 +9,11 @@ import type { Cid } from '../../../src/types.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { Tracker } from '../../tracker/tracker-api.ts'
+import { denyRuleOf, denyTable } from './deny-table.ts'
 import type { PinTakedown } from './pin-takedown.ts'
 
 export interface StuckPinsParts {
-  readonly pinset: Pick<Pinset, 'get' | 'denyRules' | 'denyRuleOf'>
+  readonly pinset: Pick<Pinset, 'get' | 'table'>
   readonly tracker: Pick<Tracker, 'operations'>
   readonly blocks: Pick<LocalBlocks, 'walk'>
   readonly takedown: Pick<PinTakedown, 'takeDown'>
@@ -43,7 +44,7 @@ export class StuckPins {
 
   /** Call it when an operation of the tracker has changed. */
   onOperation(): void {
-    if (this.#parts.pinset.denyRules.size === 0) return
+    if (this.#parts.pinset.table(denyTable).size === 0) return
     this.#hasNews = true
     if (this.#isLooking) return
     this.#isLooking = true
@@ -60,7 +61,7 @@ export class StuckPins {
     const { pinset, tracker } = this.#parts
     const before = this.#seen
     const seen: typeof before = new Map()
-    if (pinset.denyRules.size > 0)
+    if (pinset.table(denyTable).size > 0)
       for (const [cid, { status, attemptCount, progress: fetched }] of tracker.operations()) {
         if (status !== 'pinning' && status !== 'pin_error') continue
         const progress = `${attemptCount} ${fetched?.nodes ?? 0}`
@@ -81,7 +82,7 @@ export class StuckPins {
     const pin = await pinset.get(root)
     try {
       for await (const cid of pin?.mode === 'recursive' ? blocks.walk(root, options) : [root]) {
-        const rule = pinset.denyRuleOf(cid)
+        const rule = denyRuleOf(pinset, cid)
         if (rule === undefined) continue
         await takedown.takeDown([[root]], rule, options)
         break

@@ -6,7 +6,7 @@ import type { KuboTracker } from '../../tracker/tracker.ts'
 import type { BlockIndex } from '../block-index/index-api.ts'
 import { BlockRemover, type BlockRemoverParts } from './block-remover.ts'
 import type { Denials } from './denials.ts'
-import { blockKey } from './deny-table.ts'
+import { blockKey, denyTable } from './deny-table.ts'
 import { Keepers, type KeepersParts } from './keepers.ts'
 import { Leftovers, type LeftoversParts } from './leftovers.ts'
 import { PinTakedown, type PinTakedownParts } from './pin-takedown.ts'
@@ -19,7 +19,7 @@ export type TakedownParts = PinTakedownParts &
   Omit<StuckPinsParts, 'takedown'> &
   Omit<LeftoversParts, 'keepers' | 'remover' | 'onProgress'> &
   Omit<PurgerParts, 'takedown' | 'keepers' | 'remover' | 'leftovers'> & {
-    readonly pinset: Pick<Pinset, 'onChange' | 'onTrashChange' | 'onDenyChange' | 'onReplaced'>
+    readonly pinset: Pick<Pinset, 'onChange' | 'onTrashChange' | 'onTableChange' | 'onReplaced'>
     readonly index: Pick<BlockIndex, 'need' | 'onIndexed'>
     readonly tracker: Pick<KuboTracker, 'onEveryChange'>
     readonly denials: Pick<Denials, 'onRefused'>
@@ -54,9 +54,9 @@ export class Takedown {
     subscriptions.defer(() => this.#watching?.[Symbol.dispose]())
     subscriptions.use(pinset.onReplaced(() => this.#requestAll()))
     subscriptions.use(
-      pinset.onDenyChange(changes => {
+      pinset.onTableChange(denyTable, changes => {
         this.#onRules()
-        for (const { multihash } of changes) this.#request(keyText(multihash))
+        for (const { key } of changes) this.#request(key)
       })
     )
     subscriptions.use(denials.onRefused(({ cid }) => this.purger.request(blockKey(cid))))
@@ -72,14 +72,14 @@ export class Takedown {
   #requestAll(): void {
     this.#leftovers.onPinned()
     this.#onRules()
-    for (const key of this.#parts.pinset.denyRules.keys()) this.#pins.request(key, 'routine')
+    for (const key of this.#parts.pinset.table(denyTable).keys()) this.#pins.request(key, 'routine')
     this.purger.request()
   }
 
   #onRules(): void {
     const { pinset } = this.#parts
     this.#stuck.onRules()
-    if (pinset.denyRules.size > 0) this.#watching ??= this.#watch()
+    if (pinset.table(denyTable).size > 0) this.#watching ??= this.#watch()
     else {
       this.#watching?.[Symbol.dispose]()
       this.#watching = undefined
@@ -90,7 +90,7 @@ export class Takedown {
   #watch(): Disposable {
     const { pinset, index, tracker } = this.#parts
     const subscriptions = new DisposableStack()
-    const onBlock = (key: string) => pinset.denyRules.has(key) && this.#request(key)
+    const onBlock = (key: string) => pinset.table(denyTable).has(key) && this.#request(key)
     subscriptions.use(index.need())
     // Changes were not counted while there was no rule.
     this.#leftovers.onPinned()

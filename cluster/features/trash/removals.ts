@@ -14,7 +14,7 @@ import type { Removal } from '../../state/trash.ts'
 export interface CapabilityGates {
   has(feature: 'changes' | 'trash'): boolean
   /** @throws ClusterError `older_peers` */
-  require(feature: 'changes' | 'trash' | 'deny', what: string): void
+  require(feature: 'changes' | 'trash', what: string): void
 }
 
 export interface RemovalsParts {
@@ -50,7 +50,6 @@ export class Removals {
     const removed = deniedCid === undefined ? edit.removed.filter(request => !isStaged(request)) : edit.removed
     if (removed.length === 0) return undefined
     const holdMs = deniedCid === undefined ? delayMs() : 0
-    if (deniedCid !== undefined) capabilities.require('deny', 'pins can be taken down')
     if (holdMs > 0) capabilities.require('trash', 'the pin was not removed: flotilla.unpin_delay needs the trash, which can be used')
     else if (!capabilities.has('trash')) return undefined
     if (holdMs > 0 && pinset.trashCounts.held >= heldRowsMax)

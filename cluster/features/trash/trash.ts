@@ -178,9 +178,8 @@ export class Trash {
     cids: readonly Cid[],
     { deniedCid, containsDenied, signal }: { readonly deniedCid: Cid; readonly containsDenied: (pin: Pin) => boolean } & Abortable
   ): Promise<void> {
-    const { pinset, capabilities } = this.#parts
+    const { pinset } = this.#parts
     if (pinset.trashCounts.held === 0) return
-    capabilities.require('deny', 'holds on denied content can be ended')
     const rows = (await Promise.all(cids.map(cid => pinset.trash.held(cid)))).flat().filter(row => containsDenied(pinOfRow(row)))
     for await (const batch of batches(rows, editsMax))
       await this.#propose(

@@ -15,17 +15,13 @@ function refusal(reports: Readonly<Record<string, Pick<Report, 'version' | 'feat
     self: a,
     members: () => members,
     reportOf: peer => reports[peer],
+    pinset: { tables: [], table: () => assert.fail() },
     isInUse: {
       invitations: () => isInUse,
       machines: () => false,
       tokens: () => false,
       changes: () => false,
-      publications: () => false,
-      trash: () => false,
-      deny: () => false,
-      backups: () => false,
-      balance: () => false,
-      names: () => false
+      trash: () => false
     }
   })
   try {

@@ -7,6 +7,7 @@ import { removeCustomer } from '../../../cluster/features/customers/customer-rem
 import { Tokens } from '../../../cluster/features/customers/tokens.ts'
 import { Removals } from '../../../cluster/features/trash/removals.ts'
 import { Trash } from '../../../cluster/features/trash/trash.ts'
+import type { Capability } from '../../../cluster/peers/capabilities.ts'
 import { BulkChanges } from '../../../cluster/pins/bulk-changes.ts'
 import { Owners } from '../../../cluster/pins/owners.ts'
 import { Pins } from '../../../cluster/pins/pins.ts'
@@ -58,8 +59,8 @@ class World {
       return real.propose(data, options)
     }
     const consensus = { propose, readBarrier: () => real.readBarrier(), status: () => real.status(), members: [] }
-    const has = (feature: string) => feature !== 'trash' || this.hasTrash
-    const require = (feature: string, what: string) => {
+    const has = (feature: Capability) => feature !== 'trash' || this.hasTrash
+    const require = (feature: Capability, what: string) => {
       if (!has(feature)) throw new ClusterError({ code: 'older_peers' }, `${what} once peer-3 is upgraded`)
     }
     const owners = new Owners(() => pinset.tokens)

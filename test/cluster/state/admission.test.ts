@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
+import { tables } from '../../../cluster/features/features.ts'
 import { type AdmissionChange, removalNote } from '../../../cluster/state/admission.ts'
 import { decodeOperation, decodeResult, encodeOperation, type PinOperation } from '../../../cluster/state/operations.ts'
 import { Pinset } from '../../../cluster/state/pinset.ts'
@@ -67,7 +68,7 @@ test('an invitation admits one peer, within its time, until it is revoked; howev
       log.map(([, outcome]) => outcome)
     )
     assert.equal(world.pinset.hash, hash, 'peers of every version compare the pins alone')
-    const again = new Pinset({ state: world.state })
+    const again = new Pinset({ state: world.state, tables })
     await again.start()
     assert.deepEqual(again.admission, world.pinset.admission)
     states.push(again.admission)
@@ -99,7 +100,7 @@ test('a removed peer is admitted by no invitation but one that names it and was 
     ),
     log.map(([, outcome]) => outcome)
   )
-  const restarted = new Pinset({ state: world.state })
+  const restarted = new Pinset({ state: world.state, tables })
   await restarted.start()
   assert.deepEqual([...restarted.admission.removed.keys()], [one])
   assert.deepEqual(await outcomes(world, [admit('again', one)]), ['done'])

@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
+import { balanceTable } from '../../../cluster/features/balance/balance-table.ts'
+import { tables } from '../../../cluster/features/features.ts'
 import { removalNote } from '../../../cluster/state/admission.ts'
-import { encodeOperation, type PinOperation, type SingleChange } from '../../../cluster/state/operations.ts'
+import { encodeOperation, type PinOperation, type SingleChange, tableOperation } from '../../../cluster/state/operations.ts'
 import { Pinset } from '../../../cluster/state/pinset.ts'
 import { recordOf } from '../../../cluster/state/record.ts'
 import type { AgreedToken } from '../../../cluster/state/tokens.ts'
@@ -97,11 +99,11 @@ for (const seed of [1, 2, 3]) {
           return change.type === 'pin' ? { ...change, quota: { prefix: 'site/', lastPin: below(3) } } : change
         }
         case 9: {
-          const revision = (log.pinset.balance?.revision ?? 0) + below(2)
+          const revision = (log.pinset.table(balanceTable)?.revision ?? 0) + below(2)
           const moves = [{ cid: one(cids), from: one(peers), to: one(peers), bytes: at, holders: 2 }]
           const times = { startedAt: at, endedAt: null, movesSince: 0 }
           const rest = { state: 'running', reason: '', disks: [], cursor: one(cids), hasMoved: true, failed: 0, failedInRow: 0 } as const
-          return { type: 'balance', change: { revision: Math.max(1, revision), moves, ...times, ...rest } }
+          return tableOperation(balanceTable, { revision: Math.max(1, revision), moves, ...times, ...rest })
         }
         default:
           return single()
@@ -145,12 +147,13 @@ for (const seed of [1, 2, 3]) {
     const { writes, committed } = await newcomer.applyRows(rows.all.toReversed())
     await second.store.write(second.state.spare.writes(writes), { sync: false })
     committed()
-    const late = new Pinset({ state: second.state.spare })
+    const late = new Pinset({ state: second.state.spare, tables })
     await late.start()
 
-    for (const { hash, count, machines, balance, tokens, admission } of [first.pinset, second.pinset, newcomer, late]) {
+    for (const pinset of [first.pinset, second.pinset, newcomer, late]) {
+      const { hash, count, machines, tokens, admission } = pinset
       assert.deepEqual([hash, count], [log.pinset.hash, log.pinset.count])
-      assert.deepEqual([machines, balance], [log.pinset.machines, log.pinset.balance])
+      assert.deepEqual([machines, pinset.table(balanceTable)], [log.pinset.machines, log.pinset.table(balanceTable)])
       assert.deepEqual([...tokens.byName.keys()], [...log.pinset.tokens.byName.keys()])
       assert.deepEqual(new Set(admission.removed.keys()), new Set(log.pinset.admission.removed.keys()))
       assert.deepEqual(new Set(admission.invitations.keys()), new Set(log.pinset.admission.invitations.keys()))

@@ -7,6 +7,7 @@ import { encode } from 'cborg'
 import { folderIdentity, formatVersion } from '../../../cluster/consensus/folder-identity.ts'
 import { readMarker } from '../../../cluster/consensus/log/marker.ts'
 import { LogStorage } from '../../../cluster/consensus/log/storage.ts'
+import { tables } from '../../../cluster/features/features.ts'
 import { openFolder } from '../../../cluster/parts/open-folder.ts'
 import { key, numberKey, prefixRange } from '../../../cluster/state/keys.ts'
 import { writesFor } from '../../../cluster/state/pin-rows.ts'
@@ -149,7 +150,7 @@ test('the hash is that of the pins, whatever order they came in; it is known of 
   assert.equal(one.pinset.hashAt(0), `1:${'0'.repeat(32)}`)
   await other.merge({ ...c, name: 'another' })
   assert.notEqual(one.pinset.hash, other.pinset.hash, 'one field of one pin')
-  const again = new Pinset({ state: one.state })
+  const again = new Pinset({ state: one.state, tables })
   await again.start()
   assert.deepEqual([again.count, again.hash, again.hashAt(2), again.hashAt(1)], [3, one.pinset.hash, one.pinset.hash, undefined])
 })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { tables } from '../../../cluster/features/features.ts'
 import { Pinset } from '../../../cluster/state/pinset.ts'
 import { backfillRequestIndex } from '../../../cluster/state/request-backfill.ts'
 import { countKey } from '../../../cluster/state/summary.ts'
@@ -81,7 +82,7 @@ test('the backfill indexes what a version without the request index has changed'
     { type: 'put', key: countKey, value: count.subarray(0, 8) } as const
   ]
   await world.store.write(world.state.current.writes(old), { sync: false })
-  world.pinset = new Pinset({ state: world.state })
+  world.pinset = new Pinset({ state: world.state, tables })
   await world.pinset.start()
   await assert.rejects(namesOf(world), error => isFault(error, 'not_ready'))
   await backfillRequestIndex(world, AbortSignal.timeout(10_000))

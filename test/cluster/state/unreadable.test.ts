@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { test } from 'node:test'
 import { decode, encode } from 'cborg'
+import { tables } from '../../../cluster/features/features.ts'
 import { decodeOperation, decodeResult, encodeOperation } from '../../../cluster/state/operations.ts'
 import { Pinset } from '../../../cluster/state/pinset.ts'
 import { encodePin, recordOf } from '../../../cluster/state/record.ts'
@@ -60,7 +61,7 @@ test('a damaged entry is skipped and reported until its pins are changed again, 
     )
     assert.equal(world.pinset.problems.length, 3)
     // After a start, or in a state that came from another peer.
-    const again = new Pinset({ state: world.state })
+    const again = new Pinset({ state: world.state, tables })
     await again.start()
     assert.deepEqual(again.skipped, world.pinset.skipped)
     assert.equal(again.problems.length, 2, 'of an entry that names no pin nothing can be done')
@@ -124,7 +125,7 @@ test('randomly corrupted entries are applied, skipped, or taken for a later vers
   })
   await fc.assert(damaged, { seed: 11, numRuns: 1_500 })
   for (const pin of await collect(world.pinset.list())) exportLine(pin)
-  const again = new Pinset({ state: world.state })
+  const again = new Pinset({ state: world.state, tables })
   await again.start()
   assert.deepEqual([again.count, again.hash, again.skipped], [world.pinset.count, world.pinset.hash, world.pinset.skipped])
   // An entry of a later version is rare, and another seed may draw none.

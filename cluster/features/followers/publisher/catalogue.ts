@@ -7,12 +7,12 @@ import type { Cid } from '../../../../src/types.ts'
 import type { Pinset } from '../../../state/pinset.ts'
 import { SigningKey } from '../../ipns/keys.ts'
 import { PinList, type ReadBlock } from '../format/pin-list.ts'
-import type { AgreedPublication } from '../publication-table.ts'
+import { type AgreedPublication, publicationTable } from '../publication-table.ts'
 import { type CopyCounts, countCopies } from './counts.ts'
 import type { Followers } from './followers.ts'
 
 export interface CatalogueParts {
-  readonly pinset: Pick<Pinset, 'publications'>
+  readonly pinset: Pick<Pinset, 'table'>
   readonly followers: Followers
   readonly block: ReadBlock
   readonly nowMs: () => number
@@ -53,7 +53,7 @@ export class Catalogue {
   }
 
   *all(): Generator<Published, undefined> {
-    for (const publication of this.#parts.pinset.publications.values()) yield this.of(publication)
+    for (const publication of this.#parts.pinset.table(publicationTable).values()) yield this.of(publication)
   }
 
   find(ipns: string): Published | undefined {
@@ -67,7 +67,7 @@ export class Catalogue {
 
   /** Forgets what is no longer published. */
   tidy(): void {
-    const { publications } = this.#parts.pinset
+    const publications = this.#parts.pinset.table(publicationTable)
     for (const name of this.#entries.keys()) if (!publications.has(name)) this.#entries.delete(name)
     this.#parts.followers.keepOnly(new Set([...this.all()].map(({ key }) => key.ipnsName)))
   }

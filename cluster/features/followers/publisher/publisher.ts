@@ -27,13 +27,20 @@ import type { Blocks } from '../../../kubo/blocks.ts'
 import { type Decoded, empty, endpoint, pairs } from '../../../net/endpoint.ts'
 import type { Rpc } from '../../../net/rpc.ts'
 import type { Capabilities } from '../../../peers/capabilities.ts'
-import { decodeResult, encodeOperation } from '../../../state/operations.ts'
+import { decodeResult, encodeOperation, tableOperation } from '../../../state/operations.ts'
 import type { Pinset } from '../../../state/pinset.ts'
+import { backupTable } from '../../backup/backup-table.ts'
 import { recordTtlMs, sequenceByClock, signedRecord } from '../../ipns/ipns-record.ts'
 import type { KeptRecord, RecordKeeper } from '../../ipns/record-keeper.ts'
 import { keyOfCid } from '../format/list-format.ts'
 import type { ListPinner } from '../format/list-pinner.ts'
-import type { AgreedPublication, PublicationChange, Publications, SignedList } from '../publication-table.ts'
+import {
+  type AgreedPublication,
+  type PublicationChange,
+  type Publications,
+  publicationTable,
+  type SignedList
+} from '../publication-table.ts'
 import type { Catalogue, Published } from './catalogue.ts'
 import { type Followers, isProven, isSilent } from './followers.ts'
 import { asPublished, type BuildOptions, type BuiltList, type ListBuilder } from './list-builder.ts'
@@ -41,7 +48,7 @@ import { asPublished, type BuildOptions, type BuiltList, type ListBuilder } from
 export interface PublisherParts {
   readonly consensus: Pick<Consensus, 'propose' | 'status'>
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
-  readonly pinset: Pick<Pinset, 'publications' | 'backups' | 'onChange' | 'onReplaced'>
+  readonly pinset: Pick<Pinset, 'table' | 'onChange' | 'onReplaced'>
   readonly capabilities: Pick<Capabilities, 'require'>
   readonly blocks: Pick<Blocks, 'import'>
   readonly records: Pick<RecordKeeper, 'keep' | 'changed'>
@@ -149,9 +156,9 @@ export class Publisher {
     const entries = Object.entries(metadata)
     if (entries.length > metadataMax || entries.flat().some(text => text.length > 300))
       throw invalid(`at most ${metadataMax} metadata of 300 characters choose the pins`)
-    capabilities.require('publications', 'a pinset can be published')
-    const before = pinset.publications.get(name)
-    if (before === undefined && pinset.publications.size >= publicationsMax)
+    capabilities.require(publicationTable, 'a pinset can be published')
+    const before = pinset.table(publicationTable).get(name)
+    if (before === undefined && pinset.table(publicationTable).size >= publicationsMax)
       throw refused(`${publicationsMax} pinsets are published: "flotilla publish rm" ends those that are not needed`)
     const given = (options.addresses ?? before?.addresses ?? []).map(publisherAddress)
     const addresses = given.length > 0 ? given : await gateways({ signal })
@@ -169,7 +176,7 @@ export class Publisher {
     if (!(await this.#change({ verb: 'add', publication }, { signal })))
       throw refused(`another request has just published ${name}: try again`)
     if (before === undefined) emit('pinset published', `the pinset ${name} was published`, { author })
-    const agreed = pinset.publications.get(name)
+    const agreed = pinset.table(publicationTable).get(name)
     if (agreed === undefined) throw refused(`another request has just ended ${name}`)
     return this.#describe(agreed, { progressByName: new Map(), signal })
   }
@@ -178,7 +185,7 @@ export class Publisher {
   async publications({ signal }: Abortable = {}): Promise<readonly Publication[]> {
     const { pinset, consensus, rpc, requireState } = this.#parts
     requireState()
-    const publications = [...pinset.publications.values()].sort((one, other) => (one.name < other.name ? -1 : 1))
+    const publications = [...pinset.table(publicationTable).values()].sort((one, other) => (one.name < other.name ? -1 : 1))
     if (publications.length === 0) return []
     // A missing leader is a problem of its own, which `health` shows.
     const fallback = (): ProgressByName => new Map()
@@ -219,16 +226,16 @@ export class Publisher {
     const { isLeader, pinset, catalogue, records } = this.#parts
     catalogue.tidy()
     // A peer that leads again later starts with a full build.
-    for (const name of this.#states.keys()) if (!isLeader() || !pinset.publications.has(name)) this.#states.delete(name)
-    for (const name of [...pinset.publications.keys()]) if (isLeader()) await this.#update(name, { signal })
-    if (this.#kept !== pinset.publications) records.changed()
-    this.#kept = pinset.publications
-    return Math.min(pinset.publications.size === 0 ? idleMs : intervalMs, this.#settings.renewMs)
+    for (const name of this.#states.keys()) if (!isLeader() || !pinset.table(publicationTable).has(name)) this.#states.delete(name)
+    for (const name of [...pinset.table(publicationTable).keys()]) if (isLeader()) await this.#update(name, { signal })
+    if (this.#kept !== pinset.table(publicationTable)) records.changed()
+    this.#kept = pinset.table(publicationTable)
+    return Math.min(pinset.table(publicationTable).size === 0 ? idleMs : intervalMs, this.#settings.renewMs)
   }
 
   async #update(name: string, { signal }: Abortable): Promise<void> {
     const { pinset, pinner, clock, log } = this.#parts
-    const publication = pinset.publications.get(name)
+    const publication = pinset.table(publicationTable).get(name)
     if (publication === undefined) return
     const nowMs = clock.monotonicMs()
     const state = this.#stateOf(publication)
@@ -265,12 +272,12 @@ export class Publisher {
     state.waiting = changed === null ? built.waiting : new Set([...waiting, ...built.waiting])
     state.retryMs = startedMs + retryMs
     // The record of the same list may have been renewed during the build.
-    const agreed = pinset.publications.get(publication.name)
+    const agreed = pinset.table(publicationTable).get(publication.name)
     const isSame =
       agreed !== undefined && agreed.list?.root === publication.list?.root && Buffer.compare(agreed.seed, publication.seed) === 0
     const base = isSame ? agreed : publication
     if (built.root === base.list?.root && state.waiting.size === base.list.waiting) return
-    const restored = base.list === null ? pinset.backups?.lists : undefined
+    const restored = base.list === null ? pinset.table(backupTable)?.lists : undefined
     // The followers of a restored pinset have an older list, and would drop what this one lacks. They may have the only copies.
     const isRestored = restored && base.createdAt < restored.restoredAt && this.#parts.nowMs() < restored.restoredAt + restoredWaitMs
     if (isRestored && state.waiting.size > 0)
@@ -341,7 +348,7 @@ export class Publisher {
   }
 
   async #change(change: PublicationChange, { signal }: Abortable): Promise<boolean> {
-    const { result } = await this.#parts.consensus.propose(encodeOperation({ type: 'publication', change }), { signal })
+    const { result } = await this.#parts.consensus.propose(encodeOperation(tableOperation(publicationTable, change)), { signal })
     return decodeResult(result).status === 'done'
   }
 

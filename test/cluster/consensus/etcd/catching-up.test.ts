@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { cp, rename, rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import { newName } from '../../../../cluster/features/names/name-edits.ts'
-import { decodeResult, encodeOperation, type PinOperation } from '../../../../cluster/state/operations.ts'
+import { nameTable } from '../../../../cluster/features/names/name-table.ts'
+import { decodeResult, encodeOperation, type PinOperation, tableOperation } from '../../../../cluster/state/operations.ts'
 import { isFault } from '../../../../src/errors.ts'
 import { inline } from '../../../support/cids.ts'
 import { withoutEtcd } from '../../../support/etcd.ts'
@@ -94,11 +95,7 @@ test('pins that a restored backup of etcd lacks are put back by the peers, also 
   const [first] = [await peers.start(1), await peers.start(2)]
   const setName = (label: string, sequence: number) => {
     const name = { ...newName(label, { createdAt: 1, createdBy: '' }), sequence }
-    return propose(first, {
-      type: 'name',
-      change: { label, basedOn: first.pinset.names.byLabel(label)?.revision ?? 0, name },
-      operations: []
-    })
+    return propose(first, tableOperation(nameTable, { label, basedOn: first.pinset.table(nameTable).byLabel(label)?.revision ?? 0, name }))
   }
   await setName('old', 1)
   const basedOn = await pin(first, 'in the backup')
@@ -136,7 +133,7 @@ test('pins that a restored backup of etcd lacks are put back by the peers, also 
   const { consensus, pinset } = await peers.start(2)
   await consensus.readBarrier()
   assert.deepEqual([pinset.count, pinset.hash], [13, first.pinset.hash])
-  assert.deepEqual([pinset.names.byLabel('old')?.sequence, pinset.names.byLabel('new')?.sequence], [2, 2])
+  assert.deepEqual([pinset.table(nameTable).byLabel('old')?.sequence, pinset.table(nameTable).byLabel('new')?.sequence], [2, 2])
 })
 
 test('pins are put back also if the restored etcd has higher revisions, and has forgotten the earlier ones', { skip }, async () => {

@@ -4,13 +4,17 @@ import { readFile } from 'node:fs/promises'
 import { test } from 'node:test'
 import { type OpenStateOptions, openState, reportBackup, saveState } from '../../../../cli/backup/saved-state.ts'
 import { backupProblems, backupStatus } from '../../../../cluster/features/backup/backup-problems.ts'
-import { restoresMax } from '../../../../cluster/features/backup/backup-table.ts'
+import { backupTable, restoresMax } from '../../../../cluster/features/backup/backup-table.ts'
 import { Ledger } from '../../../../cluster/features/backup/ledger.ts'
 import { Restoration, type RestoreParts } from '../../../../cluster/features/backup/restore.ts'
 import { saveState as readState } from '../../../../cluster/features/backup/save.ts'
+import { tables } from '../../../../cluster/features/features.ts'
+import { publicationTable } from '../../../../cluster/features/followers/publication-table.ts'
 import { SigningKey } from '../../../../cluster/features/ipns/keys.ts'
 import { newName } from '../../../../cluster/features/names/name-edits.ts'
+import { denyTable } from '../../../../cluster/features/takedown/deny-table.ts'
 import { classifyRows } from '../../../../cluster/state/agreed-rows.ts'
+import { tableOperation } from '../../../../cluster/state/operations.ts'
 import { type AgreedToken, digestOf, removingHash } from '../../../../cluster/state/tokens.ts'
 import { emptied, type SavedName, savedStateJson } from '../../../../src/api/backup.ts'
 import type { ClusterApi } from '../../../../src/api/cluster-api.ts'
@@ -96,7 +100,7 @@ class Cluster implements AsyncDisposable {
     const cluster = await Cluster.empty()
     for (const token of [ann, bob, { ...bob, name: 'gone', hash: removingHash }]) await cluster.setToken(token.name, token)
     await cluster.setRule(rule)
-    await cluster.world.apply({ type: 'publication', change: { verb: 'add', publication: books } })
+    await cluster.world.apply(tableOperation(publicationTable, { verb: 'add', publication: books }))
     return cluster
   }
 
@@ -105,12 +109,14 @@ class Cluster implements AsyncDisposable {
   }
 
   get contents(): string {
-    const { tokens, denyRules, publications } = this.pinset
+    const { tokens } = this.pinset
+    const denyRules = this.pinset.table(denyTable)
+    const publications = this.pinset.table(publicationTable)
     return [...[...tokens.byName.keys()].sort(), ...[...denyRules.values()].map(({ reason }) => reason), ...publications.keys()].join(', ')
   }
 
   get problems(): readonly string[] {
-    return backupProblems(backupStatus(this.pinset.backups, this.nowMs), this.nowMs).map(({ code }) => code)
+    return backupProblems(backupStatus(this.pinset.table(backupTable), this.nowMs), this.nowMs).map(({ code }) => code)
   }
 
   setToken(name: string, token: AgreedToken | null): Promise<void> {
@@ -119,13 +125,13 @@ class Cluster implements AsyncDisposable {
   }
 
   setRule(set: typeof rule | null): Promise<void> {
-    return this.world.apply({ type: 'deny', change: { multihash: multihashOf(rule.cid), rule: set } })
+    return this.world.apply(tableOperation(denyTable, { multihash: multihashOf(rule.cid), rule: set }))
   }
 
   async revokeAll(): Promise<void> {
     await this.setToken('ann', null)
     await this.setRule(null)
-    await this.world.apply({ type: 'publication', change: { verb: 'remove', name: 'books' } })
+    await this.world.apply(tableOperation(publicationTable, { verb: 'remove', name: 'books' }))
   }
 
   async save(options: Parameters<typeof saveState>[1] = {}): Promise<unknown> {
@@ -171,13 +177,13 @@ test('for every kind of agreed row, the reference says whether a backup saves it
   }
   const isAgreed = (letter: string) => {
     try {
-      return Boolean(classifyRows([{ key: Buffer.from(`${letter}/x`), value: null, index: 1 }]))
+      return Boolean(classifyRows([{ key: Buffer.from(`${letter}/x`), value: null, index: 1 }], tables))
     } catch (error) {
       return !String(error).includes('of a kind that this version does not know')
     }
   }
   const letters = Array.from({ length: 94 }, (_, at) => String.fromCharCode(33 + at)).filter(isAgreed)
-  assert.deepEqual(letters, Object.keys(decided).sort(), 'decide whether a backup saves the new kind: cluster/content/backups/')
+  assert.deepEqual(letters, Object.keys(decided).sort(), 'decide whether a backup saves the new kind: cluster/features/backup/')
   const page = await readFile(new URL('../../../../docs/reference/backup-state.md', import.meta.url), 'utf8')
   for (const words of Object.values(decided)) assert.match(page, new RegExp(`^\\| [^|]*${words}[^|]* \\| (yes|no) \\|`, 'm'))
 })
@@ -202,8 +208,8 @@ test('an empty cluster gets tokens, rules and lists as they were, once; keys are
 
   assert.match((await next.restore(document)).text, /revoked after 2026-05-11T10:00:00Z are valid again/)
   assert.deepEqual([...next.pinset.tokens.byName.values()], [ann, bob])
-  assert.deepEqual([...next.pinset.denyRules.values()], [rule])
-  assert.deepEqual([...next.pinset.publications.values()], [books])
+  assert.deepEqual([...next.pinset.table(denyTable).values()], [rule])
+  assert.deepEqual([...next.pinset.table(publicationTable).values()], [books])
   assert.deepEqual(await next.restore(document), {
     text: 'Already there: 1 deny rule, 2 tokens.\nAlready there: 1 published pinset.',
     isWhole: true
@@ -216,7 +222,7 @@ test('without a passphrase both commands say that keys are missing, and a list g
   const { document, notes } = await saveState(old.api, {})
   assert.match(notes.join(), /^1 private key left out/)
   const { text, isWhole } = await next.restore(document)
-  const id = new SigningKey(next.pinset.publications.get('books')?.seed ?? seed).ipnsName
+  const id = new SigningKey(next.pinset.table(publicationTable).get('books')?.seed ?? seed).ipnsName
   assert.notEqual(id, new SigningKey(seed).ipnsName)
   assert.ok(isWhole && text.includes(`its followers need the new link ${id}@`), text)
   assert.match((await next.restore(document)).text, /Already there: 1 published pinset/)
@@ -264,10 +270,9 @@ test('another running cluster loses nothing: its token, its key and its pins sta
   await using other = await Cluster.empty()
   const own = { ...ann, hash: 'e'.repeat(64), createdAt: 5 }
   await other.setToken('ann', own)
-  await other.world.apply({
-    type: 'publication',
-    change: { verb: 'add', publication: { ...books, seed: seed.map(() => 1), createdAt: 5 } }
-  })
+  await other.world.apply(
+    tableOperation(publicationTable, { verb: 'add', publication: { ...books, seed: seed.map(() => 1), createdAt: 5 } })
+  )
   await other.world.merge(examplePin)
   const document = await old.save()
   for (const [search, reason] of [
@@ -297,7 +302,7 @@ test('a deny rule that could not be added is tried again, and a restore is at it
   await next.restore(document, {}, { hasFailed: true })
   assert.deepEqual([next.contents, await continues()], ['ann, bob, case 7, books', []])
   await next.restore(document)
-  assert.deepEqual(await continues(), [old.pinset.backups?.origin])
+  assert.deepEqual(await continues(), [old.pinset.table(backupTable)?.origin])
 })
 
 test('customers are restored one by one, and a cluster that no longer knows what it has had says so', async () => {
@@ -306,8 +311,8 @@ test('customers are restored one by one, and a cluster that no longer knows what
   const document = await old.save()
   for (let at = 0; at < 40; at++) await next.restore(document, { prefix: `${at}/` })
   await next.restore(document, { prefix: 'ann/' })
-  assert.deepEqual([next.contents, next.pinset.backups?.restores.length], ['ann, case 7', 1 + 2 * 41])
-  const entry = next.pinset.backups?.restores.find(({ kind }) => kind === 'token') ?? assert.fail()
+  assert.deepEqual([next.contents, next.pinset.table(backupTable)?.restores.length], ['ann, case 7', 1 + 2 * 41])
+  const entry = next.pinset.table(backupTable)?.restores.find(({ kind }) => kind === 'token') ?? assert.fail()
   const restores = Array.from({ length: restoresMax }, (_, at) => ({ ...entry, prefix: `${at}/` }))
   await next.ledger.change(row => ({ ...row, restores }), {})
   await next.restore(document, { prefix: 'other/' })
@@ -358,10 +363,10 @@ test('lists go on above every number that the lost cluster can have signed, also
   await using next = await Cluster.empty()
   const sequence = 2 * (startMs / 1_000)
   const list = { root: testCid('list'), record: Uint8Array.of(1), sequence, signedAt: startMs, pins: 0, bytes: 0, waiting: 0 }
-  await old.world.apply({ type: 'publication', change: { verb: 'list', name: 'books', basedOn: 0, list } })
+  await old.world.apply(tableOperation(publicationTable, { verb: 'list', name: 'books', basedOn: 0, list }))
   next.nowMs += 7 * dayMs
   await next.restore(await old.save())
-  assert.ok((next.pinset.backups?.lists?.sequence ?? 0) > sequence + 7 * 86_400)
+  assert.ok((next.pinset.table(backupTable)?.lists?.sequence ?? 0) > sequence + 7 * 86_400)
 })
 
 test('a page with one bad item changes nothing, and its error has no key', async () => {
@@ -412,7 +417,7 @@ test('health warns when backups stop or are incomplete, and only then', async ()
   const after = async (days: number, step?: () => Promise<void>) => {
     await step?.()
     cluster.nowMs += days * dayMs
-    const { ageMs } = backupStatus(cluster.pinset.backups, cluster.nowMs)
+    const { ageMs } = backupStatus(cluster.pinset.table(backupTable), cluster.nowMs)
     return `${ageMs === null ? 'none' : Math.floor(ageMs / dayMs)} ${cluster.problems}`.trim()
   }
   const { reportBackup, expectBackups } = cluster.api
@@ -431,7 +436,7 @@ test('the cluster learns of a target only its bucket', async () => {
   await using cluster = await Cluster.empty()
   const shown = async (target: string) => {
     await reportBackup(cluster.api, { startedAt: 0, scope: 'whole', isComplete: false, pins: 1, missingPins: 0, target })
-    return cluster.pinset.backups?.last?.target
+    return cluster.pinset.table(backupTable)?.last?.target
   }
   assert.deepEqual(
     [await shown('s3://archive/secret-path'), await shown('s3://key:secret@archive/x'), await shown('/mnt/secret')],

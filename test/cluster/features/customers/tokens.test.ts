@@ -25,17 +25,13 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
     members: () => consensus.members,
     reportOf: peer =>
       versions.has(peer) ? { version: versions.get(peer) ?? '', features: ['invitations'] } : { version: '2', features: ['tokens'] },
+    pinset,
     isInUse: {
       invitations: () => false,
       machines: () => false,
       tokens: () => pinset.tokens.byName.size > 0,
       changes: () => false,
-      publications: () => false,
-      trash: () => false,
-      deny: () => false,
-      backups: () => false,
-      balance: () => false,
-      names: () => false
+      trash: () => false
     }
   })
   const parts = { self, consensus, pinset, capabilities, quotas, rpc, clock: systemClock, nowMs, requireState: () => {}, emit: () => {} }

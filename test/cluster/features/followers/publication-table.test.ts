@@ -1,8 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type AgreedPublication, changedPublications, type Publications } from '../../../../cluster/features/followers/publication-table.ts'
-import { decodeOperation, encodeOperation, type PinOperation } from '../../../../cluster/state/operations.ts'
+import {
+  type AgreedPublication,
+  type PublicationChange,
+  publicationTable
+} from '../../../../cluster/features/followers/publication-table.ts'
+import { decodeOperation, encodeOperation, tableOperation } from '../../../../cluster/state/operations.ts'
 import { testCid } from '../../../support/cids.ts'
+import { MemoryTables } from '../../../support/tables.ts'
 
 const publication: AgreedPublication = {
   ...{ name: 'books', seed: new Uint8Array(32).fill(7), prefix: 'books/', metadata: { owner: 'ann' }, hasNames: true },
@@ -13,23 +18,26 @@ const list = (sequence: number) => ({
 })
 
 test('a new list counts only if it is based on the present one, and a name belongs to one key', () => {
-  let publications: Publications = new Map()
-  const apply = (change: Extract<PinOperation, { type: 'publication' }>['change']) => {
+  const agreed = new MemoryTables()
+  const publications = () => agreed.table(publicationTable)
+  const apply = (change: PublicationChange) => {
     // As every peer does: from bytes.
-    const read = decodeOperation(encodeOperation({ type: 'publication', change }))
-    assert.deepEqual(read, { type: 'publication', change })
-    const step = changedPublications(publications, change)
-    publications = step.publications
-    return step.isDone
+    const read = decodeOperation(encodeOperation(tableOperation(publicationTable, change)), [publicationTable])
+    assert.deepEqual(read, tableOperation(publicationTable, change))
+    return agreed.apply(publicationTable, change)
   }
   assert.ok(apply({ verb: 'add', publication }))
   assert.ok(apply({ verb: 'list', name: 'books', basedOn: 0, list: list(10) }))
   assert.ok(!apply({ verb: 'list', name: 'books', basedOn: 0, list: list(11) }), 'a former leader')
   assert.ok(apply({ verb: 'list', name: 'books', basedOn: 10, list: list(11) }))
   assert.ok(apply({ verb: 'add', publication: { ...publication, prefix: '' } }))
-  assert.deepEqual([publications.get('books')?.prefix, publications.get('books')?.list?.sequence], ['', 11], 'other options, the same list')
+  assert.deepEqual(
+    [publications().get('books')?.prefix, publications().get('books')?.list?.sequence],
+    ['', 11],
+    'other options, the same list'
+  )
   assert.ok(!apply({ verb: 'add', publication: { ...publication, seed: new Uint8Array(32) } }))
   assert.ok(apply({ verb: 'remove', name: 'books' }))
   assert.ok(!apply({ verb: 'list', name: 'books', basedOn: 11, list: list(12) }))
-  assert.equal(publications.size, 0)
+  assert.equal(publications().size, 0)
 })

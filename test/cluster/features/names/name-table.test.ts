@@ -3,8 +3,15 @@ import { test } from 'node:test'
 import { inspect } from 'node:util'
 import { encode } from 'cborg'
 import { newName } from '../../../../cluster/features/names/name-edits.ts'
-import { type AgreedName, fieldsOfNameWrite, nameRowOf } from '../../../../cluster/features/names/name-table.ts'
-import { decodeOperation, encodeOperation, type PinOperation, type SingleChange } from '../../../../cluster/state/operations.ts'
+import { type AgreedName, nameTable } from '../../../../cluster/features/names/name-table.ts'
+import {
+  decodeOperation,
+  encodeOperation,
+  type PinOperation,
+  type SingleChange,
+  tableOperation
+} from '../../../../cluster/state/operations.ts'
+import { decodeRow } from '../../../../cluster/state/table-rows.ts'
 import { Secret } from '../../../../src/secret.ts'
 import { AgreedRows } from '../../../support/agreed-rows.ts'
 import { testCid } from '../../../support/cids.ts'
@@ -21,15 +28,15 @@ function named(label: string, fields: Partial<AgreedName> = {}): AgreedName {
 
 /** Based on what `world` has now. */
 function write({ pinset }: PinsetWorld, label: string, fields: Partial<AgreedName> | null, ...operations: SingleChange[]): PinOperation {
-  const change = { label, basedOn: pinset.names.anyByLabel(label)?.revision ?? 0, name: fields && named(label, fields) }
-  return { type: 'name', change, operations }
+  const change = { label, basedOn: pinset.table(nameTable).anyByLabel(label)?.revision ?? 0, name: fields && named(label, fields) }
+  return tableOperation(nameTable, change, operations)
 }
 
 for (const engine of ['raft', 'etcd']) {
   test(`on ${engine}, a name and its pins change together or not at all`, async () => {
     await using world = await PinsetWorld.open()
     const apply = engineOf(world, engine)
-    const state = async () => [world.pinset.names.byLabel('books')?.keep, (await world.pinset.get(cid))?.version]
+    const state = async () => [world.pinset.table(nameTable).byLabel('books')?.keep, (await world.pinset.get(cid))?.version]
     const stale = write(world, 'books', { keep: 2 }, pinned(0))
     await apply(write(world, 'books', { keep: 3 }, pinned(7)))
     assert.deepEqual(await state(), [undefined, undefined])
@@ -53,13 +60,13 @@ for (const engine of ['raft', 'etcd']) {
     }
     const scans = world.scanned
     const labels: string[] = []
-    using _listener = world.pinset.onNameChange(changes => labels.push(...changes.map(({ label }) => label)))
+    using _listener = world.pinset.onTableChange(nameTable, changes => labels.push(...changes.flatMap(({ value }) => value?.label ?? [])))
     await apply(write(world, 'books', fields))
     await apply(write(world, 'gone', { removedAt: 9 }))
     assert.deepEqual([world.scanned, labels], [scans, ['books', 'gone']])
     await world.start(world.store)
     ;(await other.pinset.adopt(world.state))()
-    for (const { names } of [world.pinset, other.pinset]) {
+    for (const names of [world.pinset.table(nameTable), other.pinset.table(nameTable)]) {
       const books = named('books', { ...fields, revision: 1 })
       assert.deepEqual([names.byLabel('books'), names.byId('k-books'), names.byDomain('a.example'), ...names.all()], Array(4).fill(books))
       assert.deepEqual(
@@ -75,9 +82,9 @@ test('within one batch of the log, a domain goes to the first name that claims i
   await using world = await PinsetWorld.open()
   const domains = ['a.example']
   await world.apply(write(world, 'one', { domains }), write(world, 'two', { domains }), write(world, 'copy', { id: 'k-one' }))
-  assert.deepEqual([...world.pinset.names.rows.keys()], ['one'])
+  assert.deepEqual([...world.pinset.table(nameTable).rows.keys()], ['one'])
   await world.apply(write(world, 'one', {}), write(world, 'two', { domains }))
-  assert.equal(world.pinset.names.byDomain('a.example')?.label, 'two')
+  assert.equal(world.pinset.table(nameTable).byDomain('a.example')?.label, 'two')
 })
 
 test('on etcd, of two plans that claim one domain the second fails, and renewals of different names do not conflict', async () => {
@@ -110,7 +117,7 @@ test('an older backup of etcd gets the later names, and no id or domain belongs 
 
   const missing = (await Array.fromAsync(world.pinset.missingIn(older.state))).flat()
   const lines = missing.map(({ key, value, changedAt }) => {
-    const { label, id, sequence, keep, domains } = nameRowOf(key, value, 0).name as AgreedName
+    const { label, id, sequence, keep, domains } = decodeRow(nameTable, { key, value, index: 0 }).value as AgreedName
     return `${label} over ${changedAt}: ${id} ${sequence} ${keep} ${domains}`
   })
   assert.deepEqual(lines.sort(), [
@@ -123,8 +130,8 @@ test('an older backup of etcd gets the later names, and no id or domain belongs 
 })
 
 test('a damaged name is skipped by every peer', () => {
-  const [label, basedOn, row] = fieldsOfNameWrite({ label: 'books', basedOn: 0, name: named('books') })
-  assert.equal(decodeOperation(encode([17, [], [label, basedOn, row]])).type, 'name')
+  const [label, basedOn, row] = nameTable.operation.fieldsOf({ label: 'books', basedOn: 0, name: named('books') }).flat()
+  assert.equal(decodeOperation(encode([17, [], [label, basedOn, row]]), [nameTable]).type, 'table')
   for (const fields of [[[], ['', basedOn, row]], [[], [label, basedOn, []]], [[Uint8Array.of(1)], [label, basedOn, row]], [[]]])
-    assert.equal(decodeOperation(encode([17, ...fields])).type, 'unreadable')
+    assert.equal(decodeOperation(encode([17, ...fields]), [nameTable]).type, 'unreadable')
 })

@@ -1,22 +1,23 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { withOwnNames } from '../../../../cluster/features/names/name-paths.ts'
-import { type AgreedName, NameTable } from '../../../../cluster/features/names/name-table.ts'
+import { type AgreedName, nameTable } from '../../../../cluster/features/names/name-table.ts'
 import { OwnNames } from '../../../../cluster/features/names/own-names.ts'
 import { Names } from '../../../../cluster/kubo/kubo-names.ts'
 import type { Cid, IpfsPath } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
+import { MemoryTables } from '../../../support/tables.ts'
 
 const peerId = '12D3KooWRBy97UB99e3J6hiPesre1MZeuNQvfan4gBziswrRJsNK'
 const id = 'k51qzi5uqu5dlvj2baxnqndepeb86cbk3ng7n3i46uzyxzyqj2xjonzllnv0v8'
 
 function namesWith(...rows: readonly (Partial<AgreedName> & { readonly label: string })[]): OwnNames {
-  const table = new NameTable()
+  const agreed = new MemoryTables()
   const versions = [2, 1].map(number => ({ number, cid: testCid(number), path: '/docs', message: '', createdAt: 0, createdBy: '' }))
   const plain = { id: null, domains: [], versions, current: 1, lastNumber: 2, record: null, removedAt: null }
   // The other fields are not read.
-  for (const row of rows) table.apply({ label: row.label, name: { ...plain, ...row } as AgreedName, revision: 1 })
-  return new OwnNames({ names: () => table, isOfCustomer: label => label.startsWith('ann-') })
+  for (const row of rows) agreed.with(nameTable, row.label, { ...plain, ...row })
+  return new OwnNames({ names: () => agreed.table(nameTable), isOfCustomer: label => label.startsWith('ann-') })
 }
 
 test('the label of a customer is not public, and no label stands for a domain', () => {

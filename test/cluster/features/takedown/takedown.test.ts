@@ -1,12 +1,13 @@
 /** The workers that enforce deny rules, on a manual clock, with a real pinset and a Kubo whose `block/rm` knows no pins at all. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { tables } from '../../../../cluster/features/features.ts'
 import { Denials } from '../../../../cluster/features/takedown/denials.ts'
-import { blockKey } from '../../../../cluster/features/takedown/deny-table.ts'
+import { blockKey, denyTable } from '../../../../cluster/features/takedown/deny-table.ts'
 import { requireDeniable, requireReason } from '../../../../cluster/features/takedown/refusals.ts'
 import { Takedown, type TakedownParts } from '../../../../cluster/features/takedown/takedown.ts'
 import { keyText, numberKey } from '../../../../cluster/state/keys.ts'
-import { encodeOperation, type PinOperation } from '../../../../cluster/state/operations.ts'
+import { encodeOperation, type PinOperation, tableOperation } from '../../../../cluster/state/operations.ts'
 import { Pinset } from '../../../../cluster/state/pinset.ts'
 import { Spaces } from '../../../../cluster/state/spaces.ts'
 import type { Store } from '../../../../cluster/state/store.ts'
@@ -99,7 +100,7 @@ class World implements AsyncDisposable {
 
   setRule(isDenied: boolean): Promise<void> {
     const rule = isDenied ? { cid: file, reason: 'why', createdAt: 1, createdBy: 'ann' } : null
-    return this.apply({ type: 'deny', change: { multihash: multihashOf(file), rule } })
+    return this.apply(tableOperation(denyTable, { multihash: multihashOf(file), rule }))
   }
 
   pin(cid: Cid, mode: PinMode = 'recursive'): Promise<void> {
@@ -110,7 +111,7 @@ class World implements AsyncDisposable {
     await this.#running.disposeAsync()
     this.#running = new AsyncDisposableStack()
     this.#state = await Spaces.open(this.#store)
-    this.pinset = new Pinset({ state: this.#state })
+    this.pinset = new Pinset({ state: this.#state, tables })
     await this.pinset.start()
     this.#takedown = new Takedown(this.#parts())
     this.#running.use(this.#takedown.start())

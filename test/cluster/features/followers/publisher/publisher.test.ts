@@ -1,7 +1,8 @@
 /** How soon a change of pins is in a signed list. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { changedPublications, type Publications } from '../../../../../cluster/features/followers/publication-table.ts'
+import { backupTable } from '../../../../../cluster/features/backup/backup-table.ts'
+import { type PublicationChange, publicationTable } from '../../../../../cluster/features/followers/publication-table.ts'
 import { Publisher, type PublisherParts } from '../../../../../cluster/features/followers/publisher/publisher.ts'
 import { readRecord } from '../../../../../cluster/features/ipns/ipns-record.ts'
 import { SigningKey } from '../../../../../cluster/features/ipns/keys.ts'
@@ -12,6 +13,7 @@ import { openLog } from '../../../../../src/runtime/log.ts'
 import { testCid } from '../../../../support/cids.ts'
 import { ManualClock } from '../../../../support/manual-clock.ts'
 import { examplePin } from '../../../../support/pins.ts'
+import { MemoryTables } from '../../../../support/tables.ts'
 
 test('a change does not wait because the last list took long', async () => {
   let changed = (_changes: unknown) => {}
@@ -20,7 +22,13 @@ test('a change does not wait because the last list took long', async () => {
   const clock = new ManualClock()
   const parts = {
     pinset: {
-      publications: new Map([['books', { name: 'books', prefix: '', metadata: {}, seed: SigningKey.newSeed(), list }]]),
+      table: new MemoryTables().with(publicationTable, 'books', {
+        name: 'books',
+        prefix: '',
+        metadata: {},
+        seed: SigningKey.newSeed(),
+        list
+      }).table,
       onChange: (listener: typeof changed) => void (changed = listener),
       onReplaced: () => {}
     },
@@ -64,7 +72,11 @@ test('the first list after a restore waits for pins without content, and has a n
   const books = { name: 'books', prefix: '', metadata: {}, seed: key.secret, createdAt: -1, list: null }
   let builds = 0
   const parts = {
-    pinset: { publications: new Map([['books', books]]), backups: { lists: { restoredAt: clock.monotonicMs(), sequence: 5e9 } } },
+    pinset: {
+      table: new MemoryTables()
+        .with(publicationTable, 'books', books)
+        .with(backupTable, '', { lists: { restoredAt: clock.monotonicMs(), sequence: 5e9 } }).table
+    },
     builder: {
       async *build() {
         const isWhole = ++builds > 2
@@ -74,8 +86,10 @@ test('the first list after a restore waits for pins without content, and has a n
     },
     consensus: {
       async propose(data: Uint8Array) {
-        const operation = decodeOperation(data)
-        if (operation.type === 'publication' && operation.change.verb === 'list') signed.push(operation.change.list)
+        const operation = decodeOperation(data, [publicationTable])
+        assert.ok(operation.type === 'table')
+        const change = operation.change as PublicationChange
+        if (change.verb === 'list') signed.push(change.list)
         return { result: encodeResult({ status: 'done' }) }
       }
     },
@@ -110,7 +124,8 @@ test('the record of a list is renewed with the same root, and a build that runs 
     createdBy: '',
     list
   }
-  const pinset = { publications: new Map([['books', books]]) as Publications, onChange: () => {}, onReplaced: () => {} }
+  const agreed = new MemoryTables().with(publicationTable, 'books', books)
+  const pinset = { table: agreed.table, onChange: () => {}, onReplaced: () => {} }
   const signed: unknown[] = []
   let kept = (): Iterable<KeptRecord> => []
   let [builds, changes] = [0, 0]
@@ -126,10 +141,10 @@ test('the record of a list is renewed with the same root, and a build that runs 
     },
     consensus: {
       async propose(data: Uint8Array) {
-        const operation = decodeOperation(data)
-        assert.ok(operation.type === 'publication')
-        const { publications, isDone } = changedPublications(pinset.publications, operation.change)
-        pinset.publications = publications
+        const operation = decodeOperation(data, [publicationTable])
+        assert.ok(operation.type === 'table')
+        const isDone = agreed.apply(operation.table, operation.change)
+        const publications = agreed.table(publicationTable)
         signed.push(readRecord(key.ipnsName, publications.get('books')?.list?.record ?? assert.fail()))
         assert.ok(isDone)
         return { result: encodeResult({ status: 'done' }) }
@@ -137,7 +152,15 @@ test('the record of a list is renewed with the same root, and a build that runs 
     },
     blocks: { import: (blocks: AsyncIterable<unknown>) => Array.fromAsync(blocks) },
     records: { keep: (source: typeof kept) => (kept = source), changed: () => changes++ },
-    catalogue: { tidy: () => {}, of: () => ({ key }), all: () => pinset.publications.values().map(publication => ({ publication, key })) },
+    catalogue: {
+      tidy: () => {},
+      of: () => ({ key }),
+      all: () =>
+        pinset
+          .table(publicationTable)
+          .values()
+          .map(publication => ({ publication, key }))
+    },
     pinner: { expect: async () => {}, settle: () => {} },
     isLeader: () => true,
     rpc: { handle: () => {} },
