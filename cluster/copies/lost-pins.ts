@@ -2,8 +2,7 @@
  * Finds pins of which no peer has an intact copy any more. That usually happens when Kubos are replaced or emptied one after the other, each
  * before the previous one is refilled. Only pins that this peer's Kubo once had are checked, so new pins that are being fetched do not count.
  */
-import type { Clock } from '../../src/runtime/clock.ts'
-import { runWorker } from '../../src/runtime/worker.ts'
+import type { Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { namedMax } from '../health/name-lists.ts'
 import type { Report } from '../health/report.ts'
@@ -23,7 +22,6 @@ export interface LostPinsParts {
   readonly members: () => readonly PeerId[]
   /** Called when the first pin is lost, here or everywhere, and when the last one is back. */
   readonly onChange: () => void
-  readonly clock: Clock
 }
 
 /** More are not counted. Each check takes 500 of them, so with this many each is checked every 20 seconds. */
@@ -52,18 +50,22 @@ export class LostPins {
     return { count, ...(unreadable && { unreadable }), ...(named.length > 0 && { nowhere: { count: this.#nowhere.size, share, named } }) }
   }
 
-  async run(stop: AbortSignal): Promise<void> {
-    const { tracker, clock, onChange } = this.#parts
-    let reported = 0
-    const work = async () => {
-      const { lost } = tracker.counts()
-      if (lost === 0) this.#nowhere.clear()
-      else await this.#check(stop)
-      const state = (lost > 0 ? 1 : 0) + (this.#nowhere.size > 0 ? 2 : 0)
-      if (state !== reported) onChange()
-      reported = state
-    }
-    await runWorker({ intervalMs: 1_000, dutyCycle: 0.1, work }, { clock, signal: stop })
+  readonly worker: Worker<{ state: number }> = {
+    name: 'lost pins',
+    intervalMs: 1_000,
+    dutyCycle: 0.1,
+    setUp: () => ({ state: 0 }),
+    work: (stop, reported) => this.#update(reported, stop)
+  }
+
+  async #update(reported: { state: number }, stop: AbortSignal): Promise<void> {
+    const { tracker, onChange } = this.#parts
+    const { lost } = tracker.counts()
+    if (lost === 0) this.#nowhere.clear()
+    else await this.#check(stop)
+    const state = (lost > 0 ? 1 : 0) + (this.#nowhere.size > 0 ? 2 : 0)
+    if (state !== reported.state) onChange()
+    reported.state = state
   }
 
   async #check(signal: AbortSignal): Promise<void> {

@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Recent } from '../../src/runtime/recent.ts'
+import type { Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { LastReport } from '../health/monitor.ts'
 import { holds } from '../placement/allocator.ts'
@@ -38,6 +39,7 @@ export class MissingPins {
   /** The peers that have recently stopped being holders of each pin. */
   readonly #replaced = new Recent<Cid, readonly PeerId[]>(addedMax)
   #own: readonly Cid[] = []
+  #lastMissing: readonly Cid[] = []
 
   constructor(parts: MissingPinsParts) {
     this.#parts = parts
@@ -48,22 +50,33 @@ export class MissingPins {
     return this.#own
   }
 
-  async run(stop: AbortSignal): Promise<void> {
+  readonly worker: Worker<Disposable> = {
+    name: 'missing pins',
+    intervalMs,
+    setUp: () => {
+      this.#lastMissing = []
+      return this.#watchPins()
+    },
+    work: () => this.#update(),
+    tearDown: subscription => subscription[Symbol.dispose]()
+  }
+
+  #watchPins(): Disposable {
     const { pinset, clock } = this.#parts
-    using _added = pinset.onChange(changes => {
+    return pinset.onChange(changes => {
       const nowMs = clock.monotonicMs()
       for (const { cid, before, after } of changes) {
         if (before === undefined && after) this.#added.set(cid, nowMs)
         if (before && after) this.#rememberReplaced(before, after)
       }
     })
-    for (let last: readonly Cid[] = []; ; ) {
-      // Report a pin only if it was missing at two checks. Most new pins are fetched before that.
-      const before = new Set(last)
-      last = await this.#check()
-      this.#own = last.filter(cid => before.has(cid))
-      await clock.sleep(intervalMs, { signal: stop })
-    }
+  }
+
+  /** A pin is reported only if it was missing at two checks, because most new pins are fetched before that. */
+  async #update(): Promise<void> {
+    const before = new Set(this.#lastMissing)
+    this.#lastMissing = await this.#check()
+    this.#own = this.#lastMissing.filter(cid => before.has(cid))
   }
 
   /** Whether `peer`, which does not answer, had no copy at its last report, and cannot have got one since. */

@@ -10,6 +10,7 @@ import { ClusterError } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin, Shortage, ShortageFilter, ShortageKind } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -103,15 +104,20 @@ export class ShortageCounter {
     return leader === null ? fallback() : listShortage.callOr(rpc, leader, { kind, after }, { signal, fallback })
   }
 
-  async run(stop: AbortSignal): Promise<void> {
+  readonly worker: Worker<{ untilMs: number }> = {
+    name: 'short pins',
+    intervalMs,
+    setUp: () => ({ untilMs: 0 }),
+    work: (stop, rest) => this.#countIfDue(rest, stop)
+  }
+
+  async #countIfDue(rest: { untilMs: number }, stop: AbortSignal): Promise<void> {
     const { clock, ofLeader } = this.#parts
-    for (let restUntilMs = 0; ; await clock.sleep(intervalMs, { signal: stop })) {
-      const startMs = clock.monotonicMs()
-      if (ofLeader() !== undefined) this.#last = null
-      else if (this.#validCount() === null || startMs >= restUntilMs) {
-        this.#last = await this.#count({ signal: stop })
-        restUntilMs = startMs + (1 + restFactor) * (clock.monotonicMs() - startMs)
-      }
+    const startMs = clock.monotonicMs()
+    if (ofLeader() !== undefined) this.#last = null
+    else if (this.#validCount() === null || startMs >= rest.untilMs) {
+      this.#last = await this.#count({ signal: stop })
+      rest.untilMs = startMs + (1 + restFactor) * (clock.monotonicMs() - startMs)
     }
   }
 

@@ -10,7 +10,7 @@ import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import { runWorker } from '../../src/runtime/worker.ts'
+import type { Worker } from '../../src/runtime/worker.ts'
 import type { ActivitySlot, PeerId } from '../../src/types.ts'
 import { converted, endpoint } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
@@ -51,6 +51,7 @@ export class Activity {
   #arrived = 0
   #isRead = false
   #isChanged = false
+  #writtenMs = 0
 
   constructor(parts: ActivityParts) {
     this.#parts = parts
@@ -84,11 +85,26 @@ export class Activity {
     })
   }
 
-  /** Counts until `stop`. */
-  async run(stop: AbortSignal): Promise<void> {
+  readonly worker: Worker<Disposable> = {
+    name: 'activity',
+    intervalMs: 5_000,
+    isDelayed: true,
+    setUp: async () => {
+      if (!this.#isRead) await this.#read()
+      this.#writtenMs = this.#parts.clock.monotonicMs()
+      return this.#countNewPins()
+    },
+    work: () => this.#countAndWriteIfDue(),
+    tearDown: async subscription => {
+      subscription[Symbol.dispose]()
+      this.#count()
+      await this.#write()
+    }
+  }
+
+  #countNewPins(): Disposable {
     const { pinset, clock } = this.#parts
-    if (!this.#isRead) await this.#read()
-    using _changes = pinset.onChange(changes => {
+    return pinset.onChange(changes => {
       const nowMs = clock.wallMs()
       for (const { before, after } of changes) {
         if (before !== undefined || after === undefined) continue
@@ -97,19 +113,14 @@ export class Activity {
         this.#slot(isFromToday ? after.timestamp : nowMs).pins++
       }
     })
-    let writtenMs = clock.monotonicMs()
-    const work = async () => {
-      this.#count()
-      if (clock.monotonicMs() - writtenMs < writeMs) return
-      writtenMs = clock.monotonicMs()
-      await this.#write()
-    }
-    try {
-      await runWorker({ intervalMs: 5_000, isDelayed: true, work }, { clock, signal: stop })
-    } finally {
-      this.#count()
-      await this.#write()
-    }
+  }
+
+  async #countAndWriteIfDue(): Promise<void> {
+    const { clock } = this.#parts
+    this.#count()
+    if (clock.monotonicMs() - this.#writtenMs < writeMs) return
+    this.#writtenMs = clock.monotonicMs()
+    await this.#write()
   }
 
   #count(): void {

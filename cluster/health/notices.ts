@@ -9,7 +9,7 @@ import { messageOf } from '../../src/errors.ts'
 import { problemTitles } from '../../src/problem-codes.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { runWorker, Wakeup } from '../../src/runtime/worker.ts'
+import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import { type PeerId, type Problem, urgencies } from '../../src/types.ts'
 import type { Episode, Episodes, Membership } from './episodes.ts'
 import { codeOf, isImmediate } from './problem.ts'
@@ -79,11 +79,16 @@ export class Notices {
     return { told, toldRemovals, ...(this.#failure && { error: this.#failure.error, failedAt: this.#failure.at }) }
   }
 
-  async run(signal: AbortSignal): Promise<void> {
-    const { sent, clock } = this.#parts
-    await sent.read()
-    const work = () => this.deliver({ signal }).then(() => sent.write())
-    await runWorker({ intervalMs: retryMsMax, isDelayed: true, wakeup: this.#wakeup, work }, { clock, signal })
+  readonly worker: Worker = {
+    name: 'notices',
+    intervalMs: retryMsMax,
+    isDelayed: true,
+    wakeup: this.#wakeup,
+    setUp: () => this.#parts.sent.read(),
+    work: async signal => {
+await this.deliver({ signal })
+await this.#parts.sent.write()
+}
   }
 
   /** Sends what is due, if this peer is the sender. */

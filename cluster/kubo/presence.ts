@@ -4,10 +4,10 @@
  */
 
 import { messageOf } from '../../src/errors.ts'
-import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
 import type { Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import { Wakeup } from '../../src/runtime/worker.ts'
+import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import type { Kubo } from './kubo.ts'
 
 export interface PresenceParts {
@@ -48,21 +48,22 @@ export class Presence {
     return this.#error === '' ? null : this.#parts.clock.monotonicMs() - this.#goneSinceMs
   }
 
-  async watch(stop: AbortSignal): Promise<void> {
+  readonly worker: Worker = { name: 'presence', intervalMs: heartbeatMs, wakeup: this.#suspicion, work: stop => this.#heartbeat(stop) }
+
+  async #heartbeat(stop: AbortSignal): Promise<void> {
     const { clock, log, onBack } = this.#parts
-    for (;;) {
-      try {
-        if (this.#error === '' && (await this.#hasIdChanged(stop))) {
-          log.warn({ kubo: this.#id }, 'another kubo answers')
-          onBack({ wasAway: true })
-        }
-      } catch (error) {
-        stop.throwIfAborted()
-        this.lost(messageOf(error))
+    try {
+      if (this.#error === '' && (await this.#hasIdChanged(stop))) {
+        log.warn({ kubo: this.#id }, 'another kubo answers')
+        onBack({ wasAway: true })
       }
-      this.#checkedMs = clock.monotonicMs()
-      await sleepUnlessWoken(clock, heartbeatMs, { woken: this.#suspicion.reset(), signal: stop })
+    } catch (error) {
+      stop.throwIfAborted()
+      this.lost(messageOf(error))
     }
+    this.#checkedMs = clock.monotonicMs()
+    // This heartbeat has answered the suspicions that came up while it ran.
+    void this.#suspicion.reset()
   }
 
   /** Call it repeatedly while a call to Kubo makes no progress. A frozen Kubo keeps its connections open, so only a heartbeat detects it. */

@@ -11,6 +11,7 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { PacedReader } from '../../src/runtime/paced-reader.ts'
+import type { Worker } from '../../src/runtime/worker.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
 import { Carrier } from './carrier.ts'
@@ -136,7 +137,7 @@ export class Network implements Rpc, AsyncDisposable {
     const served = () => [...this.#inbound.values()].flatMap(links => [...links])
     this.#resources.use(new FailureDetector(this.#clock, { keepers: () => [...this.#keepers.values()], served }))
     const unnamed = this.#settings.bootstrap.filter(address => !hasId(address))
-    if (unnamed.length > 0) this.#tasks.supervise('seeking members', signal => this.#searchMembers(unnamed, signal), this.#clock)
+    if (unnamed.length > 0) this.#tasks.spawn(this.#clock, this.#memberSearch(unnamed))
   }
 
   /** Sets the cluster that this peer belongs to. Peers of other clusters are refused from now on, and their links end. */
@@ -370,21 +371,27 @@ export class Network implements Rpc, AsyncDisposable {
   }
 
   /** Dials addresses without an id while a member is missing: it may have moved to one of them. */
-  async #searchMembers(addresses: readonly Multiaddr[], signal: AbortSignal): Promise<void> {
-    for (let at = 0; ; at++) {
-      await this.#clock.sleep(searchMs, { signal })
-      const name = addresses[at % addresses.length]
-      const isMissing = [...this.#members.keys()].some(peer => !this.isConnected(peer))
-      if (!isMissing || name === undefined) continue
-      const logFailure = (address: Multiaddr) => (error: unknown) => this.#log.debug({ address, reason: messageOf(error) }, 'no peer found')
-      // All members may share one DNS name, each with its own IP address.
-      const resolved = (await this.resolve(name, { signal }).catch(logFailure(name))) ?? []
-      const connections = this.#running().node.getConnections()
-      const connected = new Set(connections.map(({ remoteAddr }) => String(remoteAddr).replace(/\/p2p\/.*/, '')))
-      const fresh = resolved.filter(address => !connected.has(address)).slice(0, searchDialsMax)
-      // The new connection makes the keeper of its peer try again at once.
-      await Promise.all(fresh.map(address => this.dialAny(address, { signal }).catch(logFailure(address))))
+  #memberSearch(addresses: readonly Multiaddr[]): Worker {
+    let at = 0
+    return {
+      name: 'seeking members',
+      intervalMs: searchMs,
+      isDelayed: true,
+      work: signal => this.#searchMembers(addresses[at++ % addresses.length], signal)
     }
+  }
+
+  async #searchMembers(name: Multiaddr | undefined, signal: AbortSignal): Promise<void> {
+    const isMissing = [...this.#members.keys()].some(peer => !this.isConnected(peer))
+    if (!isMissing || name === undefined) return
+    const logFailure = (address: Multiaddr) => (error: unknown) => this.#log.debug({ address, reason: messageOf(error) }, 'no peer found')
+    // All members may share one DNS name, each with its own IP address.
+    const resolved = (await this.resolve(name, { signal }).catch(logFailure(name))) ?? []
+    const connections = this.#running().node.getConnections()
+    const connected = new Set(connections.map(({ remoteAddr }) => String(remoteAddr).replace(/\/p2p\/.*/, '')))
+    const fresh = resolved.filter(address => !connected.has(address)).slice(0, searchDialsMax)
+    // The new connection makes the keeper of its peer try again at once.
+    await Promise.all(fresh.map(address => this.dialAny(address, { signal }).catch(logFailure(address))))
   }
 
   #running(): Host {

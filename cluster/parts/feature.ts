@@ -1,6 +1,5 @@
 /** What a feature gives to its peer. A feature is a function that takes the core, and the features that it needs, and returns this. */
 
-import { aborted } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import type { FeatureHealth } from '../health/feature-health.ts'
 
@@ -14,9 +13,9 @@ export interface Feature<Api = object> {
    */
   start?(subscriptions: DisposableStack): Promise<void> | void
   /** Background loops that begin once the peer has joined its cluster, and has had some seconds to catch up. */
-  readonly workers?: readonly Worker[]
+  readonly workers?: readonly Worker<unknown>[]
   /** Background loops that also run while the peer waits for its cluster. */
-  readonly earlyWorkers?: readonly Worker[]
+  readonly earlyWorkers?: readonly Worker<unknown>[]
 }
 
 type ApiOf<Features> = Features extends readonly [Feature<infer Api>, ...infer Others] ? Api & ApiOf<Others> : object
@@ -24,9 +23,4 @@ type ApiOf<Features> = Features extends readonly [Feature<infer Api>, ...infer O
 /** The calls of all these features in one object. Its type has exactly their calls, so a peer that lacks one does not compile. */
 export function apiOf<Features extends readonly Feature[]>(features: Features): ApiOf<Features> {
   return Object.assign({}, ...features.map(({ api }) => api))
-}
-
-/** A worker for a part that has a loop of its own. */
-export function workerOf(name: string, part: { run(stop: AbortSignal): Promise<void> }): Worker {
-  return { name, intervalMs: 0, work: stop => part.run(stop).then<void>(() => aborted(stop)) }
 }

@@ -1,10 +1,9 @@
 /** The steps by which a peer that is built begins to work. */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { assertDistinct } from '../health/report.ts'
-import { backfillRequestIndex } from '../state/request-backfill.ts'
+import { backfillWorker } from '../state/request-backfill.ts'
 import type { Core } from './core.ts'
 import type { Feature } from './feature.ts'
-import { workerOf } from './feature.ts'
 import type { Hooks } from './hooks.ts'
 
 /** Peers that start together have elected a leader by then. */
@@ -47,19 +46,13 @@ export async function catchUp({ kubos, ipfs, agreed: { consensus } }: Core, { si
 
 export function startWorkers(core: Core, features: readonly Feature[]): void {
   const { clock, tasks, store, state, pinset, entrance, ipfs, changes, copies, upkeep, health, activity } = core
-  const addRequests = () => tasks.supervise('missing requests', stop => backfillRequestIndex({ store, state, pinset }, stop), clock)
+  const addRequests = () => tasks.spawn(clock, backfillWorker({ store, state, pinset }))
   ipfs.subscriptions.use(pinset.onReplaced(addRequests))
   addRequests()
-  tasks.spawn(
-    clock,
-    workerOf('missing pins', ipfs.missing),
-    workerOf('lost pins', copies.lost),
-    workerOf('activity', activity),
-    workerOf('short pins', health.shortPins)
-  )
-  tasks.spawn(clock, workerOf('upkeep', upkeep.upkeep), workerOf('copies', upkeep.repinner), upkeep.expiry, copies.failover.worker)
+  tasks.spawn(clock, ipfs.missing.worker, copies.lost.worker, activity.worker, health.shortPins.worker)
+  tasks.spawn(clock, upkeep.upkeep.worker, upkeep.repinner.worker, upkeep.expiry, copies.failover.worker)
   tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.episodes.worker, changes.worker)
-  if (health.notices) tasks.spawn(clock, workerOf('notices', health.notices))
+  if (health.notices) tasks.spawn(clock, health.notices.worker)
   tasks.spawn(clock, ...features.flatMap(feature => feature.workers ?? []))
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
+import type { Pause, Worker } from '../../src/runtime/worker.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import { prefixRange } from './keys.ts'
 import { pins } from './pin-rows.ts'
@@ -39,5 +40,17 @@ export async function backfillRequestIndex({ store, state, pinset }: BackfillPar
       if (writes.length > 0) await store.write(space.writes(writes), { sync: false })
     }
     if (state.current === space) pinset.addedRequestRows()
+  }
+}
+
+/** Runs {@link backfillRequestIndex} until it has succeeded once. */
+export function backfillWorker(parts: BackfillParts): Worker {
+  return {
+    name: 'missing requests',
+    intervalMs: 0,
+    work: async (stop): Promise<Pause> => {
+      await backfillRequestIndex(parts, stop)
+      return 'done'
+    }
   }
 }

@@ -13,10 +13,10 @@
 
 import { isFault, messageOf } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
-import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
-import { deadline, unlessAborted } from '../../src/runtime/lifetime.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import { deadline } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import { Wakeup } from '../../src/runtime/worker.ts'
+import { type Pause, Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
@@ -95,6 +95,12 @@ const removedMax = 100
 const reviewsMax = 5_000
 /** Reviews that read at the same time. */
 const reviewsAtOnce = 16
+
+/** Monotonic times of the next sweep: when it is due anyway, and when a requested one may begin. */
+interface NextSweep {
+  dueMs: number
+  earliestMs: number
+}
 
 export class Reconciler {
   /** Operations that are not in memory. Estimates: a CID that changes several times during a pass is counted each time. */
@@ -192,17 +198,16 @@ export class Reconciler {
     this.#reviewWakeup.wake()
   }
 
-  /** The loop of {@link review}. */
-  async runReviews(signal: AbortSignal): Promise<void> {
-    for (;;) {
-      const woken = this.#reviewWakeup.reset()
-      const cids = [...this.#reviews.values().take(reviewsAtOnce)]
-      for (const cid of cids) this.#reviews.delete(cid)
-      if (cids.length === 0) await unlessAborted(woken, signal)
-      else if (this.#parts.hasCapacity()) await Promise.all(cids.map(cid => this.reconcile(cid)))
-      else this.#leaveToRefill()
-      signal.throwIfAborted()
-    }
+  /** Works off the calls of {@link review}, which wakes it. */
+  readonly reviewWorker: Worker = { name: 'reviews', intervalMs: 3_600_000, wakeup: this.#reviewWakeup, work: () => this.#reviewSome() }
+
+  async #reviewSome(): Promise<Pause | undefined> {
+    const cids = [...this.#reviews.values().take(reviewsAtOnce)]
+    if (cids.length === 0) return undefined
+    for (const cid of cids) this.#reviews.delete(cid)
+    if (this.#parts.hasCapacity()) await Promise.all(cids.map(cid => this.reconcile(cid)))
+    else this.#leaveToRefill()
+    return 'none'
   }
 
   #leaveToRefill(): void {
@@ -253,54 +258,65 @@ export class Reconciler {
     await this.reconcile(cid)
   }
 
-  /** The loop of sweeps and refills. */
-  async run(signal: AbortSignal): Promise<void> {
-    const { clock, records, hasCapacity } = this.#parts
-    const { recoverIntervalMs } = this.#settings
-    await records.start()
-    let dueMs = Number.NEGATIVE_INFINITY
-    let earliestMs = Number.NEGATIVE_INFINITY
-    for (;;) {
-      const woken = this.#wakeup.reset()
-      const startMs = clock.monotonicMs()
-      if (startMs >= dueMs || (this.#isSweepRequested && startMs >= earliestMs)) {
-        this.#isSweepRequested = false
-        const isDone = await this.#succeeds(this.#sweep(signal), signal)
-        if (isDone) this.#comparedMs = Math.max(this.#comparedMs, startMs)
-        const endMs = clock.monotonicMs()
-        // Kubo rests at least as long as a sweep took, however often sweeps are requested.
-        earliestMs = endMs + (endMs - startMs)
-        dueMs = isDone ? endMs + recoverIntervalMs : Math.max(earliestMs, endMs + Math.min(recoverIntervalMs, retryMs))
-      }
-      // An operation may be dropped during a refill. If none is running afterwards, nothing else would start the next refill.
-      while (this.#isBehind && hasCapacity()) if (!(await this.#succeeds(this.#refill(signal), signal))) break
-      const nextMs = this.#isSweepRequested ? Math.min(dueMs, earliestMs) : dueMs
-      await sleepUnlessWoken(clock, Math.max(0, nextMs - clock.monotonicMs()), { woken, signal })
-    }
+  readonly sweepWorker: Worker<NextSweep> = {
+    name: 'reconciler',
+    intervalMs: retryMs,
+    wakeup: this.#wakeup,
+    setUp: async () => {
+      await this.#parts.records.start()
+      return { dueMs: Number.NEGATIVE_INFINITY, earliestMs: Number.NEGATIVE_INFINITY }
+    },
+    work: (signal, next) => this.#sweepAndRefill(next, signal)
   }
 
-  /** The loop of the removal check: it looks up one pin every few seconds, and lists all of Kubo's pins about once a minute. */
-  async watchRemovals(signal: AbortSignal): Promise<void> {
+  async #sweepAndRefill(next: NextSweep, signal: AbortSignal): Promise<Pause> {
+    const { clock, hasCapacity } = this.#parts
+    const { recoverIntervalMs } = this.#settings
+    const startMs = clock.monotonicMs()
+    if (startMs >= next.dueMs || (this.#isSweepRequested && startMs >= next.earliestMs)) {
+      this.#isSweepRequested = false
+      const isDone = await this.#succeeds(this.#sweep(signal), signal)
+      if (isDone) this.#comparedMs = Math.max(this.#comparedMs, startMs)
+      const endMs = clock.monotonicMs()
+      // Kubo rests at least as long as a sweep took, however often sweeps are requested.
+      next.earliestMs = endMs + (endMs - startMs)
+      next.dueMs = isDone ? endMs + recoverIntervalMs : Math.max(next.earliestMs, endMs + Math.min(recoverIntervalMs, retryMs))
+    }
+    // An operation may be dropped during a refill. If none is running afterwards, nothing else would start the next refill.
+    while (this.#isBehind && hasCapacity()) if (!(await this.#succeeds(this.#refill(signal), signal))) break
+    const nextMs = this.#isSweepRequested ? Math.min(next.dueMs, next.earliestMs) : next.dueMs
+    return Math.max(0, nextMs - clock.monotonicMs())
+  }
+
+  /** Looks up one pin every few seconds, and lists all of Kubo's pins about once a minute. */
+  readonly removalWorker: Worker<{ dueMs: number }> = {
+    name: 'removals',
+    intervalMs: spotCheckMs,
+    isDelayed: true,
+    setUp: () => ({ dueMs: this.#parts.clock.monotonicMs() + this.#listIntervalMs }),
+    work: (signal, listing) => this.#checkForRemovals(listing, signal)
+  }
+
+  get #listIntervalMs(): number {
+    return this.#settings.listIntervalMs ?? 45_000
+  }
+
+  async #checkForRemovals(listing: { dueMs: number }, signal: AbortSignal): Promise<void> {
     const { clock, log, isReady, onUnreachable } = this.#parts
-    const { listIntervalMs = 45_000 } = this.#settings
-    let listDueMs = clock.monotonicMs() + listIntervalMs
-    for (;;) {
-      await clock.sleep(spotCheckMs, { signal })
-      if (!isReady()) continue
-      const startMs = clock.monotonicMs()
-      try {
-        if (startMs < listDueMs) await this.#spotCheck(signal)
-        else {
-          const pins = await this.#findRemoved(signal)
-          this.#comparedMs = Math.max(this.#comparedMs, startMs)
-          const endMs = clock.monotonicMs()
-          listDueMs = endMs + Math.max(listIntervalMs, listRestFactor * Math.min(endMs - startMs, pins * listedPinMsMax))
-        }
-      } catch (error) {
-        signal.throwIfAborted()
-        if (isFault(error, 'kubo_unreachable') || isFault(error, 'timeout')) onUnreachable(error.message)
-        else log.warn({ reason: messageOf(error) }, 'looking for removed pins failed')
+    if (!isReady()) return
+    const startMs = clock.monotonicMs()
+    try {
+      if (startMs < listing.dueMs) await this.#spotCheck(signal)
+      else {
+        const pins = await this.#findRemoved(signal)
+        this.#comparedMs = Math.max(this.#comparedMs, startMs)
+        const endMs = clock.monotonicMs()
+        listing.dueMs = endMs + Math.max(this.#listIntervalMs, listRestFactor * Math.min(endMs - startMs, pins * listedPinMsMax))
       }
+    } catch (error) {
+      signal.throwIfAborted()
+      if (isFault(error, 'kubo_unreachable') || isFault(error, 'timeout')) onUnreachable(error.message)
+      else log.warn({ reason: messageOf(error) }, 'looking for removed pins failed')
     }
   }
 

@@ -9,6 +9,7 @@ import { Rate, type Remainder, TransferMeter } from '../../src/runtime/estimates
 import type { Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
+import type { Worker } from '../../src/runtime/worker.ts'
 import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
 import { jittered, retryMinMs } from '../kubo/retries.ts'
 import { Watchers } from '../state/watchers.ts'
@@ -173,17 +174,15 @@ export class Scheduler {
     return after
   }
 
-  /** Each second, retries the failed operations and the deferred unpins that are due. */
-  async run(stop: AbortSignal): Promise<void> {
-    const { clock } = this.#parts
-    for (;;) {
-      await clock.sleep(1_000, { signal: stop })
-      const nowMs = clock.monotonicMs()
-      for (const { cid, state } of this.#operations.values())
-        if (state.name === 'failed' && state.retryAtMs <= nowMs) this.dispatch(cid, { type: 'retry' })
-      for (const [cid, { sinceMs, dueMs }] of this.#deferred)
-        if (dueMs <= nowMs) this.dispatch(cid, { type: 'schedule', pin: null, history: { sinceMs } })
-    }
+  readonly worker: Worker = { name: 'retry', intervalMs: 1_000, isDelayed: true, work: () => this.#retryDue() }
+
+  /** Retries the failed operations and the deferred unpins that are due. */
+  #retryDue(): void {
+    const nowMs = this.#parts.clock.monotonicMs()
+    for (const { cid, state } of this.#operations.values())
+      if (state.name === 'failed' && state.retryAtMs <= nowMs) this.dispatch(cid, { type: 'retry' })
+    for (const [cid, { sinceMs, dueMs }] of this.#deferred)
+      if (dueMs <= nowMs) this.dispatch(cid, { type: 'schedule', pin: null, history: { sinceMs } })
   }
 
   /** Aborts the running attempts, and waits for their end. */

@@ -10,7 +10,7 @@ import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
-import { runWorker, Wakeup } from '../../src/runtime/worker.ts'
+import { type Pause, Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, FetchProgress, PinMode } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
@@ -156,46 +156,57 @@ export class Scrubber {
     }
   }
 
-  /** The loop of the daily scrub. */
-  async run(signal: AbortSignal): Promise<void> {
-    const { store, wanted, clock } = this.#parts
-    const stored = await store.get(progressKey)
-    if (stored !== undefined) this.#progress = decode(stored)
-    for (;;) {
-      const { startMs, lastPassMs } = this.#progress
-      if (this.#isPassRequested || startMs === lastPassMs) {
-        await this.#rest(Math.min(passIntervalMs, startMs + passIntervalMs - clock.wallMs()), signal)
-        this.#isUnthrottled = this.#isPassRequested
-        this.#isPassRequested = false
-        this.#hasOverflowed = false
-        await this.#save({ cursor: null, startMs: Math.max(clock.wallMs(), lastPassMs + 1) })
-      }
-      const cids: Cid[] = []
-      for await (const { cid } of wanted({ after: this.#progress.cursor ?? undefined })) if (cids.push(cid) >= pageMax) break
-      for (const cid of cids) {
-        const workedMs = await this.#scrub(cid, signal)
-        await this.#save({ cursor: cid })
-        if (!this.#isUnthrottled) await this.#rest(workedMs * restFactor, signal)
-        if (this.#isPassRequested) break
-      }
-      if (this.#isPassRequested || cids.length > 0) continue
-      this.#isUnthrottled = false
-      await this.#save({ cursor: null, lastPassMs: this.#progress.startMs })
-    }
+  /** The daily scrub. It has no pause between its runs, because it rests before each pass and after each pin. */
+  readonly worker: Worker = {
+    name: 'scrubber',
+    intervalMs: 0,
+    setUp: async () => {
+      const stored = await this.#parts.store.get(progressKey)
+      if (stored !== undefined) this.#progress = decode(stored)
+    },
+    work: signal => this.#scrubPage(signal)
   }
 
-  /** The loop that retries postponed checks. It backs off at the first one that has no result again, which goes to the back. */
-  retryPostponed(signal: AbortSignal): Promise<void> {
-    let pauseMs: number = retryMs.min
-    const work = async () => {
-      for (const cid of [...this.#postponed.keys()]) {
-        if (await this.#parts.wantedPin(cid)) await this.#scrub(cid, signal)
-        else this.#postponed.delete(cid)
-        if (this.#postponed.has(cid)) return (pauseMs = Math.min(retryMs.max, 2 * pauseMs))
-      }
-      return (pauseMs = retryMs.min)
+  async #scrubPage(signal: AbortSignal): Promise<Pause> {
+    const { wanted, clock } = this.#parts
+    const { startMs, lastPassMs } = this.#progress
+    if (this.#isPassRequested || startMs === lastPassMs) {
+      await this.#rest(Math.min(passIntervalMs, startMs + passIntervalMs - clock.wallMs()), signal)
+      this.#isUnthrottled = this.#isPassRequested
+      this.#isPassRequested = false
+      this.#hasOverflowed = false
+      await this.#save({ cursor: null, startMs: Math.max(clock.wallMs(), lastPassMs + 1) })
     }
-    return runWorker({ intervalMs: retryMs.min, dutyCycle: 1 / (1 + restFactor), work }, { clock: this.#parts.clock, signal })
+    const cids: Cid[] = []
+    for await (const { cid } of wanted({ after: this.#progress.cursor ?? undefined })) if (cids.push(cid) >= pageMax) break
+    for (const cid of cids) {
+      const workedMs = await this.#scrub(cid, signal)
+      await this.#save({ cursor: cid })
+      if (!this.#isUnthrottled) await this.#rest(workedMs * restFactor, signal)
+      if (this.#isPassRequested) break
+    }
+    if (this.#isPassRequested || cids.length > 0) return 'none'
+    this.#isUnthrottled = false
+    await this.#save({ cursor: null, lastPassMs: this.#progress.startMs })
+    return 'none'
+  }
+
+  readonly retryWorker: Worker<{ ms: number }> = {
+    name: 'postponed checks',
+    intervalMs: retryMs.min,
+    dutyCycle: 1 / (1 + restFactor),
+    setUp: () => ({ ms: retryMs.min }),
+    work: (signal, backoff) => this.#retryPostponed(backoff, signal)
+  }
+
+  /** Retries postponed checks. It backs off at the first one that has no result again, which goes to the back. */
+  async #retryPostponed(backoff: { ms: number }, signal: AbortSignal): Promise<Pause> {
+    for (const cid of [...this.#postponed.keys()]) {
+      if (await this.#parts.wantedPin(cid)) await this.#scrub(cid, signal)
+      else this.#postponed.delete(cid)
+      if (this.#postponed.has(cid)) return (backoff.ms = Math.min(retryMs.max, 2 * backoff.ms))
+    }
+    return (backoff.ms = retryMs.min)
   }
 
   /** Checks one copy in the background. @returns how long Kubo worked, in milliseconds */

@@ -226,13 +226,16 @@ export class KuboTracker implements Tracker {
   start(): void {
     this.#isStarted = true
     const { clock } = this.#parts
-    this.#tasks.supervise('presence', stop => this.#presence.watch(stop), clock)
-    this.#tasks.supervise('removals', stop => this.#reconciler.watchRemovals(stop), clock)
-    this.#tasks.supervise('reconciler', stop => this.#reconciler.run(stop), clock)
-    this.#tasks.supervise('reviews', stop => this.#reconciler.runReviews(stop), clock)
-    this.#tasks.supervise('retry', stop => this.#scheduler.run(stop), clock)
-    this.#tasks.supervise('scrubber', stop => this.#scrubber.run(stop), clock)
-    this.#tasks.supervise('postponed checks', stop => this.#scrubber.retryPostponed(stop), clock)
+    this.#tasks.spawn(
+      clock,
+      this.#presence.worker,
+      this.#reconciler.removalWorker,
+      this.#reconciler.sweepWorker,
+      this.#reconciler.reviewWorker,
+      this.#scheduler.worker,
+      this.#scrubber.worker,
+      this.#scrubber.retryWorker
+    )
   }
 
   /** See {@link Presence.suspect}. */

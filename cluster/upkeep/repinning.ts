@@ -8,6 +8,7 @@
 
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Pause, Worker } from '../../src/runtime/worker.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { type CidPage, PinTally } from '../copies/cid-pages.ts'
@@ -124,28 +125,38 @@ export class Repinner {
     return this.#stuck.page(after, { pinset: this.#parts.pinset, select: pins => pins.filter(matches) })
   }
 
-  async run(stop: AbortSignal): Promise<void> {
-    const { pinset, clock } = this.#parts
-    using search = new PinSearch({ pinset, matches: (pin, isListed) => this.#needsMove(pin, isListed) })
-    try {
-      for (;;) {
-        if (this.#isRoundDue()) search.again()
-        const startedMs = clock.monotonicMs()
-        const found = this.#membersKey === '' ? undefined : await search.next()
-        const tookMs = clock.monotonicMs() - startedMs
-        if (found === undefined && this.#running.size === 0) this.#progress.dropCount()
-        if (found === undefined && this.#membersKey !== '' && this.#stage !== 'all') {
-          if (this.#stage === 'without source') this.#stuck = this.#stuckSoFar
-          this.#stuckSoFar = new PinTally()
-          this.#stage = this.#stage === 'short' ? 'without source' : this.#stage === 'without source' && this.#isStable ? 'filling' : 'all'
-          if (this.#stage !== 'all') search.again()
-        } else if (found !== undefined && !(await this.#repin(found, { signal: stop }))) search.again()
-        await clock.sleep(found === undefined ? idleMs : tookMs * (1 / dutyCycle - 1), { signal: stop })
-      }
-    } finally {
+  readonly worker: Worker<PinSearch> = {
+    name: 'copies',
+    intervalMs: idleMs,
+    setUp: () => new PinSearch({ pinset: this.#parts.pinset, matches: (pin, isListed) => this.#needsMove(pin, isListed) }),
+    work: (stop, search) => this.#searchAndRepin(search, stop),
+    tearDown: async search => {
+      search[Symbol.dispose]()
       this.#progress.dropCount()
       await Promise.all(this.#running)
     }
+  }
+
+  async #searchAndRepin(search: PinSearch, stop: AbortSignal): Promise<Pause> {
+    const { clock } = this.#parts
+    if (this.#isRoundDue()) search.again()
+    const startedMs = clock.monotonicMs()
+    const found = this.#membersKey === '' ? undefined : await search.next()
+    const tookMs = clock.monotonicMs() - startedMs
+    if (found !== undefined) {
+      if (!(await this.#repin(found, { signal: stop }))) search.again()
+      return tookMs * (1 / dutyCycle - 1)
+    }
+    if (this.#running.size === 0) this.#progress.dropCount()
+    if (this.#membersKey !== '' && this.#stage !== 'all') this.#beginNextStage(search)
+    return idleMs
+  }
+
+  #beginNextStage(search: PinSearch): void {
+    if (this.#stage === 'without source') this.#stuck = this.#stuckSoFar
+    this.#stuckSoFar = new PinTally()
+    this.#stage = this.#stage === 'short' ? 'without source' : this.#stage === 'without source' && this.#isStable ? 'filling' : 'all'
+    if (this.#stage !== 'all') search.again()
   }
 
   get #isDegraded(): boolean {

@@ -7,7 +7,7 @@ import { ClusterError, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import type { Worker } from '../../src/runtime/worker.ts'
+import type { Pause, Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { type CidPage, PinTally } from '../copies/cid-pages.ts'
 import type { EmitEvent } from '../health/events.ts'
@@ -73,18 +73,23 @@ export class Upkeep {
     return this.#short.page(after, { pinset: this.#parts.pinset, select: pins => pins.filter(matches) })
   }
 
-  async run(stop: AbortSignal): Promise<void> {
-    const { pinset, clock } = this.#parts
-    using search = new PinSearch({ pinset, matches: (pin, isListed) => this.#isMisplaced(pin, isListed) })
-    for (;;) {
-      if (this.#isRoundDue()) {
-        search.again()
-        this.#shortSoFar = new PinTally()
-        this.#hasNewShort = false
-        this.#roundAtMs = clock.monotonicMs()
-      }
-      await clock.sleep(this.#candidates === null ? idleMs : await this.#step(search, { signal: stop }), { signal: stop })
+  readonly worker: Worker<PinSearch> = {
+    name: 'upkeep',
+    intervalMs: idleMs,
+    setUp: () => new PinSearch({ pinset: this.#parts.pinset, matches: (pin, isListed) => this.#isMisplaced(pin, isListed) }),
+    work: (stop, search) => this.#work(search, stop),
+    tearDown: search => search[Symbol.dispose]()
+  }
+
+  async #work(search: PinSearch, stop: AbortSignal): Promise<Pause> {
+    const { clock } = this.#parts
+    if (this.#isRoundDue()) {
+      search.again()
+      this.#shortSoFar = new PinTally()
+      this.#hasNewShort = false
+      this.#roundAtMs = clock.monotonicMs()
     }
+    return this.#candidates === null ? idleMs : await this.#step(search, { signal: stop })
   }
 
   #isMisplaced(pin: Pin, isListed: boolean): boolean {

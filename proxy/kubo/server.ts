@@ -33,7 +33,7 @@ import { UnreplicatedCommands } from './commands/unreplicated.ts'
 import { readImportSettings } from './failover/import-settings.ts'
 import { KuboProfile } from './failover/kubo-profile.ts'
 import { MemberRelay } from './failover/member-relay.ts'
-import { watchOutages } from './failover/outages.ts'
+import { outageWorker } from './failover/outages.ts'
 import { layoutCondition, otherLayoutStatus, type Relay, relayableCall, relayOf } from './failover/relayed-request.ts'
 import { ReplayableExchange } from './failover/replayable-exchange.ts'
 import { Connection, type ConnectionParts, type Decision, type Exchange } from './http/connection.ts'
@@ -145,7 +145,7 @@ class IpfsProxy implements OpenServer {
     this.#upstream = new Upstream(settings.node, nodeAuthorization === null ? null : authorizationOf(nodeAuthorization))
     this.#secrets = new ProxySecrets(settings.access ?? [])
     this.#tokens = access
-    this.#unreplicated = new UnreplicatedCommands({ upstream: this.#upstream, clock, log })
+    this.#unreplicated = new UnreplicatedCommands({ upstream: this.#upstream, log })
     this.#hostNames = new HostNames(settings.hostNames ?? [])
     this.#refusedPages = new RateLimitedLine(log)
     this.#missingSecrets = new RateLimitedLine(log)
@@ -169,16 +169,15 @@ class IpfsProxy implements OpenServer {
       this.#servers.push(server)
       this.addresses.push(await listen(server, address, 'api.ipfsproxy.listen_multiaddress'))
     }
-    this.#tasks.supervise('watch the commands of kubo', signal => this.#unreplicated.watch(signal), systemClock)
-    this.#tasks.supervise('watch the authorization of kubo', signal => this.#runner.gate.watch(signal), systemClock)
+    this.#tasks.spawn(systemClock, this.#unreplicated.worker, this.#runner.gate.worker)
   }
 
   async #startFailover(cluster: FailoverApi): Promise<void> {
     await this.#profile.load()
     this.#tasks.spawn(systemClock, this.#profile.worker)
     const isBusy = (): boolean => this.#connections.values().some(({ isIdle }) => !isIdle)
-    const watched = { cluster, upstream: this.#upstream, clock: systemClock, isBusy, onBack: () => this.#profile.wakeup.wake() }
-    this.#tasks.supervise('watch for outages of kubo', signal => watchOutages(watched, signal), systemClock)
+    const watched = { cluster, upstream: this.#upstream, isBusy, onBack: () => this.#profile.wakeup.wake() }
+    this.#tasks.spawn(systemClock, outageWorker(watched))
     const giveUp = (outage: ClusterError) => {
       for (const connection of this.#connections) connection.giveUpOnKubo(outage)
     }

@@ -41,22 +41,21 @@ export class Tasks implements AsyncDisposable {
     return running
   }
 
-  /** Runs a long-lived loop, and restarts it with exponential backoff whenever it throws. */
-  supervise(name: string, loop: (signal: AbortSignal) => Promise<void>, clock: Pick<Clock, 'sleep' | 'monotonicMs'>): void {
-    this.run(name, async signal => {
-      for (let waitMs = backoffMs; ; ) {
-        const startMs = clock.monotonicMs()
-        if ((await this.#attempt(name, loop)) || signal.aborted) return
-        if (clock.monotonicMs() - startMs > backoffMsMax) waitMs = backoffMs
-        await clock.sleep(waitMs, { signal })
-        waitMs = Math.min(2 * waitMs, backoffMsMax)
-      }
-    })
+  /** Runs each worker until it is done, or until disposal. A worker that fails is reported, and restarted with exponential backoff. */
+  spawn(clock: Pick<Clock, 'sleep' | 'monotonicMs'>, ...workers: readonly Worker<unknown>[]): void {
+    for (const worker of workers) this.run(worker.name, () => this.#supervise(worker, clock))
   }
 
-  /** Runs each worker until disposal. A failed run is reported, and repeated with the backoff of {@link supervise}. */
-  spawn(clock: Pick<Clock, 'sleep' | 'monotonicMs'>, ...workers: readonly Worker[]): void {
-    for (const worker of workers) this.supervise(worker.name, signal => runWorker(worker, { clock, signal }), clock)
+  async #supervise(worker: Worker<unknown>, clock: Pick<Clock, 'sleep' | 'monotonicMs'>): Promise<void> {
+    const { signal } = this
+    for (let waitMs = backoffMs; ; ) {
+      const startMs = clock.monotonicMs()
+      const isDone = await this.#attempt(worker.name, () => runWorker(worker, { clock, signal }))
+      if (isDone || signal.aborted) return
+      if (clock.monotonicMs() - startMs > backoffMsMax) waitMs = backoffMs
+      await clock.sleep(waitMs, { signal })
+      waitMs = Math.min(2 * waitMs, backoffMsMax)
+    }
   }
 
   /** Never rejects. @returns whether the task ended without an error */

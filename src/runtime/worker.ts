@@ -1,7 +1,7 @@
 /** The one kind of periodic background loop. `Tasks.spawn` runs a worker, logs its failures, restarts it, and stops it on disposal. */
 import { type Clock, sleepUnlessWoken } from './clock.ts'
 
-export interface Worker {
+export interface Worker<State = void> {
   /** Identifies the worker in logs and events. */
   readonly name: string
   /** Pause from the end of one run to the start of the next. Runs never overlap. */
@@ -11,13 +11,25 @@ export interface Worker {
   /** The largest share of time spent working, in (0, 1]. At 0.1, a run of 2 s is followed by a pause of at least 18 s, even if woken. */
   readonly dutyCycle?: number
   readonly wakeup?: Wakeup
-  /** One run. It may return a pause in milliseconds, which replaces `intervalMs` once. */
-  work(signal: AbortSignal): Promise<number | undefined> | Promise<void> | void
+  /** Runs before the first run, and again when the worker is restarted after a failure. @returns what lasts from one run to the next */
+  setUp?(): Promise<State> | State
+  /** One run. It may return a pause, which replaces `intervalMs` once. */
+  work(signal: AbortSignal, state: State): Promise<Pause | undefined> | Promise<void> | void
+  /** Runs when the worker stops or fails, unless `setUp` has failed. */
+  tearDown?(state: State): Promise<void> | void
 }
 
-/** Ends a worker's pause early. Any number of calls during a run cause one more run after it. */
+/** A number is in milliseconds. `none` begins the next run without a timer, and `done` ends the worker. */
+export type Pause = number | 'none' | 'done'
+
+/** Ends a worker's pause early. Any number of calls during a run cause one more run after it, unless that run calls `reset`. */
 export class Wakeup {
   #next = Promise.withResolvers<void>()
+
+  /** Resolves once {@link wake} has been called since the last {@link reset}. */
+  get woken(): Promise<void> {
+    return this.#next.promise
+  }
 
   wake(): void {
     this.#next.resolve()
@@ -30,26 +42,45 @@ export class Wakeup {
   }
 }
 
+interface LoopOptions {
+  readonly clock: Pick<Clock, 'sleep' | 'monotonicMs'>
+  readonly signal: AbortSignal
+}
+
 /**
- * The loop itself, for an owner that holds resources around it.
+ * Runs a worker until it is done, without the restarts of `Tasks.spawn`.
  *
- * @throws the first error of `work`, or `signal.reason` on abort
+ * @throws the first error of the worker, or `signal.reason` on abort
  */
-export async function runWorker(
-  worker: Omit<Worker, 'name'>,
-  { clock, signal }: { readonly clock: Pick<Clock, 'sleep' | 'monotonicMs'>; readonly signal: AbortSignal }
-): Promise<never> {
+export async function runWorker<State>(worker: Worker<State>, options: LoopOptions): Promise<void> {
+  // A worker without `setUp` has no state.
+  const state = worker.setUp?.() as Promise<State> | State
+  // A synchronous `setUp` is not awaited, so that nothing happens between it and the first run.
+  const ready = state instanceof Promise ? await state : state
+  try {
+    await repeat(worker, ready, options)
+  } finally {
+    await worker.tearDown?.(ready)
+  }
+}
+
+async function repeat<State>(worker: Worker<State>, state: State, { clock, signal }: LoopOptions): Promise<void> {
   const { intervalMs, isDelayed = false, dutyCycle = 1, wakeup } = worker
   for (let isSkipped = isDelayed; ; isSkipped = false) {
-    const woken = wakeup?.reset()
+    void wakeup?.reset()
     const startMs = clock.monotonicMs()
-    const requestedMs = isSkipped ? undefined : await worker.work(signal)
+    const requested = isSkipped ? undefined : await worker.work(signal, state)
+    if (requested === 'done') return
+    if (requested === 'none') {
+      signal.throwIfAborted()
+      continue
+    }
     const endMs = clock.monotonicMs()
     const restMs = (endMs - startMs) * (1 / dutyCycle - 1)
-    const pauseMs = Math.max(restMs, typeof requestedMs === 'number' ? requestedMs : intervalMs)
-    if (woken === undefined) await clock.sleep(pauseMs, { signal })
+    const pauseMs = Math.max(restMs, typeof requested === 'number' ? requested : intervalMs)
+    if (wakeup === undefined) await clock.sleep(pauseMs, { signal })
     else {
-      await sleepUnlessWoken(clock, pauseMs, { woken, signal })
+      await sleepUnlessWoken(clock, pauseMs, { woken: wakeup.woken, signal })
       const restLeftMs = endMs + restMs - clock.monotonicMs()
       if (restLeftMs > 0) await clock.sleep(restLeftMs, { signal })
     }

@@ -177,7 +177,7 @@ export class IndexMember {
     this.search.start()
     this.#locator = new Locator({ self, pinset, members, holders, queues, isDispensable: () => world.isDispensable, clock })
     this.#tasks = tasks
-    tasks.run('index', stop => index.run(stop))
+    tasks.spawn(clock, index.worker)
   }
 
   stop(): Promise<void> {

@@ -158,7 +158,7 @@ export class Members implements AsyncDisposable {
       clock,
       log
     })
-    if (hasUpkeep) this.#tasks.run('upkeep', stop => upkeep.run(stop))
+    if (hasUpkeep) this.#tasks.spawn(clock, upkeep.worker)
     const transfer = new ExportImport(
       { ...withoutFeatures, canBatch: () => false, consensus, pinset, clock, candidates, requireState },
       { min: 1, max: 1 }

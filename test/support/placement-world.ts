@@ -33,6 +33,7 @@ import { Upkeep } from '../../cluster/upkeep/upkeep.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { openLog } from '../../src/runtime/log.ts'
+import { runWorker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { Agenda } from '../sim/agenda.ts'
 import { clockOf } from '../sim/clock.ts'
@@ -362,9 +363,9 @@ export class PlacementWorld implements Disposable {
     run(this.#apply(member, life, { state, store, clock }))
     run(this.#report(member, { ownReport, clock }))
     run(this.#lead(member, { desired, clock }))
-    run(upkeep.run(stop.signal))
-    run(repinner.run(stop.signal))
-    run(balancer.run(stop.signal))
+    run(runWorker(upkeep.worker, { clock, signal: stop.signal }))
+    run(runWorker(repinner.worker, { clock, signal: stop.signal }))
+    run(runWorker(balancer.worker, { clock, signal: stop.signal }))
   }
 
   /** Ends a member like SIGKILL: its pending work never continues. */

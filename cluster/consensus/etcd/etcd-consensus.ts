@@ -129,10 +129,10 @@ export class EtcdConsensus implements Consensus {
     this.#mirror.setClusterId(this.#clusterId)
     this.#wasMember = known !== undefined
     this.#changed()
-    this.#tasks.run('etcd lease', stop => this.#lease.run(stop))
+    this.#tasks.spawn(this.#parts.clock, this.#lease.worker)
     this.#tasks.run('etcd mirror', stop => this.#keepMirroring(stop))
-    this.#tasks.run('etcd reads', stop => this.#reads.run(stop))
-    this.#tasks.run('etcd leadership', stop => this.#leadership.run(stop))
+    this.#tasks.spawn(this.#parts.clock, this.#reads.worker)
+    this.#tasks.spawn(this.#parts.clock, this.#leadership.worker)
     this.#tasks.run('etcd membership', stop => this.#catchUpAndRenew(stop))
     this.#tasks.run('etcd probes', stop => this.#probes.run(stop))
     if (known === undefined) {

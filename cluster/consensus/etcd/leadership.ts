@@ -3,9 +3,9 @@
  * falls silent. Every change needs the peer's lease too (`slots.ts`), which fences off a former leader that wakes up.
  */
 import { messageOf } from '../../../src/errors.ts'
-import { sleepUnlessWoken } from '../../../src/runtime/clock.ts'
 import { deadline } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
+import { type Pause, Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Lease } from './lease.ts'
 import type { Comparison, Step } from './messages.ts'
@@ -35,7 +35,7 @@ const sparesPerTransaction = 100
 
 export class Leadership {
   readonly #parts: LeadershipParts
-  #wake = () => {}
+  readonly #wakeup = new Wakeup()
   #isEnding = false
   #wasLeader = false
   #head: Uint8Array = new Uint8Array()
@@ -58,29 +58,31 @@ export class Leadership {
     return id === self && !this.isLeader ? null : id
   }
 
-  async run(stop: AbortSignal): Promise<void> {
-    const { clock, mirror, log, onChange } = this.#parts
-    for (;;) {
-      try {
-        if (this.#isVacant) await this.#campaign(stop)
-        else if (this.isLeader) await this.#maintain(stop)
-      } catch (error) {
-        stop.throwIfAborted()
-        log.debug({ reason: messageOf(error) }, 'cannot lead yet')
-      }
-      if (this.isLeader !== this.#wasLeader) {
-        this.#wasLeader = this.isLeader
-        onChange()
-      }
-      const isBusy = mirror.metadata.leader === null || (this.isLeader && this.#lacksSpares)
-      const woken = new Promise<void>(resolve => (this.#wake = resolve))
-      await sleepUnlessWoken(clock, isBusy ? pollMs : idleMs, { woken, signal: stop })
+  get worker(): Worker {
+return { name: 'etcd leadership', intervalMs: idleMs, wakeup: this.#wakeup, work: stop => this.#step(stop) }
+}
+
+  async #step(stop: AbortSignal): Promise<Pause> {
+    const { mirror, log, onChange } = this.#parts
+    try {
+      if (this.#isVacant) await this.#campaign(stop)
+      else if (this.isLeader) await this.#maintain(stop)
+    } catch (error) {
+      stop.throwIfAborted()
+      log.debug({ reason: messageOf(error) }, 'cannot lead yet')
     }
+    if (this.isLeader !== this.#wasLeader) {
+      this.#wasLeader = this.isLeader
+      onChange()
+    }
+    const isBusy = mirror.metadata.leader === null || (this.isLeader && this.#lacksSpares)
+    void this.#wakeup.reset()
+    return isBusy ? pollMs : idleMs
   }
 
   /** Call it if the mirror may name another leader. */
   wake(): void {
-    this.#wake()
+    this.#wakeup.wake()
   }
 
   /** Resigns. Returns once another peer leads, or when `signal` aborts. */

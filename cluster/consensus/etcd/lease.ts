@@ -3,8 +3,9 @@
  * nor commit what it had decided before.
  */
 import { messageOf } from '../../../src/errors.ts'
-import { type Clock, sleepUnlessWoken } from '../../../src/runtime/clock.ts'
+import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Log } from '../../../src/runtime/log.ts'
+import { type Pause, Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { EtcdConnection } from './connection.ts'
 import { grantRequest, leaseRequest, readLease } from './messages.ts'
 
@@ -27,7 +28,7 @@ export class Lease {
   #id: number | null = null
   #endMs = Number.NEGATIVE_INFINITY
   #failure: unknown
-  #wake = () => {}
+  readonly #wakeup = new Wakeup()
 
   /** @param options.seconds the time to live */
   constructor(parts: LeaseParts, { seconds }: { readonly seconds: number }) {
@@ -46,20 +47,22 @@ export class Lease {
   }
 
   /** Gets a lease, and another one whenever it is lost. */
-  async run(stop: AbortSignal): Promise<void> {
+  readonly worker: Worker = { name: 'etcd lease', intervalMs: retryMs, wakeup: this.#wakeup, work: stop => this.#keepAlive(stop) }
+
+  async #keepAlive(stop: AbortSignal): Promise<Pause> {
     const { clock, log } = this.#parts
-    for (;;) {
-      try {
-        await this.#renew()
-        this.#failure = undefined
-        const woken = new Promise<void>(resolve => (this.#wake = resolve))
-        await sleepUnlessWoken(clock, (1_000 * this.#seconds) / renewals, { woken, signal: stop })
-      } catch (error) {
-        if (stop.aborted) return
-        this.#failure = error
-        log.debug({ reason: messageOf(error) }, 'lease not renewed yet')
-        await clock.sleep(retryMs, { signal: stop }).catch(() => {})
-      }
+    try {
+      await this.#renew()
+      this.#failure = undefined
+      void this.#wakeup.reset()
+      return (1_000 * this.#seconds) / renewals
+    } catch (error) {
+      stop.throwIfAborted()
+      this.#failure = error
+      log.debug({ reason: messageOf(error) }, 'lease not renewed yet')
+      // A wakeup must not shorten the pause after a failure.
+      await clock.sleep(retryMs, { signal: stop })
+      return 'none'
     }
   }
 
@@ -68,7 +71,7 @@ export class Lease {
    * A leader of etcd that wakes from a long pause can revoke leases that the others have renewed meanwhile.
    */
   renewNow(): void {
-    this.#wake()
+    this.#wakeup.wake()
   }
 
   /** Revokes it, so that other peers need not wait for it to expire. */

@@ -3,6 +3,7 @@
  * connection causes no error by itself. Concurrent callers share one read.
  */
 import { type Abortable, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import type { Worker } from '../../../src/runtime/worker.ts'
 import type { Step } from './messages.ts'
 import type { MirrorContext } from './mirror.ts'
 import { transact } from './transactions.ts'
@@ -57,15 +58,15 @@ export class Reads {
     }
   }
 
-  /** Polls etcd until `stop`. */
-  async run(stop: AbortSignal): Promise<void> {
-    for (;;) {
-      const pauseMs = await this.#readHead().then(
+  /** Polls etcd. */
+  readonly worker: Worker = {
+    name: 'etcd reads',
+    intervalMs: pollMs,
+    work: () =>
+      this.#readHead().then(
         () => pollMs,
         () => retryMs
       )
-      await this.#parts.clock.sleep(pauseMs, { signal: stop })
-    }
   }
 
   /** The result of a read that begins after this call. */

@@ -9,7 +9,6 @@ import { nameOf } from '../../health/name-lists.ts'
 import { reportSection } from '../../health/report-section.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
-import { workerOf } from '../../parts/feature.ts'
 import type { BalanceHook } from '../../parts/hooks.ts'
 import { BalanceCalls } from './balance-calls.ts'
 import { BalanceRecord } from './balance-record.ts'
@@ -30,7 +29,7 @@ export function buildBalance(core: Core): BalanceFeature {
   const { view, repositories } = core.copies
   const shared = { pinset, pins, candidates, isLeader, emit, clock, log, view, nowMs, nameOf: (peer: PeerId) => nameOf(roster.peers, peer) }
   const record = new BalanceRecord({ ...shared, consensus, capabilities })
-  const marks = new Marks({ store, capabilities, isReady: () => consensus.isReady, nowMs, clock })
+  const marks = new Marks({ store, capabilities, isReady: () => consensus.isReady, nowMs })
   const sizes = ({ signal }: Abortable) => repositories.sizes({ sizeOnly: true, signal })
   const reportOf = (peer: PeerId) => {
     if (peer === self) return { kuboDiskBytes: ipfs.informer.scarceDiskBytes ?? undefined, marksSince: marks.since }
@@ -64,6 +63,6 @@ export function buildBalance(core: Core): BalanceFeature {
         return running ? { balance: running } : {}
       }
     },
-    workers: [workerOf('marks', marks), workerOf('balance', balancer)]
+    workers: [marks.worker, balancer.worker]
   }
 }

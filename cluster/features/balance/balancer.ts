@@ -9,6 +9,7 @@
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { isPlacedByHand } from '../../../src/pin-requests.ts'
 import { type Abortable, Limit } from '../../../src/runtime/lifetime.ts'
+import type { Pause, Worker } from '../../../src/runtime/worker.ts'
 import type { BalanceState, Cid, PeerId, Pin } from '../../../src/types.ts'
 import { fingerprint, notStarted } from '../../copies/copy.ts'
 import type { CopiesView } from '../../copies/view.ts'
@@ -75,12 +76,12 @@ export class Balancer {
     this.#settings = settings
   }
 
-  async run(stop: AbortSignal): Promise<void> {
-    const { record, isLeader, clock } = this.#parts
-    for (;;) {
-      if (record.row?.endedAt === null && isLeader()) await this.#lead(record.row, stop)
-      await clock.sleep(record.row?.state === 'stopping' ? watchMs : idleMs, { signal: stop })
-    }
+  readonly worker: Worker = { name: 'balance', intervalMs: idleMs, work: stop => this.#leadIfRunning(stop) }
+
+  async #leadIfRunning(stop: AbortSignal): Promise<Pause> {
+    const { record, isLeader } = this.#parts
+    if (record.row?.endedAt === null && isLeader()) await this.#lead(record.row, stop)
+    return record.row?.state === 'stopping' ? watchMs : idleMs
   }
 
   /** Takes steps until this peer no longer leads, or the balance is to end. After that, one step, which takes open moves back. */

@@ -2,7 +2,8 @@
  * Since when pins that are placed by hand are known to carry a mark: since this peer first saw that all members write it. An older pin
  * without a mark may have been placed by hand all the same.
  */
-import type { Clock } from '../../../src/runtime/clock.ts'
+
+import type { Pause, Worker } from '../../../src/runtime/worker.ts'
 import type { Capabilities } from '../../peers/capabilities.ts'
 import { key, numberKey, numberOf } from '../../state/keys.ts'
 import type { Store } from '../../state/store.ts'
@@ -14,7 +15,6 @@ export interface MarksParts {
   /** Before that, this peer does not know all members. */
   readonly isReady: () => boolean
   readonly nowMs: () => number
-  readonly clock: Clock
 }
 
 const row = 'p/marks'
@@ -33,12 +33,20 @@ export class Marks {
     return this.#since
   }
 
-  /** Returns once the time is known. */
-  async run(stop: AbortSignal): Promise<void> {
-    const { store, capabilities, isReady, nowMs, clock } = this.#parts
-    const [stored] = await store.getMany([key(row)])
-    while (stored === undefined && !(isReady() && capabilities.has(balanceTable))) await clock.sleep(checkMs, { signal: stop })
-    this.#since = stored === undefined ? nowMs() : numberOf('', stored)
-    if (stored === undefined) await store.write([{ type: 'put', key: key(row), value: numberKey('', this.#since) }], { sync: false })
+  /** This worker ends once the time is known. */
+  readonly worker: Worker = { name: 'marks', intervalMs: checkMs, setUp: () => this.#read(), work: () => this.#recordOnceSupported() }
+
+  async #read(): Promise<void> {
+    const [stored] = await this.#parts.store.getMany([key(row)])
+    this.#since = stored === undefined ? undefined : numberOf('', stored)
+  }
+
+  async #recordOnceSupported(): Promise<Pause> {
+    const { store, capabilities, isReady, nowMs } = this.#parts
+    if (this.#since !== undefined) return 'done'
+    if (!isReady() || !capabilities.has(balanceTable)) return checkMs
+    this.#since = nowMs()
+    await store.write([{ type: 'put', key: key(row), value: numberKey('', this.#since) }], { sync: false })
+    return 'done'
   }
 }

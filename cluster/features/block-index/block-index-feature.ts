@@ -6,7 +6,6 @@ import type { PeerId } from '../../../src/types.ts'
 import { reportSection } from '../../health/report-section.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
-import { workerOf } from '../../parts/feature.ts'
 import { LocalIndex } from './block-index.ts'
 import { indexHealth, indexSection } from './block-index-problems.ts'
 import { ClusterSearch } from './block-search.ts'
@@ -86,6 +85,6 @@ export function buildBlockIndex(core: Core): BlockIndexFeature {
       subscriptions.use(monitor.onReport(() => index.review()))
       subscriptions.use(agreed.consensus.onChange(() => index.review()))
     },
-    earlyWorkers: [workerOf('block index', index)]
+    earlyWorkers: [index.worker]
   }
 }

@@ -6,7 +6,7 @@ import { rm } from 'node:fs/promises'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { sleepUnlessWoken } from '../../../src/runtime/clock.ts'
 import { type Abortable, Limit, unlessAborted } from '../../../src/runtime/lifetime.ts'
-import { Wakeup } from '../../../src/runtime/worker.ts'
+import { type Pause, Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { Cid } from '../../../src/types.ts'
 import { GroupCommitStore } from '../../state/engine.ts'
 import { openLevelDb } from '../../state/leveldb.ts'
@@ -40,7 +40,7 @@ export class LocalIndex implements BlockIndex {
   readonly #listeners = new Set<(root: Cid, multihashes: readonly Uint8Array[]) => void>()
   readonly #wakeup = new Wakeup()
   #leasedUntilMs = Number.NEGATIVE_INFINITY
-  /** Whether {@link run} last found it needed. */
+  /** Whether {@link worker} last found it needed. */
   #isActive = false
   #open: { readonly rows: IndexRows; readonly indexer: Indexer; readonly limit: Limit } | undefined
   /** Resolves when the next attempt to open the store has ended. */
@@ -130,22 +130,23 @@ export class LocalIndex implements BlockIndex {
     }
   }
 
-  async run(signal: AbortSignal): Promise<never> {
-    const { clock, log } = this.#parts
-    for (;;) {
-      await this.#untilNeeded(signal)
-      this.#isActive = true
-      try {
-        await this.#maintain(signal)
-      } catch (error) {
-        signal.throwIfAborted()
-        const isDamaged = isDamage(error)
-        this.#error = `its files in ${this.#settings.folder} cannot be used: ${messageOf(rootCause(error))}`
-        this.#endAttempt()
-        log.warn({ reason: this.#error }, isDamaged ? 'block index is built again' : 'block index failed')
-        if (isDamaged) await this.#delete()
-        await clock.sleep(reopenMs, { signal })
-      }
+  readonly worker: Worker = { name: 'block index', intervalMs: reopenMs, work: signal => this.#maintainWhenNeeded(signal) }
+
+  async #maintainWhenNeeded(signal: AbortSignal): Promise<Pause> {
+    const { log } = this.#parts
+    await this.#untilNeeded(signal)
+    this.#isActive = true
+    try {
+      await this.#maintain(signal)
+      return 'none'
+    } catch (error) {
+      signal.throwIfAborted()
+      const isDamaged = isDamage(error)
+      this.#error = `its files in ${this.#settings.folder} cannot be used: ${messageOf(rootCause(error))}`
+      this.#endAttempt()
+      log.warn({ reason: this.#error }, isDamaged ? 'block index is built again' : 'block index failed')
+      if (isDamaged) await this.#delete()
+      return reopenMs
     }
   }
 

@@ -4,7 +4,6 @@ import type { CustomersApi } from '../../../src/api/customers.ts'
 import { sizesAtHolders } from '../../copies/holder-sizes.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
-import { workerOf } from '../../parts/feature.ts'
 import type { QuotaHook } from '../../pins/pin-hooks.ts'
 import type { NamesFeature } from '../names/names-feature.ts'
 import { Callers } from './callers.ts'
@@ -68,7 +67,7 @@ export function buildCustomers(core: Core, { names: { names } }: { readonly name
       subscriptions.use(await usage.start())
       tokens.start()
     },
-    workers: [workerOf('usage', usage)]
+    workers: [usage.worker]
   }
 }
 

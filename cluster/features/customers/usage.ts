@@ -11,7 +11,7 @@ import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../../src/runtime/mutexes.ts'
-import { runWorker, Wakeup } from '../../../src/runtime/worker.ts'
+import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
 import type { PinChange } from '../../state/draft.ts'
 import { keyText } from '../../state/keys.ts'
@@ -109,13 +109,12 @@ export class Usage {
   }
 
   /** Counts and measures in the background. At its end it stores what the next start needs to trust the totals. */
-  async run(signal: AbortSignal): Promise<void> {
-    const { clock } = this.#parts
-    try {
-      await runWorker({ intervalMs: idleMs, wakeup: this.#wakeup, work: stop => this.#round(stop) }, { clock, signal })
-    } finally {
-      await this.#settle({ isStamped: true })
-    }
+  readonly worker: Worker = {
+    name: 'usage',
+    intervalMs: idleMs,
+    wakeup: this.#wakeup,
+    work: stop => this.#round(stop),
+    tearDown: () => this.#settle({ isStamped: true })
   }
 
   /** Includes every change that was applied before the call. @throws ClusterError `not_ready` as `Pinset.under` */

@@ -10,7 +10,7 @@ import { requestsOf } from '../../../src/pin-requests.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Log } from '../../../src/runtime/log.ts'
-import { runWorker, Wakeup } from '../../../src/runtime/worker.ts'
+import { type Pause, Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { DetectedProblem } from '../../health/problem.ts'
 import { reportSection } from '../../health/report-section.ts'
 import type { PinChange } from '../../state/draft.ts'
@@ -128,21 +128,21 @@ export class MassRemovals {
     }
   }
 
-  /** Recounts and saves until `stop`. */
-  async run(stop: AbortSignal): Promise<void> {
+  readonly worker: Worker = {
+    name: 'mass removals',
+    intervalMs: windowMs,
+    wakeup: this.#wakeup,
+    work: stop => this.#saveAndRecount(stop),
+    tearDown: () => this.#write()
+  }
+
+  async #saveAndRecount(stop: AbortSignal): Promise<Pause | undefined> {
     const { clock } = this.#parts
-    const work = async () => {
-      this.#rates?.forget()
-      this.#all = this.#all.filter(one => !this.#hasLapsed(one))
-      await this.#write()
-      for (const one of this.#open) if ((one.recountMs ?? Number.POSITIVE_INFINITY) <= clock.monotonicMs()) await this.#recount(one, stop)
-      return this.#open.length > 0 || this.#written !== '[]' ? tickMs : undefined
-    }
-    try {
-      await runWorker({ intervalMs: windowMs, wakeup: this.#wakeup, work }, { clock, signal: stop })
-    } finally {
-      await this.#write()
-    }
+    this.#rates?.forget()
+    this.#all = this.#all.filter(one => !this.#hasLapsed(one))
+    await this.#write()
+    for (const one of this.#open) if ((one.recountMs ?? Number.POSITIVE_INFINITY) <= clock.monotonicMs()) await this.#recount(one, stop)
+    return this.#open.length > 0 || this.#written !== '[]' ? tickMs : undefined
   }
 
   get #open(): readonly MassRemoval[] {

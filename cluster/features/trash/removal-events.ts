@@ -5,7 +5,7 @@
  * Removals are summed up, and the number of events is limited, so that they do not push all other events out of the history.
  */
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { runWorker, Wakeup } from '../../../src/runtime/worker.ts'
+import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { Author } from '../../../src/types.ts'
 import type { EmitEvent } from '../../health/events.ts'
 import type { Pinset } from '../../state/pinset.ts'
@@ -60,10 +60,22 @@ export class RemovalEvents {
     this.#add(author, { count, at: 0, isInTrash: false })
   }
 
-  /** Emits events until `stop`, and then those that are still pending. */
-  async run(stop: AbortSignal): Promise<void> {
-    const { pinset, isLeader, clock } = this.#parts
-    using _changes = pinset.onTrashChange(changes => {
+  /** Emits the events. When it stops, it emits those that are still pending. */
+  readonly worker: Worker<Disposable> = {
+    name: 'removal events',
+    intervalMs: idleMs,
+    wakeup: this.#wakeup,
+    setUp: () => this.#watchTrash(),
+    work: stop => this.#flushUntilEmpty(stop),
+    tearDown: subscription => {
+      subscription[Symbol.dispose]()
+      this.#flush({ isLast: true })
+    }
+  }
+
+  #watchTrash(): Disposable {
+    const { pinset, isLeader } = this.#parts
+    return pinset.onTrashChange(changes => {
       if (!isLeader()) return
       for (const { before, after: row } of changes) {
         // Expiry has its own event.
@@ -71,16 +83,13 @@ export class RemovalEvents {
         this.#add(authorOfRemoval(row), { count: row.count, at: removedAt(row), isInTrash: true })
       }
     })
-    const work = async () => {
-      while (this.#groups.size > 0 || this.#others.count > 0) {
-        await clock.sleep(tickMs, { signal: stop })
-        this.#flush()
-      }
-    }
-    try {
-      await runWorker({ intervalMs: idleMs, wakeup: this.#wakeup, work }, { clock, signal: stop })
-    } finally {
-      this.#flush({ isLast: true })
+  }
+
+  async #flushUntilEmpty(stop: AbortSignal): Promise<void> {
+    const { clock } = this.#parts
+    while (this.#groups.size > 0 || this.#others.count > 0) {
+      await clock.sleep(tickMs, { signal: stop })
+      this.#flush()
     }
   }
 

@@ -4,7 +4,6 @@ import type { TrashApi } from '../../../src/api/trash.ts'
 import type { FeatureHealth } from '../../health/feature-health.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
-import { workerOf } from '../../parts/feature.ts'
 import { isSmallList } from '../../pins/list-limits.ts'
 import type { TrashHook } from '../../pins/pin-hooks.ts'
 import { heldHealth, unpinDelaySection } from './held-space.ts'
@@ -65,8 +64,8 @@ export function buildTrash(core: Core): TrashFeature {
       subscriptions.use(adoptReported(core, massRemovals))
       restored.start()
     },
-    earlyWorkers: [workerOf('removal events', events)],
-    workers: [workerOf('mass removals', massRemovals), trash.worker]
+    earlyWorkers: [events.worker],
+    workers: [massRemovals.worker, trash.worker]
   }
 }
 

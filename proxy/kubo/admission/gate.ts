@@ -9,6 +9,7 @@ import { ClusterError, isFault } from '../../../src/errors.ts'
 import { isFromReverseProxy } from '../../../src/kubo/reverse-proxy.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { deadline } from '../../../src/runtime/lifetime.ts'
+import type { Worker } from '../../../src/runtime/worker.ts'
 import { headerOf, headerPairs, valuesOf } from '../http/head.ts'
 import type { Header } from '../http/response-writer.ts'
 import type { KuboCall, KuboResponse, Upstream } from '../http/upstream.ts'
@@ -73,12 +74,14 @@ export class Gate {
     return isAllowed(await this.#probe(command, { omitsOwnSecret: false, signal }))
   }
 
-  /** Asks Kubo at intervals whether it requires secrets, until `signal` aborts. */
-  async watch(signal: AbortSignal): Promise<void> {
-    while (!this.#hasOwnSecrets) {
+  /** Asks Kubo at intervals whether it requires secrets. */
+  readonly worker: Worker = {
+    name: 'watch the authorization of kubo',
+    intervalMs: checkMs,
+    work: async signal => {
+      if (this.#hasOwnSecrets) return 'done'
       const isAnswered = await this.refresh(signal)
-      if (signal.aborted) return
-      await this.#clock.sleep(isAnswered ? checkMs : retryMs, { signal })
+      return isAnswered ? checkMs : retryMs
     }
   }
 

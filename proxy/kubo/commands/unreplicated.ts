@@ -4,8 +4,8 @@
  */
 
 import { messageOf } from '../../../src/errors.ts'
-import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Log } from '../../../src/runtime/log.ts'
+import type { Pause, Worker } from '../../../src/runtime/worker.ts'
 import type { Upstream } from '../http/upstream.ts'
 import { passed, pinningOptions, table } from './table.ts'
 
@@ -21,32 +21,30 @@ const retryMs = 2_000
 const intervalMs = 600_000
 
 export class UnreplicatedCommands {
-  readonly #parts: { readonly upstream: Upstream; readonly clock: Clock; readonly log: Log }
+  readonly #parts: { readonly upstream: Upstream; readonly log: Log }
   #commands: ReadonlySet<string> = new Set()
   #hasList = false
 
-  constructor(parts: { upstream: Upstream; clock: Clock; log: Log }) {
+  constructor(parts: { upstream: Upstream; log: Log }) {
     this.#parts = parts
   }
 
-  /** Reads Kubo's list at intervals, until `signal` aborts. */
-  async watch(signal: AbortSignal): Promise<void> {
-    const { upstream, clock, log } = this.#parts
-    for (;;) {
-      let waitMs = retryMs
-      try {
-        const root = (await upstream.json('commands', { query: new URLSearchParams({ flags: 'true' }), signal })) as KuboCommand | undefined
-        const found = new Set(unreplicatedIn(root ?? {}))
-        const hasNew = [...found].some(command => !this.#commands.has(command))
-        this.#commands = found
-        this.#hasList = true
-        if (hasNew) log.warn({ commands: [...found] }, 'kubo has commands that pin on one node only')
-        waitMs = intervalMs
-      } catch (error) {
-        if (signal.aborted) return
-        log.debug({ reason: messageOf(error) }, 'cannot read the commands of kubo')
-      }
-      await clock.sleep(waitMs, { signal })
+  readonly worker: Worker = { name: 'watch the commands of kubo', intervalMs, work: signal => this.#readCommands(signal) }
+
+  async #readCommands(signal: AbortSignal): Promise<Pause> {
+    const { upstream, log } = this.#parts
+    try {
+      const root = (await upstream.json('commands', { query: new URLSearchParams({ flags: 'true' }), signal })) as KuboCommand | undefined
+      const found = new Set(unreplicatedIn(root ?? {}))
+      const hasNew = [...found].some(command => !this.#commands.has(command))
+      this.#commands = found
+      this.#hasList = true
+      if (hasNew) log.warn({ commands: [...found] }, 'kubo has commands that pin on one node only')
+      return intervalMs
+    } catch (error) {
+      signal.throwIfAborted()
+      log.debug({ reason: messageOf(error) }, 'cannot read the commands of kubo')
+      return retryMs
     }
   }
 

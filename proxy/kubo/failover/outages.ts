@@ -4,14 +4,13 @@
  */
 import type { FailoverApi } from '../../../src/api/proxy-failover.ts'
 import { isFromReverseProxy } from '../../../src/kubo/reverse-proxy.ts'
-import type { Clock } from '../../../src/runtime/clock.ts'
 import { Limit } from '../../../src/runtime/lifetime.ts'
 import type { KuboState, Upstream } from '../http/upstream.ts'
+import { type Worker } from '../../../src/runtime/worker.ts'
 
 interface OutageParts {
   readonly cluster: Pick<FailoverApi, 'isKuboSuspected' | 'checkKubo'>
   readonly upstream: Pick<Upstream, 'post' | 'state' | 'setState'>
-  readonly clock: Pick<Clock, 'sleep'>
   /** Whether a call is under way. A frozen Kubo must then be noticed sooner than by an idle peer. */
   readonly isBusy: () => boolean
   readonly onBack: () => void
@@ -23,17 +22,18 @@ const answerMs = 1_000
 /** The call stays open for longer, so that a frozen Kubo is used again as soon as it answers. */
 const probeMs = 10_000
 
-/** Keeps the state of `upstream` current, until `signal` aborts. */
-export async function watchOutages({ cluster, upstream, clock, isBusy, onBack }: OutageParts, signal: AbortSignal): Promise<never> {
-  for (;;) {
-    await clock.sleep(intervalMs, { signal })
-    if (isBusy()) cluster.checkKubo()
-    if (upstream.state === 'up' && !cluster.isKuboSuspected()) continue
-    const state = await probe(upstream, signal)
-    const isBack = state === 'up' && upstream.state !== 'up'
-    upstream.setState(state)
-    if (isBack) onBack()
-  }
+/** Keeps the state of `upstream` current. */
+export function outageWorker(parts: OutageParts): Worker {
+  return { name: 'watch for outages of kubo', intervalMs, isDelayed: true, work: signal => checkForOutage(parts, signal) }
+}
+
+async function checkForOutage({ cluster, upstream, isBusy, onBack }: OutageParts, signal: AbortSignal): Promise<void> {
+  if (isBusy()) cluster.checkKubo()
+  if (upstream.state === 'up' && !cluster.isKuboSuspected()) return
+  const state = await probe(upstream, signal)
+  const isBack = state === 'up' && upstream.state !== 'up'
+  upstream.setState(state)
+  if (isBack) onBack()
 }
 
 async function probe(upstream: OutageParts['upstream'], signal: AbortSignal): Promise<KuboState> {

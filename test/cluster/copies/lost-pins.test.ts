@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LostPins } from '../../../cluster/copies/lost-pins.ts'
+import { runWorker } from '../../../src/runtime/worker.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { CopiesWorld, copy, intact } from '../../support/copies-world.ts'
@@ -37,7 +38,7 @@ test('a pin that is lost everywhere is in the share of one peer, and never of tw
       members: () => ids,
       onChange: () => {}
     })
-    lost.run(stop.signal).catch(() => {})
+    runWorker(lost.worker, { clock: world.peer(self).parts.clock, signal: stop.signal }).catch(() => {})
     return lost
   })
   await until('every peer has checked its pins', () => all.every(lost => lost.reportSection?.nowhere))

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { MissingPins } from '../../../cluster/copies/missing-pins.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
+import { runWorker } from '../../../src/runtime/worker.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
@@ -32,7 +33,7 @@ test('a peer reports what its Kubo lacks; when it is gone, the others know that 
     clock
   })
   const stop = new AbortController()
-  const running = missing.run(stop.signal).catch(() => {})
+  const running = runWorker(missing.worker, { clock, signal: stop.signal }).catch(() => {})
   await clock.advance(0)
   assert.deepEqual(missing.own, [], 'most pins arrive before the next check')
   await clock.advance(3_000)

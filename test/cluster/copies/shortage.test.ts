@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import type { CidPage } from '../../../cluster/copies/cid-pages.ts'
 import { type CopyHolder, ShortageCounter } from '../../../cluster/copies/shortage.ts'
 import { holds } from '../../../cluster/placement/allocator.ts'
+import { runWorker } from '../../../src/runtime/worker.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import { type Cid, type PeerId, type Pin, type Shortage, type ShortageKind, shortageKinds } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -42,7 +43,7 @@ class World extends CopiesWorld implements AsyncDisposable {
     this.short = new ShortageCounter({ ...partsOf(a), listUnplaced, ofLeader: () => this.ofLeader }, settings)
     this.nonLeader = new ShortageCounter({ ...partsOf(b), listUnplaced: () => undefined, ofLeader: () => this.short.own })
     this.short.start()
-    this.#running = this.short.run(this.#stop.signal).catch(() => {})
+    this.#running = runWorker(this.short.worker, { clock: this.clock, signal: this.#stop.signal }).catch(() => {})
   }
 
   /** Waits until a count that began after this call has the figures that the records give. */

@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { Activity } from '../../../cluster/health/activity.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import { openLog } from '../../../src/runtime/log.ts'
+import { runWorker } from '../../../src/runtime/worker.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { MemoryNetwork } from '../../support/memory-rpc.ts'
@@ -22,6 +23,7 @@ class Counting implements AsyncDisposable {
   readonly activity: Activity
   #listener: (changes: readonly PinChange[]) => void = () => {}
   readonly #subscribed = Promise.withResolvers<void>()
+  readonly #clock = new ManualClock({ wallMs: nowMs })
   readonly #stop = new AbortController()
   #running: Promise<void> = Promise.resolve()
 
@@ -40,14 +42,14 @@ class Counting implements AsyncDisposable {
       },
       arrived: () => this.arrived,
       folder,
-      clock: new ManualClock({ wallMs: nowMs }),
+      clock: this.#clock,
       log
     })
     this.activity.start()
   }
 
   async run(): Promise<void> {
-    this.#running = this.activity.run(this.#stop.signal).catch(() => {})
+    this.#running = runWorker(this.activity.worker, { clock: this.#clock, signal: this.#stop.signal }).catch(() => {})
     await this.#subscribed.promise
   }
 

@@ -255,7 +255,7 @@ test('the workers deliver after 30 s, and a receiver that hangs does not hold up
   })
   await using tasks = new Tasks((_name, error) => assert.fail(error as Error))
   tasks.spawn(clock, episodes.worker)
-  tasks.supervise('notices', signal => notices.run(signal), clock)
+  tasks.spawn(clock, notices.worker)
   await clock.advance(100_000)
   assert.deepEqual([sentMs, checks], [[35_000], 20])
 })

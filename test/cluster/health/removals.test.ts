@@ -58,8 +58,8 @@ class World implements AsyncDisposable {
     const emit = (_: string, text: string, { author }: { author?: { name: string } | undefined } = {}) =>
       void this.events.push(`${author?.name}: ${text}`)
     const tasks = this.#running.use(new Tasks((_, error) => assert.ifError(error)))
-    tasks.run('mass removals', stop => this.mass.run(stop))
-    tasks.run('events', stop => new RemovalEvents({ pinset, clock, emit, isLeader: () => true }).run(stop))
+    tasks.spawn(clock, this.mass.worker)
+    tasks.spawn(clock, new RemovalEvents({ pinset, clock, emit, isLeader: () => true }).worker)
   }
 
   pin(number: number, changes: Partial<Pin> = {}): PinOperation {

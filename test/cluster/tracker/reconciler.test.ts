@@ -29,7 +29,7 @@ test('a surplus copy stays ours if its operation ends between the list of a swee
   const kubo = { pins, hasPin: () => assert.fail('a sweep looks up nothing') }
   const { reconciler, scheduled } = reconcilerOf({ ...parts, kubo, wanted: () => streamOf([]), wantedPin: async () => undefined })
 
-  parts.tasks.run('sweep', signal => reconciler.run(signal))
+  parts.tasks.spawn(parts.clock, reconciler.sweepWorker)
   await parts.clock.advanceUntil('the sweep ends', () => reconciler.hasSwept)
 
   assert.deepEqual(scheduled, [`unpin ${cid}`])
@@ -40,7 +40,7 @@ test('a surplus copy stays ours, and is unpinned after the next sweep, if Kubo e
   let lists = 0
   const kubo: ReconcilerParts['kubo'] = { hasPin: async () => true, pins: mode => streamOf(mode === 'recursive' && lists++ ? [cid] : []) }
   const { reconciler, scheduled } = reconcilerOf({ ...parts, kubo, wanted: () => streamOf([]), wantedPin: async () => undefined })
-  parts.tasks.run('sweep', signal => reconciler.run(signal))
+  parts.tasks.spawn(parts.clock, reconciler.sweepWorker)
   await parts.clock.advanceUntil('the sweep ends', () => reconciler.hasSwept)
 
   reconciler.requestSweep()
@@ -59,7 +59,7 @@ test('a list that lacks one pin has that one pinned again within a minute, and l
   // The Bloom filter may miss a pin, depending on its seed.
   t.mock.method(Math, 'random', () => 0.5)
 
-  parts.tasks.run('removals', signal => reconciler.watchRemovals(signal))
+  parts.tasks.spawn(parts.clock, reconciler.removalWorker)
   await parts.clock.advance(60_000)
 
   assert.deepEqual(scheduled, [`pin ${cid}`])
@@ -72,7 +72,7 @@ test('spot checks look up one pin after the other, and the first that is gone st
   const { reconciler } = reconcilerOf({ ...parts, kubo })
   const { mock: sweeps } = t.mock.method(reconciler, 'requestSweep')
 
-  parts.tasks.run('removals', signal => reconciler.watchRemovals(signal))
+  parts.tasks.spawn(parts.clock, reconciler.removalWorker)
   await parts.clock.advanceUntil('a sweep is requested', () => sweeps.callCount() > 0, 40_000)
 
   assert.deepEqual([asked.length, new Set(asked).size], [5, 3])
@@ -89,7 +89,7 @@ test('a list during which Kubo hung does not delay the next one', async () => {
   }
   const { reconciler } = reconcilerOf({ ...parts, kubo: { pins, hasPin: async () => true } })
 
-  parts.tasks.run('removals', signal => reconciler.watchRemovals(signal))
+  parts.tasks.spawn(parts.clock, reconciler.removalWorker)
   await parts.clock.advanceUntil('two lists', () => listsMs.length === 2)
 
   assert.deepEqual(listsMs, [45_000, 45_000 + 30_000 + 45_000])

@@ -14,8 +14,7 @@ async function scrubberOf(cids: readonly Cid[], missing: ScrubberParts['kubo']['
   const parts = await detectorParts(cids)
   const scrubber = new Scrubber({ ...parts, kubo: { missing }, onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
   const start = () => {
-    parts.tasks.run('scrub', signal => scrubber.run(signal))
-    parts.tasks.run('retries', signal => scrubber.retryPostponed(signal))
+    parts.tasks.spawn(parts.clock, scrubber.worker, scrubber.retryWorker)
   }
   return { ...parts, scrubber, start, isDamaged: async (cid: Cid) => (await parts.records.get(cid))?.isDamaged }
 }

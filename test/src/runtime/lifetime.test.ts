@@ -60,7 +60,7 @@ test('a loop that fails begins again after a pause, and ends with its owner', as
     if (starts.length <= 3) throw new Error(`number ${starts.length}`)
     await aborted(stop)
   }
-  tasks.supervise('watch', loop, clock)
+  tasks.spawn(clock, { name: 'watch', intervalMs: 0, work: loop })
   await clock.advanceUntil('it runs', () => starts.length === 4)
   assert.deepEqual(failures, ['watch: number 1', 'watch: number 2', 'watch: number 3'])
   const pauses = starts.slice(1).map((at, index) => at - (starts[index] ?? 0))

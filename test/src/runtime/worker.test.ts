@@ -64,3 +64,43 @@ test('a failed run is reported and repeated with backoff, and disposal stops the
   assert.deepEqual(worker.failures, ['probe: run 1', 'probe: run 2'])
   assert.deepEqual(worker.clock.pendingMs, [])
 })
+
+test('a run can skip the pause, and end its worker', async () => {
+  await using worker = spawn({ intervalMs: 1_000 }, async run => (['none', undefined, 'done'] as const)[run - 1])
+  await worker.clock.advance(5_000)
+  assert.deepEqual(worker.starts, [0, 0, 1_000])
+  assert.deepEqual(worker.clock.pendingMs, [])
+})
+
+test('a run that resets its wakeup discards the earlier calls, but not later ones', async () => {
+  const wakeup = new Wakeup()
+  await using worker = spawn({ intervalMs: 10_000, wakeup }, run => {
+    if (run === 1) wakeup.wake()
+    void wakeup.reset()
+  })
+  await worker.clock.advance(500)
+  wakeup.wake()
+  await worker.clock.advance(500)
+  assert.deepEqual(worker.starts, [0, 500])
+})
+
+test('a worker is torn down after a failure and at its end, and restarts with new state', async () => {
+  const clock = new ManualClock()
+  const steps: string[] = []
+  let starts = 0
+  const worker: Worker<number> = {
+    name: 'probe',
+    intervalMs: 10_000,
+    setUp: async () => ++starts,
+    work(_signal, start) {
+      steps.push(`work ${start}`)
+      if (start === 1) throw new Error('broken')
+    },
+    tearDown: start => void steps.push(`tear down ${start}`)
+  }
+  const tasks = new Tasks(() => steps.push('failed'))
+  tasks.spawn(clock, worker)
+  await clock.advanceUntil('it has restarted', () => steps.includes('work 2'))
+  await tasks[Symbol.asyncDispose]()
+  assert.deepEqual(steps, ['work 1', 'tear down 1', 'failed', 'work 2', 'tear down 2'])
+})

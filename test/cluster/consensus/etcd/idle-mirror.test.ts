@@ -32,7 +32,7 @@ test('a mirror whose revision is compacted continues without a listing if nothin
 
 test('a removal in a full etcd counts as a change, although it writes no head', { skip: withoutEtcd }, async t => {
   // A leader would write a head: when it ends, and when it replaces the spare key.
-  t.mock.method(Leadership.prototype, 'run', async () => {})
+  t.mock.getter(Leadership.prototype, 'worker', () => ({ name: 'no leadership', intervalMs: 0, work: async () => 'done' }))
   await using peers = await EtcdPeers.open()
   const away = await peers.start(1)
   await pin(away, 'removed')

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Usage } from '../../../../cluster/features/customers/usage.ts'
 import { type PinRequest, withRequests } from '../../../../src/pin-requests.ts'
+import { runWorker } from '../../../../src/runtime/worker.ts'
 import type { Cid, Pin } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
 import fc from '../../../support/fast-check.ts'
@@ -53,7 +54,9 @@ class World extends PinsetWorld {
       { changedMax }
     )
     const subscription = await this.usage.start()
-    const running = this.usage.run(tasks.signal).catch(error => assert.equal(error, tasks.signal.reason))
+    const running = runWorker(this.usage.worker, { clock: this.clock, signal: tasks.signal }).catch(error =>
+      assert.equal(error, tasks.signal.reason)
+    )
     this.stop = async () => {
       tasks.abort()
       await running

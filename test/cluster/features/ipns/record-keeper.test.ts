@@ -38,7 +38,7 @@ class World implements AsyncDisposable {
       keeper.lookup.start()
       this.keepers.set(id, keeper)
       // Weeks of polls would take long.
-      const work = async (signal: AbortSignal) => Math.max((await keeper.worker.work(signal)) ?? 0, 20_000)
+      const work = async (signal: AbortSignal) => Math.max(Number((await keeper.worker.work(signal)) ?? 0), 20_000)
       this.#tasks.spawn(this.clock, { ...keeper.worker, work })
     }
   }

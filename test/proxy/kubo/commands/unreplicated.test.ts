@@ -4,6 +4,7 @@ import { UnreplicatedCommands, unreplicatedIn } from '../../../../proxy/kubo/com
 import { Upstream } from '../../../../proxy/kubo/http/upstream.ts'
 import { systemClock } from '../../../../src/runtime/clock.ts'
 import { openLog } from '../../../../src/runtime/log.ts'
+import { runWorker } from '../../../../src/runtime/worker.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { MemoryCluster } from '../../../support/memory-cluster.ts'
 import { until } from '../../../support/until.ts'
@@ -30,12 +31,12 @@ const future = { Name: 'ipfs', Subcommands: [{ Name: 'pin', Subcommands: [{ Name
 test('until Kubo has listed its commands, unknown commands under pin/ count as unreplicated', async () => {
   await using kubo = await ScriptedKubo.start({ commands: says(future) })
   using upstream = new Upstream(kubo.api, null)
-  const pinners = new UnreplicatedCommands({ upstream, clock: systemClock, log: openLog({ level: 'silent', name: 'test' }) })
+  const pinners = new UnreplicatedCommands({ upstream, log: openLog({ level: 'silent', name: 'test' }) })
   assert.equal(pinners.find('/api/v0/pin/anything'), 'a command under pin/')
   for (const known of ['pin/add', 'pin/add/x', 'pin/verify', 'pin/remote/ls', 'cat'])
     assert.equal(pinners.find(`/api/v0/${known}`), undefined)
   const stop = new AbortController()
-  const watching = pinners.watch(stop.signal).catch(() => {})
+  const watching = runWorker(pinners.worker, { clock: systemClock, signal: stop.signal }).catch(() => {})
   await until('the list is read', () => pinners.find('/api/v0/pin/anything') === undefined)
   assert.equal(pinners.find('/api/v0/pin/future'), 'pin/future')
   assert.equal(pinners.find('/api/v0/pin/future/argument'), 'pin/future')
