@@ -24,7 +24,10 @@ export interface NoticesParts extends Membership {
   readonly episodes: Pick<Episodes, 'subscribe'>
   readonly receiver: NoticeReceiver
   readonly sent: SentNotifications
-  readonly scheduleReport: () => void
+  /** Sends the report of this peer to the members now. */
+  readonly sendReport: () => void
+  /** Subscribes to the arrival of the members' reports. */
+  readonly onReport: (listener: () => void) => void
   readonly clock: Clock
 }
 
@@ -70,6 +73,8 @@ export class Notices {
       this.#ongoing = episodes.filter(({ end }) => end === null)
       this.#wakeup.wake()
     })
+    // The next delivery would be too late: a sender that restarts reports no rows until it has read its file.
+    parts.onReport(() => this.#adoptSent())
   }
 
   get reportSection(): NonNullable<Report['notices']> {
@@ -93,11 +98,10 @@ await this.#parts.sent.write()
 
   /** Sends what is due, if this peer is the sender. */
   async deliver({ signal }: Abortable = {}): Promise<void> {
-    const { clock, others, sent, receiver } = this.#parts
+    const { clock, receiver } = this.#parts
     // A removed peer no longer speaks for the cluster.
     if (this.#ongoing.some(({ problem }) => problem.code === 'removed')) return
-    for (const { report } of others()) if (report?.notices) sent.merge([...report.notices.told, ...(report.notices.toldRemovals ?? [])])
-    sent.forget(clock.wallMs())
+    this.#adoptSent()
     this.#updateIncidents()
     if (!this.#isSender()) return this.#resends.settle(clock.monotonicMs())
     const due = this.#due()
@@ -107,6 +111,13 @@ await this.#parts.sent.write()
     const isLate = this.#failure !== null
     if ((batch.length > 0 || isLate) && (await this.#send(batch, { signal }))) this.#markSent(batch)
     if (receiver.needsRepeats && this.#failure === null) await this.#resend({ signal })
+  }
+
+  /** Learns from the last reports what the other members have sent. */
+  #adoptSent(): void {
+    const { others, sent, clock } = this.#parts
+    for (const { report } of others()) if (report?.notices) sent.merge([...report.notices.told, ...(report.notices.toldRemovals ?? [])])
+    sent.forget(clock.wallMs())
   }
 
   #updateIncidents(): void {
@@ -221,7 +232,7 @@ await this.#parts.sent.write()
 
   /** @returns whether the notice was delivered */
   async #send(problems: readonly NoticedProblem[], { signal }: Abortable): Promise<boolean> {
-    const { self, name, clusterId, receiver, scheduleReport, clock } = this.#parts
+    const { self, name, clusterId, receiver, sendReport, clock } = this.#parts
     const since = this.#failure?.since
     const notice: Notice = {
       clusterId: clusterId(),
@@ -242,7 +253,7 @@ await this.#parts.sent.write()
         const incident = this.#incidents.get(id)
         if (incident !== undefined) incident.refusals++
       }
-      scheduleReport()
+      sendReport()
       return false
     }
     this.#failure = null
@@ -251,14 +262,14 @@ await this.#parts.sent.write()
   }
 
   #markSent(problems: readonly NoticedProblem[]): void {
-    const { sent, scheduleReport, clock } = this.#parts
+    const { sent, sendReport, clock } = this.#parts
     for (const { id, since, status } of problems) {
       sent.note(id, { since, isOver: status === 'ends' }, clock.wallMs())
       const incident = this.#incidents.get(id)
       if (status === 'ends' && incident !== undefined) this.#close(id, incident)
     }
-    // Report soon, so that the next sender does not repeat it if this peer fails.
-    scheduleReport()
+    // This peer may stop at any moment, and the next sender would repeat what no report has mentioned.
+    sendReport()
   }
 
   #describe(id: string, { problem, end }: Incident): NoticedProblem {

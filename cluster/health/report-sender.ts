@@ -70,6 +70,11 @@ export class ReportSender implements Disposable {
     this.#sendAfter(debounceMs)
   }
 
+  /** Sends a report without delay, for a change that the members must know even if this peer stops right afterwards. */
+  sendNow(): void {
+    if (this.#isStarted && !this.#subscriptions.disposed) this.#send()
+  }
+
   /** Reports at once why this peer is stopping, because it may be gone before the next report. Never throws. */
   reportFatal(end: string): void {
     this.#fatalError = end.slice(0, errorLengthMax)

@@ -89,7 +89,8 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
       receiver: notify,
       clock,
       sent: new SentNotifications({ folder: settings.dataFolder, log }),
-      scheduleReport: () => reporter.schedule()
+      sendReport: () => reporter.sendNow(),
+      onReport: listener => opened.use(monitor.onReport(listener))
     })
   const sections = () => features.parts.sections
   const report = (): Report =>

@@ -31,6 +31,7 @@ class World implements AsyncDisposable {
   readonly #clock = new ManualClock()
   readonly #peers = new Map<PeerId, { readonly notices: Notices; readonly episodes: Episodes; readonly sent: SentNotifications }>()
   readonly #reports = new Map<PeerId, Report['notices']>()
+  readonly #listeners = new Map<PeerId, () => void>()
 
   private constructor(folder: string) {
     this.folder = folder
@@ -69,11 +70,24 @@ class World implements AsyncDisposable {
         }
       },
       sent,
-      scheduleReport: () => this.#reports.set(self, notices.reportSection),
+      sendReport: () => this.report(self, notices.reportSection),
+      onReport: listener => this.#listeners.set(self, listener),
       clock
     })
     this.#peers.set(self, { notices, episodes, sent })
     this.#reports.set(self, notices.reportSection)
+  }
+
+  report(from: PeerId, section: Report['notices']): void {
+    this.#reports.set(from, section)
+    for (const [id, listener] of this.#listeners) if (id !== from && !this.down.has(id)) listener()
+  }
+
+  /** Lets one peer check and deliver, without the periodic report that follows in {@link pass}. */
+  async deliverAt(peer: PeerId): Promise<void> {
+    const { episodes, notices } = this.#peers.get(peer) ?? assert.fail()
+    episodes.check()
+    await notices.deliver()
   }
 
   async pass({ seconds }: { readonly seconds: number }): Promise<void> {
@@ -250,7 +264,8 @@ test('the workers deliver after 30 s, and a receiver that hangs does not hold up
     episodes,
     receiver,
     sent,
-    scheduleReport() {},
+    sendReport() {},
+    onReport() {},
     clock
   })
   await using tasks = new Tasks((_name, error) => assert.fail(error as Error))
@@ -335,4 +350,15 @@ test('a mass removal is sent at once, also right after another message, and only
   await world.start(a)
   await world.pass({ seconds: 600 })
   assert.deepEqual(world.received, both)
+})
+
+test('the next leader does not repeat what a leader has sent just before its restart', async () => {
+  await using world = await World.open(a, b, c)
+  world.problems = [problem('mass-removal')]
+  await world.deliverAt(a)
+  world.leader = b
+  // A peer sends its first report before it has read its file.
+  world.report(a, { told: [], toldRemovals: [] })
+  await world.deliverAt(b)
+  assert.deepEqual(world.received, ['mass-removal begins (peer-a)'])
 })

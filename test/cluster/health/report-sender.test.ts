@@ -65,4 +65,8 @@ test('a report that says nothing new is sent every six seconds, and at the next 
   assert.equal(await next(), 2)
   others.push(peerId(4))
   assert.deepEqual([await next(), await next()], [3, 0])
+  pinned++
+  sent = 0
+  reporter.sendNow()
+  assert.equal(sent, 3, 'an urgent report waits for no timer')
 })
