@@ -72,7 +72,22 @@ export class PinTable {
   }
 
   /** @param view what the `owner` of the query stands for, or the scope of the caller */
-  async findPins({ signal, ...query }: PinQuery & ListOptions = {}, view?: OwnerView): Promise<PinsPage> {
+  async findPins(query: PinQuery & ListOptions = {}, view?: OwnerView): Promise<PinsPage> {
+    const page = await this.#find(query, view)
+    return view?.shareOf ? { ...page, pins: this.#withKubos(page.pins) } : page
+  }
+
+  /** Adds the id and the addresses of each copy's Kubo. They are the longest part of a page, and operators find them in the list of peers. */
+  #withKubos(pins: readonly ShownPin[]): readonly ShownPin[] {
+    const kubos = new Map(this.#parts.members().map(({ id, ipfsId, ipfsAddresses }) => [id, { ipfsId, ipfsAddresses }]))
+    return pins.map(pin => {
+      const copies = new Map<PeerId, PeerStatus>()
+      for (const [peer, copy] of pin.copies) copies.set(peer, { ...copy, ...kubos.get(peer) })
+      return { ...pin, copies }
+    })
+  }
+
+  async #find({ signal, ...query }: PinQuery & ListOptions, view: OwnerView | undefined): Promise<PinsPage> {
     this.#parts.requireState()
     const { search, metadata, peer, status, after, before } = query
     const criteria: Criteria = {
@@ -179,7 +194,6 @@ export class PinTable {
       let size: number | null = null
       for (const [peerName, onPeer] of holders) {
         if (!holds(onPeer.peer, pin)) continue
-        // Without the addresses of the Kubo, which would be the longest part of a page.
         copies.set(onPeer.peer, { peerName, ipfsId: null, ipfsAddresses: [], ...onPeer.statusOf(pin) })
         size ??= onPeer.exceptions.get(pin.cid)?.size ?? null
       }

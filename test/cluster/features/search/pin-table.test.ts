@@ -213,3 +213,13 @@ test('an operator sees the request that matched, and the owners of the whole pin
     [1, { name: 'a file', matched: ['key0', 'key3'], owners: ['a', 'b', 'c'], ownerCount: 4 }]
   )
 })
+
+test("a customer's page names the Kubo of each copy, and that of an operator does not", async () => {
+  const withKubos = members.map(member => ({ ...member, ipfsId: `kubo of ${member.id}`, ipfsAddresses: [`/dns/${member.id}/tcp/4001`] }))
+  await using opened = await open(new Map(), withKubos)
+  await opened.world.merge({ ...examplePin, cid: testCid(100), name: 'site/index' })
+  const kubosIn = (pins: readonly ShownPin[]) => pins.map(({ copies }) => [copies.get(other)?.ipfsId, copies.get(other)?.ipfsAddresses])
+  const ofCustomer = await opened.table.findPins({}, customerView('site/'))
+  assert.deepEqual(kubosIn(ofCustomer.pins), [['kubo of peer-2', ['/dns/peer-2/tcp/4001']]])
+  assert.deepEqual(kubosIn((await opened.table.findPins({ search: 'site/' })).pins), [[null, []]])
+})
