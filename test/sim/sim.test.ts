@@ -44,6 +44,7 @@ test(`nothing goes wrong in ${seeds} seeds from ${first} on, and everything heal
     'log cut',
     'entries rolled back',
     'rolled back before a fault',
+    'leader diverged',
     'lied to'
   ]
   const wanted = [...troubles, ...effects].filter(event => event !== 'overloaded')
@@ -82,6 +83,7 @@ const samples = [
   'counts-learners',
   'sessions-are-not-stored',
   'installs-a-snapshot-before-it-is-complete',
+  'keeps-a-log-that-contradicts-a-snapshot',
   'two-configurations-at-once',
   'reads-without-asking',
   'votes-as-if-it-had-forgotten-nothing',

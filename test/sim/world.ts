@@ -62,6 +62,10 @@ const duringFaultMs = 30_000
 const lateCallsMs = 15_000
 /** Messages a peer may cause in a tick while nobody asks for anything: heartbeats, their answers, and a little. */
 const idleMessagesMax = 3
+/** Writes at an isolated leader. They outnumber those that the others commit while it is away. */
+const divergedWrites = 40
+/** In this time, a log with a short age limit is compacted. */
+const compactionMs = 5_000
 
 export async function simulate(seed: number, options: WorldOptions = {}): Promise<Outcome> {
   const world = new World(seed, options)
@@ -135,6 +139,7 @@ export class World implements RpcWorld {
       await this.#stay()
       this.clients.requireAnswered()
       if (this.plan.troubles.includes('roll_back')) await this.#serveDuringFault()
+      else if (allowsDivergence(this.plan)) await this.#returnWithDivergedLog()
       this.clients.requireTruth()
     } catch (error) {
       this.fail(error)
@@ -403,6 +408,23 @@ export class World implements RpcWorld {
     else await this.#until(this.now + dialMs + electionMs)
   }
 
+  /**
+   * An isolated leader appends more entries than the others commit without it, and then returns. If they have compacted their logs, it
+   * gets a snapshot that ends within its own log, at an entry of another term. Random troubles hardly ever lead there.
+   */
+  async #returnWithDivergedLog(): Promise<void> {
+    const leader = leaderOf(this.peers)
+    if (leader === undefined || this.#members(leader).length < 3) return
+    this.isSteady = false
+    this.count('leader diverged')
+    this.network.shape((from, to) => from === leader.id || to === leader.id)
+    for (let count = 0; count < divergedWrites; count++) this.clients.write(leader)
+    await this.#requireService(this.#members(leader).filter(peer => peer !== leader))
+    await this.#until(this.now + compactionMs)
+    this.#heal()
+    await this.#settle()
+  }
+
   /** Each of these peers must answer a write and a read. */
   async #requireService(peers: readonly SimPeer[]): Promise<void> {
     const served = new Set<string>()
@@ -451,4 +473,10 @@ export class World implements RpcWorld {
       next()
     })
   }
+}
+
+/** Whether the seed has faults at all, and limits under which an isolated leader appends all of its {@link divergedWrites}. */
+function allowsDivergence({ troubles, proposalsMax, limits }: Plan): boolean {
+  const entryBytesMax = 400
+  return troubles.length > 0 && proposalsMax >= divergedWrites && limits.uncommittedBytesMax >= divergedWrites * entryBytesMax
 }
