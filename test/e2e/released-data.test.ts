@@ -1,27 +1,29 @@
-/** What peers of the released version have stored opens with all its owners, on both engines, and the trash begins with the last upgrade. */
+/** What peers of 0.2.0 have stored opens with all its owners after a full-stop upgrade, on both engines, and its commands still work. */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { test } from 'node:test'
+import { promisify } from 'node:util'
 import type { Notice } from '../../src/api/notice.ts'
 import { FlotillaClient } from '../../src/client/node-client.ts'
-import { isFault } from '../../src/errors.ts'
 import { type PinRequest, withRequests } from '../../src/pin-requests.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 import type { Cid } from '../../src/types.ts'
-import { inline } from '../support/cids.ts'
+import { inline, testCid } from '../support/cids.ts'
+import { start } from '../support/command.ts'
 import { ownDaemon } from '../support/daemon-process.ts'
 import { type Daemon, Daemons } from '../support/daemons.ts'
 import { EtcdServers, withoutEtcd } from '../support/etcd.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
 import { examplePin } from '../support/pins.ts'
-import { isKnown, released, releasedProgram } from '../support/releases.ts'
+import { isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { collect, streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
-const reason = (await isKnown(released)) ? false : `the released commit ${released} is not in this clone`
+const reason = (await isKnown(releases['0.2.0'])) ? false : 'the commit of 0.2.0 is not in this clone'
 const [shared, expiring, crowded] = ['shared', 'expiring', 'crowded'].map(name => inline(name)) as [Cid, Cid, Cid]
 const farAway = Date.UTC(2130, 0, 1)
 const timeoutMs = 60_000
@@ -29,17 +31,17 @@ const timeoutMs = 60_000
 class World implements AsyncDisposable {
   readonly #opened = new AsyncDisposableStack()
   readonly #peers: Daemon[] = []
-  readonly #notices: Notice[] = []
+  readonly notices: Notice[] = []
   launch: (number: number, version: 'old' | 'new', special: Readonly<Record<string, string>>) => Promise<Daemon> = () => assert.fail()
 
   static async open(engine: 'raft' | 'etcd'): Promise<World> {
     const world = new World()
     const opened = world.#opened
-    const old = [process.execPath, await releasedProgram(released), 'daemon'] as const
+    const old = [process.execPath, await releasedProgram(releases['0.2.0']), 'daemon'] as const
     const etcd = engine === 'etcd' ? opened.use(await EtcdServers.start()) : undefined
     const kubos = await Promise.all([0, 1, 2].map(async number => opened.use(await FakeKubo.start({ id: `kubo-${number}` }))))
     const receiver = createServer(async (request, reply) => {
-      world.#notices.push((await json(request)) as Notice)
+      world.notices.push((await json(request)) as Notice)
       reply.end()
     })
     await once(opened.use(receiver).listen(0, '127.0.0.1'), 'listening')
@@ -63,7 +65,7 @@ class World implements AsyncDisposable {
 
   /** The beginnings that the webhook has received. */
   get massRemovals(): Notice['problems'] {
-    return this.#notices.flatMap(({ problems }) => problems.filter(({ code, status }) => code === 'mass-removal' && status === 'begins'))
+    return this.notices.flatMap(({ problems }) => problems.filter(({ code, status }) => code === 'mass-removal' && status === 'begins'))
   }
 
   peer(number: number): Daemon {
@@ -73,7 +75,19 @@ class World implements AsyncDisposable {
   /** Stops the peer if it runs, starts it, and waits until it knows all others. */
   async start(number: number, version: 'old' | 'new', special: Readonly<Record<string, string>> = {}): Promise<void> {
     await this.#peers[number]?.process.stop()
-    const { process, client } = (this.#peers[number] = await this.launch(number, version, special))
+    this.#peers[number] = await this.launch(number, version, special)
+    await this.#untilBack(number)
+  }
+
+  /** Stops all peers, and then starts them with this version. */
+  async upgrade(special: Readonly<Record<string, string>>): Promise<void> {
+    await Promise.all(this.#peers.map(({ process }) => process.stop()))
+    for (const number of this.#peers.keys()) this.#peers[number] = await this.launch(number, 'new', special)
+    for (const number of this.#peers.keys()) await this.#untilBack(number)
+  }
+
+  async #untilBack(number: number): Promise<void> {
+    const { process, client } = this.peer(number)
     await process.logs('ready')
     const isBack = async () => {
       const { leader, peers } = await client.overview()
@@ -151,12 +165,9 @@ for (const engine of ['raft', 'etcd'] as const) {
         ]
       )
 
-    // An old peer leads, and does not know mass removals.
-    await world.start(0, 'new', { CLUSTER_STATESYNCINTERVAL: '1h' })
+    // With a delay, no request expires before the peers know of each other that they have the trash.
+    await world.upgrade({ CLUSTER_FLOTILLA_UNPINDELAY: '1h' })
     await requireOwners(0)
-    await world.pinAndRemove(0, 'mixed')
-    const untrashed = await until('a notification', () => world.massRemovals[0], timeoutMs)
-    assert.match(untrashed.text, /were removed and are not in the trash/)
     const requests = Array.from({ length: 1_000 }, (_, number): PinRequest => {
       const name = `owner-${number}`
       const copies = { replicationMin: 1, replicationMax: 1 + (number % 2) }
@@ -178,17 +189,6 @@ for (const engine of ['raft', 'etcd'] as const) {
       assert.equal((await collect(world.peer(number).client.statuses())).length, 3)
     }
 
-    await world.start(0, 'new', { CLUSTER_FLOTILLA_UNPINDELAY: '1h' })
-    await assert.rejects(ann.unpin(shared), error => {
-      assert.ok(isFault(error, 'older_peers'))
-      assert.match(
-        error.message,
-        /not removed: flotilla.unpin_delay needs the trash, which can be used once every member .*: upgrade peer-1/
-      )
-      return true
-    })
-
-    await world.start(1, 'new')
     const expired = await until('the expiry', async () => (await collect(client.trash()))[0], timeoutMs)
     assert.deepEqual([expired.name, expired.owner, expired.reason], ['bob/short', 'bob', 'expired'])
     // A new member has only the log, or the keys in etcd.
@@ -202,7 +202,7 @@ for (const engine of ['raft', 'etcd'] as const) {
     await requireOwners(0)
 
     await world.pinAndRemove(1, 'upgraded', tokens.get('ann'))
-    const notified = await until('a second notification', () => world.massRemovals[1], timeoutMs)
+    const notified = await until('a notification', () => world.massRemovals[0], timeoutMs)
     const [, since = ''] = /^flotilla trash restore --by ann --since (\S+)$/.exec(notified.help[0]?.command ?? '') ?? []
     const problemsOf = async (number: number) =>
       (await world.peer(number).client.overview()).problemDetails?.filter(({ removedBy }) => removedBy === 'ann').map(({ id }) => id)
@@ -214,7 +214,12 @@ for (const engine of ['raft', 'etcd'] as const) {
     for (const number of [0, 1, 2]) assert.deepEqual(await problemsOf(number), [notified.id])
     assert.equal((await collect(client.restoreTrash({ removedBy: 'ann', since: Date.parse(since) }))).length, 12)
     for (const number of [0, 1, 2]) await until('the problem ends', async () => (await problemsOf(number))?.length === 0, timeoutMs)
-    assert.equal(world.massRemovals.length, 2)
+    assert.equal(world.massRemovals.length, 1, JSON.stringify(world.notices, null, 2))
+
+    const oldCommand = [await releasedProgram(releases['0.2.0']), '--host', world.peer(0).rest]
+    const runOld = async (...words: string[]) => (await promisify(execFile)(process.execPath, [...oldCommand, ...words])).stdout
+    await runOld('pin', 'add', '--wait', inline('old client'), '--name', 'from-an-old-client')
+    assert.match(await runOld('pin', 'ls'), /from-an-old-client/)
 
     // The upgrade notes say that there is no way back.
     await world.peer(2).process.stop()
@@ -224,3 +229,39 @@ for (const engine of ['raft', 'etcd'] as const) {
     if (engine === 'raft') await until('the old peer stops', () => !returned.isRunning, timeoutMs)
   })
 }
+
+test('a member of 0.2.0 that was left running is sent no operation that it does not know', { skip: reason, timeout: 240_000 }, async () => {
+  await using world = await World.open('raft')
+  await world.start(0, 'old')
+  await world.start(1, 'old')
+  const { client, rest } = world.peer(0)
+  const { token } = await until('a token', () => client.addToken('ann', { prefix: 'ann/' }).catch(() => undefined), timeoutMs)
+  await using ann = new FlotillaClient({ address: rest, token: token.reveal() })
+  await ann.pin(shared, { name: 'ann/site' })
+
+  await world.start(0, 'new', { CLUSTER_FLOTILLA_UNPINDELAY: '1h' })
+  const refusal = { code: 'older_peers', message: /once every member has a version that knows of it: upgrade peer-1/ }
+  const [page = assert.fail('no state was saved')] = await collect(client.saveState())
+  for (const call of [
+    () => client.deny(testCid('denied'), { reason: 'a test' }),
+    () => client.checkName('books'),
+    () => client.restoreState(page),
+    () => client.expectBackups(null),
+    () => client.planBalance(),
+    () => client.startBalance()
+  ])
+    await assert.rejects(call, refusal, `${call}`)
+  await assert.rejects(client.unpin(shared), {
+    ...refusal,
+    message: /not removed: flotilla.unpin_delay needs the trash, .*: upgrade peer-1/
+  })
+
+  await world.start(0, 'new')
+  assert.match((await start(['pin', 'rm', shared, '--host', rest])).err, /^This removes 1 request of ann\..*The trash has not kept this/s)
+  assert.deepEqual(await collect(world.peer(1).client.allocations({ consistency: 'linearizable' })), [])
+  await until(
+    'the removal has an event',
+    async () => (await collect(client.events())).some(({ text }) => text.includes('cannot be restored')),
+    timeoutMs
+  )
+})

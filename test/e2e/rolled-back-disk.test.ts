@@ -6,10 +6,10 @@ import { test } from 'node:test'
 import { inline } from '../support/cids.ts'
 import { start } from '../support/command.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
-import { isKnown, releasedProgram, withoutRollbackGuard } from '../support/releases.ts'
+import { isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { until } from '../support/until.ts'
 
-const skip = !(await isKnown(withoutRollbackGuard)) && 'the commit of 0.3.0 is not in this clone'
+const skip = !(await isKnown(releases['0.3.0'])) && 'the commit of 0.3.0 is not in this clone'
 const waitMs = 60_000
 
 /** Starts a peer from a copy that lacks one pin which it has acknowledged. @returns whether it has that pin again */
@@ -41,14 +41,14 @@ test('a follower and a leader catch up from an older disk, and then carry the cl
 })
 
 test('COMPAT(0.3.0): such a follower catches up from an older disk under a newer leader', { skip }, async () => {
-  const older = await releasedProgram(withoutRollbackGuard)
+  const older = await releasedProgram(releases['0.3.0'])
   await using cluster = await LocalCluster.start()
 
   await until('it catches up', await rollBack(cluster, ((await cluster.leader()) + 1) % 3, older), waitMs)
 })
 
 test('COMPAT(0.3.0): under such a leader, status names a follower that is stuck, and a newer one catches up', { skip }, async t => {
-  const older = await releasedProgram(withoutRollbackGuard)
+  const older = await releasedProgram(releases['0.3.0'])
   await using cluster = await LocalCluster.start({ program: older })
   const leader = await cluster.leader()
   const [observer, stuck] = [(leader + 1) % 3, (leader + 2) % 3]

@@ -1,27 +1,37 @@
 /** A cluster of the released version becomes one of this version, peer by peer, while clients pin and unpin. */
 
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ownVersion } from '../../cli/own-version.ts'
 import { FlotillaClient } from '../../src/client/node-client.ts'
 import { isFault } from '../../src/errors.ts'
 import { parseCid } from '../../src/text/codec.ts'
-import type { Cid, ClusterEvent, PeerStatus, PinQuery, Shortage, Status } from '../../src/types.ts'
+import type { Cid, PeerStatus, PinQuery, Shortage, Status } from '../../src/types.ts'
 import { inline, testCid } from '../support/cids.ts'
+import { withoutEtcd } from '../support/etcd.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { checkDuration } from '../support/long-run.ts'
-import { isKnown, released, releasedProgram, releases } from '../support/releases.ts'
+import { isKnown, released, releasedProgram } from '../support/releases.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
 const reason = (await isKnown(released)) ? false : `the released commit ${released} is not in this clone`
 
-test('peer by peer, under load: all goes on, nothing is lost, and every copy is there', { timeout: 300_000, skip: reason }, async () => {
-  await using cluster = await LocalCluster.start({ program: await releasedProgram(released) })
+for (const engine of ['raft', 'etcd'] as const) {
+  const options = { timeout: 300_000, skip: reason || (engine === 'etcd' && withoutEtcd) }
+  test(`${engine}: peer by peer, under load: all goes on, nothing is lost, and every copy is there`, options, () => upgrade(engine))
+}
+
+async function upgrade(consensus: 'raft' | 'etcd'): Promise<void> {
+  const oldProgram = await releasedProgram(released)
+  await using cluster = await LocalCluster.start({ program: oldProgram, consensus })
   const wanted = new Set<Cid>()
   let down: number | null = null
   let hasEnded = false
+  // After a failure, the load would keep the process alive.
+  using _endLoad = { [Symbol.dispose]: () => (hasEnded = true) }
   let longestMs = 0
   const load = (async () => {
     for (let count = 0; !hasEnded; count++) {
@@ -65,9 +75,7 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
     down = number
     await cluster.terminate(number)
     cluster.restart(number, program)
-    await using client = cluster.client(number)
-    const isBack = async () => (await client.overview()).votersReached === 3 && (await client.allocation(files[0] as Cid)) !== undefined
-    await until(`peer ${number} is back`, () => isBack().catch(() => false), 60_000)
+    await until(`peer ${number} is back`, () => isWhole(cluster).catch(() => false), 60_000)
     down = null
   }
   for (const number of [0, 1, 2]) {
@@ -75,7 +83,8 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
     // An old peer leads beside one new peer, and a new one beside two. A leader that stops hands over to one of the others.
     const leader = await cluster.leader(number)
     if (number === 0 && leader === 0) await restart(0)
-    if (number === 1 && leader === 2) await restart(2, await releasedProgram(released))
+    if (number === 1 && leader === 2) await restart(2, oldProgram)
+    if (process.platform === 'linux') assert.deepEqual(await peersRunning(cluster, oldProgram), [0, 1, 2].slice(number + 1))
     await using client = cluster.client(number)
     const seen = await ofSite(number, client => Array.fromAsync(client.allocations()))
     assert.deepEqual(
@@ -88,10 +97,7 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
       await client.pin(cid, { name: `step ${number}`, replicationMin: 1 + (number % 2), replicationMax: 2 })
     if (number < 2) await checkCopiesInMixedCluster(cluster, number)
     if (number < 2) await checkOwnersInMixedCluster(cluster, number, customers)
-    if (number < 2)
-      await assert.rejects(client.deny(testCid('denied'), { reason: 'a test' }), /can be denied once every member has a version/)
-    if (number < 2) await checkBackupsInMixedCluster(cluster, number)
-    if (number < 2) await assert.rejects(client.checkName('books'), { code: 'older_peers' })
+    if (number < 2) await checkTablesInMixedCluster(cluster, number)
   }
   await until('removals go into the trash', async () => (await collect(first.trash({ limit: 1 }))).length > 0)
   await ofSite(2, client => client.unpin(owned))
@@ -131,14 +137,34 @@ test('peer by peer, under load: all goes on, nothing is lost, and every copy is 
   }
   const versions = (await Array.fromAsync(client.peers())).map(({ version }) => version)
   assert.deepEqual(versions, [ownVersion(), ownVersion(), ownVersion()])
-  assert.ok(!(ownVersion() in releases), 'this version has the number of an earlier release')
-})
+}
+
+/** Whether each peer has caught up, and has a report from every member. */
+async function isWhole(cluster: LocalCluster): Promise<boolean> {
+  for (const number of cluster.peers.keys()) {
+    await using client = cluster.client(number)
+    await catchUp(client)
+    const { leader, peers } = await client.overview()
+    if (leader === null || peers.some(({ role, freeBytes }) => role === 'unreachable' || freeBytes === null)) return false
+  }
+  return true
+}
+
+async function catchUp(client: FlotillaClient): Promise<void> {
+  await collect(client.allocations({ consistency: 'linearizable', limit: 1 }))
+}
+
+/** Reads the command lines of the peers, because a checkout reports the version of the last release until the next one is made. */
+async function peersRunning(cluster: LocalCluster, program: string): Promise<readonly number[]> {
+  const pids = await Array.fromAsync(cluster.peers.keys(), number => cluster.pidOf(number))
+  return pids.flatMap((pid, number) => (readFileSync(`/proc/${pid}/cmdline`).includes(program) ? [number] : []))
+}
 
 async function addCustomer(client: FlotillaClient, name: string): Promise<string> {
   return (await client.addToken(name, { may: 'pin', prefix: `${name}/` })).token.reveal()
 }
 
-/** Owners change one pin through a new and an old peer in turn. The old one rewrites the entries of the others, without their replication. */
+/** Owners change one pin through a new and an old peer in turn. */
 async function checkOwnersInMixedCluster(cluster: LocalCluster, step: number, tokens: Record<'ann' | 'bob', string>): Promise<void> {
   const [recent, old] = [0, 2]
   const cid = inline(`shared ${step}`)
@@ -147,8 +173,7 @@ async function checkOwnersInMixedCluster(cluster: LocalCluster, step: number, to
   const asked = new Map<string, number>()
   const change = async (peer: number, owner: 'ann' | 'bob' | 'operator', count: number | null) => {
     await using client = new FlotillaClient({ address: cluster.peer(peer).rest, ...(owner !== 'operator' && { token: tokens[owner] }) })
-    // The peer first learns of the last change.
-    await collect(client.allocations({ consistency: 'linearizable', limit: 1 }))
+    await catchUp(client)
     if (count === null) await client.unpin(cid)
     else await client.pin(cid, { name: `${owner}/file`, metadata: { of: owner }, ...copies(count) })
     if (count === null) asked.delete(owner)
@@ -160,7 +185,7 @@ async function checkOwnersInMixedCluster(cluster: LocalCluster, step: number, to
       [...asked.keys()].sort().map(name => [`${name}/file`, { of: name }]),
       what
     )
-    for (const { metadata, replicationMin } of requests) assert.ok(replicationMin >= (asked.get(metadata.of ?? '') ?? 0), what)
+    for (const { metadata, replicationMin } of requests) assert.equal(replicationMin, asked.get(metadata.of ?? ''), what)
     assert.ok((await operator.allocation(cid)).allocations.length >= Math.max(...asked.values()), what)
   }
   await change(recent, 'operator', 1)
@@ -176,10 +201,8 @@ async function checkOwnersInMixedCluster(cluster: LocalCluster, step: number, to
   await change(old, 'ann', 1)
   await change(recent, 'bob', null)
   await change(old, 'ann', null)
-  // An operation of the trash would have stopped the old peer, which has applied all of this.
-  assert.deepEqual(await collect(operator.trash()), [])
-  const isReported = ({ author, text }: ClusterEvent) => author?.name === 'ann' && text.includes('cannot be restored')
-  await until('the removal has an event', async () => (await collect(operator.events())).some(isReported), 30_000)
+  const trashed = await collect(operator.trash({ cids: [cid] }))
+  assert.deepEqual(trashed.map(({ owner }) => owner).sort(), ['ann', 'ann', 'bob', 'bob'])
 }
 
 /** Every peer, old or new, gives the true copies on all three: in a wait, a status, the lists, the table, the counts and the feed. */
@@ -214,27 +237,40 @@ async function checkCopiesInMixedCluster(cluster: LocalCluster, step: number): P
     await expect('a list', 'pinning', () => listed(unavailable))
     await expect('a filtered list', 'pinning', () => listed(unavailable, ['pinning']))
     await expect('the filtered table', 'pinning', () => inTable(unavailable, { status: ['pinning'] }))
-    // Only new peers list the pins behind a count.
-    if (number <= step) await expect('the arriving pins', 'pinning', () => inTable(unavailable, { shortage: 'arriving' }))
+    await expect('the arriving pins', 'pinning', () => inTable(unavailable, { shortage: 'arriving' }))
     const isCounted = (count: Shortage | null) => count !== null && count.arriving > 0 && count.unreachable === 0
     await until(`peer ${number} counts the pin without a provider`, async () => isCounted(await client.shortage()), 60_000)
   }
   await first.unpin(unavailable)
 }
 
-/** The state can be saved through a new peer; a restore, a report and a balance wait for the upgrade. The last peer is still old. */
-async function checkBackupsInMixedCluster(cluster: LocalCluster, number: number): Promise<void> {
-  await using client = cluster.client(number)
+/** A new and an old peer each write to the agreed tables, and both then have the same rows. */
+async function checkTablesInMixedCluster(cluster: LocalCluster, step: number): Promise<void> {
+  await using recent = cluster.client(0)
   await using old = cluster.client(2)
-  const pages = await collect(client.saveState())
-  const page = pages.find(({ tokens }) => tokens.some(({ name }) => name === 'site')) ?? assert.fail('the token is not saved')
-  for (const call of [
-    () => client.restoreState(page),
-    () => client.expectBackups(null),
-    () => client.planBalance(),
-    () => client.startBalance()
-  ])
-    await assert.rejects(call, /once every member has a version that knows of it: upgrade/)
-  for (const call of [() => collect(old.saveState()), () => old.restoreState(page), () => old.balance(), () => old.stopBalance()])
-    await assert.rejects(call, /has a version that does not know this call: upgrade it$/)
+  const savedBy = async (client: FlotillaClient) => {
+    await catchUp(client)
+    const pages = await collect(client.saveState())
+    // The order of rows depends on when a peer was started.
+    return {
+      tokens: new Set(pages.flatMap(page => page.tokens)),
+      rules: new Set(pages.flatMap(page => page.denyRules)),
+      // Sequence numbers rise in the background.
+      names: new Set(pages.flatMap(page => page.names).map(name => ({ ...name, sequence: null }))),
+      lists: new Set(pages.flatMap(page => page.lists).map(list => ({ ...list, sequence: null })))
+    }
+  }
+  for (const [label, writer] of [
+    [`new-${step}`, recent],
+    [`old-${step}`, old]
+  ] as const) {
+    await writer.addToken(label, { prefix: `${label}/`, copiesMax: 2 })
+    await writer.deny(testCid(label), { reason: label })
+    await collect(writer.setName(label, inline(label)))
+    await writer.publish(label, { prefix: `${label}/` })
+    await writer.expectBackups(86_400_000)
+    const saved = await savedBy(recent)
+    for (const [table, rows] of Object.entries(saved)) assert.ok(JSON.stringify([...rows]).includes(label), `${table} lack ${label}`)
+    assert.deepEqual(await savedBy(old), saved)
+  }
 }

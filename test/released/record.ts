@@ -1,11 +1,11 @@
 /** Records what the last release offers to programs and scripts, from its commit. The tests in this folder compare the code with it. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { releasedProgram, releases } from '../support/releases.ts'
+import { released, releasedProgram } from '../support/releases.ts'
 import { declarationsIn, pack } from './declarations.ts'
 import { commandsIn, type Entries, exportsIn, openApiIn } from './surface.ts'
 
-const checkout = join(await releasedProgram(releases['0.3.0']), '../..')
+const checkout = join(await releasedProgram(released), '../..')
 const folder = join(import.meta.dirname, 'recorded')
 
 /** Each entry gets one line, so that a diff names what a release has changed. */

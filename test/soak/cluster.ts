@@ -28,10 +28,7 @@ const settings: Variables = {
   CLUSTER_FLOTILLA_REPINDELAY: '15s',
   CLUSTER_FLOTILLA_FOLLOWERINTERVAL: '10s',
   CLUSTER_STATESYNCINTERVAL: '15s',
-  CLUSTER_RAFT_TRAILINGLOGS: '1000'
-}
-/** For when no member runs 0.2.0. */
-const laterSettings: Variables = {
+  CLUSTER_RAFT_TRAILINGLOGS: '1000',
   CLUSTER_FLOTILLA_UNPINDELAY: '30s',
   CLUSTER_GATEWAY_PINNEDONLY: 'true',
   // More than a customer has. By default it would be about 25, and a customer whose pins fail during a fault goes on removing.
@@ -76,20 +73,18 @@ export class Cluster implements AsyncDisposable {
     await this.isWhole()
   }
 
-  /** Restarts one peer after the other: first with this version, then with the settings that need it on every member. */
+  /** Restarts one peer after the other with this version. */
   async upgrade(pause: () => Promise<void>): Promise<void> {
-    for (const more of [{}, laterSettings])
-      for (const { peer } of this.machines) {
-        await this.#run.fault(async begin => {
-          begin(`${peer.name} ${more === laterSettings ? 'gets the settings of this version' : 'is upgraded'}`)
-          await peer.end('SIGTERM')
-          peer.command = [bin, 'daemon']
-          peer.variables = { ...peer.variables, ...more }
-          peer.start()
-          await this.isWhole()
-        })
-        if (more !== laterSettings) await pause()
-      }
+    for (const { peer } of this.machines) {
+      await this.#run.fault(async begin => {
+        begin(`${peer.name} is upgraded`)
+        await peer.end('SIGTERM')
+        peer.command = [bin, 'daemon']
+        peer.start()
+        await this.isWhole()
+      })
+      await pause()
+    }
     this.#run.count('upgrades')
   }
 
@@ -173,7 +168,6 @@ export class Cluster implements AsyncDisposable {
     const at = (port: keyof typeof offsets) => `/ip4/127.0.0.1/tcp/${(this.#ports[place] ?? 0) + offsets[port]}`
     const variables = {
       ...settings,
-      ...(program === bin && laterSettings),
       FLOTILLA_PATH: folder,
       FLOTILLA_HOST: at('rest'),
       CLUSTER_PEERNAME: name,

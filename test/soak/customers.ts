@@ -1,5 +1,4 @@
 /** Customers who upload, pin and unpin at all three APIs, through the reverse proxy, and keep the ledger. */
-import { setTimeout as sleep } from 'node:timers/promises'
 import { CID } from 'multiformats/cid'
 import { identity } from 'multiformats/hashes/identity'
 import { FlotillaClient } from '../../src/client/node-client.ts'
@@ -121,8 +120,6 @@ export class Customers {
     const entry = this.ledger.open(customer.name, content)
     if (entry === undefined) return false
     const isUpload = this.#uploads.some(([upload]) => upload === what)
-    // COMPAT(0.2.0): such a peer may take the pin of an upload for a manual one.
-    if (isUpload && !this.#run.counts.has('upgrades')) this.ledger.mayStay.add(content.cid)
     const result = await this.#run.attempt(
       `${what} of ${content.cid} by ${customer.name}`,
       (signal, place) => call(customer.at(place), entry, signal),
@@ -137,8 +134,6 @@ export class Customers {
     this.#run.count(what)
     const wait = (signal: AbortSignal, place?: number) => Array.fromAsync(customer.at(place).client.follow(content.cid, { signal }))
     try {
-      // COMPAT(0.2.0): such a peer refuses to wait for a pin that another has acknowledged, until it has applied that itself.
-      if (waits && !this.#run.counts.has('upgrades')) await sleep(1_000)
       if (waits) await this.#run.insist(`waiting for ${content.cid}`, wait, routed)
     } finally {
       this.ledger.close(entry, 'pinned')

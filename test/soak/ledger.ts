@@ -30,7 +30,7 @@ export class Ledger {
   readonly entries = new Set<Entry>()
   /** Every CID that there ever was a call for. */
   readonly cids = new Set<string>()
-  /** CIDs that a Kubo may keep as manual pins: of failed uploads, whose peer may have died after Kubo stored them, and of uploads to 0.2.0. */
+  /** CIDs that a Kubo may keep as manual pins: of failed uploads, whose peer may have died after Kubo stored them. */
   readonly mayStay = new Set<string>()
 
   /** A busy entry for a call that is about to be made. `undefined` if the owner has one for this content. */

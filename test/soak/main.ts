@@ -17,7 +17,7 @@ const usage = `npm run soak -- [--minutes N] [--seed S] [--out FOLDER] [--lose-c
   --out           an empty folder for the samples, the plot, the logs and the data; a temporary one if not given
   --lose-content  deletes an acknowledged file from all Kubos before the final checks: this must fail
 
-Needs Linux, nginx, Caddy, openssl, and a clone with the commit of 0.2.0.`
+Needs Linux, nginx, Caddy, openssl, and a clone with the commit of the last release.`
 
 /** A run in which one of these never succeeded has not tested it. */
 const required = [

@@ -1,4 +1,4 @@
-/** The course of a soak: a cluster of 0.2.0 under load is upgraded, maintained and killed at random, then lost and restored. */
+/** The course of a soak: a cluster of the last release under load is upgraded, maintained and killed at random, then lost and restored. */
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -32,7 +32,7 @@ export async function soak(run: Run, resources: Resources, { minutes, losesConte
   const cluster = opened.use(new Cluster(run, { proxies, ports }))
   const [origin, volunteer] = await Promise.all([Kubo.start(run, 'origin-kubo'), Kubo.start(run, 'follower-kubo')])
   await run.fault(async begin => {
-    begin('a cluster of 0.2.0 is founded')
+    begin('a cluster of the last release is founded')
     await cluster.found(await releasedProgram(released))
   })
   const { link } = await cluster.client.publish('library', { prefix: `${publisher}/`, addresses: [proxies.url('gateway')] })

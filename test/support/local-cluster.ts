@@ -52,6 +52,7 @@ export class LocalCluster implements AsyncDisposable {
     dir,
     basePort,
     program = bin,
+    consensus,
     ipfs,
     choosesNode = false
   }: {
@@ -59,6 +60,7 @@ export class LocalCluster implements AsyncDisposable {
     dir?: string
     basePort?: number
     program?: string
+    consensus?: 'raft' | 'etcd'
     /** The value of `--ipfs`, in place of the Kubo of the tests. */
     ipfs?: string
     /** Lets `up` choose between a Kubo and the built-in node. Otherwise it gets the Kubo of the tests. */
@@ -67,6 +69,7 @@ export class LocalCluster implements AsyncDisposable {
     const folder = dir ?? (await mkdtemp(join(tmpdir(), 'flotilla-e2e-')))
     const port = basePort ?? (await freeBase(peers))
     const words = ['up', '--json', '--peers', String(peers), '--dir', folder, '--base-port', String(port)]
+    if (consensus) words.push('--consensus', consensus)
     if (!choosesNode) words.push('--ipfs', ipfs ?? (await kuboProgram()))
     const up = killOnExit(spawn(process.execPath, [program, ...words], { stdio: ['ignore', 'pipe', 'pipe'] }))
     let output = ''

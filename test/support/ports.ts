@@ -1,12 +1,14 @@
 /**
- * Ports for programs that a test starts, kills and starts again. They come in blocks of ten. This process listens on the last port of
+ * Ports for programs that a test starts, kills and starts again. They come in blocks of ten. This process listens on a marker port for
  * each of its blocks until it ends, so no other test file takes a block while a program is down.
  */
 import { createServer, type Server } from 'node:net'
 
 const blockSize = 10
 /** Linux may use ports from 32768 on for outgoing connections at any time. */
-const [firstPort, blocks] = [20_000, 1_270]
+const [firstPort, blocks] = [20_000, 1_160]
+/** The markers lie behind the blocks, because `flotilla up` with etcd uses all ten ports of a block. */
+const firstMarker = firstPort + blockSize * blocks
 
 /** The factor keeps test files with neighbouring process ids from trying the same blocks first. */
 let nextBlock = (process.pid * 97) % blocks
@@ -31,9 +33,9 @@ export async function freePorts(): Promise<[number, number, number]> {
 
 /** @returns the server that marks the block as taken, or `undefined` if one of its ports is in use */
 async function claim(base: number): Promise<Server | undefined> {
-  const marker = await listen(base + blockSize - 1)
+  const marker = await listen(firstMarker + (base - firstPort) / blockSize)
   if (marker === undefined) return undefined
-  const trials = await Promise.all(Array.from({ length: blockSize - 1 }, (_, offset) => listen(base + offset)))
+  const trials = await Promise.all(Array.from({ length: blockSize }, (_, offset) => listen(base + offset)))
   await Promise.all(trials.map(server => server && new Promise(resolve => server.close(resolve))))
   if (trials.every(server => server !== undefined)) return marker.unref()
   marker.close()

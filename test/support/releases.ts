@@ -16,9 +16,7 @@ export const releases = {
   '0.3.0': '0630ecc1780505c1eb5e161df5e7a6de5be982c0'
 } as const
 /** The last release: its clusters must be upgradable one peer at a time. */
-export const released = releases['0.2.0']
-/** 0.3.0, the last version whose peers know nothing of rolled-back disks. */
-export const withoutRollbackGuard = '0630ecc1780505c1eb5e161df5e7a6de5be982c0'
+export const released = releases['0.3.0']
 
 interface Checkout extends AsyncDisposable {
   readonly folder: string
