@@ -310,7 +310,7 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     requireOwnerName(query.owner)
     const call = { query: writePinQuery(query), isRecent: true, signal }
     const { shortage, cid, owner, ...page } = await this.#calls.document('/pins/page', call, pinsPageJson)
-    // COMPAT(0.2.0): such a peer ignores these three filters. This check and their echo in the page go after the next release.
+    // COMPAT(0.2.0): such a peer ignores these three filters.
     if (owner !== query.owner) throw ownerIgnored()
     if ((!query.shortage || shortage === query.shortage) && (!query.cid || cid === query.cid)) return page
     throw new ClusterError({ code: 'older_peers' }, 'the peer has a version that cannot choose pins by shortage or by CID: upgrade it')
