@@ -3,7 +3,7 @@
  *
  * @see https://github.com/etcd-io/etcd/blob/main/api/etcdserverpb/rpc.proto
  */
-import { MessageWriter, readMessage } from './protobuf.ts'
+import { MessageWriter, type OnField, readFields } from '../../../src/runtime/protobuf.ts'
 
 export interface KeyValue {
   readonly key: Uint8Array
@@ -261,3 +261,9 @@ function readEvent(message: Uint8Array): WatchEvent {
 }
 
 const empty = new Uint8Array()
+
+const readOptions = { subject: 'a message of etcd', isStrict: false }
+
+export function readMessage(message: Uint8Array, onField: OnField): void {
+  readFields(message, readOptions, onField)
+}

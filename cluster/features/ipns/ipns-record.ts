@@ -9,10 +9,10 @@
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { refused } from '../../../src/errors.ts'
+import { decodeFields, encodeFields } from '../../../src/runtime/protobuf.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { isSignedByName, type SigningKey } from './keys.ts'
-import { decodeFields, encodeFields } from './protobuf.ts'
 
 /** What a record says. */
 export interface RecordData {

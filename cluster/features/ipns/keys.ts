@@ -9,8 +9,8 @@ import { createHash, createPrivateKey, createPublicKey, ECDH, type KeyObject, ra
 import { base36 } from 'multiformats/bases/base36'
 import { base58btc } from 'multiformats/bases/base58'
 import { invalid } from '../../../src/errors.ts'
+import { decodeFields, encodeFields } from '../../../src/runtime/protobuf.ts'
 import { tryPeerId } from '../../../src/text/codec.ts'
-import { decodeFields, encodeFields } from './protobuf.ts'
 
 export type KeyType = 'ed25519' | 'rsa' | 'secp256k1'
 /** What `ipfs key export --format` calls `libp2p-protobuf-cleartext` and `pem-pkcs8-cleartext`. */
