@@ -2,17 +2,17 @@
 
 import { currentVersion, type Name, type NameVersion } from '../../../src/api/names.ts'
 import { gatewayAddresses } from '../../../src/client/name-addresses.ts'
-import { isFault, messageOf } from '../../../src/errors.ts'
 import { serviceAddressOf } from '../../../src/text/service-address.ts'
-import { actionButton, asSentence, codeBlock, copyButton, pageHeader, section, type TableRow, table } from './components.ts'
+import { actionButton, codeBlock, copyButton, pageHeader, section, type TableRow, table } from './components.ts'
 import { chooseSite, deployDialog, deployNotices, droppedSite } from './deploys.ts'
 import { type Child, h } from './dom.ts'
 import { formatBytes, formatDateTime, plural, sanitize, shortId, timeAgo } from './format.ts'
 import { live, may } from './live.ts'
 import { isUnreachable } from './member-state.ts'
 import { nameHref, removeDialog, rollBackDialog, settingsDialog, trackDialog } from './name-dialogs.ts'
-import { type Page, poll } from './page.ts'
+import type { Page } from './page.ts'
 import { isLocalPage, isLoopbackUrl } from './page-client.ts'
+import { polled } from './polled.ts'
 import { shortList } from './short-list.ts'
 
 /** The list has all versions of all names, so a long one is read less often. */
@@ -21,29 +21,23 @@ const [pollMs, pollMsPerName] = [5_000, 100]
 export function namesPage(params: URLSearchParams): Page {
   const label = params.get('name')
   let names: readonly Name[] | undefined
-  let failure = ''
-  let [readings, dueMs] = [0, 0]
-  const read = async () => {
-    const reading = ++readings
-    const latest: Name[] = []
-    let error = ''
-    try {
-      if (label === null) for await (const name of live.client.names()) latest.push(name)
-      else latest.push(...[(await live.client.name(label)) ?? []].flat())
-    } catch (thrown) {
-      error = isFault(thrown, 'older_peers')
-        ? 'This peer has a version without names. Upgrade it.'
-        : asSentence(sanitize(messageOf(thrown), 600))
+  let dueMs = 0
+  const source = polled<readonly Name[]>({
+    feature: 'names',
+    intervalMs: pollMs,
+    isDue: () => Date.now() >= dueMs,
+    async read() {
+      if (label === null) return Array.fromAsync(live.client.names())
+      const name = await live.client.name(label)
+      return name ? [name] : []
+    },
+    onRead(latest) {
+      dueMs = Date.now() + (latest?.length ?? 0) * pollMsPerName
+      // After a failure, a version that may no longer be the current one must not stay on the page.
+      names = latest
     }
-    if (reading !== readings) return
-    dueMs = Date.now() + latest.length * pollMsPerName
-    failure = error
-    // A version that may no longer be the current one must not stay on the page.
-    names = error === '' ? latest : undefined
-    live.onChange()
-  }
-  const onChange = () => void read()
-  const end = poll(pollMs, async () => (Date.now() >= dueMs ? read() : undefined))
+  })
+  const onChange = () => void source.refresh()
   const list = shortList<Name>({
     label: 'Find a name by label or domain',
     pageSize: 50,
@@ -58,12 +52,12 @@ export function namesPage(params: URLSearchParams): Page {
     const name = own()
     if (name !== undefined) return [headerOf(name, deployButton(), onChange), deployNotices(onChange), nameView(name, onChange)]
     if (label !== null)
-      return pageHeader(names ? `There is no name ${sanitize(label)}.` : 'Name', failure || h('a', { href: '#/names' }, 'All names'))
+      return pageHeader(names ? `There is no name ${sanitize(label)}.` : 'Name', source.failure || h('a', { href: '#/names' }, 'All names'))
     const purpose = 'A name is an address that stays while its content changes. Its last versions stay pinned, so you can roll back.'
     const title = names === undefined ? 'Names' : names.length === 0 ? 'No names yet.' : `${plural(names.length, 'name')}.`
     const track = may('administer') && actionButton('Track a name…', () => trackDialog())
     return [
-      pageHeader(title, failure || purpose, track, deployButton()),
+      pageHeader(title, source.failure || purpose, track, deployButton()),
       deployNotices(onChange),
       names?.length === 0 &&
         may('pin') &&
@@ -72,7 +66,7 @@ export function namesPage(params: URLSearchParams): Page {
     ]
   }
   const take = async (transfer: DataTransfer) => deployDialog(await droppedSite(transfer), target())
-  return { end, draw, drop: { text: 'Drop a folder to deploy it', take } }
+  return { end: source.end, draw, drop: { text: 'Drop a folder to deploy it', take } }
 }
 
 function rowOf(name: Name): TableRow {

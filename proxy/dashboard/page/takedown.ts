@@ -1,12 +1,12 @@
 /** The Takedown page: the deny rules, and whether each peer has removed their blocks. */
 import type { DenyState, ListedDenyRule } from '../../../src/api/takedown.ts'
 import { describePeerState } from '../../../src/client/takedown-steps.ts'
-import { isFault, messageOf } from '../../../src/errors.ts'
-import { actionButton, asSentence, formDialog, pageHeader, type TableRow, table, toast } from './components.ts'
+import { actionButton, formDialog, pageHeader, type TableRow, table, toast } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { formatCount, formatDateTime, plural, sanitize, shortId } from './format.ts'
 import { live } from './live.ts'
-import { type Page, poll } from './page.ts'
+import type { Page } from './page.ts'
+import { polled } from './polled.ts'
 import { shortList } from './short-list.ts'
 import { takedownDialog } from './takedown-dialog.ts'
 import { trashHref } from './trash-filter.ts'
@@ -17,31 +17,27 @@ const rulesMax = 2_000
 
 export function takedownPage(): Page {
   let rules: readonly ListedDenyRule[] | undefined
-  let failure = ''
-  let [readMs, changedMs, readings] = [0, 0, 0]
-  const read = async () => {
-    const reading = ++readings
-    readMs = Date.now()
-    const latest: ListedDenyRule[] = []
-    let error = ''
-    try {
+  let [readMs, changedMs] = [0, 0]
+  const isRecent = () => Date.now() - changedMs < recentMs && rules?.some(({ state }) => state !== 'removed')
+  const source = polled<readonly ListedDenyRule[]>({
+    feature: 'deny rules',
+    intervalMs: quickPollMs,
+    isDue: () => isRecent() || Date.now() - readMs >= pollMs,
+    async read() {
+      readMs = Date.now()
+      const latest: ListedDenyRule[] = []
       for await (const rule of live.client.denyRules()) if (latest.push(rule) === rulesMax) break
-    } catch (thrown) {
-      const isOlder = isFault(thrown, 'older_peers')
-      error = isOlder ? 'This peer has a version without deny rules. Upgrade it.' : asSentence(sanitize(messageOf(thrown), 600))
+      return latest
+    },
+    onRead(latest) {
+      // After a failure, an old "removed" must not stay on the page.
+      rules = latest
     }
-    if (reading !== readings) return
-    failure = error
-    // An old "removed" must not stay on the page.
-    rules = error === '' ? latest : undefined
-    live.onChange()
-  }
+  })
   const onChange = () => {
     changedMs = Date.now()
-    void read()
+    void source.refresh()
   }
-  const isRecent = () => Date.now() - changedMs < recentMs && rules?.some(({ state }) => state !== 'removed')
-  const end = poll(quickPollMs, async () => (isRecent() || Date.now() - readMs >= pollMs ? read() : undefined))
   const list = shortList<ListedDenyRule>({
     label: 'Find a rule by CID or reason',
     pageSize: 50,
@@ -55,11 +51,11 @@ export function takedownPage(): Page {
   })
   const purpose = 'A denied CID is not served and cannot be pinned. All pins that contain it are removed, and its blocks are deleted.'
   return {
-    end,
+    end: source.end,
     draw: () => [
       pageHeader(
         titleOf(rules),
-        failure || purpose,
+        source.failure || purpose,
         actionButton('Take down…', () => takedownDialog(onChange), 'primary')
       ),
       rules?.length === rulesMax && h('p.muted', 'Only the newest rules are shown. ', h('code', 'flotilla deny ls'), ' lists all.'),

@@ -1,14 +1,14 @@
 /** The Trash page: removed and expired requests, with a filter, in pages. */
 
 import type { TrashedRequest } from '../../../src/api/trash.ts'
-import { isFault, messageOf } from '../../../src/errors.ts'
 import type { Port } from '../../../src/types.ts'
-import { actionButton, asSentence, button, field, pageHeader, skeleton, type TableRow, table } from './components.ts'
+import { actionButton, button, field, pageHeader, skeleton, type TableRow, table } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { formatBytes, formatCount, formatDateTime, plural, sanitize, shortId } from './format.ts'
 import { live, may } from './live.ts'
 import { ownerField, ownerName } from './owners.ts'
-import { type Page, poll } from './page.ts'
+import type { Page } from './page.ts'
+import { type Polled, polled } from './polled.ts'
 import { emptyDialog, restore, restoreDialog, trashReport } from './trash-changes.ts'
 import { filterIn, type PageFilter, trashHref } from './trash-filter.ts'
 
@@ -17,6 +17,12 @@ const pollMs = 30_000
 /** Stands for the empty author in the form. No token can have this name. */
 const noLogin = '(no login)'
 const portLabels: Readonly<Record<Port, string>> = { rest: 'REST API', proxy: 'IPFS proxy', pinning: 'pinning service' }
+
+interface RowPage {
+  readonly cursors: readonly string[]
+  /** It has one row more than is shown if there are older ones. */
+  readonly rows: readonly TrashedRequest[]
+}
 
 export class TrashPage implements Page {
   /** A sentence instead, if the address has a wrong value. */
@@ -28,43 +34,43 @@ export class TrashPage implements Page {
   #hasOlder = false
   /** The time of the latest removal that the user has seen. Actions on all matching requests leave out later ones. */
   #latestMs = 0
-  #failure = ''
   /** Entries, also of other pages. */
   readonly #selected = new Set<string>()
-  #reading: AbortController | undefined
-  readonly #stopPolling: () => void
+  readonly #source: Polled<RowPage | undefined>
 
   constructor(params: URLSearchParams) {
     this.#filter = filterIn(params)
     this.#form = filterForm(params)
     // A filter may read the whole trash, and rows must not move while they are being selected.
     const isDue = () => this.#rows === undefined || (params.size === 0 && this.#cursors.length === 0 && this.#selected.size === 0)
-    this.#stopPolling = poll(pollMs, async () => (isDue() ? this.#read(this.#cursors) : undefined))
+    this.#source = polled({
+      feature: 'a trash',
+      intervalMs: pollMs,
+      isDue: () => typeof this.#filter !== 'string' && isDue(),
+      read: signal => this.#rowsAt(this.#cursors, signal),
+      onRead: page => page && this.#show(page)
+    })
   }
 
   end(): void {
-    this.#stopPolling()
-    this.#reading?.abort(new Error('another page is open'))
+    this.#source.end()
   }
 
-  async #read(cursors: readonly string[]): Promise<void> {
-    if (typeof this.#filter === 'string') return
-    this.#reading?.abort(new Error('other rows are read'))
-    this.#reading = new AbortController()
-    const { signal } = this.#reading
-    try {
-      const rows = await Array.fromAsync(live.client.trash({ ...this.#filter, cursor: cursors.at(-1), limit: pageSize + 1, signal }))
-      this.#cursors = cursors
-      this.#rows = rows.slice(0, pageSize)
-      this.#hasOlder = rows.length > pageSize
-      this.#latestMs = Math.max(this.#latestMs, rows[0]?.removedAt ?? 0)
-      this.#failure = ''
-    } catch (error) {
-      if (signal.aborted) return
-      const isOlder = isFault(error, 'older_peers')
-      this.#failure = isOlder ? 'This peer has a version without a trash. Upgrade it.' : asSentence(sanitize(messageOf(error), 600))
-    }
-    live.onChange()
+  #read(cursors: readonly string[]): Promise<void> {
+    return this.#source.refresh(signal => this.#rowsAt(cursors, signal))
+  }
+
+  async #rowsAt(cursors: readonly string[], signal: AbortSignal): Promise<RowPage | undefined> {
+    if (typeof this.#filter === 'string') return undefined
+    const rows = await Array.fromAsync(live.client.trash({ ...this.#filter, cursor: cursors.at(-1), limit: pageSize + 1, signal }))
+    return { cursors, rows }
+  }
+
+  #show({ cursors, rows }: RowPage): void {
+    this.#cursors = cursors
+    this.#rows = rows.slice(0, pageSize)
+    this.#hasOlder = rows.length > pageSize
+    this.#latestMs = Math.max(this.#latestMs, rows[0]?.removedAt ?? 0)
   }
 
   readonly #reload = (): void => {
@@ -74,7 +80,7 @@ export class TrashPage implements Page {
 
   draw(): Child {
     const filter = this.#filter
-    const failure = typeof filter === 'string' ? filter : this.#failure
+    const failure = typeof filter === 'string' ? filter : this.#source.failure
     const isFiltered = typeof filter === 'string' || trashHref(filter) !== trashHref()
     const rows = failure === '' ? this.#rows : []
     const none = this.#cursors.length > 0 ? 'Nothing is older.' : isFiltered ? 'Nothing in the trash matches.' : 'The trash is empty.'

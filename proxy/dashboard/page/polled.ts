@@ -1,0 +1,61 @@
+/** Keeps the data of a page current. Of readings that overlap only the latest counts, so an old answer never replaces a newer one. */
+import { isFault, messageOf } from '../../../src/errors.ts'
+import { asSentence } from './components.ts'
+import { sanitize } from './format.ts'
+import { live } from './live.ts'
+import { poll } from './page.ts'
+
+type Read<Value> = (signal: AbortSignal) => Promise<Value>
+
+interface PolledOptions<Value> {
+  /** Completes "This peer has a version without …". */
+  readonly feature: string
+  readonly intervalMs: number
+  /** Whether to read at this interval. */
+  readonly isDue: () => boolean
+  readonly read: Read<Value>
+  /** Gets the result before the page is drawn again; `undefined` if the reading has failed. */
+  readonly onRead: (value: Value | undefined) => void
+}
+
+export interface Polled<Value> {
+  /** Why the last reading has failed, as a sentence. It is empty after a success. */
+  readonly failure: string
+  /** Reads at once. @param read replaces the usual reading this one time */
+  refresh(read?: Read<Value>): Promise<void>
+  end(): void
+}
+
+export function polled<Value>({ feature, intervalMs, isDue, read: usualRead, onRead }: PolledOptions<Value>): Polled<Value> {
+  let failure = ''
+  let reading: AbortController | undefined
+  const refresh = async (read: Read<Value> = usualRead): Promise<void> => {
+    reading?.abort(new Error('a newer reading has begun'))
+    reading = new AbortController()
+    const { signal } = reading
+    const outcome = await read(signal).then(
+      value => ({ value, failure: '' }),
+      error => ({ value: undefined, failure: sentenceFor(error, feature) })
+    )
+    if (signal.aborted) return
+    failure = outcome.failure
+    onRead(outcome.value)
+    live.onChange()
+  }
+  const stopPolling = poll(intervalMs, async () => (isDue() ? refresh() : undefined))
+  return {
+    get failure() {
+      return failure
+    },
+    refresh,
+    end() {
+      stopPolling()
+      reading?.abort(new Error('another page is open'))
+    }
+  }
+}
+
+function sentenceFor(error: unknown, feature: string): string {
+  if (isFault(error, 'older_peers')) return `This peer has a version without ${feature}. Upgrade it.`
+  return asSentence(sanitize(messageOf(error), 600))
+}
