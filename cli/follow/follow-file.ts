@@ -11,9 +11,9 @@ import { z } from 'zod'
 import type { FollowStatus, WantedFollow } from '../../cluster/features/followers/volunteer/follower.ts'
 import { isIpnsName } from '../../src/api/followers.ts'
 import { cannotStart, messageOf } from '../../src/errors.ts'
-import { readIfExists } from '../../src/runtime/files.ts'
+import { readIfExists, writeAtomically } from '../../src/runtime/files.ts'
 import { environment, pathIn } from '../config/environment.ts'
-import { makePrivateFolder, writeAtomically } from '../files.ts'
+import { makePrivateFolder } from '../files.ts'
 import { lockFolder } from '../folder/lock.ts'
 
 const follow = z.object({

@@ -1,7 +1,7 @@
 /** The copies of many pins, as their holders see them now. */
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
-import { inParallel } from '../../src/client/takedown-steps.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { inParallel } from '../../src/runtime/pool.ts'
 import type { Cid, PeerId, PeerStatus, Status } from '../../src/types.ts'
 
 const notHeld: ReadonlySet<Status> = new Set<Status>(['remote', 'unpinned', 'unpinning', 'unpin_queued', 'unpin_error'])

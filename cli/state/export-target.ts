@@ -7,7 +7,7 @@ import { constants } from 'node:fs'
 import { open, readlink, realpath, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { ClusterError, invalid, messageOf } from '../../src/errors.ts'
-import { writeAtomically } from '../files.ts'
+import { writeAtomically } from '../../src/runtime/files.ts'
 
 /** Writes all `bytes`. */
 export type WriteExport = (bytes: AsyncIterable<Uint8Array>) => Promise<void>

@@ -3,11 +3,12 @@
  * the same new pins, so the highest count is the right one: a peer that was down has missed some.
  */
 
-import { readFile, rename, writeFile } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { z } from 'zod'
 import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
+import { writeStateFile } from '../../src/runtime/files.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
@@ -162,8 +163,7 @@ export class Activity {
     if (!this.#isChanged) return
     this.#isChanged = false
     try {
-      await writeFile(`${this.#file}.new`, JSON.stringify(rows.encode(this.#own)), { mode: 0o600 })
-      await rename(`${this.#file}.new`, this.#file)
+      await writeStateFile(this.#file, JSON.stringify(rows.encode(this.#own)))
     } catch (error) {
       // The next write has everything.
       this.#parts.log.debug({ reason: messageOf(error) }, 'activity not written')

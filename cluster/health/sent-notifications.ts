@@ -2,10 +2,11 @@
  * The latest notification sent for each problem. Peers with a receiver exchange this list in their reports and persist it, so that nothing
  * is sent twice after a change of sender or a restart of the whole cluster. For each problem, the newest entry wins.
  */
-import { readFile, rename, writeFile } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { z } from 'zod'
 import { messageOf } from '../../src/errors.ts'
+import { writeStateFile } from '../../src/runtime/files.ts'
 import type { Log } from '../../src/runtime/log.ts'
 
 /** The latest notification about a problem. */
@@ -82,8 +83,7 @@ export class SentNotifications {
     if (!this.#isChanged) return
     this.#isChanged = false
     try {
-      await writeFile(`${this.#file}.new`, JSON.stringify(this.rows), { mode: 0o600 })
-      await rename(`${this.#file}.new`, this.#file)
+      await writeStateFile(this.#file, JSON.stringify(this.rows))
     } catch (error) {
       // The other members have the same list.
       this.#log.debug({ reason: messageOf(error) }, 'sent notifications not saved')

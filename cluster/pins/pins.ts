@@ -19,6 +19,7 @@ import {
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../src/runtime/mutexes.ts'
+import { inParallel } from '../../src/runtime/pool.ts'
 import { isPath } from '../../src/text/codec.ts'
 import type { Author, Cid, IpfsPath, PeerId, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
@@ -293,17 +294,12 @@ export class Pins {
    * @throws ClusterError as {@link pin}
    */
   async relocate(cids: readonly Cid[], { cause = 'gone', signal }: Abortable & { readonly cause?: Cause } = {}): Promise<number> {
-    const waiting = [...cids]
     let moved = 0
-    const work = async () => {
-      for (let cid = waiting.pop(); cid !== undefined; cid = waiting.pop()) {
-        signal?.throwIfAborted()
-        if (await this.#relocate(cid, { cause, signal })) moved++
-      }
+    const move = async (cid: Cid): Promise<void> => {
+      signal?.throwIfAborted()
+      if (await this.#relocate(cid, { cause, signal })) moved++
     }
-    const ends = await Promise.allSettled(Array.from({ length: Math.min(relocationsMax, cids.length) }, work))
-    const failed = ends.find(end => end.status === 'rejected')
-    if (failed) throw failed.reason
+    await inParallel(cids.toReversed(), move, { concurrency: relocationsMax, afterError: 'await' })
     return moved
   }
 

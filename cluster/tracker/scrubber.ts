@@ -9,6 +9,7 @@ import { isFault, messageOf } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { inParallel } from '../../src/runtime/pool.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import { type Pause, Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
@@ -332,20 +333,18 @@ export async function repair(
     roots = [...new Set(children.flatMap(links => links ?? []))]
   }
   const total = { nodes: 0, bytes: 0 }
-  const work = async () => {
-    for (let cid = roots.pop(); cid !== undefined; cid = roots.pop()) {
-      let last = { nodes: 0, bytes: 0 }
-      const add = ({ nodes, bytes }: FetchProgress) => {
-        total.nodes += nodes - last.nodes
-        total.bytes += (bytes ?? 0) - last.bytes
-        last = { nodes, bytes: bytes ?? 0 }
-        onProgress?.({ ...total })
-      }
-      await kubo.complete({ cid, mode }, { signal: limit.signal, onProgress: add })
+  const complete = async (cid: Cid): Promise<void> => {
+    let last = { nodes: 0, bytes: 0 }
+    const add = ({ nodes, bytes }: FetchProgress) => {
+      total.nodes += nodes - last.nodes
+      total.bytes += (bytes ?? 0) - last.bytes
+      last = { nodes, bytes: bytes ?? 0 }
+      onProgress?.({ ...total })
     }
+    await kubo.complete({ cid, mode }, { signal: limit.signal, onProgress: add })
   }
   try {
-    await Promise.all(Array.from({ length: subgraphsMax }, work))
+    await inParallel(roots.toReversed(), complete, { concurrency: subgraphsMax })
   } catch (error) {
     limit.abort(error)
     throw error

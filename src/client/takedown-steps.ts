@@ -6,6 +6,7 @@
 import type { ContainingPin, DenyPreview, Keeper, ListedDenyRule, PeerDenyState } from '../api/takedown.ts'
 import { type ClusterError, isFault } from '../errors.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
+import { inParallel } from '../runtime/pool.ts'
 import { isPath, multihashOf } from '../text/codec.ts'
 import type { Cid, IpfsPath } from '../types.ts'
 
@@ -47,9 +48,6 @@ interface SearchOptions extends Abortable {
   readonly waits: () => boolean
   readonly onProgress: () => void
 }
-
-/** Calls that run at a time. */
-const callsMax = 4
 
 /** Searches for a list of addresses. Its fields can be shown while {@link run} fills them. */
 export class TakedownSearch {
@@ -153,18 +151,4 @@ async function search(api: Api, finding: Finding, options: SearchOptions): Promi
   }
   // Pins are listed only after the waiting, so ask again for those that are known.
   if (waitMs === undefined && !finding.isDone && !waits()) await search(api, finding, options)
-}
-
-/** Ends at the first error. */
-export async function inParallel<Item>(items: readonly Item[], work: (item: Item) => Promise<void>): Promise<void> {
-  let next = 0
-  const worker = async () => {
-    try {
-      while (next < items.length) await work(items[next++] as Item) // below the length
-    } catch (error) {
-      next = items.length
-      throw error
-    }
-  }
-  await Promise.all(Array.from({ length: callsMax }, worker))
 }

@@ -1,5 +1,38 @@
 /** File operations that the commands and the peer share. */
-import { open, readFile } from 'node:fs/promises'
+
+import { randomBytes } from 'node:crypto'
+import { link, open, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+
+/**
+ * Writes a temporary file, syncs it and renames it, so that a crash leaves the old file or the new one. Only the owner can read it.
+ * @param options.replace `false` fails with EEXIST if the file exists
+ */
+export async function writeAtomically(
+  file: string,
+  content: string | Uint8Array | AsyncIterable<Uint8Array>,
+  { replace = true } = {}
+): Promise<void> {
+  const temporary = join(dirname(file), `.${basename(file)}.${randomBytes(6).toString('hex')}`)
+  try {
+    await using handle = await open(temporary, 'wx', 0o600)
+    await writeFile(handle, content)
+    await handle.sync()
+    // Unlike a rename, a link fails if the file exists.
+    await (replace ? rename : link)(temporary, file)
+  } finally {
+    await rm(temporary, { force: true })
+  }
+}
+
+/**
+ * Replaces a file that one writer saves again and again, and whose loss does little harm. Unlike {@link writeAtomically} it does not wait
+ * for the disk, and it reuses one temporary file, so that crashes do not pile them up. Only the owner can read it.
+ */
+export async function writeStateFile(file: string, text: string): Promise<void> {
+  await writeFile(`${file}.new`, text, { mode: 0o600 })
+  await rename(`${file}.new`, file)
+}
 
 /** Makes a new name in the folder durable. Otherwise a power failure may bring the old file back. Windows cannot open a folder. */
 export async function syncFolder(folder: string): Promise<void> {

@@ -3,9 +3,10 @@
 import type { Json } from '../../../src/api/json/fields.ts'
 import { containingPinJson, denyReasonMax, type ListedDenyRule, listedDenyRuleJson } from '../../../src/api/takedown.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { blockKey, type Finding, gapsOf, inParallel, isComplete, TakedownSearch } from '../../../src/client/takedown-steps.ts'
+import { blockKey, type Finding, gapsOf, isComplete, TakedownSearch } from '../../../src/client/takedown-steps.ts'
 import { ClusterError, invalid, refused } from '../../../src/errors.ts'
 import { targetsInFile } from '../../../src/pin-files/pin-files.ts'
+import { inParallel } from '../../../src/runtime/pool.ts'
 import { reportedTarget } from '../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'
 import { command } from '../../command.ts'
@@ -57,14 +58,8 @@ export const denyAddCommand = command({
     const targets = await Array.fromAsync(input.items)
     const { findings, rejected } = await search(client, targets, { searchMs, pinsMax: dryRun || json ? listedPinsMax : shownPinsMax })
     if (targets.length === 1 && rejected[0]) throw rejected[0].error
-    // The question is on stderr, and so is what it refers to.
     const isAsked = !yes && !dryRun
-    if (isAsked || !json) for (const line of describeFindings(findings, { isListed: dryRun })) (isAsked ? noteLine : printLine)(line)
-    for (const { target, error } of rejected) {
-      const message = error.message.includes(target) ? error.message : `${target}: ${error.message}`
-      if (json) printJson({ error: { code: error.code, message } })
-      if (isAsked || !json) noteLine(`flotilla: ${message}`)
-    }
+    printSearch({ findings, rejected }, { isAsked, dryRun, json })
     let report = new RemovalReport()
     if (dryRun) {
       if (json) for (const finding of findings) printJson(findingJson(finding, finding.rule))
@@ -111,6 +106,19 @@ async function search(
   onProgress()
   await search.run(client, targets, { pinsMax, waits: () => performance.now() < endMs, onProgress })
   return search
+}
+
+function printSearch(
+  { findings, rejected }: Pick<TakedownSearch, 'findings' | 'rejected'>,
+  { isAsked, dryRun, json }: { readonly isAsked: boolean; readonly dryRun: boolean; readonly json: boolean }
+): void {
+  // The question is on stderr, and so is what it refers to.
+  if (isAsked || !json) for (const line of describeFindings(findings, { isListed: dryRun })) (isAsked ? noteLine : printLine)(line)
+  for (const { target, error } of rejected) {
+    const message = error.message.includes(target) ? error.message : `${target}: ${error.message}`
+    if (json) printJson({ error: { code: error.code, message } })
+    if (isAsked || !json) noteLine(`flotilla: ${message}`)
+  }
 }
 
 function describeFindings(findings: readonly Finding[], { isListed }: { readonly isListed: boolean }): readonly string[] {

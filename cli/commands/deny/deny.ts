@@ -2,9 +2,10 @@
 
 import { denyRuleJson, type ListedDenyRule, listedDenyRuleJson } from '../../../src/api/takedown.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { blockKey, inParallel, rulesFor } from '../../../src/client/takedown-steps.ts'
+import { blockKey, rulesFor } from '../../../src/client/takedown-steps.ts'
 import { refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
+import { inParallel } from '../../../src/runtime/pool.ts'
 import { isPath } from '../../../src/text/codec.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'

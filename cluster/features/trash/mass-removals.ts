@@ -2,13 +2,14 @@
  * The mass removals that are problems at present. `removal-rates.ts` detects them on every peer. Peers keep them in a file and exchange them
  * in their reports, so a restart or a new leader changes nothing. Each peer ends one when its own trash and pins show that it is undone.
  */
-import { readFile, rename, writeFile } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { z } from 'zod'
 import { messageOf } from '../../../src/errors.ts'
 import { requestsOf } from '../../../src/pin-requests.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
+import { writeStateFile } from '../../../src/runtime/files.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { type Pause, Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { DetectedProblem } from '../../health/problem.ts'
@@ -258,8 +259,7 @@ export class MassRemovals {
     if (text === this.#written) return
     this.#written = text
     try {
-      await writeFile(`${this.#file}.new`, text, { mode: 0o600 })
-      await rename(`${this.#file}.new`, this.#file)
+      await writeStateFile(this.#file, text)
     } catch (error) {
       // The other members have the same list.
       this.#parts.log.debug({ reason: messageOf(error) }, 'mass removals not saved')

@@ -6,6 +6,7 @@
 import type { ContentState } from '../../../src/api/trash.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { type Abortable, Limit, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { inParallel } from '../../../src/runtime/pool.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { contentMax, contentMs, type Finding, findContent, settleContent } from '../../copies/endpoints.ts'
 import { covers, type Kubo } from '../../kubo/kubo.ts'
@@ -113,14 +114,11 @@ async function inTime<Item, Result>(
 ): Promise<readonly (Result | undefined)[]> {
   using all = new Limit([signal], { ms: contentMs })
   const results = items.map((): Result | undefined => undefined)
-  const waiting = items.entries()
-  const run = async () => {
-    for (const [at, item] of waiting) {
-      if (all.signal.aborted) return
-      using one = new Limit([all.signal], { ms: pinMs })
-      results[at] = await work(item, one).catch(() => undefined)
-    }
+  const attempt = async (item: Item, at: number): Promise<void> => {
+    if (all.signal.aborted) return
+    using one = new Limit([all.signal], { ms: pinMs })
+    results[at] = await work(item, one).catch(() => undefined)
   }
-  await Promise.all(Array.from({ length: concurrency }, run))
+  await inParallel(items, attempt, { concurrency })
   return results
 }

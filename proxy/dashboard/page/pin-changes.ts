@@ -1,6 +1,7 @@
 /** Recovers pins, and edits their requests. */
 
 import { refused } from '../../../src/errors.ts'
+import { inParallel } from '../../../src/runtime/pool.ts'
 import type { OwnedRequest, Pin } from '../../../src/types.ts'
 import { button, formDialog, openDialog, toast, tryChange } from './components.ts'
 import { h } from './dom.ts'
@@ -12,12 +13,8 @@ const callsMax = 6
 
 /** Runs `call` for every pin with limited concurrency. @throws the first error, after all calls have ended */
 export async function forEachPin(pins: readonly Pin[], call: (pin: Pin) => Promise<unknown>): Promise<void> {
-  const queue = [...pins]
   const failures: unknown[] = []
-  const work = async () => {
-    for (let pin = queue.shift(); pin !== undefined; pin = queue.shift()) await call(pin).catch(error => failures.push(error))
-  }
-  await Promise.all(Array.from({ length: callsMax }, work))
+  await inParallel([...pins], pin => call(pin).catch(error => failures.push(error)), { concurrency: callsMax })
   if (failures.length > 0) throw failures[0]
 }
 

@@ -1,7 +1,8 @@
 /** Takes content down in two steps: the addresses and the reason, then the pins that this removes. */
 import { denyReasonMax } from '../../../src/api/takedown.ts'
-import { type Finding, gapsOf, inParallel, isComplete, TakedownSearch } from '../../../src/client/takedown-steps.ts'
+import { type Finding, gapsOf, isComplete, TakedownSearch } from '../../../src/client/takedown-steps.ts'
 import { invalid, messageOf } from '../../../src/errors.ts'
+import { inParallel } from '../../../src/runtime/pool.ts'
 import { reportedTarget } from '../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'
 import { asSentence, button, cliHint, field, formDialog, openDialog, toast, tryChange } from './components.ts'

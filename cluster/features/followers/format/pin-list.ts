@@ -3,6 +3,7 @@
  * demand. A pin's position is its index in the order of the keys.
  */
 import type { Abortable } from '../../../../src/runtime/lifetime.ts'
+import { inParallel } from '../../../../src/runtime/pool.ts'
 import type { TimeSlicer } from '../../../../src/runtime/time-slicer.ts'
 import type { Cid } from '../../../../src/types.ts'
 import { blockBytesMax, decodeRoot, decodeShard, type HashedPin, keyOf, type ListRoot, type ShardLink } from './list-format.ts'
@@ -69,24 +70,19 @@ export class PinList implements Pick<ListRoot, 'title' | 'addresses' | 'bits'> {
     const known = new Map(before?.bits === bits ? before.#shards.map(shard => [shard.link, shard]) : [])
     const shards: Shard[] = []
     let fetched = 1
-    let next = 0
-    const work = async () => {
-      for (let index = next++; index < links.length; index = next++) {
-        const link = links[index]
-        if (link === undefined) return
-        const same = known.get(link.link)
-        // The root's totals were checked against the shard, so they must match too.
-        if (link.link === null) shards[index] = { ...link, ...empty, bytes: 0 }
-        else if (same !== undefined && same.pins === link.pins && same.bytes === link.bytes) shards[index] = same
-        else {
-          const pins = decodeShard(await block(link.link, { bytesMax: blockBytesMax, signal }), { index, bits })
-          fetched++
-          shards[index] = shardFrom(link, pins)
-          if (slicer.isOver) await slicer.next()
-        }
+    const readShard = async (link: (typeof links)[number], index: number): Promise<void> => {
+      const same = known.get(link.link)
+      // The root's totals were checked against the shard, so they must match too.
+      if (link.link === null) shards[index] = { ...link, ...empty, bytes: 0 }
+      else if (same !== undefined && same.pins === link.pins && same.bytes === link.bytes) shards[index] = same
+      else {
+        const pins = decodeShard(await block(link.link, { bytesMax: blockBytesMax, signal }), { index, bits })
+        fetched++
+        shards[index] = shardFrom(link, pins)
+        if (slicer.isOver) await slicer.next()
       }
     }
-    await Promise.all(Array.from({ length: readsMax }, work))
+    await inParallel(links, readShard, { concurrency: readsMax, afterError: 'detach' })
     return new PinList(root, decoded, { shards, fetched })
   }
 

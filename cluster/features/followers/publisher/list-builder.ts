@@ -7,6 +7,7 @@
 import { isFault } from '../../../../src/errors.ts'
 import type { Clock } from '../../../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../../../src/runtime/lifetime.ts'
+import { inParallel } from '../../../../src/runtime/pool.ts'
 import { TimeSlicer } from '../../../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../../../src/text/codec.ts'
 import type { Cid, Pin } from '../../../../src/types.ts'
@@ -209,22 +210,19 @@ export class ListBuilder {
   ): Promise<readonly HashedPin[]> {
     const known = new Map(current.map(({ cid, size }) => [cid, size]))
     const listed: HashedPin[] = []
-    const left = [...pins]
-    const work = async () => {
-      for (let pin = left.pop(); pin !== undefined; pin = left.pop()) {
-        const { cid } = pin
-        try {
-          const size = known.get(cid) ?? (await this.#sizeOf(cid, { signal }))
-          this.#failures = 0
-          listed.push({ cid, size, name: hasNames ? shortened(pin.name) : '', cidHash: hashOfCid(cidBytes(cid)) })
-        } catch (error) {
-          await this.#throwIfKuboDown(error, { signal })
-          this.#failures++
-          if (waiting.size < waitingMax) waiting.add(cid)
-        }
+    const measure = async (pin: Named): Promise<void> => {
+      const { cid } = pin
+      try {
+        const size = known.get(cid) ?? (await this.#sizeOf(cid, { signal }))
+        this.#failures = 0
+        listed.push({ cid, size, name: hasNames ? shortened(pin.name) : '', cidHash: hashOfCid(cidBytes(cid)) })
+      } catch (error) {
+        await this.#throwIfKuboDown(error, { signal })
+        this.#failures++
+        if (waiting.size < waitingMax) waiting.add(cid)
       }
     }
-    await Promise.all(Array.from({ length: Math.min(sizesAtOnce, pins.length) }, work))
+    await inParallel(pins.toReversed(), measure, { concurrency: sizesAtOnce, afterError: 'detach' })
     return listed
   }
 
