@@ -227,3 +227,21 @@ test('no grab bags, no default exports', () => {
     []
   )
 })
+
+test('loops, pools, state files and outbound HTTP are each written once', () => {
+  const users = (what: RegExp, where = /^/) =>
+    modules
+      .filter(({ path, text }) => where.test(path) && what.test(text))
+      .map(({ path }) => path)
+      .sort()
+  assert.deepEqual(users(/\brunWorker\(/), ['src/runtime/lifetime.ts'])
+  assert.deepEqual(users(/Promise\.all(Settled)?\(\s*Array\.from\(\{ length: .*\}, \w+\)/), [])
+  assert.deepEqual(users(/\brename\(.*\.new`/), ['src/runtime/files.ts'])
+  // The files in cli/up call only daemons on this machine.
+  assert.deepEqual(users(/http-agent\.ts'|import\('undici'\)|(?<![#.\w])fetch\(/, /^cli\//), [
+    'cli/http-client.ts',
+    'cli/up/built-in-node/neighbours.ts',
+    'cli/up/etcd.ts',
+    'cli/up/nodes/migration.ts'
+  ])
+})

@@ -2,11 +2,14 @@
  * Posts notifications about problems to `flotilla.notify_url`. Any part of that URL may be a secret, so errors quote none of it. Redirects
  * are not followed, because they could take the message and the login to another host.
  */
+import type { Response } from 'undici'
 import { type Notice, type NoticedProblem, type NoticeReceiver, NoticeRefusedError } from '../../src/api/notice.ts'
+import { isFault } from '../../src/errors.ts'
 import { alertNameOf, severities } from '../../src/problem-codes.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Secret } from '../../src/secret.ts'
 import { formatTime } from '../../src/text/time.ts'
+import { HttpClient, ProxiedError } from '../http-client.ts'
 import { momentOf, roughly, visible } from '../output.ts'
 import { ownVersion } from '../own-version.ts'
 
@@ -61,9 +64,10 @@ export class Webhook implements NoticeReceiver {
 
   async #post(body: unknown, { signal }: Abortable = {}): Promise<void> {
     const limit = deadline(answerMs, signal)
+    await using http = new HttpClient()
     let answer: Response
     try {
-      answer = await fetch(this.#url, {
+      answer = await http.fetch(this.#url, {
         method: 'POST',
         headers: this.#headers,
         body: JSON.stringify(body),
@@ -72,7 +76,7 @@ export class Webhook implements NoticeReceiver {
       })
     } catch (error) {
       signal?.throwIfAborted()
-      throw new Error(limit.aborted ? `has not answered within ${answerMs / 1_000} s` : `cannot be reached${codeIn(error)}`)
+      throw new Error(limit.aborted ? `has not answered within ${answerMs / 1_000} s` : `cannot be reached${detailOf(error)}`)
     }
     // The body is not needed, and may never end.
     answer.body?.cancel().catch(() => {})
@@ -83,8 +87,10 @@ export class Webhook implements NoticeReceiver {
   }
 }
 
-/** Only the error code, because the message contains the host name. */
-function codeIn(error: unknown): string {
+/** Of an error of the network only the code is shown, because its message contains the host name. */
+function detailOf(error: unknown): string {
+  if (isFault(error, 'invalid')) return `, because ${error.message}`
+  if (error instanceof ProxiedError) return ` through the proxy in ${error.variable}${error.code && ` (${error.code})`}`
   const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException
   return typeof code === 'string' ? ` (${code})` : ''
 }

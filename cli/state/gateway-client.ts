@@ -3,12 +3,14 @@ import { setTimeout } from 'node:timers/promises'
 import { emptyCid } from '../../src/blocks/cids.ts'
 import { ClusterError, invalid, messageOf, tryParse } from '../../src/errors.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
-import { Agent } from '../../src/runtime/http-agent.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import { Watchdog } from '../../src/runtime/watchdog.ts'
 import { authorizationOf } from '../../src/secret.ts'
 import { requireEscapedLogin } from '../../src/text/address.ts'
 import type { Cid } from '../../src/types.ts'
+import { environment } from '../config/environment.ts'
+import { proxyFor } from '../config/proxy-variables.ts'
+import { HttpClient } from '../http-client.ts'
 import { attemptsMax, retryAfterMs, retryAfterMsMax, statusText, waitMsMax } from './retries.ts'
 
 export interface GatewayOptions {
@@ -51,7 +53,7 @@ export class GatewayClient implements AsyncDisposable {
   readonly #authorization: string | undefined
   readonly #options: GatewayOptions
   readonly #clock: NonNullable<GatewayOptions['clock']>
-  readonly #agent = new Agent({ headersTimeout: 0, bodyTimeout: 0, connect: { timeout: 10_000 } })
+  readonly #http = new HttpClient({ silenceMs: 0 })
   readonly #closed = new AbortController()
   /** All requests share one pause, and a pause counts once however many of them were refused. */
   #pause = { untilMs: 0, inARow: 0 }
@@ -63,6 +65,8 @@ export class GatewayClient implements AsyncDisposable {
     // The address is not in the message, because it may contain a password.
     if (url === undefined) throw invalid('--content-from takes the URL of a gateway, such as https://ipfs.example.org')
     requireEscapedLogin(url)
+    // A bad proxy variable is reported here, because later it would look like a gateway that is down.
+    proxyFor(url, environment())
     const login = `${decodeURIComponent(url.username)}:${decodeURIComponent(url.password)}`
     this.name = url.origin
     // People paste the address of their content, which ends in /ipfs/CID or a path below it.
@@ -133,7 +137,7 @@ export class GatewayClient implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closed.abort()
-    await this.#agent.destroy()
+    await this.#http[Symbol.asyncDispose]()
   }
 
   #slowDown(answer: GatewayAnswer): void {
@@ -174,7 +178,7 @@ export class GatewayClient implements AsyncDisposable {
     const silence = () => limit.abort(new ClusterError({ code: 'timeout' }, `no answer for ${timeoutMs / 1_000} s`))
     const watchdog = opened.use(new Watchdog(this.#clock, timeoutMs, silence))
     const path = `${url.pathname}${url.search}`
-    const reply = await this.#agent.request({ origin: url.origin, path, method: 'GET', headers, signal: limit.signal })
+    const reply = await this.#http.request({ origin: url.origin, path, method: 'GET', headers, signal: limit.signal })
     // A short page of an error is read, which keeps the connection.
     opened.defer(() => void (reply.statusCode >= 300 ? reply.body.dump() : reply.body.on('error', () => {}).destroy()))
     let bytes = 0

@@ -3,14 +3,13 @@
 import { streamErrorTrailer, trailerLineHeader } from '../../src/api/json/fault.ts'
 import { ClusterError, invalid, messageOf, tryParse } from '../../src/errors.ts'
 import { withoutTrailerLine } from '../../src/pin-files/lines.ts'
-import { Agent } from '../../src/runtime/http-agent.ts'
 import { authorizationOf } from '../../src/secret.ts'
 import { kuboAddress } from '../../src/text/address.ts'
+import { environment } from '../config/environment.ts'
+import { HttpClient, type HttpReply } from '../http-client.ts'
 import { counted, noteLine, ProgressLine } from '../output.ts'
 import { hostedPins, isHostedPage } from './hosted-pins.ts'
 import { statusText, withRetries } from './retries.ts'
-
-type Reply = Awaited<ReturnType<Agent['request']>>
 
 /** Idle timeout. A cluster with a million pins needs a while for the first line. */
 const silenceMs = 120_000
@@ -24,11 +23,9 @@ const hostAndPort = /^([\w.-]+|\[[0-9a-f:.]+\]):\d{1,5}(\/.*)?$/i
 export async function* remotePins(address: string, secret: string | undefined): AsyncGenerator<Uint8Array, void, undefined> {
   const url = hostAndPort.test(address) ? `http://${address}` : address
   const { origin, socketPath } = kuboAddress(url)
-  const agent = new Agent({
-    headersTimeout: silenceMs,
-    bodyTimeout: silenceMs,
-    connect: { timeout: 10_000, ...(socketPath !== null && { socketPath }) }
-  })
+  // Only a URL can be that of a hosted service. The other forms name a peer or a Kubo, which is called without a proxy.
+  const variables = /^https?:\/\//i.test(address) ? environment() : {}
+  await using http = new HttpClient({ silenceMs, socketPath, variables })
   const folder = folderOf(url)
   const server = socketPath ?? `${origin}${folder}`
   const authorization = secret === undefined ? loginOf(url) : authorizationOf(kindOf(secret))
@@ -41,7 +38,7 @@ export async function* remotePins(address: string, secret: string | undefined): 
     noteLine(`${server} answers ${statusText(status)}${progress && ` after ${progress}`}: next attempt in ${Math.ceil(waitMs / 1_000)} s`)
   }
   const ask: Ask = async (method, path, { isProbe = false } = {}) => {
-    const reply = await withRetries(() => agent.request({ origin, path: `${folder}${path}`, method, headers }), { server, isProbe, onWait })
+    const reply = await withRetries(() => http.request({ origin, path: `${folder}${path}`, method, headers }), { server, isProbe, onWait })
     wasRefused ||= isRefusal(reply)
     return reply
   }
@@ -69,12 +66,10 @@ export async function* remotePins(address: string, secret: string | undefined): 
   } catch (error) {
     if (error instanceof ClusterError) throw error
     throw new ClusterError({ code: 'peer_unreachable', peer: null }, `${server} cannot be read: ${messageOf(error)}`, { cause: error })
-  } finally {
-    await agent.destroy()
   }
 }
 
-type Ask = (method: 'GET' | 'POST', path: string, options?: { readonly isProbe?: boolean }) => Promise<Reply>
+type Ask = (method: 'GET' | 'POST', path: string, options?: { readonly isProbe?: boolean }) => Promise<HttpReply>
 
 /** The requests that list all pins: of a cluster, or the recursive and direct ones of a Kubo. None if it is neither. */
 async function listsOf(ask: Ask, { hasPath }: { readonly hasPath: boolean }): Promise<readonly (readonly ['GET' | 'POST', string])[]> {
@@ -93,7 +88,7 @@ async function listsOf(ask: Ask, { hasPath }: { readonly hasPath: boolean }): Pr
   return []
 }
 
-async function documentOf(reply: Reply): Promise<Readonly<Record<string, unknown>> | undefined> {
+async function documentOf(reply: HttpReply): Promise<Readonly<Record<string, unknown>> | undefined> {
   const text = await reply.body.text()
   return tryParse(() => JSON.parse(text)) ?? undefined
 }
@@ -105,12 +100,12 @@ function reasonIn(document: Readonly<Record<string, unknown>> | undefined): stri
   return text && `, ${text.slice(0, 300)}`
 }
 
-function isRefusal({ statusCode }: Reply): boolean {
+function isRefusal({ statusCode }: HttpReply): boolean {
   return statusCode === 401 || statusCode === 403
 }
 
 async function* bytesOf(
-  reply: Reply,
+  reply: HttpReply,
   { server, isOfCluster }: { server: string; isOfCluster: boolean }
 ): AsyncGenerator<Uint8Array, void, undefined> {
   if (isRefusal(reply)) throw unauthorized(server)

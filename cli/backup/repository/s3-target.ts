@@ -2,10 +2,10 @@
 import { hash } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
 import { AwsV4Signer } from 'aws4fetch'
-import { messageOf, tryParse } from '../../../src/errors.ts'
-import { Agent } from '../../../src/runtime/http-agent.ts'
+import { isFault, messageOf, tryParse } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { codeOf } from '../../files.ts'
+import { HttpClient } from '../../http-client.ts'
 import { roughly } from '../../output.ts'
 import { type ByteRange, type ListedFile, type Target, TargetError } from './target.ts'
 
@@ -50,7 +50,7 @@ export class S3Target implements Target {
   readonly location: string
   readonly #settings: S3Settings
   readonly #sleep: (ms: number, options: Abortable) => Promise<unknown>
-  readonly #agent: Agent
+  readonly #http: HttpClient
   readonly #signingKeys = new Map<string, ArrayBuffer>()
   #hasAnswered = false
   #hasConditionalWrites = true
@@ -63,7 +63,7 @@ export class S3Target implements Target {
     this.location = `s3://${settings.bucket}/${settings.prefix}`.slice(0, -1)
     this.#settings = settings
     this.#sleep = sleep
-    this.#agent = new Agent({ headersTimeout: silenceMs, bodyTimeout: silenceMs, maxResponseSize: answerBytesMax })
+    this.#http = new HttpClient({ silenceMs, answerBytesMax })
   }
 
   async put(name: string, body: Uint8Array, { signal }: Abortable = {}): Promise<void> {
@@ -128,7 +128,7 @@ export class S3Target implements Target {
   }
 
   [Symbol.asyncDispose](): Promise<void> {
-    return this.#agent.destroy()
+    return this.#http[Symbol.asyncDispose]()
   }
 
   get #server(): string {
@@ -146,6 +146,7 @@ export class S3Target implements Target {
         waitMs = Math.max(waitMs, 1_000 * Number(answer.headers['retry-after']) || 0)
       } catch (error) {
         call.signal?.throwIfAborted()
+        if (isFault(error, 'invalid')) throw error
         const isFinal = ['UND_ERR_DESTROYED', 'UND_ERR_RES_EXCEEDED_MAX_SIZE'].includes(codeOf(error))
         if (isFinal || attempt >= (this.#hasAnswered ? attemptsMax : firstAttemptsMax)) {
           const advice = this.#hasAnswered ? 'run the command again later' : 'check AWS_ENDPOINT_URL and AWS_REGION'
@@ -161,12 +162,21 @@ export class S3Target implements Target {
     const path = name === undefined ? '' : `/${`${prefix}${name}`.split('/').map(encoded).join('/')}`
     const search = Object.entries(query).map(([key, value]) => `${key}=${encoded(value)}`)
     const { url, headers: signed } = await new AwsV4Signer({
-      ...{ method, headers, region, accessKeyId, secretAccessKey, service: 's3', cache: this.#signingKeys },
+      method,
+      headers,
+      region,
+      accessKeyId,
+      secretAccessKey,
+      service: 's3',
+      cache: this.#signingKeys,
       ...(sessionToken && { sessionToken }),
       url: `${bucketUrl}${path}${search.length > 0 ? '?' : ''}${search.join('&')}`
     }).sign()
-    const reply = await this.#agent.request({
-      ...{ origin: url.origin, path: `${url.pathname}${url.search}`, method, signal: signal ?? null },
+    const reply = await this.#http.request({
+      origin: url.origin,
+      path: `${url.pathname}${url.search}`,
+      method,
+      signal: signal ?? null,
       headers: { ...Object.fromEntries(signed), ...(body && { 'content-length': String(body.length) }) },
       // In pieces, so that the timeout sees the progress of a slow upload. The types of undici lack iterables.
       body: (body?.length ? piecesOf(body) : null) as never

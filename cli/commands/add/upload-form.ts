@@ -11,6 +11,7 @@ import { basename, resolve } from 'node:path'
 import { invalid, messageOf } from '../../../src/errors.ts'
 import { withoutLogin } from '../../../src/secret.ts'
 import { codeOf } from '../../files.ts'
+import { HttpClient } from '../../http-client.ts'
 import { noteLine } from '../../output.ts'
 
 interface FolderOptions {
@@ -109,7 +110,8 @@ export class UploadForm {
   }
 
   async *#contentOf(source: Source): AsyncGenerator<Uint8Array, void, undefined> {
-    const chunks = (await chunksOf(source))[Symbol.asyncIterator]()
+    await using connections = new AsyncDisposableStack()
+    const chunks = (await chunksOf(source, connections))[Symbol.asyncIterator]()
     try {
       for (;;) {
         const { done, value } = await chunks.next().catch(unreadable(source))
@@ -200,14 +202,15 @@ function escaped(name: Buffer): string {
   return [...name].map(byte => `%${byte.toString(16).padStart(2, '0')}`).join('')
 }
 
-async function chunksOf(source: Source): Promise<AsyncIterable<Uint8Array>> {
+async function chunksOf(source: Source, connections: AsyncDisposableStack): Promise<AsyncIterable<Uint8Array>> {
   if (Buffer.isBuffer(source)) return createReadStream(source, { highWaterMark: chunkBytes })
   if (source === '-') {
     if (process.stdin.isTTY) noteLine('reading a file from stdin, until Ctrl-D')
     return process.stdin
   }
+  const http = connections.use(new HttpClient())
   // Asks for the file as it is stored, without transfer compression.
-  const answer = await fetch(source, { headers: { 'accept-encoding': 'identity' } }).catch(unreadable(source))
+  const answer = await http.fetch(source, { headers: { 'accept-encoding': 'identity' } }).catch(unreadable(source))
   if (answer.ok && answer.body !== null) return answer.body
   await answer.body?.cancel()
   throw invalid(`"${source}" cannot be read: the server answers ${answer.status} ${answer.statusText}`.trimEnd())

@@ -7,10 +7,11 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGunzip } from 'node:zlib'
-import { messageOf } from '../../../src/errors.ts'
+import { isFault, messageOf } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { withoutLogin } from '../../../src/secret.ts'
 import { environment } from '../../config/environment.ts'
+import { HttpClient } from '../../http-client.ts'
 import { cacheKubo } from './cache.ts'
 import { type KuboArchive, kuboArchive } from './release.ts'
 
@@ -33,6 +34,8 @@ export async function downloadKubo({ archive = kuboArchive(environment(), proces
       return await downloadFrom(url, archive.checksum, { signal })
     } catch (error) {
       signal?.throwIfAborted()
+      // A bad proxy variable is the same for all sites.
+      if (isFault(error, 'invalid')) throw error
       failures.push(`${withoutLogin(url)}: ${messageOf(error).replaceAll(url, withoutLogin(url))}`)
     }
   }
@@ -41,12 +44,10 @@ export async function downloadKubo({ archive = kuboArchive(environment(), proces
 
 /** @param checksum `null`: the one that is published beside the archive */
 async function downloadFrom(url: string, checksum: string | null, { signal }: Abortable): Promise<string> {
-  // Loaded only here, because undici is large. Its agent uses the proxy that the environment names.
-  const { EnvHttpProxyAgent, fetch } = await import('undici')
-  const dispatcher = new EnvHttpProxyAgent({ headersTimeout: silenceMs, bodyTimeout: silenceMs })
+  await using http = new HttpClient({ silenceMs })
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-kubo-'))
   const get = async (suffix: string) => {
-    const answer = await fetch(`${url}${suffix}`, { dispatcher, signal: signal ?? null })
+    const answer = await http.fetch(`${url}${suffix}`, { signal: signal ?? null })
     if (!answer.ok || answer.body === null)
       throw new Error(`${suffix === '' ? 'it' : `its ${suffix} file`} answers with status ${answer.status}`)
     return answer
@@ -69,7 +70,6 @@ async function downloadFrom(url: string, checksum: string | null, { signal }: Ab
     await chmod(program, 0o755)
     return await cacheKubo(program, { signal })
   } finally {
-    await dispatcher.destroy()
     await rm(folder, { recursive: true, force: true })
   }
 }
