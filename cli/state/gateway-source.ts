@@ -94,13 +94,12 @@ export class GatewaySource implements BlockSource {
         const { statusCode: status } = answer
         if (status >= 500) throw new Error(`it answers ${statusText(status)}`)
         if (status >= 300 && status !== 416) return missing(status === 401 ? 'unreachable' : 'absent', `it answers ${statusText(status)}`)
-        const body = status === 416 ? { bytes, isWhole: true } : await bodyOf(answer, status === 206 ? bytes : Buffer.of())
+        const body = await resumedBody(answer, bytes)
         const flaw = flawOf({ cid, bytes: body.bytes })
         if (flaw === undefined) return { cid, bytes: body.bytes }
         if (flaw.kind === 'unsupported') return flaw
         signal?.throwIfAborted()
-        if (body.isWhole && /^text\/html/.test(String(answer.headers['content-type'])) && partsOf(cid).codec !== rawCodec)
-          return missing('absent', 'it answers with a page, and not with the block')
+        if (body.isWhole && isWebPage(answer, cid)) return missing('absent', 'it answers with a page, and not with the block')
         if (body.isWhole) last = missing('damaged', 'it sends bytes that do not match the hash')
         bytes = body.isWhole ? Buffer.of() : body.bytes
         if (bytes.length <= had) failures++
@@ -166,4 +165,15 @@ async function* merged<T>(streams: readonly AsyncGenerator<T, void, undefined>[]
   } finally {
     for (const stream of streams) stream.return().catch(() => {})
   }
+}
+
+/** The block as far as it has arrived. @param before its start, after which the request has asked for the rest */
+async function resumedBody(answer: GatewayAnswer, before: Uint8Array): ReturnType<typeof bodyOf> {
+  if (answer.statusCode === 416) return { bytes: before, isWhole: true }
+  return bodyOf(answer, answer.statusCode === 206 ? before : Buffer.of())
+}
+
+/** Whether the gateway has sent a page instead of the block. A raw block may be HTML itself. */
+function isWebPage({ headers }: GatewayAnswer, cid: Cid): boolean {
+  return /^text\/html/.test(String(headers['content-type'])) && partsOf(cid).codec !== rawCodec
 }

@@ -105,6 +105,31 @@ interface Round {
   readonly undecided: readonly PeerId[]
 }
 
+/** A round that is under way. */
+interface OpenRound extends Round {
+  readonly members: Member[]
+  readonly missing: string[]
+  readonly undecided: PeerId[]
+  /** When the round began, by `#sequence`. */
+  readonly sequence: number
+  /** The peers that were known without mDNS and without the referrals of this round. */
+  readonly named: ReadonlySet<string>
+  /** The clusters that peers announced by mDNS when the round began. */
+  readonly announced: ReadonlyMap<PeerId, Member['clusterId']>
+  /** The addresses to which this peer will refer others. */
+  readonly ownReferrals: string[]
+  /** The peers to ask next. */
+  readonly next: Map<string, readonly Multiaddr[]>
+}
+
+/** The call of one peer in a round. */
+interface Call {
+  /** A key of {@link byPeer}. */
+  readonly at: string
+  readonly addresses: readonly Multiaddr[]
+  readonly outcome: Outcome
+}
+
 /** A peer to which this one has deferred. It may found a cluster, or may have done so already. */
 interface Candidate {
   readonly addresses: readonly string[]
@@ -276,53 +301,62 @@ export class FounderElection {
 
   /** Asks all known peers, and those that they know. */
   async #ask(signal: AbortSignal | undefined): Promise<Round> {
-    const { network } = this.#parts
     const sequence = ++this.#sequence
-    const { addresses, missing } = await this.#resolveKnown(signal)
-    const members: Member[] = []
-    const undecided: PeerId[] = []
-    const ownReferrals: string[] = []
-    const asked = new Set<string>([network.self])
-    let next = byPeer([...addresses, ...this.#contacts, ...(this.#isCandidate ? this.#candidateAddresses(null) : [])])
+    const round = this.#openRound(sequence, await this.#resolveKnown(signal))
+    const asked = new Set<string>([this.#parts.network.self])
+    while (round.next.size > 0 && round.members.length === 0) {
+      const fresh = [...round.next].filter(([peer]) => !asked.has(peer))
+      if (asked.size + fresh.length > peersMax) return { ...round, missing: [`there are more than ${peersMax} peers`] }
+      for (const [peer] of fresh) asked.add(peer)
+      const calls = await Promise.all(
+        fresh.map(async ([at, addresses]) => ({ at, addresses, outcome: await this.#askOne(at, addresses, signal) }))
+      )
+      round.next.clear()
+      for (const call of calls) this.#recordCall(round, call)
+    }
+    this.#referrals = round.ownReferrals
+    return round
+  }
+
+  #openRound(sequence: number, { addresses, missing }: { addresses: readonly string[]; missing: string[] }): OpenRound {
+    const next = byPeer([...addresses, ...this.#contacts, ...(this.#isCandidate ? this.#candidateAddresses(null) : [])])
     const named = new Set(next.keys())
     if (this.#usesMdns) this.#addMdnsPeers(next)
     const announced = new Map(this.#parts.nearby.neighbours.map(({ peer, clusterId }) => [peer, clusterId]))
-    while (next.size > 0) {
-      const fresh = [...next].filter(([peer]) => !asked.has(peer))
-      if (asked.size + fresh.length > peersMax) return { members, missing: [`there are more than ${peersMax} peers`], undecided }
-      for (const [peer] of fresh) asked.add(peer)
-      const outcomes = await Promise.all(fresh.map(async ([at, addresses]) => ({ at, outcome: await this.#askOne(at, addresses, signal) })))
-      next = new Map()
-      for (const { at, outcome } of outcomes) {
-        const isMdnsOnly = !named.has(at) && this.#mdnsPeers.has(at as PeerId)
-        switch (outcome.type) {
-          case 'itself':
-            if (this.#isSharedAddress(outcome.address)) this.#isCandidate = true
-            break
-          case 'silent':
-            if (this.#blocksFounding(at as PeerId, outcome, isMdnsOnly)) missing.push(outcome.reason)
-            if (named.has(at) && !this.#settings.isAskedToJoin) ownReferrals.push(...(fresh.find(([peer]) => peer === at)?.[1] ?? []))
-            break
-          case 'answer': {
-            const { peer, addresses, hasCluster, defers, referrals } = outcome
-            if (named.has(at)) ownReferrals.push(...withIds(outcome))
-            const mdnsPeer = this.#mdnsPeers.get(peer)
-            if (mdnsPeer !== undefined) this.#mdnsPeers.set(peer, { ...mdnsPeer, skipUntilMs: 0 })
-            if (hasCluster) {
-              members.push({ peer, addresses, clusterId: network.clusterOf(peer) ?? announced.get(peer), isMdnsOnly })
-              break
-            }
-            // It founds no cluster while it defers. But if this peer has deferred to it since the call began, each would rely on the other's stale promise.
-            if (defers && (this.#deferredTo.get(peer)?.sequence ?? Number.POSITIVE_INFINITY) < sequence) this.#deferredTo.delete(peer)
-            if (!defers) undecided.push(peer)
-            for (const [other, addresses] of byPeer(referrals)) next.set(other, [...(next.get(other) ?? []), ...addresses])
-          }
-        }
-      }
-      if (members.length > 0) break
+    return { members: [], missing, undecided: [], sequence, named, announced, ownReferrals: [], next }
+  }
+
+  #recordCall(round: OpenRound, { at, addresses, outcome }: Call): void {
+    const isNamed = round.named.has(at)
+    const isMdnsOnly = !isNamed && this.#mdnsPeers.has(at as PeerId)
+    switch (outcome.type) {
+      case 'itself':
+        if (this.#isSharedAddress(outcome.address)) this.#isCandidate = true
+        break
+      case 'silent':
+        if (this.#blocksFounding(at as PeerId, outcome, isMdnsOnly)) round.missing.push(outcome.reason)
+        if (isNamed && !this.#settings.isAskedToJoin) round.ownReferrals.push(...addresses)
+        break
+      case 'answer':
+        if (isNamed) round.ownReferrals.push(...withIds(outcome))
+        this.#recordAnswer(round, outcome, isMdnsOnly)
     }
-    this.#referrals = ownReferrals
-    return { members, missing, undecided }
+  }
+
+  #recordAnswer(round: OpenRound, { peer, addresses, hasCluster, defers, referrals }: Answer & Reached, isMdnsOnly: boolean): void {
+    const { network } = this.#parts
+    const { members, undecided, sequence, announced, next } = round
+    const mdnsPeer = this.#mdnsPeers.get(peer)
+    if (mdnsPeer !== undefined) this.#mdnsPeers.set(peer, { ...mdnsPeer, skipUntilMs: 0 })
+    if (hasCluster) {
+      members.push({ peer, addresses, clusterId: network.clusterOf(peer) ?? announced.get(peer), isMdnsOnly })
+      return
+    }
+    // A peer founds no cluster while it defers. But if this peer has deferred to it since the call began, each would rely on
+    // the other's stale promise.
+    if (defers && (this.#deferredTo.get(peer)?.sequence ?? Number.POSITIVE_INFINITY) < sequence) this.#deferredTo.delete(peer)
+    if (!defers) undecided.push(peer)
+    for (const [other, addresses] of byPeer(referrals)) next.set(other, [...(next.get(other) ?? []), ...addresses])
   }
 
   /** The configured addresses, with their DNS names resolved. */

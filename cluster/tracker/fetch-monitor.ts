@@ -14,7 +14,7 @@ import type { KuboPin } from '../kubo/kubo-pin.ts'
 import type { Attempt } from './executor.ts'
 import { isRunning, type Operation } from './operation.ts'
 import type { RunningFetch } from './overdue/oversized-blocks.ts'
-import type { Queue } from './queue.ts'
+import type { Lane, Queue } from './queue.ts'
 
 export interface FetchMonitorParts {
   readonly kubo: Pick<Kubo, 'sizeOf' | 'providers' | 'missing' | 'isHoldingPins'>
@@ -45,6 +45,20 @@ export interface KuboSpace {
 
 /** The abort reason of a large pin that gives way to others. It continues later in the lane `long`, with the blocks that it has. */
 export class Preempted extends Error {}
+
+interface Tick {
+  readonly nowMs: number
+  /** Searching for a slot in the lane `stalled` takes as long as a whole tick, so it is not repeated once it has failed. */
+  mayFindSlot: boolean
+}
+
+/** A running pin as one tick has found it. */
+interface Observation {
+  readonly operation: Operation
+  readonly lane: Lane
+  readonly idleMs: number
+  readonly ageMs: number
+}
 
 const tickMs = 250
 /** A pin without any block after this time moves to the lane `stalled`. Blocks from a nearby node arrive sooner. */
@@ -171,40 +185,50 @@ export class FetchMonitor {
     const queue = this.#queue
     const nowMs = this.#parts.clock.monotonicMs()
     if (this.#blockedProbes > 0 && nowMs > this.#probedMs) void this.#probeForCollection()
-    // Searching for a slot takes as long as this loop, so it is not repeated once it has failed.
-    let mayFindSlot = true
-    for (const attempt of this.#attempts) {
-      const { cid, state, progress, size, isLarge, providersAfterMs } = attempt.operation()
-      if (!isRunning(state)) continue
-      // A pin that has read a node may be what the garbage collection waits for.
-      const isBlocked = this.#blockedProbes > 0 && !progress?.nodes
-      if (isBlocked || state.isBlocked) attempt.report({ type: 'blocked', isBlocked })
-      const idleMs = isBlocked ? 0 : nowMs - state.progressMs
-      const ageMs = nowMs - state.startedMs
-      if (idleMs >= silenceMs) this.#parts.onSilence()
-      if (idleMs >= pauseMs && nowMs - this.#probedMs >= pauseMs) void this.#probeForCollection()
-      const lane = queue.laneOf(cid)
-      if (lane === undefined || lane === 'quick') continue
-      const isStalled = idleMs >= (progress?.nodes ? pauseMs : firstBlockMs)
-      if (isStalled && lane !== 'stalled') {
-        mayFindSlot &&= !queue.isFull('stalled') || (queue.hasWaiting('main') && this.#abortLongestStalled(() => timeSliceMs))
-        if (mayFindSlot) queue.move(cid, 'stalled')
-      } else if (!isStalled && lane === 'stalled') {
-        // Progress in the first seconds of an attempt does not count: Kubo also reports the blocks that it has already.
-        if (ageMs - idleMs >= pauseMs) queue.move(cid, queue.isFull('long') ? 'main' : 'long')
-      } else if (lane === 'main' && ageMs >= longMs) {
-        if (!queue.isFull('long')) queue.move(cid, 'long')
-        else if (queue.hasWaiting('main') && !isLarge) attempt.abort(new Preempted())
-      }
-      if (idleMs >= providersAfterMs && this.#lookups < lookupsMax) void this.#findProviders(attempt, idleMs)
-      // A small pin is complete before the rest is worth checking.
-      if (ageMs < pauseMs) continue
-      this.#checkSpace(attempt)
-      if (progress?.nodes && size === undefined) void this.#measure(attempt)
-    }
+    const tick: Tick = { nowMs, mayFindSlot: true }
+    for (const attempt of this.#attempts) this.#inspect(attempt, tick)
     if (queue.hasWaiting('stalled') && queue.isFull('stalled'))
       this.#abortLongestStalled(attempts => timeSliceMs * 2 ** Math.min(attempts, 4))
     this.#parts.onTick()
+  }
+
+  #inspect(attempt: Attempt, tick: Tick): void {
+    const { nowMs } = tick
+    const operation = attempt.operation()
+    const { cid, state, progress, size, providersAfterMs } = operation
+    if (!isRunning(state)) return
+    // A pin that has read a node may be what the garbage collection waits for.
+    const isBlocked = this.#blockedProbes > 0 && !progress?.nodes
+    if (isBlocked || state.isBlocked) attempt.report({ type: 'blocked', isBlocked })
+    const idleMs = isBlocked ? 0 : nowMs - state.progressMs
+    const ageMs = nowMs - state.startedMs
+    if (idleMs >= silenceMs) this.#parts.onSilence()
+    if (idleMs >= pauseMs && nowMs - this.#probedMs >= pauseMs) void this.#probeForCollection()
+    const lane = this.#queue.laneOf(cid)
+    if (lane === undefined || lane === 'quick') return
+    this.#changeLane(attempt, { operation, lane, idleMs, ageMs }, tick)
+    if (idleMs >= providersAfterMs && this.#lookups < lookupsMax) void this.#findProviders(attempt, idleMs)
+    // A small pin is complete before the rest is worth checking.
+    if (ageMs < pauseMs) return
+    this.#checkSpace(attempt)
+    if (progress?.nodes && size === undefined) void this.#measure(attempt)
+  }
+
+  /** Moves a pin that has stalled, has resumed or has run for long to the lane for such pins. */
+  #changeLane(attempt: Attempt, { operation, lane, idleMs, ageMs }: Observation, tick: Tick): void {
+    const queue = this.#queue
+    const { cid, progress, isLarge } = operation
+    const isStalled = idleMs >= (progress?.nodes ? pauseMs : firstBlockMs)
+    if (isStalled && lane !== 'stalled') {
+      tick.mayFindSlot &&= !queue.isFull('stalled') || (queue.hasWaiting('main') && this.#abortLongestStalled(() => timeSliceMs))
+      if (tick.mayFindSlot) queue.move(cid, 'stalled')
+    } else if (!isStalled && lane === 'stalled') {
+      // Progress in the first seconds of an attempt does not count: Kubo also reports the blocks that it has already.
+      if (ageMs - idleMs >= pauseMs) queue.move(cid, queue.isFull('long') ? 'main' : 'long')
+    } else if (lane === 'main' && ageMs >= longMs) {
+      if (!queue.isFull('long')) queue.move(cid, 'long')
+      else if (queue.hasWaiting('main') && !isLarge) attempt.abort(new Preempted())
+    }
   }
 
   async #probeForCollection(): Promise<void> {

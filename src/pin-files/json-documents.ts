@@ -13,6 +13,14 @@ interface JsonDocument {
   readonly line: number
 }
 
+/** A line, or a piece of one, that is being cut into documents. */
+interface Cursor {
+  readonly text: string
+  readonly line: number
+  /** Where the text begins that is not consumed yet. */
+  start: number
+}
+
 const keysHead = '{"Keys":{'
 /** In any layout, the text up to the brace after `"Keys":` is shorter than this. */
 const keysHeadMax = 100
@@ -74,54 +82,66 @@ export class JsonDocuments {
     const documents: JsonDocument[] = []
     // An object begins where none can be, so the one before is incomplete. Without this check it would swallow the rest of the file.
     if (this.#depth > 0 && !this.#isInString && /^\s*\{/.test(text) && !'[,:'.includes(this.#last)) throw notJson(this.#line)
-    let start = 0
+    const cursor: Cursor = { text, line, start: 0 }
     const structural = /[^\s\w.+-]/g
     for (let found = structural.exec(text); found !== null; found = structural.exec(text)) {
-      const [char] = found
-      if (this.#isInString) {
-        if (char === '\\') structural.lastIndex++
-        else if (char === '"') this.#isInString = false
-        // A string that is an item of the list has no depth of its own.
-        if (this.#isInString || this.#depth > 0) continue
-      } else {
-        if (this.#depth === 0) {
-          if (text.slice(start, found.index).trim() !== '') throw notJson(line)
-          start = found.index
-          if (this.#between(char, line)) {
-            start++
-            continue
-          }
-          this.#line = line
-        }
-        this.#last = char
-        if (char === '"') this.#isInString = true
-        else if (char === '{' || char === '[') this.#depth++
-        else if (char === '}' || char === ']') this.#depth--
-        if (char === '{' && this.#depth === 2 && this.#beginsKeys(text.slice(start, found.index + 1))) {
-          start = found.index + 1
-          continue
-        }
-        if (this.#keys === 'between' && this.#depth === 1 && char === '}') {
-          this.#parts.push(text.slice(start, found.index + 1))
-          start = found.index + 1
-          this.#depth = 0
-          documents.push(this.#finished('}}'))
-          continue
-        }
-        if (this.#isInString || this.#depth > 0) continue
-      }
-      this.#parts.push(text.slice(start, found.index + 1))
-      start = found.index + 1
-      documents.push(this.#finished())
+      if (this.#isInString && found[0] === '\\') structural.lastIndex++
+      const document = this.#isInString ? this.#stepInString(cursor, found.index) : this.#stepInStructure(cursor, found.index)
+      if (document !== undefined) documents.push(document)
     }
+    this.#keepRest(cursor)
+    return documents
+  }
+
+  /** @returns the document that ends with the character at `at` */
+  #stepInString(cursor: Cursor, at: number): JsonDocument | undefined {
+    if (cursor.text[at] !== '"') return undefined
+    this.#isInString = false
+    // A string that is an item of the list has no depth of its own.
+    return this.#depth > 0 ? undefined : this.#finishAt(cursor, at)
+  }
+
+  /** @returns the document that ends with the character at `at` */
+  #stepInStructure(cursor: Cursor, at: number): JsonDocument | undefined {
+    if (this.#depth === 0 && !this.#beginsDocument(cursor, at)) return undefined
+    const char = cursor.text.charAt(at)
+    this.#last = char
+    if (char === '"') this.#isInString = true
+    else if (char === '{' || char === '[') this.#depth++
+    else if (char === '}' || char === ']') this.#depth--
+    if (char === '{' && this.#depth === 2 && this.#beginsKeys(cursor.text.slice(cursor.start, at + 1))) {
+      cursor.start = at + 1
+      return undefined
+    }
+    if (this.#keys === 'between' && this.#depth === 1 && char === '}') {
+      this.#depth = 0
+      return this.#finishAt(cursor, at, '}}')
+    }
+    return this.#isInString || this.#depth > 0 ? undefined : this.#finishAt(cursor, at)
+  }
+
+  /** Whether a character outside of all documents begins one. If it belongs to the enclosing list instead, it is consumed. */
+  #beginsDocument(cursor: Cursor, at: number): boolean {
+    const { text, line } = cursor
+    if (text.slice(cursor.start, at).trim() !== '') throw notJson(line)
+    if (this.#between(text.charAt(at), line)) {
+      cursor.start = at + 1
+      return false
+    }
+    cursor.start = at
+    this.#line = line
+    return true
+  }
+
+  /** Keeps the end of the text for the document that continues in the next one. */
+  #keepRest({ text, line, start }: Cursor): void {
     if (this.#depth === 0) {
       if (text.slice(start).trim() !== '') throw notJson(line)
-      return documents
+      return
     }
     this.#parts.push(text.slice(start))
     this.#length += text.length - start
     if (this.#length > lineBytesMax) throw invalid(this.#line, `what begins there is longer than ${lineBytesMax >> 20} MiB`)
-    return documents
   }
 
   /** Whether the current document is Kubo's list. If so, the parser steps into it, so that each of its pins becomes a document. */
@@ -160,7 +180,10 @@ export class JsonDocuments {
     return true
   }
 
-  #finished(end = ''): JsonDocument {
+  /** Parses the document whose last character is at `at`. @param end closes what the parser has wrapped around it */
+  #finishAt(cursor: Cursor, at: number, end = ''): JsonDocument {
+    this.#parts.push(cursor.text.slice(cursor.start, at + 1))
+    cursor.start = at + 1
     const text = `${this.#parts.join('')}${end}`
     const line = this.#line
     this.#parts = []

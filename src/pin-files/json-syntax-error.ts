@@ -8,35 +8,46 @@ interface TextPosition {
   readonly column: number
 }
 
+type Expected = 'value' | 'value or ]' | 'name' | 'name or }' | ':' | ', or end'
+
 const tokens =
   /[ \t\n\r]*(?:([{}[\],:])|("(?:[^"\\\p{Cc}]|\\(?:["\\/bfnrt]|u[\da-fA-F]{4}))*"|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?(?![\w.])|(?:true|false|null)(?!\w)))/uy
 
 /** @returns `undefined` if the text is JSON */
 export function syntaxErrorPosition(text: string): TextPosition | undefined {
   const open: ('{' | '[')[] = []
-  let expects: 'value' | 'value or ]' | 'name' | 'name or }' | ':' | ', or end' = 'value'
+  let expects: Expected = 'value'
   tokens.lastIndex = 0
   for (let at = 0; ; at = tokens.lastIndex) {
     if (open.length === 0 && expects === ', or end') return text.slice(at).trim() === '' ? undefined : positionOf(text, at)
     const [, char, scalar = ''] = tokens.exec(text) ?? []
     if (char === undefined && scalar === '') return positionOf(text, at)
-    const inside = open.at(-1)
-    const isValueWanted = expects === 'value' || expects === 'value or ]'
-    if (expects.startsWith('name') && scalar.startsWith('"')) expects = ':'
-    else if (isValueWanted && scalar !== '') expects = ', or end'
-    else if (isValueWanted && char === '{') {
-      open.push('{')
-      expects = 'name or }'
-    } else if (isValueWanted && char === '[') {
-      open.push('[')
-      expects = 'value or ]'
-    } else if (expects === ':' && char === ':') expects = 'value'
-    else if (expects === ', or end' && char === ',') expects = inside === '{' ? 'name' : 'value'
-    else if ((char === '}' && inside === '{' && /end|}/.test(expects)) || (char === ']' && inside === '[' && /end|]/.test(expects))) {
-      open.pop()
-      expects = ', or end'
-    } else return positionOf(text, at)
+    const next: Expected | undefined = char === undefined ? afterScalar(scalar, expects) : afterPunctuation(char, expects, open)
+    if (next === undefined) return positionOf(text, at)
+    expects = next
   }
+}
+
+/** @returns `undefined` if the scalar is not allowed here */
+function afterScalar(scalar: string, expects: Expected): Expected | undefined {
+  if (expects.startsWith('name') && scalar.startsWith('"')) return ':'
+  return expects.startsWith('value') ? ', or end' : undefined
+}
+
+/** Updates `open`, the brackets that are not closed yet. @returns `undefined` if the character is not allowed here */
+function afterPunctuation(char: string, expects: Expected, open: ('{' | '[')[]): Expected | undefined {
+  const inside = open.at(-1)
+  if (expects.startsWith('value') && (char === '{' || char === '[')) {
+    open.push(char)
+    return char === '{' ? 'name or }' : 'value or ]'
+  }
+  if (expects === ':' && char === ':') return 'value'
+  if (expects === ', or end' && char === ',') return inside === '{' ? 'name' : 'value'
+  const closesObject = char === '}' && inside === '{' && /end|}/.test(expects)
+  const closesList = char === ']' && inside === '[' && /end|]/.test(expects)
+  if (!closesObject && !closesList) return undefined
+  open.pop()
+  return ', or end'
 }
 
 function positionOf(text: string, at: number): TextPosition {

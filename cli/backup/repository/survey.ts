@@ -116,16 +116,26 @@ export class Survey {
         const cids = batch.splice(-lookupsMax)
         const blocks = await this.#stored.find(cids)
         for (const [at, cid] of cids.entries()) {
-          const block = blocks[at]
-          const before = block ? this.#use(block.copies[0], flag) : 0
-          const links = block ? (flag === used || before & flag ? [] : unpackLinks(block.links)) : inlineLinks(cid)
-          hasGap ||= block ? !this.#counts(block.copies[0]) || (before & broken) !== 0 : links === undefined
-          if (flag !== used) for (const link of links ?? []) below.push(link)
+          const { links, isGap } = this.#markBlock(cid, blocks[at], flag)
+          hasGap ||= isGap
+          for (const link of links) below.push(link)
         }
       }
       for (const cids of [batch, below]) for (const cid of cids) open.push(cid)
     }
     return hasGap
+  }
+
+  /** @returns the links that have to be followed, and whether the block is lacking or was known to be broken */
+  #markBlock(cid: Cid, block: ReturnType<StoredBlocks['findNow']>, flag: number): { links: readonly Cid[]; isGap: boolean } {
+    if (block === undefined) {
+      const links = inlineLinks(cid)
+      return { links: flag === used ? [] : (links ?? []), isGap: links === undefined }
+    }
+    const [copy] = block.copies
+    const before = this.#use(copy, flag)
+    const links = flag === used || before & flag ? [] : unpackLinks(block.links)
+    return { links, isGap: !this.#counts(copy) || (before & broken) !== 0 }
   }
 
   /** @returns the flags as they were */

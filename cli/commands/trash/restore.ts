@@ -26,41 +26,79 @@ export async function restore(
   selection: Selection,
   { json, expired }: { readonly json: boolean; readonly expired: boolean }
 ): Promise<void> {
-  const counts: Counts = { present: 0, gone: 0, unknown: 0, exists: 0, expired: 0, failed: 0, missing: 0 }
-  using progress = new ProgressLine()
-  let total = 0
+  using report = new RestoreReport({ json })
   try {
     for await (const filter of selection.filters) {
       const missing = new Set<string>(filter.cids ?? filter.entries)
       // In a long list, the lines of successes would hide the others.
       const showsAll = missing.size > 0 && !selection.isList
       for await (const outcome of client.restoreTrash({ ...filter, withExpired: expired })) {
-        const kind = outcome.result === 'restored' ? (outcome.content ?? 'unknown') : outcome.result
-        counts[kind]++
         missing.delete(filter.cids ? outcome.request.cid : outcome.request.entry)
-        const isShown = json || showsAll || kind !== 'present'
-        if (isShown) progress.clear()
-        if (json) printJson(restoreOutcomeJson.write(outcome))
-        else if (isShown) printLine(lineOf(outcome, kind))
-        if (++total % 100 === 0) progress.show(`${total} done, ${counts.gone + counts.failed} of them gone or failed`)
+        report.add(outcome, { showsAll })
       }
-      progress.clear()
-      counts.missing += missing.size
-      for (const item of missing) {
-        const message = `nothing in the trash matches ${item}`
-        if (json) printJson({ error: { code: 'refused', message } })
-        else noteLine(`flotilla: ${message}`)
-      }
+      report.addMissing(missing)
     }
   } catch (error) {
-    progress.clear()
-    if (total > 0) for (const line of [...summaryOf(counts), 'It was interrupted: the same command restores the rest.']) noteLine(line)
+    report.interrupt()
     throw error
   }
-  if (total + counts.missing === 0) throw refused(nothingSelected(selection))
-  if (total > 0) for (const line of summaryOf(counts)) (json ? noteLine : printLine)(line)
-  if (counts.present + counts.gone + counts.unknown + counts.exists === 0) throw new Failed()
-  if (counts.failed + counts.gone + counts.missing > 0) throw new Failed(undefined, { exitCode: incompleteExitCode })
+  if (report.isEmpty) throw refused(nothingSelected(selection))
+  report.finish()
+}
+
+/** Prints the outcomes as they come, and their summary at the end. */
+class RestoreReport implements Disposable {
+  readonly #counts: Counts = { present: 0, gone: 0, unknown: 0, exists: 0, expired: 0, failed: 0, missing: 0 }
+  readonly #progress = new ProgressLine()
+  readonly #json: boolean
+  #total = 0
+
+  constructor({ json }: { readonly json: boolean }) {
+    this.#json = json
+  }
+
+  get isEmpty(): boolean {
+    return this.#total + this.#counts.missing === 0
+  }
+
+  add(outcome: RestoreOutcome, { showsAll }: { readonly showsAll: boolean }): void {
+    const kind = outcome.result === 'restored' ? (outcome.content ?? 'unknown') : outcome.result
+    this.#counts[kind]++
+    const isShown = this.#json || showsAll || kind !== 'present'
+    if (isShown) this.#progress.clear()
+    if (this.#json) printJson(restoreOutcomeJson.write(outcome))
+    else if (isShown) printLine(lineOf(outcome, kind))
+    if (++this.#total % 100 === 0)
+      this.#progress.show(`${this.#total} done, ${this.#counts.gone + this.#counts.failed} of them gone or failed`)
+  }
+
+  addMissing(missing: ReadonlySet<string>): void {
+    this.#progress.clear()
+    this.#counts.missing += missing.size
+    for (const item of missing) {
+      const message = `nothing in the trash matches ${item}`
+      if (this.#json) printJson({ error: { code: 'refused', message } })
+      else noteLine(`flotilla: ${message}`)
+    }
+  }
+
+  interrupt(): void {
+    this.#progress.clear()
+    if (this.#total > 0)
+      for (const line of [...summaryOf(this.#counts), 'It was interrupted: the same command restores the rest.']) noteLine(line)
+  }
+
+  /** @throws Failed if nothing is back, or if a request has failed, lacks content or was not found */
+  finish(): void {
+    if (this.#total > 0) for (const line of summaryOf(this.#counts)) (this.#json ? noteLine : printLine)(line)
+    const { present, gone, unknown, exists, failed, missing } = this.#counts
+    if (present + gone + unknown + exists === 0) throw new Failed()
+    if (failed + gone + missing > 0) throw new Failed(undefined, { exitCode: incompleteExitCode })
+  }
+
+  [Symbol.dispose](): void {
+    this.#progress[Symbol.dispose]()
+  }
 }
 
 export function nothingSelected({ isAll }: Selection): string {

@@ -172,17 +172,10 @@ export class Changes {
 
   /** @returns whether the slot can be used again */
   async #commit(slot: Slot, group: Group): Promise<boolean> {
-    const { mirror, slots, keys, onFull } = this.#parts
-    const { changes, plans } = group
+    const { mirror, slots, onFull } = this.#parts
+    const { changes } = group
     const { metadata } = mirror
-    const transaction: Transaction = {
-      when: [slot.isUnchanged, ...isNotRestored(keys, metadata), ...plans.flatMap(({ guards }) => comparisonsOf(guards, keys))],
-      steps: [slot.increment, newHead(keys), ...plans.flatMap(({ writes }) => stepsOf(writes, keys))],
-      otherwise: [
-        { type: 'range', key: slot.key },
-        { type: 'range', key: keys.head }
-      ]
-    }
+    const transaction = this.#transactionOf(slot, group)
     for (let mayBeApplied = false; ; ) {
       let isSent = false
       const onSend = () => {
@@ -204,24 +197,14 @@ export class Changes {
           return true
         }
         if (ahead !== 0) {
-          // The lease has expired, so this peer was cut off for long; or etcd was restored from a backup.
-          this.#free = []
-          this.#parts.lease.renewNow()
-          for (const change of changes) {
-            change.isSent = mayBeApplied
-            change.fail(this.#parts.unavailable())
-          }
+          this.#failWithLostSlots(group, { mayBeApplied })
           return false
         }
         // An earlier attempt that got no answer may still be in transit. It must not be carried out after the next plan.
         if (mayBeApplied && !(await slots.fence(slot))) continue
         if ((head?.writes ?? 0) < metadata.headVersion) await this.#pause()
         else await mirror.reached(head?.changedAt ?? 0, { signal: this.#stopping.signal })
-        for (const change of changes) {
-          change.isSent = false
-          change.isFresh = true
-        }
-        this.#pending.requeue(changes)
+        this.#planAgain(group)
         return true
       } catch (error) {
         if (this.#stopping.signal.aborted) return false
@@ -240,6 +223,37 @@ export class Changes {
         await this.#pause()
       }
     }
+  }
+
+  #transactionOf(slot: Slot, { plans }: Group): Transaction {
+    const { keys, mirror } = this.#parts
+    return {
+      when: [slot.isUnchanged, ...isNotRestored(keys, mirror.metadata), ...plans.flatMap(({ guards }) => comparisonsOf(guards, keys))],
+      steps: [slot.increment, newHead(keys), ...plans.flatMap(({ writes }) => stepsOf(writes, keys))],
+      otherwise: [
+        { type: 'range', key: slot.key },
+        { type: 'range', key: keys.head }
+      ]
+    }
+  }
+
+  #failWithLostSlots({ changes }: Group, { mayBeApplied }: { readonly mayBeApplied: boolean }): void {
+    // The lease has expired, so this peer was cut off for long; or etcd was restored from a backup.
+    this.#free = []
+    this.#parts.lease.renewNow()
+    for (const change of changes) {
+      change.isSent = mayBeApplied
+      change.fail(this.#parts.unavailable())
+    }
+  }
+
+  /** Queues changes whose guards have failed, so that they are planned on the newer state. */
+  #planAgain({ changes }: Group): void {
+    for (const change of changes) {
+      change.isSent = false
+      change.isFresh = true
+    }
+    this.#pending.requeue(changes)
   }
 
   /** Answers the changes once the mirror has them. */

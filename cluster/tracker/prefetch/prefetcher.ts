@@ -128,6 +128,15 @@ interface SlowFetch {
   total: { nodes: number; bytes: number }
 }
 
+/** What a fetch has gained in the `seconds` before `atMs`. */
+interface Sample {
+  readonly pace: SlowFetch['pace']
+  readonly nodes: number
+  readonly bytes: number
+  readonly seconds: number
+  readonly atMs: number
+}
+
 export class Prefetcher {
   readonly #parts: PrefetcherParts
   /** The fetches whose turn it is. */
@@ -168,15 +177,7 @@ export class Prefetcher {
           const pace = !isSlow ? 'fast' : progress.nodes < crawlingBlocks || slowSamples >= slowSamplesMin ? 'slow' : 'unsure'
           // Once prefetching has made a fetch fast, it has to go on.
           if (pace === 'slow') slow ??= this.#open(pin, progress, size, signal)
-          if (slow) {
-            slow.pace = pace
-            slow.hasLargeBlocks = bytes / nodes >= largeBlockBytes
-            // The top of a large file has small blocks, so levels may have begun. Their rounds would keep the stream waiting for seconds.
-            if (slow.hasLargeBlocks && slow.running?.way === 'levels') slow.running.limit.abort(new Error('the blocks are large'))
-            this.#charge(progress.bytes === null ? nodes * assumedBlockBytes : bytes, seconds * 1_000)
-            if (pace === 'slow' && nodes > 0) retryIfDue(slow, atMs)
-            this.#serve(slow)
-          }
+          if (slow) this.#adapt(slow, { pace, nodes, bytes, seconds, atMs })
         }
         return slow ? withStreamed(slow) : progress
       },
@@ -187,6 +188,17 @@ export class Prefetcher {
         this.#turns.levels.delete(slow)
       }
     }
+  }
+
+  /** Adapts the prefetching to what `pin/add` has fetched since the last sample. */
+  #adapt(slow: SlowFetch, { pace, nodes, bytes, seconds, atMs }: Sample): void {
+    slow.pace = pace
+    slow.hasLargeBlocks = bytes / nodes >= largeBlockBytes
+    // The top of a large file has small blocks, so levels may have begun. Their rounds would keep the stream waiting for seconds.
+    if (slow.hasLargeBlocks && slow.running?.way === 'levels') slow.running.limit.abort(new Error('the blocks are large'))
+    this.#charge(slow.progress.bytes === null ? nodes * assumedBlockBytes : bytes, seconds * 1_000)
+    if (pace === 'slow' && nodes > 0) retryIfDue(slow, atMs)
+    this.#serve(slow)
   }
 
   /** Prefetches the pins that start next, if there are many. Call it a few times a second while pins run. */
