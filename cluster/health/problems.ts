@@ -127,7 +127,7 @@ function pinsNowhere(peers: Peers, reportOf: ReportOf): DetectedProblem[] {
   const present = peers.filter(({ id, role }) => role !== 'unreachable' && reportOf(id)?.lost?.nowhere !== undefined)
   const reported = present.flatMap(({ id }) => reportOf(id)?.lost?.nowhere ?? [])
   const named = [...new Set(reported.flatMap(({ named }) => named))]
-  // Several holders may count one pin, but it is in the share of only one. Peers of 0.2.0 report no share.
+  // Several holders may count one pin, but it is in the share of only one.
   const shares = reported.reduce((sum, { share = 0 }) => sum + share, 0)
   const count = Math.max(shares, named.length, ...reported.map(({ count }) => count))
   if (named.length === 0) return []

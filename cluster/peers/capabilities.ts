@@ -45,11 +45,6 @@ export class Capabilities {
     return this.#lacking(capability).length === 0
   }
 
-  /** Whether a member has reported a version without the capability. */
-  isLacked(capability: Capability): boolean {
-    return this.#lacking(capability).some(({ id }) => this.#parts.reportOf(id) !== undefined)
-  }
-
   /**
    * Call it right before proposing an operation of `capability`.
    *

@@ -283,7 +283,7 @@ type Result = Awaited<ReturnType<Pins['agree']>>['result']
 
 /**
  * Has changes agreed in one entry, or in an entry each.
- * @param options.canBatch whether every member has the feature `changes`
+ * @param options.canBatch whether every member has the capability `changes`
  */
 export async function agreeSeveral(
   several: Extract<PinOperation, { readonly type: 'several' }>,

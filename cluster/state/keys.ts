@@ -11,19 +11,19 @@
  * | `t/` index | term that begins with that entry | consensus/log/storage.ts |
  * | `g/` index | configuration that became effective there | consensus/log/storage.ts |
  * | `v/` index, digest | a list of members, and who signed that it is in the log there | consensus/members/signed-member-lists.ts |
- * | `q/` cid bytes, list slot | at a follower: a pin that it has chosen from that list | following/chosen-pins.ts |
- * | `r/` name | at a follower: the last list that it accepted | following/chosen-pins.ts |
- * | `p/successor/` cid bytes, list slot | at a follower: the new version of a chosen pin | following/chosen-pins.ts |
+ * | `q/` cid bytes, list slot | at a follower: a pin that it has chosen from that list | features/followers/volunteer/chosen-pins.ts |
+ * | `r/` name | at a follower: the last list that it accepted | features/followers/volunteer/chosen-pins.ts |
+ * | `p/successor/` cid bytes, list slot | at a follower: the new version of a chosen pin | features/followers/volunteer/chosen-pins.ts |
  * | `p/generation` | number of the last reconciliation with Kubo | tracker/records.ts |
  * | `p/inspection` | progress of the scrub | tracker/scrubber.ts |
- * | `p/lists` | roots of published lists that this peer's Kubo has for the cluster | published/list-pinner.ts |
- * | `p/denied/` multihash, cid bytes | the same bytes: a block below a denied one, which Kubo still has to remove | content/deny/leftovers.ts |
+ * | `p/lists` | roots of published lists that this peer's Kubo has for the cluster | features/followers/format/list-pinner.ts |
+ * | `p/denied/` multihash, cid bytes | the same bytes: a block below a denied one, which Kubo still has to remove | features/takedown/leftovers.ts |
  * | `p/removal` | when this peer was removed, in Unix milliseconds | peers/removal-time.ts |
- * | `p/marks` | since when all members mark pins that are placed by hand | upkeep/marks.ts |
+ * | `p/marks` | since when all members mark pins that are placed by hand | features/balance/marks.ts |
  * | `k/` cid bytes | the record of what this peer's Kubo holds | tracker/records.ts |
  * | `j/s/` cid bytes, mode | the size that this peer's Kubo has measured | copies/sizes.ts |
- * | `j/m/`, `j/u/` prefix, 0xfe, cid bytes | what a pin counts for a prefix: measured, or not yet | pins/usage-rows.ts |
- * | `j/t/` prefix, `j/stamp` | their totals, and the state of the pinset that they are of | pins/usage-rows.ts |
+ * | `j/m/`, `j/u/` prefix, 0xfe, cid bytes | what a pin counts for a prefix: measured, or not yet | features/customers/usage-rows.ts |
+ * | `j/t/` prefix, `j/stamp` | their totals, and the state of the pinset that they are of | features/customers/usage-rows.ts |
  * | `0/` or `1/`, then a key of those below | the state | state/spaces.ts |
  * | `p/applied`, `p/configuration` | the last applied entry, and the members as of it | consensus/log/marker.ts |
  * | `c/` origin | the session of one run of a peer, to deduplicate its proposals | consensus/proposals/sessions.ts |

@@ -8,6 +8,21 @@ groups:
         annotations:
           summary: 'A peer that was removed from the cluster is still running{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaStateDiffers
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="state-differs"}) > 120
+        annotations:
+          summary: 'The state of a peer has diverged from the others{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaPinsLostEverywhere
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-lost-everywhere"}) > 120
+        annotations:
+          summary: 'Some pins have no complete copy on any peer{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaMassRemoval
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="mass-removal"}) >= 0
+        annotations:
+          summary: 'Many pins were removed in a short time{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaNotReady
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="not-ready"}) > 120
         annotations:
@@ -17,11 +32,6 @@ groups:
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="no-leader"}) > 120
         annotations:
           summary: 'There is no leader, so pins cannot be changed{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaStateDiffers
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="state-differs"}) > 120
-        annotations:
-          summary: 'The state of a peer has diverged from the others{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaLogEntrySkipped
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="log-entry-skipped"}) > 120
@@ -48,95 +58,25 @@ groups:
         annotations:
           summary: 'A peer does not answer{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaPeersNotConnected
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peers-not-connected"}) > 120
-        annotations:
-          summary: 'Peers cannot reach each other{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaPeersRelayed
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peers-relayed"}) > 120
-        annotations:
-          summary: 'Peers are connected only through a relay{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaPeerLagging
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peer-lagging"}) > 120
-        annotations:
-          summary: 'A peer stays behind the agreed changes{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKuboUnreachable
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-unreachable"}) > 120
         annotations:
           summary: 'A Kubo does not answer{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaKuboBlocked
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-blocked"}) > 120
-        annotations:
-          summary: 'A garbage collection keeps a Kubo from pinning{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKuboCannotPin
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-cannot-pin"}) > 120
         annotations:
           summary: 'A Kubo fails to store pins{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaKuboFull
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-full"}) > 120
+      - alert: FlotillaKuboBlocked
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-blocked"}) > 120
         annotations:
-          summary: 'A Kubo is full{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'A garbage collection keeps a Kubo from pinning{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaKuboNearlyFull
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-nearly-full"}) > 120
+      - alert: FlotillaPinsUnreadable
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-unreadable"}) > 120
         annotations:
-          summary: 'A Kubo is nearly full{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaKuboShared
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-shared"}) > 120
-        annotations:
-          summary: 'Peers share a Kubo, so their copies count as one{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaKuboOutdated
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-outdated"}) > 120
-        annotations:
-          summary: 'A Kubo is too old for some features{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaKuboServesNoBlocks
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-serves-no-blocks"}) > 120
-        annotations:
-          summary: 'A Kubo is configured not to serve blocks{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaKuboCannotAnnounce
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-cannot-announce"}) > 120
-        annotations:
-          summary: 'A Kubo has lost its connection to the DHT{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaKuboAnnouncesLate
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-announces-late"}) > 120
-        annotations:
-          summary: 'A Kubo is behind with announcing its content{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaKuboNotDialable
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-not-dialable"}) > 120
-        annotations:
-          summary: 'A Kubo cannot be dialled from the internet{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaKubosNotConnected
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubos-not-connected"}) > 120
-        annotations:
-          summary: 'Kubos are not connected to each other{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaKubosRelayed
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubos-relayed"}) > 120
-        annotations:
-          summary: 'Kubos are connected only through their peers{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaDiskNearlyFull
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="disk-nearly-full"}) > 120
-        annotations:
-          summary: 'The disk of a peer is nearly full{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaMassRemoval
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="mass-removal"}) >= 0
-        annotations:
-          summary: 'Many pins were removed in a short time{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'A Kubo cannot read some of its pins{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaDeniedContentKept
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="denied-content-kept"}) > 120
@@ -147,6 +87,36 @@ groups:
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="takedown-pending"}) > 120
         annotations:
           summary: 'Denied content is not removed from a Kubo yet{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaPinsFailed
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-failed"}) > 120
+        annotations:
+          summary: 'Pins have failed, and will be retried{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKuboFull
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-full"}) > 120
+        annotations:
+          summary: 'A Kubo is full{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaPeerLagging
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peer-lagging"}) > 120
+        annotations:
+          summary: 'A peer stays behind the agreed changes{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaPeersNotConnected
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peers-not-connected"}) > 120
+        annotations:
+          summary: 'Peers cannot reach each other{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaPeersRelayed
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peers-relayed"}) > 120
+        annotations:
+          summary: 'Peers are connected only through a relay{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKubosRelayed
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubos-relayed"}) > 120
+        annotations:
+          summary: 'Kubos are connected only through their peers{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaNameExpiring
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="name-expiring"}) > 120
@@ -173,45 +143,25 @@ groups:
         annotations:
           summary: 'A tracked name cannot follow its source{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaPinsFailed
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-failed"}) > 120
-        annotations:
-          summary: 'Pins have failed, and will be retried{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaPinsLost
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-lost"}) > 120
         annotations:
           summary: 'A Kubo has lost pins, and is fetching them again{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaPinsUnreadable
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-unreadable"}) > 120
-        annotations:
-          summary: 'A Kubo cannot read some of its pins{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaPinsLostEverywhere
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-lost-everywhere"}) > 120
-        annotations:
-          summary: 'Some pins have no complete copy on any peer{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaPinsCannotMove
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-cannot-move"}) > 120
-        annotations:
-          summary: 'Pins cannot move away from drained or lost peers{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaPinsNotImported
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-not-imported"}) > 120
-        annotations:
-          summary: 'The pins of ipfs-cluster have not been imported yet{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaPinChecksRefused
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pin-checks-refused"}) > 120
         annotations:
           summary: 'The pins in a Kubo cannot be verified{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaTooFewPeersForPins
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="too-few-peers-for-pins"}) > 120
+      - alert: FlotillaKuboOutdated
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-outdated"}) > 120
         annotations:
-          summary: 'Pins have fewer holders than their minimum{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'A Kubo is too old for some features{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKuboServesNoBlocks
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-serves-no-blocks"}) > 120
+        annotations:
+          summary: 'A Kubo is configured not to serve blocks{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaIpfsProxyBroken
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="ipfs-proxy-broken"}) > 120
@@ -238,10 +188,30 @@ groups:
         annotations:
           summary: 'The last backup is incomplete{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaNoticesUndelivered
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="notices-undelivered"}) > 120
+        annotations:
+          summary: 'Notifications cannot be delivered{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaUnexpectedError
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="unexpected-error"}) > 120
         annotations:
           summary: 'A peer had an unexpected error, and kept running{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaDiskNearlyFull
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="disk-nearly-full"}) > 120
+        annotations:
+          summary: 'The disk of a peer is nearly full{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKuboNearlyFull
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-nearly-full"}) > 120
+        annotations:
+          summary: 'A Kubo is nearly full{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaPinsNotImported
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-not-imported"}) > 120
+        annotations:
+          summary: 'The pins of ipfs-cluster have not been imported yet{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaNoSecret
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="no-secret"}) > 120
@@ -263,13 +233,43 @@ groups:
         annotations:
           summary: 'The version of a peer does not support tokens{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaNoticesUndelivered
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="notices-undelivered"}) > 120
+      - alert: FlotillaKuboShared
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-shared"}) > 120
         annotations:
-          summary: 'Notifications cannot be delivered{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'Peers share a Kubo, so their copies count as one{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaTooFewPeersForPins
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="too-few-peers-for-pins"}) > 120
+        annotations:
+          summary: 'Pins have fewer holders than their minimum{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaPinsCannotMove
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-cannot-move"}) > 120
+        annotations:
+          summary: 'Pins cannot move away from drained or lost peers{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKubosNotConnected
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubos-not-connected"}) > 120
+        annotations:
+          summary: 'Kubos are not connected to each other{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKuboCannotAnnounce
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-cannot-announce"}) > 120
+        annotations:
+          summary: 'A Kubo has lost its connection to the DHT{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKuboAnnouncesLate
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-announces-late"}) > 120
+        annotations:
+          summary: 'A Kubo is behind with announcing its content{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKuboNotDialable
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-not-dialable"}) > 120
+        annotations:
+          summary: 'A Kubo cannot be dialled from the internet{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaProblem
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|not-ready|no-leader|state-differs|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|peer-unreachable|peers-not-connected|peers-relayed|peer-lagging|kubo-unreachable|kubo-blocked|kubo-cannot-pin|kubo-full|kubo-nearly-full|kubo-shared|kubo-outdated|kubo-serves-no-blocks|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable|kubos-not-connected|kubos-relayed|disk-nearly-full|mass-removal|denied-content-kept|takedown-pending|name-expiring|name-taken-over|name-unresolved|name-without-content|name-behind-source|pins-failed|pins-lost|pins-unreadable|pins-lost-everywhere|pins-cannot-move|pins-not-imported|pin-checks-refused|too-few-peers-for-pins|ipfs-proxy-broken|gateway-broken|block-index-stuck|backups-stopped|backup-incomplete|unexpected-error|no-secret|two-secrets|other-cluster|tokens-unknown|notices-undelivered"}) > 120
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|state-differs|pins-lost-everywhere|mass-removal|not-ready|no-leader|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|peer-unreachable|kubo-unreachable|kubo-cannot-pin|kubo-blocked|pins-unreadable|denied-content-kept|takedown-pending|pins-failed|kubo-full|peer-lagging|peers-not-connected|peers-relayed|kubos-relayed|name-expiring|name-taken-over|name-unresolved|name-without-content|name-behind-source|pins-lost|pin-checks-refused|kubo-outdated|kubo-serves-no-blocks|ipfs-proxy-broken|gateway-broken|block-index-stuck|backups-stopped|backup-incomplete|notices-undelivered|unexpected-error|disk-nearly-full|kubo-nearly-full|pins-not-imported|no-secret|two-secrets|other-cluster|tokens-unknown|kubo-shared|too-few-peers-for-pins|pins-cannot-move|kubos-not-connected|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable"}) > 120
         annotations:
           summary: 'There is a problem: {{ $labels.code }}{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'

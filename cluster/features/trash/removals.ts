@@ -3,6 +3,7 @@ import { randomInt } from 'node:crypto'
 import { refused } from '../../../src/errors.ts'
 import { isStaged, withRequests } from '../../../src/pin-requests.ts'
 import type { Pin } from '../../../src/types.ts'
+import type { Capabilities } from '../../peers/capabilities.ts'
 import type { RemovalCause } from '../../pins/pin-hooks.ts'
 import type { Edit } from '../../pins/request-edits.ts'
 import { numberKey } from '../../state/keys.ts'
@@ -10,16 +11,9 @@ import type { Pinset } from '../../state/pinset.ts'
 import { encodePin } from '../../state/record.ts'
 import type { Removal } from '../../state/trash.ts'
 
-/** Whether every member supports a feature, see `peers/features.ts`. */
-export interface CapabilityGates {
-  has(feature: 'changes' | 'trash'): boolean
-  /** @throws ClusterError `older_peers` */
-  require(feature: 'changes' | 'trash', what: string): void
-}
-
 export interface RemovalsParts {
   readonly pinset: Pick<Pinset, 'trashCounts'>
-  readonly capabilities: CapabilityGates
+  readonly capabilities: Pick<Capabilities, 'has' | 'require'>
   /** `flotilla.unpin_delay`, in milliseconds. */
   readonly delayMs: () => number
   /** Cluster time, in whole Unix milliseconds. */

@@ -10,6 +10,7 @@ import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
 import type { EmitEvent } from '../../health/events.ts'
+import type { Capabilities } from '../../peers/capabilities.ts'
 import type { BulkChanges, BulkItem } from '../../pins/bulk-changes.ts'
 import type { Owners } from '../../pins/owners.ts'
 import type { Pins } from '../../pins/pins.ts'
@@ -18,7 +19,6 @@ import { keyText } from '../../state/keys.ts'
 import { encodeOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { authorOfRemoval, cidOfRow, pinOfRow, removedAt, stampBytes, type TrashEdit, type TrashRow } from '../../state/trash.ts'
-import type { CapabilityGates } from './removals.ts'
 
 export interface TrashParts {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
@@ -28,7 +28,7 @@ export interface TrashParts {
   readonly owners: Pick<Owners, 'described' | 'isUnder'>
   /** Asks the Kubos of all members, without fetching anything. One result for each pin. */
   readonly contentOf: (pins: readonly Pick<Pin, 'cid' | 'mode'>[], options: Abortable) => Promise<readonly ContentState[]>
-  readonly capabilities: CapabilityGates
+  readonly capabilities: Pick<Capabilities, 'has' | 'require'>
   readonly isLeader: () => boolean
   /** Cluster time; `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null

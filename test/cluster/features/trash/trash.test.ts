@@ -51,8 +51,8 @@ class World {
       return real.propose(data, options)
     }
     const consensus = { propose, readBarrier: () => real.readBarrier() }
-    const has = (feature: string) => feature !== 'trash' || this.hasTrash
-    const require = (feature: string, what: string) => {
+    const has = (feature: unknown) => feature !== 'trash' || this.hasTrash
+    const require = (feature: unknown, what: string) => {
       if (!has(feature)) throw new ClusterError({ code: 'older_peers' }, `${what} once peer-3 is upgraded`)
     }
     const owners = new Owners(() => ({ byName: new Map([a, b].map(token => [token.name, token as never])) }))
