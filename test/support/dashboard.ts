@@ -1,11 +1,9 @@
-/** The dashboard in a real browser, in front of a cluster in memory. */
+/** The dashboard in a real browser, in front of a peer of `test-cluster.ts`. */
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { type Browser, chromium, type Page } from 'playwright-core'
-import type { CopyItem, FeedOptions, FeedPage } from '../../src/api/feed.ts'
+import type { Peer } from '../../cluster/peer.ts'
 import { findChromium } from './chromium.ts'
-import type { MemoryCluster } from './memory-cluster.ts'
 import { openTestServer, type TestServer } from './rest.ts'
 
 const program = findChromium()
@@ -37,10 +35,8 @@ export class Dashboard implements AsyncDisposable {
     })
   }
 
-  /** @param cluster gets a feed that reports the copies */
-  static async open(cluster: MemoryCluster, settings: Parameters<typeof openTestServer>[1] = {}): Promise<Dashboard> {
-    cluster.feed = (options = {}) => copiesOf(cluster, options)
-    const server = await openTestServer(cluster, settings)
+  static async open(peer: Peer, settings: Parameters<typeof openTestServer>[1] = {}): Promise<Dashboard> {
+    const server = await openTestServer(peer, settings)
     // Without a sandbox, because root may run the tests in a container.
     const names = `--host-resolver-rules=${proxyNames.map(name => `MAP ${name} 127.0.0.1`).join(',')}`
     const browser = await chromium.launch({ executablePath: program ?? '', args: ['--no-sandbox', '--disable-dev-shm-usage', names] })
@@ -88,27 +84,6 @@ export class Dashboard implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#browser.close()
     await this.server[Symbol.asyncDispose]()
-  }
-}
-
-const pollMs = 100
-
-/** The copies of the pins that the reader names, whenever they change. */
-async function* copiesOf(cluster: MemoryCluster, { cids = [], since, signal }: FeedOptions): AsyncIterable<FeedPage> {
-  const reset = { kind: 'reset', lists: ['pins', 'copies'], peer: null, reason: 'the feed begins here' } as const
-  const page = (items: FeedPage['items']) => ({ items, place: 'here', missing: [] })
-  yield page(since === undefined ? [reset] : [])
-  const reported = new Map<string, string>()
-  while (signal?.aborted !== true) {
-    const items: CopyItem[] = []
-    for await (const { cid, name, peers } of cluster.statuses({ cids })) {
-      for (const [peer, copy] of peers) {
-        if (reported.get(`${cid} ${peer}`) !== copy.status) items.push({ kind: 'copy', cid, name, peer, copy })
-        reported.set(`${cid} ${peer}`, copy.status)
-      }
-    }
-    if (items.length > 0) yield page(items)
-    await sleep(pollMs, undefined, { signal }).catch(() => {})
   }
 }
 

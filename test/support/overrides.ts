@@ -1,6 +1,7 @@
 /** Replacements for single calls of a real peer, for answers and errors that are costly to provoke: `cluster.pin = rejecting(error)`. */
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
-import type { Overview, PeerHealth } from '../../src/types.ts'
+import { denyStateOf, type PeerDenyState } from '../../src/api/takedown.ts'
+import type { Overview, PeerHealth, PeerId } from '../../src/types.ts'
 
 export function rejecting(error: Error): () => Promise<never> {
   return () => Promise.reject(error)
@@ -39,6 +40,30 @@ export function changeOverview(api: ClusterApi, fields: Partial<Overview>, peers
     const real = await overview(options)
     return { ...real, peers: real.peers.map((peer, at) => ({ ...peer, ...peers[at] })), ...fields }
   }
+}
+
+/** Replaces fields of the peers, in their order, in the overview and in the change feed. The dashboard reads them from both. */
+export function changePeers(api: ClusterApi, peers: readonly Partial<PeerHealth>[]): void {
+  changeOverview(api, {}, peers)
+  const { feed } = api
+  const changed = (peer: PeerHealth, at: number): PeerHealth => ({ ...peer, ...peers[at] })
+  api.feed = async function* (options) {
+    for await (const page of feed(options))
+      yield { ...page, items: page.items.map(item => (item.kind === 'peers' ? { ...item, peers: item.peers.map(changed) } : item)) }
+  }
+}
+
+/** `FakeKubo` removes no blocks, so the returned map says what each peer reports for every deny rule. The default is `removed`. */
+export function reportDenyStates(api: ClusterApi): Map<PeerId, Partial<PeerDenyState>> {
+  const { denyRules } = api
+  const states = new Map<PeerId, Partial<PeerDenyState>>()
+  api.denyRules = async function* (options) {
+    for await (const rule of denyRules(options)) {
+      const peers = rule.peers.map(peer => ({ ...peer, state: 'removed' as const, detail: '', keptBy: [], ...states.get(peer.peer) }))
+      yield { ...rule, state: denyStateOf(peers), peers }
+    }
+  }
+  return states
 }
 
 /** Counts the calls of `follow` that have not ended. */

@@ -7,6 +7,7 @@ import { openRestServer, type RestParts, type RestSettings } from '../../proxy/r
 import type { Access, ClusterApi } from '../../src/api/cluster-api.ts'
 import { type LogLevel, openLog } from '../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
+import { until } from './until.ts'
 
 export const restSettings: RestSettings = {
   listen: ['/ip4/127.0.0.1/tcp/0'],
@@ -58,4 +59,13 @@ export async function openTestServer(
     url: urlOf(socketAddressOf(server.addresses[0] ?? '')),
     [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]()
   }
+}
+
+/** Waits until the dashboard of `server` may call `origin`. Its page is served without the members that are slow to answer. */
+export async function untilPolicyAllows(server: TestServer, origin: string): Promise<void> {
+  await until(`the policy allows ${origin}`, async () => {
+    const answer = await fetch(`${server.url}/webui`)
+    await answer.text()
+    return answer.headers.get('content-security-policy')?.includes(origin)
+  })
 }

@@ -3,14 +3,17 @@ import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { after, before, describe, test } from 'node:test'
+import { after, afterEach, before, describe, test } from 'node:test'
+import { hasAllCopies } from '../../../src/api/json/shortage.ts'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
-import type { Cid } from '../../../src/types.ts'
+import type { Cid, PeerId, Problem } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { Dashboard, skip, skipAxe } from '../../support/dashboard.ts'
 import { ScriptedKubo } from '../../support/ipfs-proxy.ts'
-import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
-import { openTestServer } from '../../support/rest.ts'
+import { changeOverview } from '../../support/overrides.ts'
+import { peerIds } from '../../support/peer-ids.ts'
+import { openTestServer, untilPolicyAllows } from '../../support/rest.ts'
+import { startCluster, type TestCluster, testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 const pins = 250
@@ -19,13 +22,27 @@ const uploaded = testCid('uploaded')
 if (skip) test('the dashboard', { skip }, () => {})
 
 describe('the dashboard', { skip }, () => {
-  const cluster = new MemoryCluster()
   const opened = new AsyncDisposableStack()
+  let cluster: TestCluster
   let dashboard: Dashboard
   /** The body of the last upload that reached Kubo. */
   let sent = ''
+  let overview: TestCluster['overview']
+
+  const pinOf = async (cid: Cid) => (await cluster.pinset()).get(cid)
+  const dutyOf = async (peer: PeerId) => (await cluster.overview()).peers.find(({ id }) => id === peer)?.duty
+  /** Adds a pin that every Kubo fails with `message`, until the result is disposed of. */
+  const addFailedPin = async (name: string, message: string): Promise<AsyncDisposable> => {
+    const cid = testCid(name)
+    cluster.fail(cid, message)
+    await cluster.pin(cid, { name })
+    await cluster.settled()
+    return { [Symbol.asyncDispose]: async () => void (await cluster.unpin(cid)) }
+  }
 
   before(async () => {
+    cluster = opened.use(await startCluster({ peers: 3 }))
+    overview = cluster.overview
     for (let at = 0; at < pins; at++)
       await cluster.pin(testCid(at), {
         name: `letters/page-${at}.jpg`,
@@ -33,6 +50,7 @@ describe('the dashboard', { skip }, () => {
         replicationMax: 2,
         timestamp: Date.now() - (pins - at) * 60_000
       })
+    await cluster.settled()
     const kubo = opened.use(
       await ScriptedKubo.start({
         async add(request, response) {
@@ -46,6 +64,9 @@ describe('the dashboard', { skip }, () => {
     )
     dashboard = opened.use(await Dashboard.open(cluster, { kubo: { node: kubo.api, authorization: null } }))
   })
+  afterEach(() => {
+    cluster.overview = overview
+  })
   after(() => opened.disposeAsync())
 
   test('a pin is found by a part of its name, unpinned, and back after "Undo"', async () => {
@@ -57,9 +78,9 @@ describe('the dashboard', { skip }, () => {
     await page.getByRole('link', { name: 'letters/page-17.jpg' }).click()
     await dashboard.see('Safe, 2 copies.')
     await dashboard.press('Unpin')
-    await until('it is unpinned', () => !cluster.pins.has(testCid(17)))
+    await until('it is unpinned', async () => !(await pinOf(testCid(17))))
     await dashboard.press('Undo')
-    const pin = await until('it is back', () => cluster.pins.get(testCid(17)))
+    const pin = await until('it is back', () => pinOf(testCid(17)))
     assert.deepEqual([pin.name, pin.replicationMin, pin.replicationMax], ['letters/page-17.jpg', 1, 2])
   })
 
@@ -90,28 +111,34 @@ describe('the dashboard', { skip }, () => {
     await page.getByLabel('Or what is on IPFS already').fill(`${cid}\nhttps://gateway.example/ipfs/${linked}`)
     await page.getByLabel('Name').fill('from the page')
     await dashboard.press(/^Add$/)
-    await until('both are pinned', () => cluster.pins.get(cid)?.name === 'from the page' && cluster.pins.has(linked))
+    await until('both are pinned', async () => (await pinOf(cid))?.name === 'from the page' && pinOf(linked))
   })
 
   test('a dropped file is uploaded, and shows its copies as they arrive', async () => {
-    cluster.held.add(uploaded)
+    cluster.hold(uploaded)
+    // The upload is answered only once the Kubo that has received it has the pin.
+    cluster.member(0).kubo.faults.delete(`pin/add ${uploaded}`)
     await dashboard.goTo('pins')
+    // The reload drops the rows of pins that earlier tests have added.
+    await dashboard.page.reload()
     await dashboard.see(/^\d+ pins/)
     await dashboard.drop('photo.jpg', 'some pixels')
     const row = dashboard.page.getByRole('region', { name: 'Just added' })
     await row
-      .getByText(/fetching/)
+      .getByText(/fetching/i)
       .first()
       .waitFor()
-    assert.equal(cluster.pins.get(uploaded)?.name, 'photo.jpg')
+    assert.equal((await pinOf(uploaded))?.name, 'photo.jpg')
     cluster.release(uploaded)
     await row.getByText('Safe, 3 copies').first().waitFor()
     // The row stays for a minute, and used to keep "Safe" for that long after the copies were lost.
     // Timers fire in order, so this one lets the page's poll of one second see the complete pin first.
     await dashboard.page.evaluate('new Promise(resolve => setTimeout(resolve, 1001))')
-    cluster.held.add(uploaded)
+    cluster.hold(uploaded)
+    for (const kubo of cluster.kubos) kubo.pins.delete(uploaded)
+    await cluster.recover(uploaded)
     await row
-      .getByText(/fetching/)
+      .getByText(/fetching/i)
       .first()
       .waitFor()
     cluster.release(uploaded)
@@ -157,26 +184,24 @@ describe('the dashboard', { skip }, () => {
 
   test('a pin without a copy is counted once, and its count links to it alone', async () => {
     const { page } = dashboard
-    const known = cluster.overview
-    cluster.overview = async options => ({ ...(await known.call(cluster, options)), copies: { pin_error: 2 } })
-    cluster.held.add(testCid(9))
-    cluster.failures.set(testCid(9), 'nobody has it')
+    await using _failed = await addFailedPin('letters/lost.jpg', 'nobody has it')
+    await until('it alone is counted', async () => {
+      const { pins } = await cluster.findPins({ shortage: 'arriving' })
+      return pins.length === 1 && pins[0]?.name === 'letters/lost.jpg'
+    })
     await dashboard.goTo('')
     await page.reload()
-    await dashboard.see('1 pin could not be fetched: letters/page-9.jpg')
+    await dashboard.see('1 pin could not be fetched: letters/lost.jpg')
     await page.getByRole('link', { name: 'Show the pin without a copy' }).click()
     await dashboard.see('1 pin found')
-    assert.match(await page.getByRole('grid').getByRole('row').innerText(), /letters\/page-9.jpg.*Failed, no copy/s)
-    cluster.failures.clear()
-    cluster.release(testCid(9))
-    cluster.overview = known
+    assert.match(await page.getByRole('grid').getByRole('row').innerText(), /letters\/lost.jpg.*Failed, no copy/s)
   })
 
   test('an invitation is shown once, with what to do with it, and can be revoked', async () => {
     const { page } = dashboard
     await dashboard.goTo('peers')
     await dashboard.press('Invite a peer')
-    await dashboard.see(/^flotilla-invitation-2:\d+$/)
+    await dashboard.see(/^flotilla-invitation-2:[\w-]+$/)
     await dashboard.see('flotilla init --join -')
     await dashboard.press('Done')
     // The dialog leaves the page with its `close` event, which comes after the click.
@@ -193,7 +218,7 @@ describe('the dashboard', { skip }, () => {
     await dashboard.see('Each stays until another peer has it')
     await page.keyboard.press('Escape')
     const staying = { stuck: 3, named: [testCid(5)], everywhere: 2 }
-    cluster.plan = async () => [{ peer: memoryPeers[1], peerName: 'peer-1', gains: 0, losses: 15, staying }]
+    cluster.plan = async () => [{ peer: peerIds[1], peerName: 'peer-1', gains: 0, losses: 15, staying }]
     await dashboard.press('Change… peer-1')
     const dialog = page.getByRole('dialog')
     await page.getByText('Remove it', { exact: true }).click()
@@ -202,46 +227,30 @@ describe('the dashboard', { skip }, () => {
     await dialog.getByText('15 copies move').waitFor()
     assert.match(await dialog.innerText(), /3 pins cannot move.*letters\/page-5.jpg.*2 pins are on every peer.*keeps 5/s)
     await dashboard.press('Drain peer-1')
-    await until('it is drained', () => cluster.duties.get(memoryPeers[1]) === 'drained')
-  })
-
-  test('a balance starts after its dialog has shown the plan, and is shown until it is stopped', async () => {
-    const { overview, planBalance } = MemoryCluster.prototype
-    cluster.planBalance = () => planBalance.call(cluster, { includesOlder: true })
-    cluster.overview = async () => ({
-      ...(await overview.call(cluster)),
-      ...(cluster.lastBalance?.endedAt === null && { balance: cluster.lastBalance })
-    })
-    await dashboard.goTo('peers')
-    await dashboard.press('Balance disks')
-    await dashboard.see(/copies with .* will move/)
-    await dashboard.press('Start')
-    await dashboard.see('A balance is running.')
-    await dashboard.press('Stop the balance')
-    await until('it is stopped', () => cluster.lastBalance?.state === 'stopped')
+    await until('it is drained', async () => (await dutyOf(peerIds[1])) === 'drained')
+    await cluster.setDuty(peerIds[1], 'full')
   })
 
   test('a problem is a question, and its button is the answer', async () => {
     const since = Date.now() - 23 * 60_000
     const text = 'peer-2 does not answer peer-0 for 1380 s.'
-    cluster.problemDetails = [
-      {
-        id: 'peer-unreachable-1',
-        code: 'peer-unreachable',
-        urgency: 'mending',
-        since,
-        peers: [memoryPeers[2]],
-        figures: {},
-        text,
-        help: []
-      }
-    ]
+    const problem: Problem = {
+      id: 'peer-unreachable-1',
+      code: 'peer-unreachable',
+      urgency: 'mending',
+      since,
+      peers: [peerIds[2]],
+      figures: {},
+      text,
+      help: []
+    }
+    changeOverview(cluster, { problemDetails: [problem] })
     await dashboard.goTo('')
     await dashboard.page.reload()
     await dashboard.see('peer-2 has not answered for 23 minutes. Will it come back?')
     await dashboard.press('Yes, wait for it')
-    await until('it is in maintenance', () => cluster.duties.get(memoryPeers[2]) === 'maintenance')
-    cluster.problemDetails = []
+    await until('it is in maintenance', async () => (await dutyOf(peerIds[2])) === 'maintenance')
+    await cluster.setDuty(peerIds[2], 'full')
   })
 
   test('a problem with a count of pins leads to those pins, or says what its list has', async () => {
@@ -250,16 +259,14 @@ describe('the dashboard', { skip }, () => {
       ['pins-cannot-move', 'Show them', 'shortage=stuck'],
       ['too-few-peers-for-pins', 'Show them', 'shortage=unplaced'],
       ['pins-lost-everywhere', /for any reason/, 'shortage=unreachable'],
-      ['pins-unreadable', 'Show all failed pins on peer-1', `peer=${memoryPeers[1]}`],
+      ['pins-unreadable', 'Show all failed pins on peer-1', `peer=${peerIds[1]}`],
       ['kubo-outdated'],
       ['kubo-serves-no-blocks']
     ] as const
-    const basis = { urgency: 'act', since: Date.now(), peers: [memoryPeers[1]], figures: { pins: 4 } } as const
-    cluster.problemDetails = problems.map(([code]) => ({ ...basis, id: code, code, text: `${code}.`, help: [{ text: `Fix ${code}.` }] }))
-    const known = cluster.overview
-    cluster.overview = async options => ({ ...(await known.call(cluster, options)), copies: { pin_error: 1 } })
-    cluster.held.add(testCid(9))
-    cluster.failures.set(testCid(9), 'Kubo cannot read its blocks: no such file')
+    const basis = { urgency: 'act', since: Date.now(), peers: [peerIds[1]], figures: { pins: 4 } } as const
+    const problemDetails = problems.map(([code]) => ({ ...basis, id: code, code, text: `${code}.`, help: [{ text: `Fix ${code}.` }] }))
+    changeOverview(cluster, { problemDetails })
+    await using _failed = await addFailedPin('letters/moved.jpg', 'open /data/moved.jpg: no such file or directory')
     await dashboard.goTo('')
     await page.reload()
     await dashboard.see('A copy that Kubo cannot read stays so until you repair it.')
@@ -271,10 +278,6 @@ describe('the dashboard', { skip }, () => {
       await page.locator(`[data-key="${code}"]`).getByRole('link', { name }).click()
       assert.equal((await answered).status(), 200)
     }
-    cluster.failures.clear()
-    cluster.release(testCid(9))
-    cluster.overview = known
-    cluster.problemDetails = []
   })
 
   test('keyboard shortcuts open the command palette and the search', async () => {
@@ -290,34 +293,12 @@ describe('the dashboard', { skip }, () => {
   })
 
   test('without a majority, reading goes on and buttons say why they do nothing', async () => {
-    const known = cluster.overview
-    cluster.overview = async options => ({ ...(await known.call(cluster, options)), leader: null })
+    changeOverview(cluster, { leader: null })
     await dashboard.goTo('peers')
     await dashboard.page.reload()
     // Playwright would wait until it does something.
     await dashboard.page.getByRole('button', { name: 'Invite a peer' }).click({ force: true })
     await dashboard.see('The cluster has no majority, so nothing can be changed now.')
-    cluster.overview = known
-  })
-
-  test('an open page asks little, and a hidden one nothing', async () => {
-    const { page } = dashboard
-    await dashboard.goTo('')
-    await page.reload()
-    await dashboard.see('Latest')
-    await page.waitForTimeout(1_500)
-    const asked: string[] = []
-    const note = (request: { url(): string }) => asked.push(request.url())
-    page.on('request', note)
-    await page.waitForTimeout(3_000)
-    assert.ok(asked.length <= 1, `asked ${asked.join(', ')}`)
-    await page.evaluate(
-      `Object.defineProperty(document, 'hidden', { get: () => true }); document.dispatchEvent(new Event('visibilitychange'))`
-    )
-    asked.length = 0
-    await page.waitForTimeout(3_000)
-    page.off('request', note)
-    assert.deepEqual(asked, [])
   })
 
   test('axe finds no accessibility violation on any page', { skip: skipAxe }, async () => {
@@ -355,11 +336,11 @@ describe('the dashboard', { skip }, () => {
     await page.reload()
     await page.getByRole('heading', { name: 'Latest' }).waitFor()
     assert.equal(await page.getByRole('heading', { name: 'Published' }).count(), 0)
-    const publication = await cluster.publish('books')
+    const publication = await cluster.publish('books', { addresses: ['http://127.0.0.1:9098'] })
     const { copies } = publication
     const aloneNamed = [testCid(1), testCid(2)]
     cluster.publications = async () => [
-      { ...publication, copies: { ...copies, followers: 4, proven: 3, failed: 1, alone: 2, aloneNamed, reportedAt: Date.now() } }
+      { ...publication, pins, copies: { ...copies, followers: 4, proven: 3, failed: 1, alone: 2, aloneNamed, reportedAt: Date.now() } }
     ]
     cluster.outsideCopies = async () => ({ copies: 0, reportedAt: Date.now() })
     await page.reload()
@@ -384,8 +365,59 @@ describe('the dashboard', { skip }, () => {
   test('its scripts had no error, and the policy had nothing to refuse', () => assert.deepEqual(dashboard.errors, []))
 })
 
+test('an open page asks little, and a hidden one nothing', { skip }, async () => {
+  // The cluster is at rest, because the page reads the overview whenever its problems change.
+  const cluster = await testCluster()
+  await cluster.pin(testCid(1))
+  await until('the copy is counted', async () => hasAllCopies(await cluster.shortage(), await cluster.overview()))
+  await using dashboard = await Dashboard.open(cluster)
+  const { page } = dashboard
+  await dashboard.goTo('')
+  await dashboard.see('Latest')
+  await page.waitForTimeout(1_500)
+  const asked: string[] = []
+  const note = (request: { url(): string }) => asked.push(request.url())
+  page.on('request', note)
+  await page.waitForTimeout(3_000)
+  assert.ok(asked.length <= 1, `asked ${asked.join(', ')}`)
+  await page.evaluate(
+    `Object.defineProperty(document, 'hidden', { get: () => true }); document.dispatchEvent(new Event('visibilitychange'))`
+  )
+  asked.length = 0
+  await page.waitForTimeout(3_000)
+  page.off('request', note)
+  assert.deepEqual(asked, [])
+  assert.deepEqual(dashboard.errors, [])
+})
+
+test('a balance starts after its dialog has shown the plan, and is shown until it is stopped', { skip }, async () => {
+  const cluster = await testCluster({ peers: 2 })
+  const cids = [testCid(1), testCid(2)]
+  // A balance moves only pins that are newer than `movesSince`, which is the present until a peer has fixed it.
+  await until('new pins may move', async () => {
+    const nowMs = Date.now()
+    return ((await cluster.planBalance()).movesSince ?? nowMs) < nowMs
+  })
+  await cluster.setDuty(peerIds[1], 'cordoned')
+  for (const cid of cids) await cluster.pin(cid, { replicationMin: 1, replicationMax: 1 })
+  await cluster.settled()
+  await cluster.setDuty(peerIds[1], 'full')
+  cluster.member(0).kubo.repoBytes = 60e9
+  // The new copies never arrive, so the balance cannot end by itself.
+  for (const cid of cids) cluster.hold(cid)
+  await using dashboard = await Dashboard.open(cluster)
+  await dashboard.goTo('peers')
+  await dashboard.press('Balance disks')
+  await dashboard.see(/copies with .* will move/)
+  await dashboard.press('Start')
+  await dashboard.see('A balance is running')
+  await dashboard.press('Stop the balance')
+  await until('it is stopped', async () => (await cluster.balance())?.state === 'stopped')
+  assert.deepEqual(dashboard.errors, [])
+})
+
 test('a user signs in, for this tab only', { skip }, async () => {
-  await using dashboard = await Dashboard.open(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  await using dashboard = await Dashboard.open(await testCluster({ peers: 2 }), { basicAuth: { ann: 'hunter2' } })
   const { page } = dashboard
   await dashboard.goTo('peers')
   await dashboard.see('This cluster requires a login.')
@@ -403,8 +435,9 @@ test('a user signs in, for this tab only', { skip }, async () => {
 })
 
 test('the owner of a token sees only the buttons that they may press', { skip }, async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster({ peers: 3 })
   await cluster.pin(testCid(1), { name: 'a pin' })
+  await cluster.settled()
   const { token } = await cluster.addToken('reader', { may: 'read' })
   await using dashboard = await Dashboard.open(cluster, { basicAuth: { ann: 'hunter2' } })
   const { page } = dashboard
@@ -420,7 +453,7 @@ test('the owner of a token sees only the buttons that they may press', { skip },
 })
 
 test('a token is created, shown once, and revoked', { skip }, async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using dashboard = await Dashboard.open(cluster)
   const { page } = dashboard
   await dashboard.goTo('access')
@@ -438,22 +471,21 @@ test('a token is created, shown once, and revoked', { skip }, async () => {
 })
 
 test('the page fails over to another peer when its own is lost, and says so', { skip }, async () => {
-  const [cluster, second] = [new MemoryCluster(), new MemoryCluster()]
-  const known = second.overview.bind(second)
-  second.overview = async options => ({ ...(await known(options)), answeredBy: memoryPeers[1] })
+  const cluster = await testCluster({ peers: 2 })
+  const second = cluster.member(1).peer
   await using other = await openTestServer(second)
   await using dashboard = await Dashboard.open(cluster)
-  for (const one of [cluster, second])
-    for (const [at, server] of [dashboard.server, other].entries())
-      one.services.set(memoryPeers[at] as (typeof memoryPeers)[0], { rest: server.addresses.map(parseMultiaddr) })
-  await dashboard.goTo('')
+  cluster.offer({ rest: dashboard.server.addresses.map(parseMultiaddr) })
+  second.offer({ rest: other.addresses.map(parseMultiaddr) })
+  await untilPolicyAllows(dashboard.server, other.url)
+  // The page sends this request once it knows the other peer.
+  await Promise.all([dashboard.page.waitForRequest(`${other.url}/health`), dashboard.goTo('')])
   await dashboard.see('Live from peer-0')
   // The other peer has learned whose page this is.
   await until('it may call the other peer', async () => {
     const headers = { origin: dashboard.server.url }
-    return (await fetch(`${other.url}/pins/${testCid(1) as Cid}`, { method: 'POST', headers })).ok
+    return (await fetch(`${other.url}/pins/${testCid(1)}`, { method: 'POST', headers })).ok
   })
-  await dashboard.page.waitForTimeout(2_500)
   await dashboard.server[Symbol.asyncDispose]()
   await dashboard.page.getByText('peer-0 did not answer. Switched to peer-1').waitFor({ timeout: 20_000 })
   await dashboard.see('Live from peer-1')

@@ -3,9 +3,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ClusterState, headlineOf, needingAction, problemLink } from '../../../proxy/dashboard/page/headline.ts'
 import type { Overview, Problem, Shortage } from '../../../src/types.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { changeOverview } from '../../support/overrides.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 
-const example = await new MemoryCluster().overview()
+const cluster = await testCluster({ peers: 3 })
+changeOverview(cluster, { problems: [], problemDetails: [] }, [{}, {}, { role: 'unreachable' }])
+const example = await cluster.overview()
 const well: Overview = { ...example, pins: 9, copies: { pinned: 18 }, peers: example.peers.slice(0, 2) }
 const counted: Shortage = { ageMs: 0, pins: 9, short: 0, unreachable: 0, arriving: 0 }
 

@@ -7,22 +7,23 @@ import { parseMultiaddr } from '../../../src/text/codec.ts'
 import { testCid } from '../../support/cids.ts'
 import { Dashboard, skip, skipAxe } from '../../support/dashboard.ts'
 import { ScriptedKubo } from '../../support/ipfs-proxy.ts'
-import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
+import { startCluster, type TestCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 if (skip) test('names on the dashboard', { skip }, () => {})
 
 describe('names on the dashboard', { skip }, () => {
-  const cluster = new MemoryCluster()
   const message = '<img src=x onerror=alert(1)> first'
   const checkAccessibility = async () => assert.deepEqual(skipAxe ? [] : await dashboard.violations(), [])
   const submit = (name: string) => dashboard.page.getByRole('dialog').getByRole('button', { name, exact: true }).click()
   const current = async () => (await cluster.name('books'))?.current
   const opened = new AsyncDisposableStack()
+  let cluster: TestCluster
   let dashboard: Dashboard
 
   before(async () => {
-    cluster.services.set(memoryPeers[0], { gateway: [parseMultiaddr('/ip4/127.0.0.1/tcp/9098')] })
+    cluster = opened.use(await startCluster())
+    cluster.offer({ gateway: [parseMultiaddr('/ip4/127.0.0.1/tcp/9098')] })
     const kubo = await ScriptedKubo.start({
       async add(request, response) {
         const root = testCid((await text(request)).includes('three') ? 'third' : 'first')

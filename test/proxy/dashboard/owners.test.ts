@@ -5,27 +5,30 @@ import { type PinRequest, requestsOf, withRequests } from '../../../src/pin-requ
 import type { Cid } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { Dashboard, skip, skipAxe } from '../../support/dashboard.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { notFound } from '../../support/kubo-model/model-kubo.ts'
+import { streamOf } from '../../support/stream.ts'
+import { startCluster, type TestCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 if (skip) test('owners on the dashboard', { skip }, () => {})
 
 describe('owners on the dashboard', { skip }, () => {
-  const cluster = new MemoryCluster()
+  const opened = new AsyncDisposableStack()
   const shared = testCid('shared')
   const secrets = new Map<string, string>()
+  let cluster: TestCluster
   let dashboard: Dashboard
 
   const scopeOf = (name: string) => ({ name, prefix: `${name}/`, pinsMax: null, bytesMax: null })
   const pinAs = (owner: string, cid: Cid, name: string) =>
     cluster.pin(cid, { name, scope: scopeOf(owner), replicationMin: 1, replicationMax: 1, metadata: { kind: `${name} file` } })
-  const namesOf = (cid: Cid) => {
-    const pin = cluster.pins.get(cid)
+  const namesOf = async (cid: Cid) => {
+    const pin = (await cluster.pinset()).get(cid)
     return pin === undefined ? [] : requestsOf(pin).map(({ name }) => name)
   }
   const hasNames = (cid: Cid, ...names: readonly string[]) =>
-    until(`it has ${names}`, () => namesOf(cid).toSorted().join() === names.join())
-  const trashed = () => cluster.trashed.entries.map(({ shown }) => shown.name)
+    until(`it has ${names}`, async () => (await namesOf(cid)).toSorted().join() === names.join())
+  const trashed = () => Array.fromAsync(cluster.trash(), ({ name }) => name)
   const mainText = () => dashboard.page.locator('main').innerText()
   const inDialog = (name: string) => dashboard.page.getByRole('dialog').getByRole('button', { name, exact: true }).click()
   const fieldOf = (label: string) => dashboard.page.getByRole('dialog').getByLabel(label)
@@ -36,6 +39,11 @@ describe('owners on the dashboard', { skip }, () => {
     )
     await dashboard.page.reload()
   }
+  /** Makes every Kubo fail with `message` when it is asked whether it has `cid`. */
+  const failReads = (cid: Cid, message: string) => {
+    for (const { faults } of cluster.kubos)
+      for (const command of ['block/stat', 'dag/stat']) faults.set(`${command} ${cid}`, { type: 'error', message })
+  }
   /** Removes `count` pins of ann, as `author`. */
   const fillTrash = async (author: string, count: number) => {
     for (let at = 0; at < count; at++) {
@@ -45,22 +53,25 @@ describe('owners on the dashboard', { skip }, () => {
   }
 
   before(async () => {
+    // These tests remove many requests, which would otherwise raise a problem that outlasts them.
+    cluster = opened.use(await startCluster({ peers: 3, settings: { massRemovalThreshold: -1 } }))
     for (const name of ['ann', 'bob']) {
       const { token } = await cluster.addToken(name, { prefix: `${name}/`, pinsMax: 500, bytesMax: 1_234_567_890, copiesMax: 2 })
       secrets.set(name, token.reveal())
     }
-    dashboard = await Dashboard.open(cluster)
+    dashboard = opened.use(await Dashboard.open(cluster))
     dashboard.page.setDefaultTimeout(15_000)
     await dashboard.goTo('')
   })
   beforeEach(async () => {
-    cluster.pins.clear()
-    cluster.contents.clear()
-    cluster.trashed.entries = []
+    for (const { faults } of cluster.kubos) faults.clear()
+    for (const cid of (await cluster.pinset()).keys()) await cluster.unpin(cid)
+    await Array.fromAsync(cluster.emptyTrash())
     await pinAs('ann', shared, 'contract')
     await pinAs('bob', shared, 'logo')
+    await cluster.settled()
   })
-  after(() => dashboard?.[Symbol.asyncDispose]())
+  after(() => opened.disposeAsync())
 
   test('a pin lists its requests, and Undo restores exactly what Unpin has removed', async () => {
     await pinAs('eve', shared, 'left earlier')
@@ -70,12 +81,12 @@ describe('owners on the dashboard', { skip }, () => {
     await dashboard.see(/Unpin removes it for (ann and bob|bob and ann)/)
     assert.match(await mainText(), /ann\/contract\s+kind: contract file\s+ann\s+1\s+never/)
     assert.doesNotMatch(await mainText(), /pinsvc/)
-    cluster.contents.set(shared, 'gone')
+    failReads(shared, notFound(shared))
     await dashboard.page.getByRole('button', { name: 'Unpin' }).click()
     await dashboard.press('Undo')
     await dashboard.see('All 2 requests restored. The content is gone')
     assert.deepEqual(new Set(await cluster.requests(shared)), new Set(before))
-    assert.deepEqual(trashed(), ['eve/left earlier'])
+    assert.deepEqual(await trashed(), ['eve/left earlier'])
   })
 
   test('an owner that the page has not shown is not removed', async () => {
@@ -84,7 +95,7 @@ describe('owners on the dashboard', { skip }, () => {
     await pinAs('eve', shared, 'late')
     await dashboard.press('Unpin')
     await dashboard.see('Unpinning it would also affect eve')
-    assert.equal(namesOf(shared).length, 3)
+    assert.equal((await namesOf(shared)).length, 3)
   })
 
   test('one request is changed or removed, and stays with its owner', async () => {
@@ -99,7 +110,7 @@ describe('owners on the dashboard', { skip }, () => {
     await fieldOf('Expires').selectOption('never')
     await inDialog('Save')
     await hasNames(shared, '', 'ann/contract', 'bob/logo')
-    assert.equal(cluster.pins.get(shared)?.expireAt, null)
+    assert.equal((await cluster.allocation(shared)).expireAt, null)
     await dashboard.press('Change… the request ann/contract')
     await fieldOf('Name').fill('deal')
     await inDialog('Save')
@@ -126,18 +137,20 @@ describe('owners on the dashboard', { skip }, () => {
       name: `c${at}/x`,
       created: at + 1
     }))
-    cluster.pins.set(shared, withRequests(pin, requests))
+    await cluster.unpin(shared)
+    await Array.fromAsync(cluster.emptyTrash())
+    await Array.fromAsync(cluster.importPins(streamOf([withRequests(pin, requests)])))
     await open(`pins/${shared}`)
     await dashboard.see('Unpin removes it for c0, c1, c2 and 997 others')
     assert.equal(await dashboard.page.locator('tbody tr').count(), 20)
     await dashboard.page.getByLabel('Find a request').pressSequentially('c987')
     await dashboard.press('Remove the request c987/x')
     await dashboard.see('999 requests of 999 owners')
-    assert.deepEqual(trashed(), ['c987/x'])
+    assert.deepEqual(await trashed(), ['c987/x'])
   })
 
   test('no Undo is offered if the trash has not taken the requests', async t => {
-    t.mock.method(cluster.trashed, 'add', () => {})
+    t.mock.method(cluster, 'trash', () => streamOf([]))
     await cluster.pin(testCid('plain'), { name: 'plain' })
     await open(`pins/${shared}`)
     await dashboard.press('Unpin')
@@ -181,7 +194,8 @@ describe('owners on the dashboard', { skip }, () => {
     const { page } = dashboard
     await fillTrash('cron', 2)
     await fillTrash('ci', 55)
-    cluster.contents.set(testCid('ci 1'), 'gone').set(testCid('ci 2'), 'unknown')
+    failReads(testCid('ci 1'), notFound(testCid('ci 1')))
+    failReads(testCid('ci 2'), 'input/output error')
     await open('trash')
     assert.match(await page.getByRole('row', { name: 'ann/ci-54' }).innerText(), /ann\s.*\sci\s+IPFS proxy, 192.0.2.7\s+not held/s)
     await dashboard.press('Older')
@@ -196,7 +210,7 @@ describe('owners on the dashboard', { skip }, () => {
     await dashboard.see('55 requests restored.')
     const report = await page.getByRole('region', { name: 'Result' }).innerText()
     assert.match(report, /content of 1 is gone.*content of 1 is still there is not known.*content of 53 is still there.*ann\/ci-1 of ann/s)
-    assert.deepEqual(trashed(), ['ann/cron-1'])
+    assert.deepEqual(await trashed(), ['ann/cron-1'])
   })
 
   test('Empty asks first, and spares what was removed after the page was read', async () => {
@@ -210,7 +224,7 @@ describe('owners on the dashboard', { skip }, () => {
     await cluster.unpin(shared, { scope: scopeOf('bob') })
     await inDialog('Delete for good')
     await dashboard.see('2 requests deleted for good.')
-    assert.deepEqual(trashed(), ['bob/logo'])
+    assert.deepEqual(await trashed(), ['bob/logo'])
   })
 
   test('an emptied cluster says who emptied it, and leads to the trash', async () => {

@@ -6,15 +6,15 @@ import { defaultCors } from '../../../proxy/http/cors.ts'
 import { ownPageHeader } from '../../../src/api/json/fault.ts'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
 import { testCid } from '../../support/cids.ts'
-import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
-import { openTestServer } from '../../support/rest.ts'
+import { openTestServer, untilPolicyAllows } from '../../support/rest.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 const bytesMax = 88 << 10
 const asBrowser = { accept: 'text/html,application/xhtml+xml,*/*;q=0.8' }
 
 test(`the page with its code has at most ${bytesMax >> 10} KiB, compressed`, async () => {
-  await using server = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(await testCluster())
   const sizes = await Promise.all(
     Object.keys(pageTypes).map(async name => {
       const { ok, headers } = await fetch(`${server.url}/webui/${name}`, { headers: { 'accept-encoding': 'gzip' } })
@@ -27,9 +27,10 @@ test(`the page with its code has at most ${bytesMax >> 10} KiB, compressed`, asy
 })
 
 test('the policy allows no code but that of the page, and calls to members alone', async () => {
-  const cluster = new MemoryCluster()
-  cluster.services.set(memoryPeers[1], { rest: [parseMultiaddr('/ip4/127.0.0.1/tcp/9104')] })
+  const cluster = await testCluster({ peers: 2 })
+  cluster.member(1).peer.offer({ rest: [parseMultiaddr('/ip4/127.0.0.1/tcp/9104')] })
   await using server = await openTestServer(cluster)
+  await untilPolicyAllows(server, 'http://127.0.0.1:9104')
   const answer = await fetch(server.url, { headers: asBrowser })
   const policy = new Map(
     (answer.headers.get('content-security-policy') ?? '')
@@ -54,16 +55,16 @@ test('the policy allows no code but that of the page, and calls to members alone
 })
 
 test('clients of ipfs-cluster get what they got before the page was there', async () => {
-  await using server = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(await testCluster())
   const answer = await fetch(server.url, { headers: { accept: '*/*' } })
   assert.equal(answer.status, 404)
   assert.deepEqual(await answer.json(), { code: 404, message: 'not found' })
-  await using locked = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  await using locked = await openTestServer(await testCluster(), { basicAuth: { ann: 'hunter2' } })
   assert.equal((await fetch(locked.url)).status, 401)
 })
 
 test('the page is public, and its data need the password', async () => {
-  await using server = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  await using server = await openTestServer(await testCluster(), { basicAuth: { ann: 'hunter2' } })
   for (const path of ['', '/webui', '/webui/app.js'])
     assert.equal((await fetch(`${server.url}${path}`, { headers: asBrowser })).status, 200, path)
   const plain = await fetch(`${server.url}/id`)
@@ -75,8 +76,8 @@ test('the page is public, and its data need the password', async () => {
 })
 
 test('the page of this peer and those of members may pin, and others may not', async () => {
-  const cluster = new MemoryCluster()
-  cluster.services.set(memoryPeers[1], { rest: [parseMultiaddr('/ip4/127.0.0.1/tcp/9104')] })
+  const cluster = await testCluster({ peers: 2 })
+  cluster.member(1).peer.offer({ rest: [parseMultiaddr('/ip4/127.0.0.1/tcp/9104')] })
   await using server = await openTestServer(cluster)
   const { host } = new URL(server.url)
   const pin = async (headers: Readonly<Record<string, string>>) =>
@@ -97,7 +98,7 @@ test('the page of this peer and those of members may pin, and others may not', a
 })
 
 test('a name that was pointed to this machine is not that of its page', async () => {
-  await using server = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(await testCluster())
   const { port } = new URL(server.url)
   const { request } = await import('node:http')
   const status = await new Promise((resolve, reject) => {
@@ -111,7 +112,7 @@ test('a name that was pointed to this machine is not that of its page', async ()
 
 test('behind a proxy that replaces Host, the page is known by a header that no other page may send', async () => {
   const cors = { ...defaultCors, allowedOrigins: ['*'], allowedHeaders: ['*'] }
-  await using server = await openTestServer(new MemoryCluster(), { cors, hostNames: ['ipfs.example.org', '203.0.113.7'] })
+  await using server = await openTestServer(await testCluster(), { cors, hostNames: ['ipfs.example.org', '203.0.113.7'] })
   const url = `${server.url}/pins/${testCid(1)}`
   const pin = (headers: Readonly<Record<string, string>>) => fetch(url, { method: 'POST', headers })
   const marked = { [ownPageHeader]: '1' }
@@ -139,7 +140,7 @@ test('behind a proxy that replaces Host, the page is known by a header that no o
 })
 
 test('a page under any name gets its files, and no data with them', async () => {
-  await using server = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  await using server = await openTestServer(await testCluster(), { basicAuth: { ann: 'hunter2' } })
   const get = (path: string) => fetch(`${server.url}${path}`, { headers: { origin: 'http://unlisted.example' } })
   for (const path of ['/?file=app.js', '/webui?file=app.js', '/webui/index.html?file=app.js', '/webui/app.js'])
     assert.match((await get(path)).headers.get('content-type') ?? '', /javascript/, path)

@@ -7,9 +7,9 @@ import { test } from 'node:test'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
 import { testCid } from '../../support/cids.ts'
 import { Dashboard, skip } from '../../support/dashboard.ts'
-import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
 import { peerId } from '../../support/newcomer.ts'
 import { openTestServer } from '../../support/rest.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 /** Serves `upstream()` under `/cluster`, and does not add a slash to that path, as Traefik's `StripPrefix`. */
@@ -40,7 +40,7 @@ async function openProxy(upstream: () => string) {
 }
 
 test('behind a reverse proxy', { skip }, async t => {
-  const [cluster, second] = [new MemoryCluster(), new MemoryCluster()]
+  const cluster = await testCluster({ peers: 2 })
   await using dashboard = await Dashboard.open(cluster)
   const { page } = dashboard
   let upstream = dashboard.server.url
@@ -55,7 +55,7 @@ test('behind a reverse proxy', { skip }, async t => {
     for (const path of ['/cluster/', '/cluster', '/cluster/webui', '/cluster/webui/']) {
       await page.goto(`http://nas.local:${proxy.port}${path}`)
       await pin(testCid(path))
-      await until(`it is pinned from ${path}`, () => cluster.pins.has(testCid(path)))
+      await until(`it is pinned from ${path}`, async () => (await cluster.pinset()).has(testCid(path)))
     }
     assert.deepEqual(proxy.outside, [])
   })
@@ -64,13 +64,11 @@ test('behind a reverse proxy', { skip }, async t => {
     await page.goto(`http://unlisted.example:${proxy.port}/cluster/`)
     await pin(testCid('refused'))
     await dashboard.see(/"unlisted.example".*flotilla.host_names/)
-    assert.ok(!cluster.pins.has(testCid('refused')))
+    assert.ok(!(await cluster.pinset()).has(testCid('refused')))
   })
 
   await t.test('another peer behind the same address is no failure of the first', async () => {
-    const known = second.overview.bind(second)
-    second.overview = async options => ({ ...(await known(options)), answeredBy: memoryPeers[1] })
-    await using other = await openTestServer(second)
+    await using other = await openTestServer(cluster.member(1).peer)
     await page.goto(`http://nas.local:${proxy.port}/cluster/`)
     await dashboard.see('Live from peer-0')
     upstream = other.url
@@ -83,7 +81,7 @@ test('behind a reverse proxy', { skip }, async t => {
 })
 
 test('a browser on another machine sends nothing to the loopback addresses of the peers', { skip }, async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   // Stands for a program on the machine of the browser, which allows every page to call it.
   const heard: string[] = []
   await using program = createServer((asked, answer) => {

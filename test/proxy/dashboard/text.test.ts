@@ -3,7 +3,9 @@ import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { testCid } from '../../support/cids.ts'
 import { Dashboard, skip } from '../../support/dashboard.ts'
-import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
+import { changePeers } from '../../support/overrides.ts'
+import { peerIds } from '../../support/peer-ids.ts'
+import { startCluster, type TestCluster } from '../../support/test-cluster.ts'
 
 const markup = '<img src=x onerror="window.taken=1"><b class=foreign>bold</b> & "quotes"'
 const texts = {
@@ -16,37 +18,48 @@ const texts = {
 if (skip) test('untrusted text on the dashboard', { skip }, () => {})
 
 describe('untrusted text on the dashboard', { skip }, () => {
-  const cluster = new MemoryCluster()
+  const opened = new AsyncDisposableStack()
+  let cluster: TestCluster
   let dashboard: Dashboard
 
   before(async () => {
-    const known = cluster.overview.bind(cluster)
+    cluster = opened.use(await startCluster({ peers: 3 }))
     const names = [markup, texts['right to left'], texts['ten thousand letters']]
-    cluster.overview = async options => {
-      const overview = await known(options)
-      return { ...overview, peers: overview.peers.map((peer, at) => ({ ...peer, name: names[at] ?? '' })), problems: cluster.problems }
-    }
+    changePeers(
+      cluster,
+      names.map(name => ({ name }))
+    )
     cluster.events = async function* () {
-      for (const text of Object.values(texts)) yield { peer: memoryPeers[0], peerName: text, timestamp: Date.now(), kind: 'decision', text }
+      for (const text of Object.values(texts)) yield { peer: peerIds[0], peerName: text, timestamp: Date.now(), kind: 'decision', text }
     }
     for (const [at, name] of Object.values(texts).entries()) {
       const cid = testCid(at)
+      cluster.fail(cid, name)
       await cluster.pin(cid, { name, metadata: { [name.slice(0, 500)]: name } })
-      cluster.failures.set(cid, name)
       await cluster.pin(testCid(`removed ${at}`), { name, author: { name, address: '' } })
       await cluster.unpin(testCid(`removed ${at}`), { author: { name, address: name } })
     }
-    dashboard = await Dashboard.open(cluster)
+    await cluster.settled()
+    dashboard = opened.use(await Dashboard.open(cluster))
   })
-  after(() => dashboard?.[Symbol.asyncDispose]())
+  after(() => opened.disposeAsync())
 
-  const routes = ['', 'pins', ...Object.keys(texts).map((_, at) => `pins/${testCid(at)}`), 'trash', 'peers', 'events', 'connect']
-  for (const route of routes) {
+  /** Each route, with a selector that matches once its data have arrived. */
+  const routes = {
+    '': 'main:has([data-key="pins-failed"]) ul.events li',
+    pins: `[role="grid"] a[href="#/pins/${testCid(0)}"]`,
+    ...Object.fromEntries(Object.keys(texts).map((_, at) => [`pins/${testCid(at)}`, `dl.details :text("${testCid(at)}")`])),
+    trash: `a[title="${testCid('removed 0')}"]`,
+    peers: 'button:text("Invite a peer")',
+    events: 'ul.events li',
+    connect: ':text("Use the cluster from anywhere.")'
+  }
+  for (const [route, loaded] of Object.entries(routes)) {
     test(`at #/${route.slice(0, 20)}`, async () => {
       const { page, errors } = dashboard
       await dashboard.goTo(route)
       await page.locator('main h1').first().waitFor()
-      await page.waitForTimeout(300)
+      await page.locator(loaded).first().waitFor()
       const seen = await page.evaluate<{ foreign: number; taken: unknown; wide: number }>(`({
         foreign: document.querySelectorAll('img, .foreign, main script, main style').length,
         taken: window.taken,

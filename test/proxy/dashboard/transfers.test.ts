@@ -2,15 +2,15 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testCid } from '../../support/cids.ts'
 import { Dashboard, skip } from '../../support/dashboard.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { changeOverview, changePeers } from '../../support/overrides.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 
 test('the overview and the peers show how far a refill and the moves are', { skip }, async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await cluster.pin(testCid(1))
-  const overview = await cluster.overview()
   const fetching = { pins: 120, pinsLeft: 380, bytes: 1.2e9, bytesPerSecond: 48e6, leftMs: 180_000 }
-  const peers = overview.peers.map((peer, at) => (at === 0 ? { ...peer, queued: 380, fetching } : peer))
-  cluster.overview = async () => ({ ...overview, peers, moves: { pins: 7, bytes: 5_000 } })
+  changeOverview(cluster, { moves: { pins: 7, bytes: 5_000 } })
+  changePeers(cluster, [{ queued: 380, fetching }])
   await using dashboard = await Dashboard.open(cluster)
   for (const route of ['', 'peers']) {
     await dashboard.goTo(route)
