@@ -42,6 +42,8 @@ const slow = [
   // Simulations. `npm test` runs a few seeds in their place.
   'test/{sim,sim-copies}/**',
   'test/cluster/upkeep/repinning.test.ts',
+  // It installs the last release.
+  'test/released/operations.test.ts',
   // Hundreds of steps on whole peers.
   'test/model/**'
 ]

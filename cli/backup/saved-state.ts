@@ -3,6 +3,7 @@
 import {
   emptied,
   isPostponed,
+  itemOfRow,
   joinedPages,
   type RestoredItem,
   restoredItemJson,
@@ -30,8 +31,10 @@ import { type PassphraseOptions, readPassphrase } from './passphrase.ts'
 import type { Manifest } from './repository/documents.ts'
 import { type Keys, openKeys, sealKeys } from './sealed-keys.ts'
 
-const version = 1
-const nouns: Readonly<Record<SavedKind, string>> = { token: 'token', deny_rule: 'deny rule', list: 'published pinset', name: 'name' }
+/** A state with rows has a later format, because 0.3.0 would restore it without them, and say nothing. */
+const versions = { withoutRows: 1, withRows: 2 }
+type Noun = SavedKind | 'row'
+const nouns: Readonly<Record<Noun, string>> = { token: 'token', deny_rule: 'deny rule', list: 'published pinset', name: 'name', row: 'row' }
 
 export interface Saved {
   /** For the snapshot. `null` if the state could not be read. */
@@ -66,7 +69,11 @@ export async function saveState(
   const sealed = passphrase && signers.length > 0 ? await sealKeys(keys, passphrase) : null
   const leftOut = `${counted(signers.length, 'private key')} left out: after a restore, IPNS names and the links of followers would change. Give --passphrase-file to save keys encrypted.`
   return {
-    document: { version, ...savedStateJson.write(withKeys(state, {})), keys: sealed },
+    document: {
+      version: state.rows ? versions.withRows : versions.withoutRows,
+      ...savedStateJson.write(withKeys(state, {})),
+      keys: sealed
+    },
     origins: state.origins,
     continues: state.continues ?? [],
     keys: signers.length === 0 ? 'none' : sealed === null ? 'left_out' : 'saved',
@@ -74,7 +81,8 @@ export async function saveState(
       token: state.tokens.length,
       deny_rule: state.denyRules.length,
       list: state.lists.length,
-      name: state.names.filter(({ removedAt }) => removedAt === null).length
+      name: state.names.filter(({ removedAt }) => removedAt === null).length,
+      ...(state.rows && { row: state.rows.length })
     }),
     notes: sealed === null && signers.length > 0 ? [leftOut] : [],
     isWhole: true
@@ -144,7 +152,7 @@ export interface OpenState {
    */
   restoreBefore(api: Restorer, options?: Abortable): Promise<StateOutcome & { readonly denied: readonly Cid[] }>
   /**
-   * Names and published pinsets. Only once all pins are imported: followers drop what a list lacks.
+   * It restores names, rows and published pinsets. Call it once all pins are imported: followers drop what a list lacks.
    * @param options.lacksPins some were not made for lack of content, of which followers may have the last copy. Pinsets then wait
    * @param options.hasFailed no Kubo has pinned some, so the restore is not at its end
    */
@@ -202,21 +210,23 @@ export async function openState(document: unknown, options: OpenStateOptions): P
     async restoreAfter(api, { isRestored, lacksPins, hasFailed, signal }) {
       if (options.isOneCid) return nothing()
       const names = await sendNames(api, state, { ...options, isRestored, signal })
+      const rows = await sendRows(api, state, { ...options, signal })
       // The cluster takes the completion of the pinsets for the end of the restore.
-      const isUnfinished = hasFailed || lacksItems || names.some(isPostponed)
+      const isUnfinished = hasFailed || lacksItems || [...names, ...rows].some(isPostponed)
       const detail =
         'is not restored yet, because its followers would drop the pins that were left out: run this again with --pin-incomplete'
       const lists = lacksPins
         ? state.lists.map(({ name }): RestoredItem => ({ kind: 'list', name, status: 'conflict', detail }))
         : await send(api, { ...none, lists: state.lists }, 'list', { ...options, isUnfinished, signal })
-      return outcomeOf([...names, ...lists], { ...options, notes: [] })
+      return outcomeOf([...names, ...rows, ...lists], { ...options, notes: [] })
     }
   }
 }
 
 function readState(document: unknown): SavedState {
   const json = objectOf(document, 'state')
-  if (json.version !== version) throw invalid('the state in this backup has a format that this version does not know: upgrade flotilla')
+  if (json.version !== versions.withoutRows && json.version !== versions.withRows)
+    throw invalid('the state in this backup has a format that this version does not know: upgrade flotilla')
   return savedStateJson.read(json, 'state')
 }
 
@@ -325,15 +335,29 @@ async function sendNames(
   })
 }
 
+async function sendRows(api: Restorer, state: SavedState, options: OpenStateOptions & Abortable): Promise<readonly RestoredItem[]> {
+  const { rows } = state
+  if (rows === undefined) return []
+  const items = await send(api, { ...emptied(state), rows }, 'list', { ...options, isUnfinished: true })
+  // COMPAT(0.3.0): a peer of that version ignores rows.
+  const answered = new Map(items.map(item => [item.name, item]))
+  const detail = 'was left out, because the peer has an older version: upgrade the cluster'
+  return rows.map(itemOfRow).map(item => answered.get(item.name) ?? { ...item, status: 'conflict', detail })
+}
+
+function nounOf({ kind, table }: RestoredItem): Noun {
+  return table === undefined ? kind : 'row'
+}
+
 function outcomeOf(items: readonly RestoredItem[], { isTrial, notes }: OpenStateOptions & { notes: readonly string[] }): StateOutcome {
   const summary = (label: string, status: RestoredItem['status']) => {
     const kinds = Map.groupBy(
       items.filter(item => item.status === status),
-      ({ kind }) => kind
+      nounOf
     )
     return kinds.size === 0 ? [] : [`${label}: ${countsOf(Object.fromEntries([...kinds].map(([kind, { length }]) => [kind, length])))}.`]
   }
-  const details = items.filter(({ detail }) => detail !== '').map(({ kind, name, detail }) => `The ${nouns[kind]} ${name} ${detail}.`)
+  const details = items.filter(({ detail }) => detail !== '').map(item => `The ${nouns[nounOf(item)]} ${item.name} ${item.detail}.`)
   return {
     lines: [...summary(isTrial ? 'Would restore' : 'Restored', 'restored'), ...summary('Already there', 'present'), ...details, ...notes],
     outcomes: items.map(restoredItemJson.write),
@@ -341,8 +365,8 @@ function outcomeOf(items: readonly RestoredItem[], { isTrial, notes }: OpenState
   }
 }
 
-function countsOf(counts: Partial<Record<SavedKind, number>>): string {
+function countsOf(counts: Partial<Record<Noun, number>>): string {
   return Object.entries(counts)
-    .map(([kind, count]) => counted(count, nouns[kind as SavedKind]))
+    .map(([kind, count]) => counted(count, nouns[kind as Noun]))
     .join(', ')
 }

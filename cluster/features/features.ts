@@ -33,11 +33,11 @@ export function buildFeatures(core: Core) {
   const takedown = buildTakedown(core, { blockIndex, trash })
   const denials = takedown.hook
   const ipns = buildIpns(core)
-  const followers = buildFollowers(core, { ipns })
   const names = buildNames(core, { ipns, denials })
   const gateway = buildGateway(core, { blockIndex, names, denials })
   const customers = buildCustomers(core, { names })
   const backup = buildBackup(core, { rules: takedown.rules, names: names.names })
+  const followers = buildFollowers(core, { ipns, restoredLists: backup.restoredLists })
 
   const all = [search, feed, balance, trash, blockIndex, takedown, ipns, followers, names, gateway, customers, backup] as const
   const hooks: Hooks = {

@@ -36,7 +36,10 @@ export interface RowChange<Value> {
 }
 
 export const genericOperationType = 20
-/** 0.3.0 uses no such key, and asks for an upgrade when it meets one in etcd. */
+/**
+ * 0.3.0 asks for an upgrade when it meets such a key in etcd. In a snapshot or its folder it keeps the rows without reading them, and the
+ * capability gate lets nothing change them while it is a member.
+ */
 export const genericPrefix = 'T/'
 
 // These limits are part of the format. They keep a page of a backup within one request.

@@ -31,6 +31,15 @@ export interface SavedState {
   readonly denyRules: readonly DenyRule[]
   readonly lists: readonly SavedList[]
   readonly names: readonly SavedName[]
+  /** The rows of all other tables that are saved. The field is absent if there are none. */
+  readonly rows?: readonly SavedRow[] | undefined
+}
+
+export interface SavedRow {
+  readonly table: string
+  readonly key: string
+  /** CBOR, in base64. */
+  readonly value: string
 }
 
 export interface SavedPage extends SavedState {
@@ -110,6 +119,12 @@ export interface RestoredItem {
   readonly status: (typeof restoredStatuses)[number]
   /** What differs from the backup, and the way on. Empty if nothing does. */
   readonly detail: string
+  /** It is set only for a {@link SavedRow}. The set of kinds is released, so a row has the kind `list`, with which it is completed. */
+  readonly table?: string | undefined
+}
+
+export function itemOfRow({ table, key }: SavedRow): Pick<RestoredItem, 'kind' | 'name' | 'table'> {
+  return { kind: 'list', name: `${table}/${key}`, table }
 }
 
 /** Whether the cluster lacks the item only because of an obstacle, so that the next restore must try it again. */
@@ -133,7 +148,7 @@ export function emptied({
   return { origins, ...(continues && { continues }), takenAt, prefix, tokens: [], denyRules: [], lists: [], names: [] }
 }
 
-/** What belongs to `prefix`. Deny rules and published pinsets belong to the whole cluster. */
+/** What belongs to `prefix`. Deny rules, published pinsets and rows belong to the whole cluster. */
 export function stateUnder(state: SavedState, prefix: string): SavedState {
   if (prefix === '') return state
   const longer = prefix.length > state.prefix.length ? prefix : state.prefix
@@ -146,20 +161,24 @@ export function stateUnder(state: SavedState, prefix: string): SavedState {
 
 /** Pages with one kind each, deny rules first. The last one is empty. */
 export function* savedPages(state: SavedState): Generator<SavedPage, void, undefined> {
-  for (const part of ['denyRules', 'tokens', 'names', 'lists'] as const)
-    for (let at = 0; at < state[part].length; at += savedPageMax)
-      yield { ...emptied(state), [part]: state[part].slice(at, at + savedPageMax), done: false }
+  for (const part of ['denyRules', 'tokens', 'names', 'rows', 'lists'] as const) {
+    const items = state[part] ?? []
+    for (let at = 0; at < items.length; at += savedPageMax)
+      yield { ...emptied(state), [part]: items.slice(at, at + savedPageMax), done: false }
+  }
   yield { ...emptied(state), done: true }
 }
 
 export function joinedPages(first: SavedState, others: readonly SavedState[]): SavedState {
   const pages = [first, ...others]
+  const rows = pages.flatMap(page => page.rows ?? [])
   return {
     ...emptied(first),
     tokens: pages.flatMap(page => page.tokens),
     denyRules: pages.flatMap(page => page.denyRules),
     lists: pages.flatMap(page => page.lists),
-    names: pages.flatMap(page => page.names)
+    names: pages.flatMap(page => page.names),
+    ...(rows.length > 0 && { rows })
   }
 }
 
@@ -261,6 +280,8 @@ component(savedNameJson, 'SavedName', 'A name in a backup.', {
   key: 'as for a published pinset'
 })
 
+const savedRowJson = object<SavedRow>({ table: field('table', storedText), key: field('key', storedText), value: field('value', text) })
+
 export const savedStateJson = object<SavedState>({
   origins: field('origins', list(storedText)),
   continues: optional('continues', list(storedText)),
@@ -269,11 +290,13 @@ export const savedStateJson = object<SavedState>({
   tokens: field('tokens', list(savedTokenJson)),
   denyRules: field('deny_rules', list(denyRuleJson)),
   lists: field('lists', list(savedListJson)),
-  names: field('names', list(savedNameJson))
+  names: field('names', list(savedNameJson)),
+  rows: optional('rows', list(savedRowJson))
 })
 component(savedStateJson, 'SavedState', 'The agreed state beside the pins, or one page of it.', {
   origins: 'identifies the saved cluster, and those from which it was restored',
-  prefix: 'only what belongs to it was saved'
+  prefix: 'only what belongs to it was saved',
+  rows: 'rows of other agreed tables; a value is CBOR in base64'
 })
 
 const savedPageJson = object<SavedPage>({ ...savedStateJson.fields, done: field('done', flag) })
@@ -283,12 +306,14 @@ export const restoredItemJson = object<RestoredItem>({
   kind: field('kind', choice(savedKinds, 'name')),
   name: field('name', text),
   status: field('status', choice(restoredStatuses, 'conflict')),
-  detail: field('detail', text)
+  detail: field('detail', text),
+  table: optional('table', text)
 })
 component(restoredItemJson, 'RestoredItem', 'What became of one item of a saved state.', {
   status:
     '`present`: the cluster has it; `superseded`: it was changed or removed on purpose since; `conflict`: it could not be restored as it was',
-  detail: 'what differs from the backup, and the way on'
+  detail: 'what differs from the backup, and the way on',
+  table: 'only for one of `rows`, whose kind is `list`'
 })
 
 const backupReportJson = object<BackupReport>({ scope: field('scope', choice(['whole', 'limited'], 'limited')), ...runFields })

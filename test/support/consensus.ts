@@ -40,6 +40,8 @@ export class TestPeers implements AsyncDisposable {
   readonly fatal: unknown[] = []
   /** Whether new peers need an invitation. */
   invitesOnly = false
+  /** The tables of the peers that are started from now on. */
+  tables = tables
   nowMs = 1_000_000
   /** For peers that are started from now on. */
   proposalTimeoutMs = 5_000
@@ -90,7 +92,7 @@ export class TestPeers implements AsyncDisposable {
     const id = peerId(number)
     const opened = store ?? (await openStore(this.folderOf(number), { engine: 'leveldb' }))
     const state = await Spaces.open(opened)
-    const pinset = new Pinset({ state, tables })
+    const pinset = new Pinset({ state, tables: this.tables })
     const rpc = this.network.open(id)
     await pinset.start()
     const invitations = new Invitations({

@@ -36,6 +36,8 @@ export class EtcdPeers implements AsyncDisposable {
   readonly peers = new Map<number, EtcdPeer>()
   readonly fatal: unknown[] = []
   invitesOnly = false
+  /** The tables of the peers that are started from now on. */
+  tables = tables
   readonly #folder: string
 
   private constructor(servers: EtcdServers, folder: string) {
@@ -74,7 +76,7 @@ export class EtcdPeers implements AsyncDisposable {
     const id = peerId(number)
     const store = await openStore(this.folderOf(number), { engine: 'leveldb' })
     const state = await Spaces.open(store)
-    const pinset = new Pinset({ state, tables })
+    const pinset = new Pinset({ state, tables: this.tables })
     await pinset.start()
     const rpc = this.network.open(id)
     const invitations = new Invitations({

@@ -18,6 +18,7 @@ export class PinsetWorld implements AsyncDisposable {
   store!: Store
   state!: Spaces
   pinset!: Pinset
+  tables = tables
   index = 0
   /** Number of rows that were read in batches, as lists read the pins of index keys. */
   read = 0
@@ -28,8 +29,9 @@ export class PinsetWorld implements AsyncDisposable {
     this.folder = folder
   }
 
-  static async open(): Promise<PinsetWorld> {
+  static async open(known = tables): Promise<PinsetWorld> {
     const world = new PinsetWorld(await mkdtemp(join(tmpdir(), 'flotilla-pinset-')))
+    world.tables = known
     await world.start(await openStore(join(world.folder, 'data'), { engine: 'leveldb' }))
     return world
   }
@@ -47,7 +49,7 @@ export class PinsetWorld implements AsyncDisposable {
       return getMany(keys)
     }
     this.state = await Spaces.open(store)
-    this.pinset = new Pinset({ state: this.state, tables })
+    this.pinset = new Pinset({ state: this.state, tables: this.tables })
     await this.pinset.start()
   }
 

@@ -2,24 +2,29 @@ import type { BackupApi } from '../../../src/api/backup.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
 import { backupProblems, backupStatus } from './backup-problems.ts'
-import { backupTable } from './backup-table.ts'
+import { type AgreedBackups, backupTable } from './backup-table.ts'
 import { Ledger } from './ledger.ts'
 import { Restoration, type RestoreParts } from './restore.ts'
 import { saveState } from './save.ts'
 
+export interface BackupFeature extends Feature<BackupApi> {
+  readonly restoredLists: () => AgreedBackups['lists']
+}
+
 export function buildBackup(
-  { pinset, agreed, peers, emit }: Core,
+  { pinset, agreed, peers, rows, emit }: Core,
   { rules, names }: Pick<RestoreParts, 'rules' | 'names'>
-): Feature<BackupApi> {
+): BackupFeature {
   const { capabilities, nowMs } = peers
   const { consensus, requireState } = agreed
   const shared = { consensus, pinset, capabilities, nowMs, requireState, emit }
   const ledger = new Ledger(shared)
   const status = () => backupStatus(pinset.table(backupTable), nowMs())
   return {
+    restoredLists: () => pinset.table(backupTable)?.lists ?? null,
     api: {
       saveState: options => saveState({ ...shared, ledger }, options),
-      restoreState: (page, options) => new Restoration({ ...shared, ledger, rules, names }, page, options).run(),
+      restoreState: (page, options) => new Restoration({ ...shared, ledger, rows, rules, names }, page, options).run(),
       reportBackup: (report, options) => ledger.report(report, options),
       expectBackups: (withinMs, options) => ledger.expect(withinMs, options)
     },

@@ -1,19 +1,31 @@
 /** Reads the agreed state beside the pins for a backup. */
 
-import { type SavedList, type SavedName, type SavedPage, type SaveStateOptions, savedPages, stateUnder } from '../../../src/api/backup.ts'
+import {
+  emptied,
+  type SavedList,
+  type SavedName,
+  type SavedPage,
+  type SavedState,
+  type SaveStateOptions,
+  savedPages,
+  stateUnder
+} from '../../../src/api/backup.ts'
 import type { Signed } from '../../../src/api/call-options.ts'
 import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import { Secret } from '../../../src/secret.ts'
+import { isGeneric } from '../../state/generic-table.ts'
 import type { Pinset } from '../../state/pinset.ts'
+import type { Table } from '../../state/table.ts'
 import { removingHash } from '../../state/tokens.ts'
 import { type AgreedPublication, publicationTable } from '../followers/publication-table.ts'
 import { SigningKey } from '../ipns/keys.ts'
 import { type AgreedName, nameTable } from '../names/name-table.ts'
 import { denyTable } from '../takedown/deny-table.ts'
 import type { Ledger, LedgerParts } from './ledger.ts'
+import { savedRows } from './saved-rows.ts'
 
 export interface SaveParts extends Pick<LedgerParts, 'consensus' | 'nowMs' | 'emit'> {
-  readonly pinset: Pick<Pinset, 'tokens' | 'table'>
+  readonly pinset: Pick<Pinset, 'tokens' | 'table' | 'tables'>
   readonly ledger: Pick<Ledger, 'origins' | 'continues'>
 }
 
@@ -24,17 +36,8 @@ export async function* saveState(
   const origins = await ledger.origins({ signal })
   await consensus.readBarrier({ signal })
   const continues = ledger.continues()
-  // Without an `await`, so that all of it is of one moment.
-  const state = stateUnder(
-    {
-      ...{ origins, takenAt: nowMs(), prefix: '', ...(continues.length > 0 && { continues }) },
-      tokens: [...pinset.tokens.byName.values()].filter(({ hash }) => hash !== removingHash),
-      denyRules: [...pinset.table(denyTable).values()],
-      lists: [...pinset.table(publicationTable).values()].map(publication => savedList(publication, withKeys)),
-      names: [...pinset.table(nameTable).rows.values()].map(name => savedName(name, withKeys))
-    },
-    prefix
-  )
+  const head = emptied({ origins, continues: continues.length > 0 ? continues : undefined, takenAt: nowMs(), prefix: '' })
+  const state = stateUnder({ ...head, ...savedItems(pinset, withKeys) }, prefix)
   if (withKeys && state.lists.length + state.names.length > 0) emit('keys exported', 'private keys were read for a backup', { author })
   const slicer = new TimeSlicer()
   for (const page of savedPages(state)) {
@@ -42,6 +45,25 @@ export async function* saveState(
     yield page
     if (slicer.isOver) await slicer.next()
   }
+}
+
+/** It does not wait for anything, so all items are of one moment. */
+function savedItems(pinset: SaveParts['pinset'], withKeys: boolean): Partial<SavedState> {
+  // The tables of 0.3.0 have sections of their own in the format.
+  const sections = new Map<Table, () => Partial<SavedState>>([
+    [denyTable, () => ({ denyRules: [...pinset.table(denyTable).values()] })],
+    [publicationTable, () => ({ lists: Array.from(pinset.table(publicationTable).values(), one => savedList(one, withKeys)) })],
+    [nameTable, () => ({ names: Array.from(pinset.table(nameTable).rows.values(), name => savedName(name, withKeys)) })]
+  ])
+  const tokens = [...pinset.tokens.byName.values()].filter(({ hash }) => hash !== removingHash)
+  const items: Partial<SavedState> = { tokens, rows: savedRows(pinset) }
+  for (const table of pinset.tables) {
+    if (!table.isInBackup || isGeneric(table)) continue
+    const section = sections.get(table)
+    if (section === undefined) throw new Error(`a backup has no section for the table ${table.name}`)
+    Object.assign(items, section())
+  }
+  return items
 }
 
 function savedList({ seed, list, ...options }: AgreedPublication, withKey: boolean): SavedList {

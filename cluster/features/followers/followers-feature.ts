@@ -16,14 +16,17 @@ import { FollowerSync } from './publisher/follower-sync.ts'
 import { Followers } from './publisher/followers.ts'
 import { addressesForFollowers } from './publisher/kubo-addresses.ts'
 import { ListBuilder } from './publisher/list-builder.ts'
-import { Publisher } from './publisher/publisher.ts'
+import { Publisher, type PublisherParts } from './publisher/publisher.ts'
 
 const defaults = { renewMs: 20_000, roundMs: 600_000, sampleMs: 3_600_000 }
 const peersMs = 3_000
 /** Followers report at least every 75 seconds, or every third of a round if that is shorter. */
 const settleMs = 80_000
 
-export function buildFollowers(core: Core, { ipns: { records } }: { readonly ipns: IpnsFeature }): Feature<FollowersApi> {
+export function buildFollowers(
+  core: Core,
+  { ipns: { records }, restoredLists }: { readonly ipns: IpnsFeature } & Pick<PublisherParts, 'restoredLists'>
+): Feature<FollowersApi> {
   const { self, clock, log, settings, store, network, pinset, monitor, agreed, ipfs, peers, emit } = core
   const { consensus, members, isLeader, requireState } = agreed
   const { kubo, informer } = ipfs
@@ -45,7 +48,7 @@ export function buildFollowers(core: Core, { ipns: { records } }: { readonly ipn
   const gateways = (options: Abortable) => gatewayUrls(core, options)
   const builder = new ListBuilder({ pinset, block, sizeOf, requireKubo: options => kubo.id(options), clock })
   const shared = { consensus, rpc: network, pinset, capabilities, blocks: kubo.blocks, isLeader, nowMs, requireState, emit, clock, log }
-  const publisher = new Publisher({ ...shared, records, catalogue, followers, pinner, gateways, builder }, pace)
+  const publisher = new Publisher({ ...shared, records, catalogue, followers, pinner, gateways, builder, restoredLists }, pace)
   const kubos = () => {
     const others = members().flatMap(peer => (peer === self ? [] : [monitor.of(peer)?.report.ipfsAddresses ?? []]))
     return addressesForFollowers([informer.identity.addresses, ...others], Math.random)

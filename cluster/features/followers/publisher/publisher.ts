@@ -29,7 +29,6 @@ import type { Rpc } from '../../../net/rpc.ts'
 import type { Capabilities } from '../../../peers/capabilities.ts'
 import { decodeResult, encodeOperation, tableOperation } from '../../../state/operations.ts'
 import type { Pinset } from '../../../state/pinset.ts'
-import { backupTable } from '../../backup/backup-table.ts'
 import { recordTtlMs, sequenceByClock, signedRecord } from '../../ipns/ipns-record.ts'
 import type { KeptRecord, RecordKeeper } from '../../ipns/record-keeper.ts'
 import { keyOfCid } from '../format/list-format.ts'
@@ -49,6 +48,8 @@ export interface PublisherParts {
   readonly consensus: Pick<Consensus, 'propose' | 'status'>
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly pinset: Pick<Pinset, 'table' | 'onChange' | 'onReplaced'>
+  /** When a published pinset was last restored from a backup, and the least sequence number of lists from then on. */
+  readonly restoredLists: () => { readonly restoredAt: number; readonly sequence: number } | null
   readonly capabilities: Pick<Capabilities, 'require'>
   readonly blocks: Pick<Blocks, 'import'>
   readonly records: Pick<RecordKeeper, 'keep' | 'changed'>
@@ -277,7 +278,7 @@ export class Publisher {
       agreed !== undefined && agreed.list?.root === publication.list?.root && Buffer.compare(agreed.seed, publication.seed) === 0
     const base = isSame ? agreed : publication
     if (built.root === base.list?.root && state.waiting.size === base.list.waiting) return
-    const restored = base.list === null ? pinset.table(backupTable)?.lists : undefined
+    const restored = base.list === null ? this.#parts.restoredLists() : undefined
     // The followers of a restored pinset have an older list, and would drop what this one lacks. They may have the only copies.
     const isRestored = restored && base.createdAt < restored.restoredAt && this.#parts.nowMs() < restored.restoredAt + restoredWaitMs
     if (isRestored && state.waiting.size > 0)

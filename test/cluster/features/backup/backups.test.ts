@@ -13,6 +13,7 @@ import { publicationTable } from '../../../../cluster/features/followers/publica
 import { SigningKey } from '../../../../cluster/features/ipns/keys.ts'
 import { newName } from '../../../../cluster/features/names/name-edits.ts'
 import { denyTable } from '../../../../cluster/features/takedown/deny-table.ts'
+import { RowWriter } from '../../../../cluster/peers/row-writer.ts'
 import { classifyRows } from '../../../../cluster/state/agreed-rows.ts'
 import { tableOperation } from '../../../../cluster/state/operations.ts'
 import { type AgreedToken, digestOf, removingHash } from '../../../../cluster/state/tokens.ts'
@@ -23,6 +24,7 @@ import { Secret } from '../../../../src/secret.ts'
 import { multihashOf } from '../../../../src/text/codec.ts'
 import type { Cid } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
+import { counterTable, scratchTable } from '../../../support/example-table.ts'
 import { MemoryCluster } from '../../../support/memory-cluster.ts'
 import { examplePin } from '../../../support/pins.ts'
 import { PinsetWorld } from '../../../support/pinset-world.ts'
@@ -47,6 +49,7 @@ class Cluster implements AsyncDisposable {
   readonly world: PinsetWorld
   readonly api: Pick<ClusterApi, 'saveState' | 'restoreState' | 'reportBackup' | 'expectBackups'>
   readonly ledger: Ledger
+  readonly rows: RowWriter
   readonly parts: RestoreParts
   nowMs = startMs
   hasOlderPeer = false
@@ -83,17 +86,18 @@ class Cluster implements AsyncDisposable {
     } as unknown as RestoreParts & Pick<PinsetWorld, 'pinset'>
     const ledger = new Ledger(shared)
     this.ledger = ledger
+    this.rows = new RowWriter(shared)
     this.parts = shared
     this.api = {
       saveState: options => readState({ ...shared, ledger }, options),
-      restoreState: (page, options) => new Restoration({ ...shared, ledger }, page, options).run(),
+      restoreState: (page, options) => new Restoration({ ...shared, ledger, rows: this.rows }, page, options).run(),
       reportBackup: report => ledger.report(report),
       expectBackups: withinMs => ledger.expect(withinMs)
     }
   }
 
-  static async empty(): Promise<Cluster> {
-    return new Cluster(await PinsetWorld.open())
+  static async empty(known = [...tables, counterTable, scratchTable]): Promise<Cluster> {
+    return new Cluster(await PinsetWorld.open(known))
   }
 
   static async filled(): Promise<Cluster> {
@@ -342,7 +346,7 @@ test('an earlier state brings back no secret that a later one has revoked or rot
 test('a name whose content was missing gets its version from the next restore', async () => {
   await using next = await Cluster.empty()
   const { names, table } = new MemoryCluster().named
-  const parts = { ...next.parts, names, pinset: Object.create(next.pinset, { names: { value: table } }), ledger: next.ledger }
+  const parts = { ...next.parts, names, pinset: Object.create(next.pinset, { table: { value: () => table } }), ledger: next.ledger }
   const api = { restoreState: (...[page, options]: Parameters<ClusterApi['restoreState']>) => new Restoration(parts, page, options).run() }
   const made = { createdAt: startMs - 1, createdBy: '' }
   const { id: _, key: __, record: ___, revision: ____, ...blank } = newName('books', made)
@@ -393,7 +397,7 @@ test('damaged keys and later formats get one sentence', async () => {
     [{ version: 2 }, /format 2.*upgrade flotilla/]
   ] as const)
     await assert.rejects(openState({ ...document, keys: { ...document.keys, ...keys } }, {}), words)
-  await assert.rejects(openState({ ...document, version: 2 }, {}), /upgrade flotilla/)
+  await assert.rejects(openState({ ...document, version: 3 }, {}), /upgrade flotilla/)
 })
 
 test('beside a member of 0.2.0 the state is saved without a new operation, and a report is only a note', async () => {
@@ -442,4 +446,52 @@ test('the cluster learns of a target only its bucket', async () => {
     [await shown('s3://archive/secret-path'), await shown('s3://key:secret@archive/x'), await shown('/mnt/secret')],
     ['s3://archive', 's3://', 'folder']
   )
+})
+
+test('a generic table is saved and restored if it says so, and only its rows change the format', async () => {
+  await using old = await Cluster.empty()
+  await using next = await Cluster.empty()
+  await old.rows.change(scratchTable, 'a', () => ({ count: 1 }))
+  const without = (await old.save()) as object
+  assert.partialDeepStrictEqual(without, { version: 1 })
+  assert.ok(!('rows' in without))
+  for (let count = 0; count < 120; count++) await old.rows.change(counterTable, `k${count}`, () => ({ count }))
+  const document = await old.save()
+  assert.partialDeepStrictEqual(document, { version: 2 })
+  assert.partialDeepStrictEqual(await old.save({ prefix: 'k' }), { version: 1 })
+
+  assert.equal((await next.restore(document, { isTrial: true })).text, 'Would restore: 120 rows.')
+  assert.deepEqual(await next.restore(document), { text: 'Restored: 120 rows.', isWhole: true })
+  assert.deepEqual(next.pinset.table(counterTable), old.pinset.table(counterTable))
+  assert.equal(next.pinset.table(scratchTable).size, 0)
+
+  for (const cluster of [old, next]) {
+    await cluster.rows.change(counterTable, 'k1', () => undefined)
+    await cluster.rows.change(counterTable, 'k2', () => ({ count: -2 }))
+    assert.match((await cluster.restore(document)).text, /^Already there: 118 rows.\n.*counters\/k1 was left out.*\n.*k2 has another value/)
+    assert.match((await cluster.restore(document, { bringBackRemoved: true })).text, /^Restored: 1 row\./)
+    assert.deepEqual(
+      ['k1', 'k2'].map(key => cluster.pinset.table(counterTable).get(key)?.count),
+      [1, -2]
+    )
+  }
+})
+
+test('a row that is damaged, or whose table the cluster does not know, fails the restore and is restored by a later one', async () => {
+  await using old = await Cluster.empty()
+  await using unaware = await Cluster.empty([...tables])
+  await using next = await Cluster.empty()
+  await old.rows.change(counterTable, 'a', () => ({ count: 1 }))
+  const document = (await old.save()) as object
+  await assert.rejects(next.restore({ ...document, rows: [{ table: 'counters', key: 'a', value: '9g==' }] }), /row counters\/a: .* damaged/)
+  const { restoreState } = next.api
+  // A peer of 0.3.0 does not read the field.
+  next.api.restoreState = (page, options) => restoreState({ ...page, rows: undefined }, options)
+  for (const cluster of [unaware, next]) {
+    const { text, isWhole } = await cluster.restore(document)
+    assert.match(text, /^The row counters\/a was left out, .*: upgrade the cluster/)
+    assert.equal(isWhole, false)
+  }
+  next.api.restoreState = restoreState
+  assert.equal((await next.restore(document)).text, 'Restored: 1 row.')
 })

@@ -1,7 +1,6 @@
 /** How soon a change of pins is in a signed list. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { backupTable } from '../../../../../cluster/features/backup/backup-table.ts'
 import { type PublicationChange, publicationTable } from '../../../../../cluster/features/followers/publication-table.ts'
 import { Publisher, type PublisherParts } from '../../../../../cluster/features/followers/publisher/publisher.ts'
 import { readRecord } from '../../../../../cluster/features/ipns/ipns-record.ts'
@@ -71,12 +70,10 @@ test('the first list after a restore waits for pins without content, and has a n
   const key = new SigningKey(SigningKey.newSeed())
   const books = { name: 'books', prefix: '', metadata: {}, seed: key.secret, createdAt: -1, list: null }
   let builds = 0
+  const restored = { restoredAt: clock.monotonicMs(), sequence: 5e9 }
   const parts = {
-    pinset: {
-      table: new MemoryTables()
-        .with(publicationTable, 'books', books)
-        .with(backupTable, '', { lists: { restoredAt: clock.monotonicMs(), sequence: 5e9 } }).table
-    },
+    pinset: { table: new MemoryTables().with(publicationTable, 'books', books).table },
+    restoredLists: () => restored,
     builder: {
       async *build() {
         const isWhole = ++builds > 2
