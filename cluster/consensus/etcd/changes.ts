@@ -214,12 +214,8 @@ export class Changes {
           await this.#whileFull(group)
           return true
         }
-        if (this.#failIfPermanent(group, error)) return !mayBeApplied
-        if (!mayBeApplied && changes.some(({ isSettled }) => isSettled)) {
-          this.#pending.requeue(changes)
-          return true
-        }
-        if (changes.every(({ isSettled }) => isSettled)) return false
+        const end = this.#endAfterError(group, error, { mayBeApplied })
+        if (end !== undefined) return end.isSlotUsable
         await this.#pause()
       }
     }
@@ -235,6 +231,21 @@ export class Changes {
         { type: 'range', key: keys.head }
       ]
     }
+  }
+
+  /** Ends the attempts if the error is permanent, or if callers have stopped waiting. @returns `undefined` to send the transaction again */
+  #endAfterError(
+    group: Group,
+    error: unknown,
+    { mayBeApplied }: { readonly mayBeApplied: boolean }
+  ): { isSlotUsable: boolean } | undefined {
+    const { changes } = group
+    if (this.#failIfPermanent(group, error)) return { isSlotUsable: !mayBeApplied }
+    if (!mayBeApplied && changes.some(({ isSettled }) => isSettled)) {
+      this.#pending.requeue(changes)
+      return { isSlotUsable: true }
+    }
+    return changes.every(({ isSettled }) => isSettled) ? { isSlotUsable: false } : undefined
   }
 
   #failWithLostSlots({ changes }: Group, { mayBeApplied }: { readonly mayBeApplied: boolean }): void {

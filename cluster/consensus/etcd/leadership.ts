@@ -59,8 +59,8 @@ export class Leadership {
   }
 
   get worker(): Worker {
-return { name: 'etcd leadership', intervalMs: idleMs, wakeup: this.#wakeup, work: stop => this.#step(stop) }
-}
+    return { name: 'etcd leadership', intervalMs: idleMs, wakeup: this.#wakeup, work: stop => this.#step(stop) }
+  }
 
   async #step(stop: AbortSignal): Promise<Pause> {
     const { mirror, log, onChange } = this.#parts
@@ -76,6 +76,7 @@ return { name: 'etcd leadership', intervalMs: idleMs, wakeup: this.#wakeup, work
       onChange()
     }
     const isBusy = mirror.metadata.leader === null || (this.isLeader && this.#lacksSpares)
+    // Only a wakeup during the pause counts, so that a campaign that fails is not repeated at once.
     void this.#wakeup.reset()
     return isBusy ? pollMs : idleMs
   }

@@ -54,6 +54,7 @@ export class Lease {
     try {
       await this.#renew()
       this.#failure = undefined
+      // This renewal has served those who asked for one while it ran.
       void this.#wakeup.reset()
       return (1_000 * this.#seconds) / renewals
     } catch (error) {
