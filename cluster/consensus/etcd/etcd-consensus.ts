@@ -134,7 +134,7 @@ export class EtcdConsensus implements Consensus {
     this.#tasks.spawn(this.#parts.clock, this.#reads.worker)
     this.#tasks.spawn(this.#parts.clock, this.#leadership.worker)
     this.#tasks.run('etcd membership', stop => this.#catchUpAndRenew(stop))
-    this.#tasks.run('etcd probes', stop => this.#probes.run(stop))
+    this.#tasks.spawn(this.#parts.clock, ...this.#probes.workers)
     if (known === undefined) {
       await this.#retry(options => this.#membership.join({ token, ...options }), { onWait, signal })
       await store.write([mirrorIdentityWrite({ clusterId: this.#clusterId, nodeId: rpc.self })], { sync: true })

@@ -4,6 +4,8 @@
  */
 import { messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
+import { unlessAborted } from '../../../src/runtime/lifetime.ts'
+import type { Pause, Worker } from '../../../src/runtime/worker.ts'
 import type { EtcdMember } from '../consensus.ts'
 import { EtcdConnection } from './connection.ts'
 import { codes, EtcdError, knownReason } from './etcd-error.ts'
@@ -29,6 +31,12 @@ const failingMs = 4_000
 /** Unlike the status, the list of alarms is an entry in the Raft log of etcd, so it is asked for rarely. */
 const alarmMs = 60_000
 
+interface Probed {
+  readonly endpoint: string
+  readonly etcd: EtcdConnection
+  failingSinceMs: number | undefined
+}
+
 export class MemberProbes {
   readonly #parts: MemberProbesParts
   readonly #settings: EtcdSettings
@@ -45,34 +53,37 @@ export class MemberProbes {
     return [...this.#members.values()]
   }
 
-  async run(stop: AbortSignal): Promise<void> {
-    await Promise.all([...this.#members.keys()].map(endpoint => this.#monitor(endpoint, stop)))
+  /** One worker for each member, so that a member that hangs does not delay the probes of the others. */
+  get workers(): readonly Worker<Probed>[] {
+    return Array.from(this.#members.keys(), endpoint => ({
+      name: 'etcd probes',
+      intervalMs: probeMs,
+      setUp: () => ({ endpoint, etcd: new EtcdConnection({ ...this.#settings, endpoints: [endpoint] }), failingSinceMs: undefined }),
+      // A login, and a connection that is being made, ignore the signal. They end when the connection is disposed of.
+      work: (signal, probed) => unlessAborted(this.#probe(probed, signal), signal),
+      tearDown: ({ etcd }) => etcd[Symbol.dispose]()
+    }))
   }
 
-  async #monitor(endpoint: string, signal: AbortSignal): Promise<void> {
+  async #probe(probed: Probed, signal: AbortSignal): Promise<Pause> {
     const { clock, keys } = this.#parts
-    const etcd = new EtcdConnection({ ...this.#settings, endpoints: [endpoint] })
-    // Also ends a login, and a connection that is being made.
-    signal.addEventListener('abort', () => etcd[Symbol.dispose](), { once: true })
-    let failingSinceMs: number | undefined
-    for (;;) {
-      try {
-        // A linearizable read, because a member whose disk hangs still answers a status request.
-        await etcd.call(rangeMethod, rangeRequest({ key: keys.head }), { signal })
-        const version = await this.#status(etcd, signal)
-        this.#members.set(endpoint, { endpoint, ...(version !== undefined && { version }) })
-        failingSinceMs = undefined
-      } catch (error) {
-        signal.throwIfAborted()
-        failingSinceMs ??= clock.monotonicMs()
-        const fault = this.#faultOf(error)
-        if (fault.fault === 'learner' || clock.monotonicMs() - failingSinceMs >= failingMs) {
-          const version = this.#members.get(endpoint)?.version
-          this.#members.set(endpoint, { endpoint, ...(version !== undefined && { version }), ...fault })
-        }
+    const { endpoint, etcd } = probed
+    try {
+      // A linearizable read, because a member whose disk hangs still answers a status request.
+      await etcd.call(rangeMethod, rangeRequest({ key: keys.head }), { signal })
+      const version = await this.#status(etcd, signal)
+      this.#members.set(endpoint, { endpoint, ...(version !== undefined && { version }) })
+      probed.failingSinceMs = undefined
+    } catch (error) {
+      signal.throwIfAborted()
+      probed.failingSinceMs ??= clock.monotonicMs()
+      const fault = this.#faultOf(error)
+      if (fault.fault === 'learner' || clock.monotonicMs() - probed.failingSinceMs >= failingMs) {
+        const version = this.#members.get(endpoint)?.version
+        this.#members.set(endpoint, { endpoint, ...(version !== undefined && { version }), ...fault })
       }
-      await clock.sleep(failingSinceMs === undefined ? probeMs : retryMs, { signal })
     }
+    return probed.failingSinceMs === undefined ? probeMs : retryMs
   }
 
   /** @returns the version; `undefined` without the permission: in etcd 3.6.0 to 3.6.11 only root has it */
