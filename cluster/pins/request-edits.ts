@@ -316,9 +316,7 @@ function asked(
     },
     defaults
   )
-  if (expireAt !== undefined && expireAt <= nowMs()) throw invalid('pin.ExpireAt set before current time: expected a time in the future')
-  if (expireInMs !== undefined && expireAt !== undefined && expireAt > lastMs)
-    throw invalid('expire-in duration too long: the pin would expire after the year 9999')
+  if (expireAt !== undefined) requireValidExpiry(expireAt, { nowMs: nowMs(), isRelative: expireInMs !== undefined })
   const replication = capped({ replicationMin: min, replicationMax: max }, scope)
   const isOverCap =
     (given.replicationMin && replication.replicationMin !== min) || (given.replicationMax && replication.replicationMax !== max)
@@ -339,6 +337,11 @@ function asked(
     ...replication,
     ...(expireAt !== undefined && { expireAt })
   }
+}
+
+function requireValidExpiry(expireAt: number, { nowMs, isRelative }: { readonly nowMs: number; readonly isRelative: boolean }): void {
+  if (expireAt <= nowMs) throw invalid('pin.ExpireAt set before current time: expected a time in the future')
+  if (isRelative && expireAt > lastMs) throw invalid('expire-in duration too long: the pin would expire after the year 9999')
 }
 
 /**
