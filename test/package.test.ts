@@ -11,11 +11,11 @@ import { socketAddressOf, urlOf } from '../src/text/address.ts'
 import { testCid } from './support/cids.ts'
 import { DaemonProcess } from './support/daemon-process.ts'
 import { FakeKubo } from './support/fake-kubo.ts'
-import { MemoryCluster } from './support/memory-cluster.ts'
 import { oldestNode } from './support/oldest-node.ts'
 import { type InstalledPackage, installPackage } from './support/package.ts'
 import { releasePrograms } from './support/release-programs.ts'
 import { openTestServer } from './support/rest.ts'
+import { testCluster } from './support/test-cluster.ts'
 import { until } from './support/until.ts'
 
 const run = promisify(execFile)
@@ -102,7 +102,7 @@ describe('the package', () => {
       })
 
       test('its client works in a bundle of either kind, without settings for the bundler', async () => {
-        await using server = await openTestServer(new MemoryCluster())
+        await using server = await openTestServer(await testCluster())
         const cid = testCid(1)
         const contents = `import { FlotillaClient } from 'flotilla'
           new FlotillaClient({ address: '${server.url}' }).pin('${cid}').then(pin => console.log(pin.cid))`

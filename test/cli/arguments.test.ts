@@ -9,12 +9,11 @@ import { after, before, suite, test } from 'node:test'
 import { promisify } from 'node:util'
 import yargs from 'yargs'
 import { commandLine } from '../../cli/main.ts'
-import type { Cid, Pin } from '../../src/types.ts'
 import { testCid } from '../support/cids.ts'
 import { bin } from '../support/command.ts'
 import { CommandHost } from '../support/command-host.ts'
-import { MemoryCluster } from '../support/memory-cluster.ts'
 import { openTestServer } from '../support/rest.ts'
+import { startCluster, type TestCluster } from '../support/test-cluster.ts'
 
 const [a, b] = [testCid(1), testCid(2)]
 
@@ -57,26 +56,26 @@ async function commandsOf(parser: object, path: readonly string[] = []): Promise
 const commands = await commandsOf(commandLine([], ''))
 
 suite('every command', () => {
-  const cluster = new MemoryCluster()
-  let pins: ReadonlyMap<Cid, Pin>
+  let cluster: TestCluster
   let host: CommandHost
   let folder: string
   let server: Awaited<ReturnType<typeof openTestServer>>
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'flotilla-arguments-'))
+    cluster = await startCluster()
     server = await openTestServer(cluster)
     host = new CommandHost({ FLOTILLA_HOST: server.url, FLOTILLA_PATH: join(folder, 'none') })
-    for (const cid of [a, b]) await cluster.pin(cid)
-    pins = new Map(cluster.pins)
   })
   after(async () => {
     await host[Symbol.asyncDispose]()
     await server[Symbol.asyncDispose]()
+    await cluster[Symbol.asyncDispose]()
     await rm(folder, { recursive: true })
   })
-  const run = (words: readonly string[], stdin?: string) => {
-    cluster.pins.clear()
-    for (const [cid, pin] of pins) cluster.pins.set(cid, pin)
+  const run = async (words: readonly string[], stdin?: string) => {
+    const pins = await cluster.pinset()
+    for (const cid of [a, b]) if (!pins.has(cid)) await cluster.pin(cid)
+    await cluster.settled()
     return host.run(words, stdin)
   }
 

@@ -8,24 +8,27 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import { initFolder } from '../../cli/folder/peer-folder.ts'
+import { ownVersion } from '../../cli/own-version.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import { certificates } from '../support/certificates.ts'
 import { testCid } from '../support/cids.ts'
 import { bin, onTerminal, runner, start } from '../support/command.ts'
-import { MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
+import { changeOverview, failingStream, watchFollows } from '../support/overrides.ts'
+import { peerIds } from '../support/peer-ids.ts'
 import { openTestServer } from '../support/rest.ts'
+import { testCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
 const cid = testCid(1)
 
 test('a pin is added, listed, shown and removed', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster({ peers: 3 })
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
-  const words = ['pin', 'add', '--name', 'site', '--rmin', '1', '--rmax', '2', '--meta', 'a=b=c', '--expire-in', '2h', '--wait', cid]
-  assert.deepEqual(await run(...words), { code: 0, out: `${cid}  pinned by 2 peers\n`, err: '' })
-  const pin = cluster.pins.get(cid)
+  const words = ['pin', 'add', '--name', 'site', '--rmin', '1', '--rmax', '2', '--meta', 'a=b=c', '--expire-in', '2h', '--wait=all', cid]
+  assert.deepEqual(await run(...words, '--allocations', 'peer-0,peer-1'), { code: 0, out: `${cid}  pinned by 2 peers\n`, err: '' })
+  const pin = (await cluster.pinset()).get(cid)
   assert.deepEqual([pin?.name, pin?.replicationMin, pin?.replicationMax, pin?.metadata], ['site', 1, 2, { a: 'b=c' }])
   assert.ok(Math.abs((pin?.expireAt ?? 0) - Date.now() - 7_200_000) < 60_000)
   assert.equal((await run('pin', 'ls')).out, `${cid}  1 to 2 copies  site\n`)
@@ -36,17 +39,18 @@ test('a pin is added, listed, shown and removed', async () => {
 })
 
 test('a pin is named as its address was copied, and its times have a zone', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   assert.equal((await run('pin', 'add', '--expire-at', '2917-05-11T10:17:41Z', `https://ipfs.io/ipfs/${cid}`)).code, 0)
   assert.equal((await run('pin', 'ls', ` ipfs://${cid} `)).out, `${cid}  everywhere\n`)
+  await cluster.settled()
   assert.match((await run('status', `https://${cid}.ipfs.dweb.link/`)).out, / {2}pinned {2}.* UTC\n/)
   assert.equal((await run('pin', 'rm', `/ipfs/${cid}`)).out, `${cid}  unpinned\n`)
 })
 
 test('on a terminal pins are shown in full', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   const [a, b] = [testCid(1), testCid(2)]
   const options = ['--name', 'site', '--meta', 'a=b=c', '--expire-at', '2917-05-11T10:17:41Z']
@@ -57,7 +61,7 @@ test('on a terminal pins are shown in full', async () => {
 })
 
 test('an option that is given twice, or is empty where all pins would be meant, is refused', async () => {
-  await using server = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(await testCluster())
   const run = runner(server.url)
   const refused = async (...words: string[]) => {
     const { code, out, err } = await run(...words)
@@ -73,21 +77,22 @@ test('an option that is given twice, or is empty where all pins would be meant, 
 })
 
 test('several pins are added, shown and removed by one call', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster({ peers: 3 })
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   const [a, b] = [testCid(1), testCid(2)]
   assert.equal((await run('pin', 'add', '--name', 'both', a, b)).out.match(/agreed/g)?.length, 2)
-  assert.deepEqual([cluster.pins.get(a)?.name, cluster.pins.get(b)?.name], ['both', 'both'])
+  assert.deepEqual([(await cluster.pinset()).get(a)?.name, (await cluster.pinset()).get(b)?.name], ['both', 'both'])
   assert.deepEqual((await run('pin', 'ls', a, b)).out.match(/^\S+/gm), [a, b])
   assert.equal((await run('pin', 'rm', a, b)).out, `${a}  unpinned\n${b}  unpinned\n`)
   assert.equal((await run('pin', 'add', '--wait', a, b)).out, `${a}  pinned by 3 peers\n${b}  pinned by 3 peers\n`)
   await run('pin', 'rm', a, b)
+  cluster.member(0).kubo.faults.set('resolve', { type: 'error', message: 'no link named "nowhere"' })
   const half = await run('pin', 'add', '--wait', a, '/ipfs/bafkqaaa/nowhere')
   assert.deepEqual([half.code, half.out], [2, `${a}  agreed, assigned to every peer\n`])
   await run('pin', 'rm', a)
   assert.equal((await run('pin', 'add', a, 'nope')).code, 2)
-  assert.equal(cluster.pins.size, 0, 'a mistake in one word is reported before anything is pinned')
+  assert.equal((await cluster.pinset()).size, 0, 'a mistake in one word is reported before anything is pinned')
 })
 
 for (const speaksHttps of [false, true]) {
@@ -98,7 +103,7 @@ for (const speaksHttps of [false, true]) {
       await writeFile(certFile, certificates.first.cert)
       await writeFile(keyFile, certificates.first.key)
       const certificate = speaksHttps ? { certFile, keyFile } : null
-      await using server = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' }, certificate })
+      await using server = await openTestServer(await testCluster(), { basicAuth: { ann: 'hunter2' }, certificate })
       const restapi = {
         httpListenMultiaddress: [parseMultiaddr(server.addresses[0] ?? '')],
         ...(speaksHttps && { sslCertFile: certFile, sslKeyFile: keyFile })
@@ -115,15 +120,15 @@ for (const speaksHttps of [false, true]) {
 }
 
 test('a peer is named by its multiaddress, by a URL, or by host and port as `up` shows them', async () => {
-  await using server = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(await testCluster())
   const { hostname, port } = new URL(server.url)
   for (const host of [`/ip4/${hostname}/tcp/${port}`, `http://${hostname}:${port}`, `${hostname}:${port}`, `localhost:${port}`]) {
-    assert.equal((await start(['version', '--host', host])).out, '0.1.0\n', host)
+    assert.equal((await start(['version', '--host', host])).out, `${ownVersion()}\n`, host)
   }
 })
 
 test('with --json every command prints documents, lists one a line, also when it fails', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster({ peers: 3 })
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   const json = async (...words: string[]) =>
@@ -133,18 +138,19 @@ test('with --json every command prints documents, lists one a line, also when it
       .map(line => JSON.parse(line))
   assert.equal((await json('pin', 'add', cid))[0].cid, cid)
   await json('pin', 'add', testCid(2))
+  await cluster.settled()
   assert.deepEqual(
     (await json('pin', 'ls')).map(pin => pin.cid),
     [cid, testCid(2)]
   )
   assert.deepEqual(
     (await json('peers', 'ls')).map(peer => peer.id),
-    memoryPeers
+    peerIds
   )
-  assert.equal((await json('id'))[0].id, memoryPeers[0])
-  assert.deepEqual(await json('version'), [{ version: '0.1.0' }])
-  assert.equal((await json('status'))[0].answered_by, memoryPeers[0])
-  assert.equal((await json('status', cid))[0].peer_map[memoryPeers[0]].status, 'pinned')
+  assert.equal((await json('id'))[0].id, peerIds[0])
+  assert.deepEqual(await json('version'), [{ version: ownVersion() }])
+  assert.equal((await json('status'))[0].answered_by, peerIds[0])
+  assert.equal((await json('status', cid))[0].peer_map[peerIds[0]].status, 'pinned')
   assert.deepEqual(await json('health'), [{ healthy: true, problems: [] }])
   assert.deepEqual(await json('pin', 'rm', testCid(3)), [
     { error: { code: 'not_pinned', message: `${testCid(3)} is not part of the pinset` } }
@@ -152,12 +158,11 @@ test('with --json every command prints documents, lists one a line, also when it
 })
 
 test('pins are listed by name and by time', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   for (const [seed, name] of ['site', 'site-2', 'other'].entries()) {
-    const pin = await cluster.pin(testCid(seed), { name })
-    cluster.pins.set(pin.cid, { ...pin, timestamp: Date.parse('2026-05-11T10:00:00Z') + seed * 3_600_000 })
+    await cluster.pin(testCid(seed), { name, timestamp: Date.parse('2026-05-11T10:00:00Z') + seed * 3_600_000 })
   }
   const names = async (...words: string[]) =>
     (await run('pin', 'ls', ...words)).out
@@ -180,8 +185,10 @@ test('pins are listed by name and by time', async () => {
 })
 
 test('the status screen fits into 80 columns and says what is wrong', async () => {
-  const cluster = new MemoryCluster()
-  cluster.problems = ['peer-2 has been silent for 12 s: is it running?']
+  const cluster = await testCluster({ peers: 3 })
+  const problems = ['peer-2 has been silent for 12 s: is it running?']
+  const peers = [{ role: 'follower', freeBytes: 12_345_678_901 }, { role: 'leader' }, { role: 'unreachable', silentMs: 12_000 }] as const
+  changeOverview(cluster, { leader: peerIds[1], term: 4, votersReached: 2, problems }, peers)
   await using server = await openTestServer(cluster)
   const { code, out } = await runner(server.url)('status')
   assert.equal(code, 0)
@@ -193,16 +200,16 @@ test('the status screen fits into 80 columns and says what is wrong', async () =
 })
 
 test('health prints nothing if all is well, and fails when something is wrong', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   assert.deepEqual(await run('health'), { code: 0, out: '', err: '' })
-  cluster.problems = ['one', 'two']
+  changeOverview(cluster, { problems: ['one', 'two'] })
   assert.deepEqual(await run('health'), { code: 1, out: 'one\ntwo\n', err: '' })
 })
 
 test('a line break in what others wrote makes no line of its own, and no escape sequence reaches the terminal', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   const [name, shown] = ['site\n\x1b[2Kforged\u202e', 'site\\n\\x1b[2Kforged\\u202e']
@@ -210,19 +217,21 @@ test('a line break in what others wrote makes no line of its own, and no escape 
   assert.equal((await run('pin', 'ls')).out, `${cid}  everywhere  ${shown}\n`)
   assert.match(await onTerminal(server.url, 'pin', 'ls', cid), /^name {5}site\\n\\x1b\[2Kforged\\u202e\n[\s\S]*^meta {5}k\\r=site\\n/m)
   assert.equal((await run('status', cid)).out.split('\n')[0], `${cid}  ${shown}`)
-  cluster.problems = [`${name} does not answer`]
+  changeOverview(cluster, { problems: [`${name} does not answer`] })
   assert.ok((await run('status')).out.endsWith(`\nProblems:\n- ${shown} does not answer\n`))
   assert.equal((await run('health')).out, `${shown} does not answer\n`)
   const [pin, health] = [await run('pin', 'ls', '--json'), await run('health', '--json')].map(({ out }) => JSON.parse(out))
-  assert.deepEqual([pin.name, pin.metadata, health.problems], [name, { 'k\r': name }, cluster.problems])
-  cluster.fault = new ClusterError({ code: 'refused' }, `no: ${name}`)
+  assert.deepEqual([pin.name, pin.metadata, health.problems], [name, { 'k\r': name }, [`${name} does not answer`]])
+  cluster.allocations = failingStream(new ClusterError({ code: 'refused' }, `no: ${name}`))
   assert.deepEqual(await run('pin', 'ls'), { code: 1, out: '', err: `flotilla: no: ${shown}\n` })
 })
 
 test('`recover` with CIDs is `pin recover`, which the help does not show', async () => {
-  await using server = await openTestServer(new MemoryCluster())
+  const cluster = await testCluster()
+  await using server = await openTestServer(cluster)
   const run = runner(server.url)
   await run('pin', 'add', cid)
+  await cluster.settled()
   const recovered = await run('recover', cid)
   assert.equal(recovered.code, 0)
   assert.deepEqual(recovered, await run('pin', 'recover', cid))
@@ -231,12 +240,14 @@ test('`recover` with CIDs is `pin recover`, which the help does not show', async
 })
 
 test('the pins with a copy in some state are listed, with the reasons', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster({ peers: 2 })
+  cluster.fail(testCid(1), 'nobody has it\nnow')
   const [failed, fine] = [
-    await cluster.pin(testCid(1), { name: 'site', replicationMin: 1, replicationMax: 1 }),
+    await cluster.pin(testCid(1), { name: 'site', replicationMin: 1, replicationMax: 1, userAllocations: [peerIds[0]] }),
     await cluster.pin(testCid(2))
   ]
-  cluster.failures.set(failed.cid, 'nobody has it\nnow')
+  await cluster.settled()
+  changeOverview(cluster, {}, [{ recordsAgeMs: 12_000 }, { recordsAgeMs: 41_200 }])
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   assert.equal((await run('status', '--filter', 'error')).out, `${failed.cid}  site\n  peer-0: pin_error, nobody has it\\nnow\n`)
@@ -248,7 +259,7 @@ test('the pins with a copy in some state are listed, with the reasons', async ()
 })
 
 test('the host comes from the environment when no option names one, the password only from there', async () => {
-  await using server = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  await using server = await openTestServer(await testCluster(), { basicAuth: { ann: 'hunter2' } })
   const variables = { FLOTILLA_HOST: server.addresses[0] ?? '' }
   const refused = await start(['id'], variables)
   assert.equal(refused.code, 1)
@@ -286,7 +297,7 @@ suite('a mistake in the call is exit code 2 and one sentence', () => {
 })
 
 test('where no daemon listens, the sentence asks for it', async () => {
-  const server = await openTestServer(new MemoryCluster())
+  const server = await openTestServer(await testCluster())
   await server[Symbol.asyncDispose]()
   const { code, err } = await runner(server.url)('id')
   assert.deepEqual([code, err], [1, `flotilla: nothing answers at ${server.url}: is the daemon running?\n`])
@@ -329,9 +340,9 @@ suite('under a Node that is too old', () => {
   const skip = oldNode === undefined && 'no Node before 24 on the PATH'
 
   test('the launcher finds the one of the checkout, and passes on words, outputs and exit code', { skip }, async () => {
-    await using server = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(await testCluster())
     const host = ['--host', server.url]
-    assert.deepEqual(await start(['version', ...host], {}, oldNode), { code: 0, out: '0.1.0\n', err: '' })
+    assert.deepEqual(await start(['version', ...host], {}, oldNode), { code: 0, out: `${ownVersion()}\n`, err: '' })
     assert.deepEqual(await start(['frobnicate'], {}, oldNode), {
       code: 2,
       out: '',
@@ -340,21 +351,22 @@ suite('under a Node that is too old', () => {
   })
 
   test('a signal goes through the launcher to the command', { skip }, async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using server = await openTestServer(cluster)
-    cluster.held.add(cid)
+    const follows = watchFollows(cluster)
+    cluster.hold(cid)
     const child = spawn(oldNode ?? '', [bin, 'pin', 'add', '--wait', cid, '--host', server.url], { stdio: 'ignore' })
-    await until('the command follows the pin', () => cluster.openStreams === 1)
+    await until('the command follows the pin', () => follows.open === 1)
     child.kill('SIGTERM')
     const [code] = await once(child, 'exit')
     assert.equal(code, 128 + 15)
-    await until('the command is gone', () => cluster.openStreams === 0)
+    await until('the command is gone', () => follows.open === 0)
   })
 })
 
 test('a reader that leaves early is no failure', async () => {
-  const cluster = new MemoryCluster()
-  for (let seed = 0; seed < 3_000; seed++) await cluster.pin(testCid(seed))
+  const cluster = await testCluster()
+  await Promise.all(Array.from({ length: 3_000 }, (_, seed) => cluster.pin(testCid(seed))))
   await using server = await openTestServer(cluster)
   const child = spawn(process.execPath, [bin, 'pin', 'ls', '--host', server.url], { stdio: ['ignore', 'pipe', 'pipe'] })
   let err = ''
@@ -374,14 +386,33 @@ function findOldNode(): string | undefined {
 }
 
 test('a balance shows its plan, starts only with --yes in a script, and is stopped', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
-  await cluster.pin(cid)
+  // The answers are scripted, because only pins of an older release stay without --include-older.
+  const sizes = (copies: number) =>
+    [
+      { peer: peerIds[0], peerName: 'peer-0', beforeBytes: 90_000, afterBytes: 90_000 - 1_000 * copies, gains: 0, losses: copies },
+      { peer: peerIds[1], peerName: 'peer-1', beforeBytes: 0, afterBytes: 1_000 * copies, gains: copies, losses: 0 }
+    ].map(peer => ({ ...peer, capacityBytes: 100_000, garbageBytes: 1_000 * peer.losses }))
+  const moves = (copies: number) => ({ copies, bytes: 1_000 * copies, bytesMax: 45_000, peers: sizes(copies) })
+  const plan = { ...(await cluster.planBalance()), isEven: false }
+  cluster.planBalance = async ({ includesOlder } = {}) =>
+    includesOlder
+      ? { ...plan, ...moves(1), movesSince: null }
+      : { ...plan, ...moves(0), unmoved: { ...plan.unmoved, older: 1 }, movesSince: 1e12 }
+  const running = { ...moves(1), state: 'running', text: 'a balance is running', startedAt: 1e12, endedAt: null, failed: 0 } as const
+  cluster.startBalance = async () => {
+    cluster.balance = async () => running
+    return running
+  }
+  cluster.stopBalance = async () => {
+    cluster.balance = async () => ({ ...running, state: 'stopped', text: 'the balance was stopped', endedAt: 1e12 })
+  }
   assert.match((await run('peers', 'balance')).out, /no pin may move or fits\.\n1 pin stays: made before .* --include-older moves/)
   const asked = await run('peers', 'balance', '--include-older')
   assert.match(asked.out, /peer-0 .* 90 % .* 89 % [\s\S]*1 copy with 1\.0 kB will move/)
-  assert.deepEqual([asked.code, /add --yes/.test(asked.err), cluster.lastBalance], [2, true, null])
+  assert.deepEqual([asked.code, /add --yes/.test(asked.err), await cluster.balance()], [2, true, null])
   const started = await run('peers', 'balance', '--include-older', '--yes', '--no-wait', '--json')
   assert.equal(JSON.parse(started.out).state, 'running')
   assert.match((await run('peers', 'balance', '--stop')).out, /The balance was stopped[\s\S]*"flotilla ipfs gc" frees that space/)

@@ -2,19 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { drawingOf } from '../../cli/commands/health/graph.ts'
-import type { Overview } from '../../src/types.ts'
 import { testCid } from '../support/cids.ts'
 import { runner } from '../support/command.ts'
-import { ipnsTarget, MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
+import { clusterWithGarbage, garbage } from '../support/garbage.ts'
+import { changeOverview } from '../support/overrides.ts'
+import { peerIds } from '../support/peer-ids.ts'
 import { openTestServer } from '../support/rest.ts'
-
-/** Its last peer has said nothing for a minute. */
-class SilentCluster extends MemoryCluster {
-  override async overview(): Promise<Overview> {
-    const overview = await super.overview()
-    return { ...overview, peers: overview.peers.map((peer, at) => (at === 2 ? { ...peer, role: 'unreachable', silentMs: 60_000 } : peer)) }
-  }
-}
+import { testCluster } from '../support/test-cluster.ts'
 
 const documents = (text: string) =>
   text
@@ -23,23 +17,23 @@ const documents = (text: string) =>
     .map(line => JSON.parse(line))
 
 test('an update pins the new version with the options of the old one, which stays', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster({ peers: 3 })
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   const [from, to] = [testCid(1), testCid(2)]
   await run('pin', 'add', '--name', 'site', '--rmin', '1', '--rmax', '2', from)
   assert.deepEqual(await run('pin', 'update', from, `ipfs://${to}`), { code: 0, out: `${to}  agreed, assigned to 2 peers\n`, err: '' })
-  const pin = cluster.pins.get(to)
+  const pin = (await cluster.pinset()).get(to)
   assert.deepEqual([pin?.name, pin?.replicationMax, pin?.pinUpdate], ['site', 2, from])
-  assert.ok(cluster.pins.has(from))
-  assert.equal((await run('pin', 'update', '--name', 'next', '--wait', from, to)).out, `${to}  pinned by 2 peers\n`)
-  assert.equal(cluster.pins.get(to)?.name, 'next')
+  assert.ok((await cluster.pinset()).has(from))
+  assert.equal((await run('pin', 'update', '--name', 'next', '--wait=all', from, to)).out, `${to}  pinned by 2 peers\n`)
+  assert.equal((await cluster.pinset()).get(to)?.name, 'next')
   assert.equal((await run('pin', 'update', testCid(3), to)).code, 1)
   assert.equal((await run('pin', 'update', from)).code, 2)
 })
 
 test('a garbage collection counts what each peer removes, and fails if one of them does', async () => {
-  await using server = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(await clusterWithGarbage())
   const run = runner(server.url)
   assert.deepEqual(await run('ipfs', 'gc', '--local'), { code: 0, out: 'peer-0  1 block removed\n', err: '' })
   const all = await run('ipfs', 'gc')
@@ -47,18 +41,20 @@ test('a garbage collection counts what each peer removes, and fails if one of th
   assert.equal(all.out, 'peer-0  1 block removed\npeer-1  1 block removed\npeer-2  failed: connection refused\n')
   const { code, out } = await run('ipfs', 'gc', '--json')
   assert.equal(code, 1)
-  assert.deepEqual(documents(out)[0], { peer: memoryPeers[0], cid: ipnsTarget, error: '' })
+  assert.deepEqual(documents(out)[0], { peer: peerIds[0], cid: garbage, error: '' })
 })
 
 test('metrics are listed by name, and those of a silent peer are alerts', async () => {
-  await using server = await openTestServer(new SilentCluster())
+  const cluster = await testCluster({ peers: 3 })
+  changeOverview(cluster, {}, [{ freeBytes: 12_345_678_901 }, {}, { role: 'unreachable', silentMs: 60_000 }])
+  await using server = await openTestServer(cluster)
   const run = runner(server.url)
-  assert.equal((await run('health', 'metrics')).out, 'freespace\nping\npinqueue\n')
+  assert.equal((await run('health', 'metrics')).out, 'freespace\nping\npinqueue\ntag:group\n')
   assert.match((await run('health', 'metrics', 'freespace')).out, /^PEER .*\npeer-0 .* 12\.3 GB\npeer-1 .*\n$/)
   assert.match((await run('health', 'alerts')).out, /^peer-2 {2}ping has expired at .* UTC\n$/)
   const unknown = await run('health', 'metrics', 'speed')
   assert.deepEqual([unknown.code, unknown.out], [2, ''])
-  assert.match(unknown.err, /^flotilla: no metric is called "speed": expected one of freespace, ping, pinqueue\n$/)
+  assert.match(unknown.err, /^flotilla: no metric is called "speed": expected one of freespace, ping, pinqueue, tag:group\n$/)
   for (const [words, path] of [
     ['metrics', '/monitor/metrics'],
     ['graph', '/health/graph']
@@ -66,22 +62,22 @@ test('metrics are listed by name, and those of a silent peer are alerts', async 
     assert.deepEqual(documents((await run('health', words, '--json')).out), [await (await fetch(`${server.url}${path}`)).json()])
   }
   const [alert] = documents((await run('health', 'alerts', '--json')).out)
-  assert.deepEqual([alert.peer, alert.name, typeof alert.triggered_at], [memoryPeers[2], 'ping', 'string'])
+  assert.deepEqual([alert.peer, alert.name, typeof alert.triggered_at], [peerIds[2], 'ping', 'string'])
 })
 
 test('health alone still reports what is wrong, and nothing if all is well', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   assert.deepEqual(await run('health'), { code: 0, out: '', err: '' })
   assert.deepEqual(await run('health', 'alerts'), { code: 0, out: '', err: '' })
-  cluster.problems = ['one']
+  changeOverview(cluster, { problems: ['one'] })
   assert.deepEqual(await run('health'), { code: 1, out: 'one\n', err: '' })
   assert.equal((await run('health', 'frob')).code, 2)
 })
 
 test('the graph has each connection once, and names cannot leave their quotes', () => {
-  const [a, b] = memoryPeers
+  const [a, b] = peerIds
   const drawing = drawingOf({
     answeredBy: a,
     names: { [a]: 'x" ]\n', [b]: '' },

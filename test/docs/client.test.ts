@@ -5,15 +5,15 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
-import { MemoryCluster } from '../support/memory-cluster.ts'
 import { openTestServer } from '../support/rest.ts'
+import { testCluster } from '../support/test-cluster.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 const run = promisify(execFile)
 
 test('the program on the page of the client works as it stands', async () => {
   const [, program = ''] = /```ts\n([\s\S]*?)```/.exec(await readFile(join(root, 'docs/client.md'), 'utf8')) ?? []
-  await using server = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(await testCluster({ peers: 3 }))
   // Inside of the project, where its packages are found.
   const folder = await mkdtemp(join(root, 'test/docs/client-'))
   try {

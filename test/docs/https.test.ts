@@ -8,11 +8,12 @@ import { test } from 'node:test'
 import { FlotillaClient } from '../../src/client/node-client.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { testCid } from '../support/cids.ts'
-import { MemoryCluster } from '../support/memory-cluster.ts'
 import { findNginx, Nginx } from '../support/nginx.ts'
+import { failListsLate } from '../support/overrides.ts'
 import { examplePin } from '../support/pins.ts'
 import { openTestServer } from '../support/rest.ts'
 import { collect, streamOf } from '../support/stream.ts'
+import { testCluster } from '../support/test-cluster.ts'
 
 const nginx = findNginx() ?? ''
 const skip = nginx === '' && 'nginx is not installed'
@@ -35,20 +36,20 @@ function hasTrailers(): boolean {
 }
 
 test('a large import gets through', { skip }, async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   const port = Number(new URL(server.url).port)
   await using proxy = await Nginx.start(nginx, [port], await settingsOfPage())
   await using client = new FlotillaClient({ address: `/unix${proxy.socketOf(port)}` })
   const pins = Array.from({ length: 3_000 }, (_, seed) => ({ ...examplePin, cid: testCid(seed), name: 'x'.repeat(500) }))
   const steps = await collect(client.importPins(streamOf(pins)))
-  assert.deepEqual([steps.at(-1)?.added, cluster.pins.size], [3_000, 3_000])
+  assert.deepEqual([steps.at(-1)?.added, (await cluster.pinset()).size], [3_000, 3_000])
 })
 
 test('any program can see that a list is incomplete', { skip: skip || (!hasTrailers() && 'this nginx drops trailers') }, async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await cluster.pin(testCid(1))
-  cluster.lateFault = new ClusterError({ code: 'kubo_unreachable' }, 'too late')
+  failListsLate(cluster, new ClusterError({ code: 'kubo_unreachable' }, 'too late'))
   await using server = await openTestServer(cluster)
   const port = Number(new URL(server.url).port)
   await using proxy = await Nginx.start(nginx, [port], await settingsOfPage())

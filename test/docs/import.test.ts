@@ -7,9 +7,9 @@ import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { inline } from '../support/cids.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
-import { MemoryCluster } from '../support/memory-cluster.ts'
 import { TestService } from '../support/pinning.ts'
 import { openTestServer } from '../support/rest.ts'
+import { testCluster } from '../support/test-cluster.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 
@@ -17,13 +17,13 @@ test('the page of imports works as it stands', async () => {
   const page = await readFile(join(root, 'docs/import.md'), 'utf8')
   const commands = [...page.matchAll(/^```sh\n([\s\S]*?)^```$/gm)].flatMap(([, block = '']) => block.trim().split('\n'))
   assert.equal(commands.length, 9)
-  const [cluster, other] = [new MemoryCluster(), new MemoryCluster()]
+  const [cluster, other] = [await testCluster(), await testCluster()]
   await using server = await openTestServer(cluster)
   await using otherServer = await openTestServer(other)
   await using kubo = await FakeKubo.start()
   kubo.pins.set(inline('kubo'), { mode: 'recursive', name: 'of a Kubo' })
   await other.pin(inline('other'), { name: 'of another cluster' })
-  const hosted = new MemoryCluster()
+  const hosted = await testCluster()
   await using service = await TestService.open(hosted)
   await hosted.pin(inline('hosted'), { name: 'of a service' })
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-import-page-'))
@@ -42,7 +42,13 @@ test('the page of imports works as it stands', async () => {
         execFile('sh', ['-c', script], { cwd: folder, env }, (error, _out, err) => (error ? fail(new Error(`${command}: ${err}`)) : done()))
       )
     }
-    assert.deepEqual([...cluster.pins.values()].map(({ name }) => name).sort(), ['', '', 'of a Kubo', 'of a service', 'of another cluster'])
+    assert.deepEqual([...(await cluster.pinset()).values()].map(({ name }) => name).sort(), [
+      '',
+      '',
+      'of a Kubo',
+      'of a service',
+      'of another cluster'
+    ])
     assert.equal((await readFile(join(folder, 'pins.ndjson'), 'utf8')).trim().split('\n').length, 5)
   } finally {
     await rm(folder, { recursive: true })

@@ -8,8 +8,9 @@ import { addUploads } from '../../proxy/rest/add.ts'
 import { addRoutes } from '../../proxy/rest/routes.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { testCid } from '../support/cids.ts'
-import { MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
+import { peerIds } from '../support/peer-ids.ts'
 import { openTestServer } from '../support/rest.ts'
+import { testCluster } from '../support/test-cluster.ts'
 
 const page = readFileSync(join(resolve(import.meta.dirname, '../..'), 'docs/reference/rest-api.md'), 'utf8')
 
@@ -29,7 +30,7 @@ const sections: readonly Section[] = page
   })
 
 test('the page has each route, and no other', async () => {
-  const api = new MemoryCluster()
+  const api = await testCluster()
   const app = fastify({ exposeHeadRoutes: false })
   const paths = new Set<string>()
   app.addHook('onRoute', ({ url }) => void paths.add(url))
@@ -63,7 +64,7 @@ function fieldsOf(value: unknown, path = ''): ReadonlySet<string> {
 const mayBeMissing = /^\.(ipfs\.(id|addresses)|ipfs_links|cluster_to_ipfs|links\.kubos|cluster_peers_addresses|services)\b/
 
 test('the examples have the fields that the API answers with', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster({ peers: 3 })
   await using server = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
   const headers = { authorization: `Basic ${Buffer.from('ann:hunter2').toString('base64')}` }
   const cid = testCid(1)
@@ -74,14 +75,19 @@ test('the examples have the fields that the API answers with', async () => {
   await cluster.pin(testCid(2))
   await fetch(`${server.url}/pins/${testCid(2)}`, { method: 'DELETE', headers })
   await cluster.deny(testCid(3), { reason: 'phishing' })
-  cluster.denied.states.set(memoryPeers[0], { state: 'kept', keptBy: [{ kind: 'mfs', name: '/drafts' }] })
+  const { denyRules } = cluster
+  const kept = { state: 'kept', keptBy: [{ kind: 'mfs', name: '/drafts' }] } as const
+  cluster.denyRules = async function* (options) {
+    for await (const rule of denyRules(options)) yield { ...rule, peers: rule.peers.map(peer => ({ ...peer, ...kept })) }
+  }
+  await cluster.settled()
   let compared = 0
   for (const { routes, example } of sections) {
     const [method = '', path = ''] = routes[0]?.split(' ') ?? []
     if (example === undefined || path === '/add') continue
     // Only now, because the examples of pins have no version among them.
     if (path === '/names') await Array.fromAsync(cluster.setName('books', testCid(4), { domains: ['books.example'] }))
-    const filled = path.replace('{cid}', cid).replace('{peer}', memoryPeers[0]).replace('{name}', 'freespace')
+    const filled = path.replace('{cid}', cid).replace('{peer}', peerIds[0]).replace('{name}', 'freespace')
     const options = method === 'POST' && filled.endsWith(cid) ? '?name=site&replication-min=1&replication-max=2&meta-owner=ann' : ''
     const answer = await fetch(`${server.url}${filled}${options}`, { method, headers })
     const [line = ''] = (await answer.text()).split('\n')

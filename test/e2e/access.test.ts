@@ -12,9 +12,8 @@ import { openServers } from '../../proxy/servers.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { inline, testCid } from '../support/cids.ts'
 import { type KuboConfig, TestKubo } from '../support/kubo.ts'
-import { MemoryCluster } from '../support/memory-cluster.ts'
-import { MemoryContent } from '../support/memory-content.ts'
 import { freePorts } from '../support/ports.ts'
+import { partsOf, testCluster } from '../support/test-cluster.ts'
 
 type Headers = Readonly<Record<string, string>>
 const browser = { 'user-agent': 'Mozilla/5.0', 'accept-language': 'en', 'accept-encoding': 'gzip, deflate' }
@@ -101,7 +100,7 @@ describe('the ports', () => {
 
   for (const { port, settings, client, reads, changes } of rows) {
     test(`${port}, settings: ${settings}; ${client}: reads ${reads}, changes ${changes}`, async () => {
-      const cluster = new MemoryCluster()
+      const cluster = await testCluster()
       const kubo = settings.includes('Kubo has') ? withSecrets : open
       const ports = { 9094: 0, 9095: 0, 9097: 0, 9098: 0, 8888: 0 }
       ;[ports[9094], ports[9095], ports[9097]] = await freePorts()
@@ -109,7 +108,7 @@ describe('the ports', () => {
       const url = `http://127.0.0.1:${ports[port]}`
       const file = JSON.stringify(fileOf(settings, { kubo, ports }))
       const { config } = parseConfig(file, { file: 'service.json', variables: {} })
-      const parts = { api: cluster, content: new MemoryContent(cluster), log: openLog({ level: 'silent', name: 'test' }) }
+      const parts = { ...partsOf(cluster), log: openLog({ level: 'silent', name: 'test' }) }
       await using _servers = await openServers(parts, serverSettings(config, '/'))
       const headersOf = clients[client] ?? assert.fail(`there is no client "${client}"`)
       const may = async (what: 'reads' | 'changes') => {
@@ -119,7 +118,7 @@ describe('the ports', () => {
         return [200, 202, 204].includes(status) ? 'yes' : 'no'
       }
       assert.deepEqual({ reads: await may('reads'), changes: await may('changes') }, { reads, changes })
-      assert.equal(cluster.pins.has(cid), changes === 'yes', 'the pin')
+      assert.equal((await cluster.pinset()).has(cid), changes === 'yes', 'the pin')
     })
   }
 })

@@ -23,8 +23,8 @@ import { Daemons } from '../support/daemons.ts'
 import { DnsOverHttp } from '../support/dns-over-http.ts'
 import { type KuboConfig, TestKubo } from '../support/kubo.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
-import { MemoryCluster } from '../support/memory-cluster.ts'
 import { MemoryContent } from '../support/memory-content.ts'
+import { partsOf, startCluster, type TestCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
 type Files = Readonly<Record<string, string | Buffer<ArrayBuffer>>>
@@ -86,8 +86,8 @@ describe('what passes the gateway is what Kubo gives', () => {
   let site: string
   let name: string
   let large: string
-  const cluster = new MemoryCluster()
-  const content = new MemoryContent(cluster)
+  let cluster: TestCluster
+  const content = new MemoryContent()
   const owned = new AsyncDisposableStack()
   const portOf = (address = '') => Number(/\/tcp\/(\d+)/.exec(address)?.[1])
   const settings = { listen: ['/ip4/127.0.0.1/tcp/0'], certificate: null, basicAuth: null, closeTimeoutMs: 500 }
@@ -100,9 +100,10 @@ describe('what passes the gateway is what Kubo gives', () => {
       // Without routing, Kubo stores no IPNS record. This DHT has no other node.
       config.Routing = { ...config.Routing, Type: 'dhtserver' }
     }
+    cluster = owned.use(await startCluster())
     kubo = owned.use(await TestKubo.start({ configure }))
     const nodes = [`/ip4/127.0.0.1/tcp/${kubo.gateway}`]
-    gateway = owned.use(await openGatewayServer({ api: cluster, content, log }, { ...settings, nodes, pinnedOnly: false }))
+    gateway = owned.use(await openGatewayServer({ ...partsOf(cluster), content, log }, { ...settings, nodes, pinnedOnly: false }))
     site = await addFolder(kubo.url, {
       'index.html': '<title>a site</title>',
       'folder/a & b.txt': 'text of some length',
@@ -188,11 +189,9 @@ describe('what passes the gateway is what Kubo gives', () => {
 
   test('limited to what is pinned, a site and its pages are there, on a host of its own too, and others are not', async () => {
     const nodes = [`/ip4/127.0.0.1/tcp/${kubo.gateway}`]
-    await using limited = await openGatewayServer(
-      { api: cluster, content: new MemoryContent(cluster), log },
-      { ...settings, nodes, pinnedOnly: true }
-    )
+    await using limited = await openGatewayServer({ ...partsOf(cluster), log }, { ...settings, nodes, pinnedOnly: true })
     await cluster.pin(parseCid(site))
+    await cluster.settled()
     const statusOf = async (path: string, headers = {}) =>
       Number.parseInt((await ask(portOf(limited.addresses[0]), ['GET', path, headers])).status, 10)
     assert.equal(await statusOf(`/ipfs/${site}/folder/a%20%26%20b.txt`), 200)

@@ -3,6 +3,7 @@
  * read from the program, so a new one is asked too.
  */
 import assert from 'node:assert/strict'
+import { endFeeds } from '../support/overrides.ts'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -11,16 +12,16 @@ import { test } from 'node:test'
 import type { FastifyInstance } from 'fastify'
 import { table } from '../../proxy/kubo/commands/table.ts'
 import { openServers } from '../../proxy/servers.ts'
-import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { exportLine } from '../../src/pin-files/lines.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { testCid } from '../support/cids.ts'
 import { exchange, multipart, multipartType, request } from '../support/http-bytes.ts'
 import { ScriptedKubo, says } from '../support/ipfs-proxy.ts'
-import { MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
-import { MemoryContent } from '../support/memory-content.ts'
 import { findNginx, Nginx } from '../support/nginx.ts'
+import { peerIds } from '../support/peer-ids.ts'
+import { examplePin } from '../support/pins.ts'
 import { restSettings } from '../support/rest.ts'
+import { partsOf, startCluster, type TestCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
 const [cid, other] = [testCid(1), testCid(2)]
@@ -29,7 +30,7 @@ const nginx = findNginx()
 /** Values for the parameters of paths. */
 const parameters: Readonly<Record<string, string>> = {
   cid,
-  peer: memoryPeers[1],
+  peer: peerIds[1],
   name: 'freespace',
   id: cid,
   request: 'base',
@@ -43,11 +44,11 @@ const wildcards: Readonly<Record<string, string>> = {
 }
 const files = { headers: [multipartType], body: multipart({ filename: 'x', content: 'x' }) }
 const json = (value: unknown) => ({ headers: ['Content-Type: application/json'], body: JSON.stringify(value) })
-const bodies: Readonly<Record<string, (cluster: MemoryCluster) => { headers: readonly string[]; body: string | Buffer }>> = {
+const bodies: Readonly<Record<string, () => { headers: readonly string[]; body: string | Buffer }>> = {
   'REST API POST /add': () => files,
-  'REST API POST /peers': () => json({ peer_id: memoryPeers[1] }),
-  'REST API POST /state/import': ({ pins }) => ({ headers: [], body: [...pins.values()].map(exportLine).join('') }),
-  'REST API POST /state/import/trial': ({ pins }) => ({ headers: [], body: [...pins.values()].map(exportLine).join('') }),
+  'REST API POST /peers': () => json({ peer_id: peerIds[1] }),
+  'REST API POST /state/import': () => ({ headers: [], body: exportLine({ ...examplePin, cid }) }),
+  'REST API POST /state/import/trial': () => ({ headers: [], body: exportLine({ ...examplePin, cid }) }),
   'REST API POST /trash/restore': () => json({ all: true }),
   'REST API POST /trash/empty': () => json({ all: true }),
   'REST API POST /deny/:cid': () => json({ reason: 'phishing' }),
@@ -68,17 +69,18 @@ interface Question {
 }
 
 interface World extends AsyncDisposable {
-  readonly cluster: MemoryCluster
+  readonly cluster: TestCluster
   readonly questions: readonly Question[]
 }
 
-/** Opens all ports of a peer, and reads their routes. @param change of the cluster that the ports see */
-async function openWorld(change: (cluster: MemoryCluster) => ClusterApi = cluster => cluster): Promise<World> {
+/** Opens all ports of a peer, and reads their routes. */
+async function openWorld(): Promise<World> {
   await using opened = new AsyncDisposableStack()
-  const cluster = new MemoryCluster()
+  const cluster = opened.use(await startCluster())
+endFeeds(cluster)
   // All peers answer. An error at the end would break the answer off for clients of HTTP/1.0.
   cluster.collectGarbage = async function* () {
-    for (const peer of memoryPeers) yield { peer, cid, error: '' }
+    for (const peer of peerIds) yield { peer, cid, error: '' }
   }
   const upload = says({
     Name: 'x',
@@ -130,7 +132,7 @@ async function openWorld(change: (cluster: MemoryCluster) => ClusterApi = cluste
         ...{ certificate: null, basicAuth: null, closeTimeoutMs: 100 }
       }
     } as const
-    const servers = opened.use(await openServers({ api: change(cluster), content: new MemoryContent(cluster), log }, settings))
+    const servers = opened.use(await openServers({ ...partsOf(cluster), log }, settings))
     assert.equal(ports.length, made.length)
     const questions: Question[] = []
     for (const { title, port, paths } of ports)
@@ -182,8 +184,8 @@ async function throughNginx(world: World, way: Way): Promise<Nginx | undefined> 
     : undefined
 }
 
-function bytesOf({ name, method, path }: Question, { version, headers }: Way, cluster: MemoryCluster): Buffer {
-  const { headers: more = [], body } = bodies[name]?.(cluster) ?? (/^IPFS proxy POST (add|(block|dag)\/\w+)$/.test(name) ? files : {})
+function bytesOf({ name, method, path }: Question, { version, headers }: Way): Buffer {
+  const { headers: more = [], body } = bodies[name]?.() ?? (/^IPFS proxy POST (add|(block|dag)\/\w+)$/.test(name) ? files : {})
   return request(`${method} ${path}`, { version, headers: [...headers, ...more], ...(body !== undefined && { body }) })
 }
 
@@ -197,8 +199,9 @@ async function answersOf(way: Way): Promise<ReadonlyMap<string, { readonly text:
     const last = Date.now()
     await until('the next millisecond', () => Date.now() > last)
     await world.cluster.pin(cid)
+await world.cluster.settled()
     const where = proxy?.socketOf(question.port) ?? question.port
-    const steps = [bytesOf(question, way, world.cluster)]
+    const steps = [bytesOf(question, way)]
     const recording = await exchange(where, { steps, isHead: question.method === 'HEAD', isLeft: true }, 5_000)
     const [answer] = recording.answers
     assert.ok(answer?.isComplete, `${question.name} by ${way.name}: no whole answer, the connection is ${recording.end}`)
@@ -224,8 +227,8 @@ test('a client of HTTP/1.0 gets the same answer of every route', async t => {
   }
 })
 
-/** A cluster whose streams give their items and then never end, unless they are aborted. */
-function withoutEnd(cluster: MemoryCluster, open: { now: number; begun: number }): ClusterApi {
+/** Makes the streams of the cluster give their items and then never end, unless they are aborted. */
+function makeEndless(cluster: TestCluster, open: { now: number; begun: number }): void {
   const endless = async function* (items: AsyncIterable<unknown>, signal: AbortSignal | undefined) {
     open.now++
     open.begun++
@@ -237,34 +240,33 @@ function withoutEnd(cluster: MemoryCluster, open: { now: number; begun: number }
       open.now--
     }
   }
-  return new Proxy(cluster, {
-    get(target, name) {
-      const value = Reflect.get(target, name, target)
-      if (typeof value !== 'function') return value
-      return (...args: readonly unknown[]) => {
-        const { signal } = (args.at(-1) ?? {}) as { signal?: AbortSignal }
-        const result = value.apply(target, args)
-        if (name === 'exportState')
-          return result.then((state: { pins: AsyncIterable<unknown> }) => ({ ...state, pins: endless(state.pins, signal) }))
-        return Symbol.asyncIterator in Object(result) ? endless(result, signal) : result
-      }
-    }
-  })
+  for (const [name, call] of Object.entries(cluster)) {
+    if (typeof call !== 'function') continue
+    Reflect.set(cluster, name, (...args: readonly unknown[]) => {
+      const { signal } = (args.at(-1) ?? {}) as { signal?: AbortSignal }
+      const result = call(...args)
+      if (name === 'exportState')
+        return result.then((state: { pins: AsyncIterable<unknown> }) => ({ ...state, pins: endless(state.pins, signal) }))
+      return Symbol.asyncIterator in Object(result) ? endless(result, signal) : result
+    })
+  }
 }
 
 test('a client that leaves a list half-way ends it at the peer', async t => {
   for (const way of [direct, ...ways]) {
     await t.test(`by ${way.name}`, async () => {
       const open = { now: 0, begun: 0 }
-      await using world = await openWorld(cluster => withoutEnd(cluster, open))
+      await using world = await openWorld()
+      makeEndless(world.cluster, open)
       await using proxy = await throughNginx(world, way)
       let left = 0
       for (const question of world.questions) {
         await world.cluster.pin(cid)
+await world.cluster.settled()
         const before = open.begun
         const where = proxy?.socketOf(question.port) ?? question.port
         // Through nginx the lines of the IPFS proxy come late, so the client does not wait for them.
-        const steps = [bytesOf(question, way, world.cluster)]
+        const steps = [bytesOf(question, way)]
         await exchange(where, { steps, leaveAfter: 'body', isHead: question.method === 'HEAD' }, 300)
         await until(`${question.name} ends`, () => open.now === 0)
         if (open.begun > before) left++

@@ -4,13 +4,12 @@ import { test } from 'node:test'
 import { openServers } from '../../proxy/servers.ts'
 import { isFault } from '../../src/errors.ts'
 import { openLog } from '../../src/runtime/log.ts'
-import { MemoryCluster } from '../support/memory-cluster.ts'
-import { MemoryContent } from '../support/memory-content.ts'
 import { openTestServer, restSettings } from '../support/rest.ts'
+import { partsOf, testCluster } from '../support/test-cluster.ts'
 
 test('a peer starts without the pinning service if another program has its port, unless the operator has chosen that port', async () => {
-  await using other = await openTestServer(new MemoryCluster())
-  const parts = { api: new MemoryCluster(), content: new MemoryContent(), log: openLog({ level: 'silent', name: 'test' }) }
+  await using other = await openTestServer(await testCluster())
+  const parts = { ...partsOf(await testCluster()), log: openLog({ level: 'silent', name: 'test' }) }
   const settings = (isByDefault: boolean) => ({
     ...{ kubo: null, metrics: null, gateway: null, rest: restSettings },
     pinning: { ...restSettings, listen: other.addresses, isByDefault }

@@ -3,6 +3,7 @@
  * removed, one with fewer rights, and one for other pins. Routes and commands are read from the program, so a new one is asked too.
  */
 import assert from 'node:assert/strict'
+import { endFeeds } from '../support/overrides.ts'
 import { suite, test } from 'node:test'
 import { readable, tokenRefusal } from '../../proxy/kubo/admission/token-rights.ts'
 import { table } from '../../proxy/kubo/commands/table.ts'
@@ -13,23 +14,25 @@ import { allows, rights } from '../../src/api/rights.ts'
 import { requestsOf } from '../../src/pin-requests.ts'
 import { testCid } from '../support/cids.ts'
 import { call, openTestIpfsProxy, type Scripted, ScriptedKubo, says } from '../support/ipfs-proxy.ts'
-import { MemoryCluster, memoryPeers } from '../support/memory-cluster.ts'
+import { peerIds } from '../support/peer-ids.ts'
 import { TestService } from '../support/pinning.ts'
 import { openTestServer } from '../support/rest.ts'
+import { answering, type TestCluster, testCluster } from '../support/test-cluster.ts'
 
 const [cid, other, third] = [testCid(1), testCid(2), testCid(3)]
 const secret = 'known to b alone'
 
-async function tokenOf(cluster: MemoryCluster, name: string, options: TokenOptions = {}): Promise<string> {
+async function tokenOf(cluster: TestCluster, name: string, options: TokenOptions = {}): Promise<string> {
   return (await cluster.addToken(name, options)).token.reveal()
 }
 
 /** A cluster in which the owner of `b/` has pinned, and tokens of every kind. */
 async function opened() {
-  const cluster = new MemoryCluster()
-  const [expired, removed] = [await tokenOf(cluster, 'expired', { may: 'administer', forMs: 1_000 }), await tokenOf(cluster, 'removed')]
-  const now = Date.now() + 2_000
-  cluster.known.nowMs = () => now
+  const clock = { aheadMs: 0 }
+  const cluster = await testCluster({ wallMs: () => Date.now() + clock.aheadMs })
+  endFeeds(cluster)
+const [expired, removed] = [await tokenOf(cluster, 'expired', { may: 'administer', forMs: 1_000 }), await tokenOf(cluster, 'removed')]
+  clock.aheadMs = 2_000
   await cluster.removeToken('removed')
   const byRight = await Promise.all(rights.map(async may => [may, await tokenOf(cluster, may, { may })] as const))
   const [a, b] = [await tokenOf(cluster, 'a', { prefix: 'a/' }), await tokenOf(cluster, 'b', { prefix: 'b/' })]
@@ -37,17 +40,18 @@ async function opened() {
   assert.ok('api' in ofB)
   for (const one of [cid, other]) await ofB.api.pin(one, { name: `b/${secret}`, metadata: { secret } })
   await cluster.pin(third, { name: secret, metadata: { secret } })
-  return { cluster, byRight, a, b, wrong: { 'no token of the cluster': 'flotilla_00', expired, removed } }
+  await cluster.settled()
+  return { cluster, clock, byRight, a, b, wrong: { 'no token of the cluster': 'flotilla_00', expired, removed } }
 }
 
 const sent = (token: string) => ({ authorization: `Bearer ${token}` })
 
 suite('the REST API', () => {
-  const values: Readonly<Record<string, string>> = { cid, peer: memoryPeers[1], name: 'freespace', id: 'id 1', request: 'base', owner: 'b' }
+  const values: Readonly<Record<string, string>> = { cid, peer: peerIds[1], name: 'freespace', id: 'id 1', request: 'base', owner: 'b' }
   const pathOf = ({ path }: RestRoute, known = values) =>
     path.replace(/:(\w+)/g, (_, name) => known[name] ?? assert.fail(`this test needs a value for ${path}`)).replace('*', known.cid ?? '')
   const ask = async (url: string, route: RestRoute, headers: Readonly<Record<string, string>>, known = values) => {
-    const body = route.body ? { body: `{"peer_id":"${memoryPeers[1]}"}` } : {}
+    const body = route.body ? { body: `{"peer_id":"${peerIds[1]}"}` } : {}
     const answer = await fetch(`${url}${pathOf(route, known)}${route.method === 'POST' ? '?name=x&duty=full' : ''}`, {
       method: route.method,
       headers,
@@ -93,7 +97,7 @@ suite('the REST API', () => {
   test('no route shows or changes what belongs to others', async () => {
     const { cluster, a, b } = await opened()
     await using server = await openTestServer(cluster)
-    const before = JSON.stringify([...cluster.pins.values()].map(requestsOf))
+    const before = JSON.stringify((await Array.fromAsync(cluster.allocations())).map(requestsOf))
     const seen: string[] = []
     for (const route of routes)
       for (const asked of [values, { ...values, cid: third }, { ...values, cid: testCid(9) }]) {
@@ -102,7 +106,7 @@ suite('the REST API', () => {
         assert.ok(status !== 500, `${route.method} ${route.path}: ${text}`)
         if (status === 200) seen.push(route.path)
       }
-    const left = [...cluster.pins.values()].map(pin => requestsOf(pin).filter(({ name }) => !name.startsWith('a/')))
+    const left = (await Array.fromAsync(cluster.allocations())).map(pin => requestsOf(pin).filter(({ name }) => !name.startsWith('a/')))
     assert.equal(JSON.stringify(left.filter(requests => requests.length > 0)), before)
     assert.ok(seen.includes('/pins/:cid'))
     // The test would see it.
@@ -204,7 +208,7 @@ suite('two token owners who pin the same CID', () => {
     // A client without a token pins it too, and neither loses its pin.
     await cluster.pin(cid, { name: 'by hand' })
     assert.deepEqual([(await seen(a))[0], (await seen(b))[0]], ['a/mine', `b/${secret}`])
-    await cluster.pin(cid, { ...cluster.pins.get(cid), version: cluster.pins.get(cid)?.version })
+    await cluster.pin(cid, { ...(await cluster.pinset()).get(cid), version: (await cluster.pinset()).get(cid)?.version })
 
     assert.deepEqual(await viaKubo(a, `pin/rm?arg=${cid}`), { Pins: [cid] })
     assert.deepEqual(await seen(b), [`b/${secret}`, `b/${secret}`, `b/${secret}`])
@@ -212,14 +216,14 @@ suite('two token owners who pin the same CID', () => {
     assert.ok(!kubo.calls.some(call => call.startsWith('pin/rm')), 'Kubo itself removes nothing for a token')
     // Again: it is not this token's pin, and stays.
     assert.equal((await call(proxy, `pin/rm?arg=${cid}`, { headers: sent(a) })).status, 500)
-    assert.ok(cluster.pins.has(cid))
+    assert.ok((await cluster.pinset()).has(cid))
 
     // The last one takes the pin away.
     await viaRest(a, 'POST', `/pins/${other}`)
     await viaRest(b, 'DELETE', `/pins/${other}`)
     assert.equal((await viaRest(a, 'GET', `/allocations/${other}`)).name, 'a/')
     await viaRest(a, 'DELETE', `/pins/${other}`)
-    assert.ok(!cluster.pins.has(other))
+    assert.ok(!(await cluster.pinset()).has(other))
   })
 
   test('the pinning service finds a request by the name that its client gave', async () => {
@@ -243,15 +247,15 @@ suite('two token owners who pin the same CID', () => {
   })
 
   test('an expiry ends the pin of the token that set it, and no other', async () => {
-    const { cluster, a } = await opened()
+    const { cluster, clock, a } = await opened()
     const caller = cluster.access.holder(a, '')
     assert.ok('api' in caller)
     const { api } = caller
-    const soon = cluster.known.nowMs() + 60_000
+    const soon = Date.now() + 60_000
     assert.equal((await api.pin(cid, { expireAt: soon })).expireAt, soon)
     assert.equal((await api.pin(testCid(7), { expireAt: soon })).expireAt, soon)
-    assert.deepEqual([cluster.pins.get(cid)?.expireAt, cluster.pins.get(testCid(7))?.expireAt], [null, soon])
-    cluster.known.nowMs = () => soon + 1
+    assert.deepEqual([(await cluster.pinset()).get(cid)?.expireAt, (await cluster.pinset()).get(testCid(7))?.expireAt], [null, soon])
+    clock.aheadMs = 60_001
     await assert.rejects(api.allocation(cid), /not part of the pinset/)
   })
 
@@ -261,15 +265,15 @@ suite('two token owners who pin the same CID', () => {
     const caller = cluster.access.holder(token, '')
     assert.ok('api' in caller)
     const { api } = caller
+    const { faults } = cluster.member(0).kubo
+    for (const [at, size] of [1_000, 1_000, 1_000, 1_600, 2_501].entries()) faults.set(`dag/stat ${testCid(11 + at)}`, answering({ UniqueBlocks: 1, TotalSize: size }))
     await api.pin(testCid(11))
     await api.pin(testCid(12))
     await api.pin(testCid(12), { name: 'again' })
     await assert.rejects(api.pin(testCid(13)), /allows 2 pins, and there are 2/)
     await api.unpin(testCid(11))
-    cluster.known.size = 1_600
-    await assert.rejects(api.pin(testCid(13)), /allows 2500 bytes, and its pins have 1000, and this one has 1600: remove some/)
-    cluster.known.size = 2_501
-    await assert.rejects(api.pin(testCid(13)), /this one has 2501: ask for a higher limit/)
+    await assert.rejects(api.pin(testCid(14)), /allows 2500 bytes, and its pins have 1000, and this one has 1600: remove some/)
+    await assert.rejects(api.pin(testCid(15)), /this one has 2501: ask for a higher limit/)
     const [listed] = (await cluster.tokens()).filter(({ name }) => name === 'small')
     assert.deepEqual([listed?.pins, listed?.bytes], [1, 1_000])
   })
@@ -372,7 +376,7 @@ suite('the IPFS proxy', () => {
       // Every Kubo runs these.
       for (const path of ['add?help=true', 'add?h', 'add/x', 'add?cid-base=b']) {
         assert.equal((await send(path)).status, 200, path)
-        assert.ok(cluster.pins.has(uploaded), path)
+        assert.ok((await cluster.pinset()).has(uploaded), path)
         await cluster.unpin(uploaded)
       }
     }

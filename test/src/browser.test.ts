@@ -7,14 +7,14 @@ import { isFault } from '../../src/errors.ts'
 import { bundled } from '../support/bundle.ts'
 import { testCid } from '../support/cids.ts'
 import { clusterApiSuite } from '../support/cluster-api-suite.ts'
-import { MemoryCluster } from '../support/memory-cluster.ts'
 import { openTestServer } from '../support/rest.ts'
+import { testCluster } from '../support/test-cluster.ts'
 
 const bytesMax = 32 << 10
 let seed = 100
 
 clusterApiSuite('the client for browsers', async () => {
-  const server = await openTestServer(new MemoryCluster())
+  const server = await openTestServer(await testCluster({ peers: 2 }))
   const client = new FlotillaClient({ address: server.url })
   return {
     api: client,
@@ -35,7 +35,7 @@ test(`its bundle has at most ${bytesMax >> 10} KiB, and needs nothing of Node.js
 })
 
 test('a peer that is gone, or not open to pages, is a fault', async () => {
-  const server = await openTestServer(new MemoryCluster())
+  const server = await openTestServer(await testCluster())
   await server[Symbol.asyncDispose]()
   await using client = new FlotillaClient({ address: server.url })
   await assert.rejects(client.version(), error => isFault(error, 'peer_unreachable'))

@@ -11,10 +11,10 @@ import { kuboAddress } from '../../src/text/address.ts'
 import { testCid } from '../support/cids.ts'
 import { CommandHost } from '../support/command-host.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
-import { MemoryCluster } from '../support/memory-cluster.ts'
 import { findNginx, Nginx } from '../support/nginx.ts'
 import { openTestServer } from '../support/rest.ts'
 import { collect } from '../support/stream.ts'
+import { type TestCluster, testCluster } from '../support/test-cluster.ts'
 
 const nginx = findNginx() ?? ''
 const skip = nginx === '' && 'nginx is not installed'
@@ -70,18 +70,18 @@ test('--host, FLOTILLA_HOST and "state import --from" take a path', { skip }, as
   assert.match((await host.run(['pin', 'ls'])).out, new RegExp(cid))
   assert.match((await host.run(['pin', 'ls', '--host', `${new URL(site.url).host}/a/cluster/`])).out, new RegExp(cid))
 
-  const other = new MemoryCluster()
+  const other = await testCluster()
   await using target = await openTestServer(other)
   for (const path of ['/a/cluster', '/kubo/api/v0']) {
     const { err } = await host.run(['state', 'import', '--from', `${site.url}${path}`, '--host', target.url])
     assert.equal(err, '')
   }
-  assert.deepEqual([...other.pins.keys()], [cid, testCid(2)])
+  assert.deepEqual([...(await other.pinset()).keys()], [cid, testCid(2)])
 })
 
-async function openSite(): Promise<AsyncDisposable & { url: string; cluster: MemoryCluster; kubo: FakeKubo }> {
+async function openSite(): Promise<AsyncDisposable & { url: string; cluster: TestCluster; kubo: FakeKubo }> {
   await using stack = new AsyncDisposableStack()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const { url } = stack.use(await openTestServer(cluster))
   const kubo = stack.use(await FakeKubo.start())
   const locations = (folder: string) => [

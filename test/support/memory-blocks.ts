@@ -1,4 +1,4 @@
-/** The blocks in the Kubos of a `MemoryCluster`. */
+/** The blocks in the Kubos of a `ContentCluster`. */
 import { blockCid } from '../../src/blocks/cids.ts'
 import { examine } from '../../src/blocks/links.ts'
 import type { Block, FoundBlock, MissingBlock, WantedBlock } from '../../src/blocks/types.ts'

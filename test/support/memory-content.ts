@@ -1,15 +1,13 @@
-/** A `ContentApi` for a gateway without a peer. Roots come from a `MemoryCluster`, and this peer's Kubo holds everything. */
+/** A `ContentApi` for a gateway without a peer. The test says where content is, and which names exist. */
 import type { Duplex } from 'node:stream'
 import type { ContentApi, Holder, Location } from '../../src/api/gateway.ts'
 import { defaultGatewayConfig, type GatewayConfig, type OwnName, type Resolution, resolutionOf } from '../../src/api/gateway-hosts.ts'
-import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
+import { ClusterError } from '../../src/errors.ts'
 import { versionsOf } from '../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
-import { MemoryCluster } from './memory-cluster.ts'
 
 export class MemoryContent implements ContentApi {
   readonly self = 'self' as PeerId
-  /** Answers of `locate` that come before the pins. */
   readonly locations = new Map<Cid, Location>()
   readonly denied = new Set<Cid>()
   readonly names = new Map<string, Resolution>()
@@ -19,18 +17,11 @@ export class MemoryContent implements ContentApi {
   /** Every name that was asked for. */
   readonly resolved: string[] = []
   config: GatewayConfig = defaultGatewayConfig
-  readonly #cluster: Pick<MemoryCluster, 'allocation'>
-
-  constructor(cluster: Pick<MemoryCluster, 'allocation'> = new MemoryCluster()) {
-    this.#cluster = cluster
-  }
 
   async locate(cid: Cid): Promise<Location> {
     for (const version of versionsOf(cid)) {
       const location = this.locations.get(version)
       if (location) return location
-      const pin = await this.#cluster.allocation(version).catch(ignoreNotPinned)
-      if (pin) return { kind: 'found', extent: pin.mode === 'recursive' ? 'dag' : 'block', holders: [{ peer: this.self }] }
     }
     return { kind: 'absent' }
   }

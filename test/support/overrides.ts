@@ -66,6 +66,14 @@ export function reportDenyStates(api: ClusterApi): Map<PeerId, Partial<PeerDenyS
   return states
 }
 
+/** Ends every feed after its first page, for tests that read the whole answer of each route. */
+export function endFeeds(api: ClusterApi): void {
+const { feed } = api
+api.feed = async function* (options) {
+for await (const page of feed(options)) return yield page
+}
+}
+
 /** Counts the calls of `follow` that have not ended. */
 export function watchFollows(api: ClusterApi): { readonly open: number } {
   const { follow } = api

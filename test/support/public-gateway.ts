@@ -12,7 +12,7 @@ import { defaultGatewayConfig } from '../../src/api/gateway-hosts.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import { ManualClock } from './manual-clock.ts'
-import { MemoryCluster } from './memory-cluster.ts'
+import { testCluster } from './test-cluster.ts'
 
 export const self = parsePeerId('12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN')
 
@@ -35,7 +35,7 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
   const file = JSON.stringify({ api: { gateway }, flotilla: { close_timeout: '10ms' } })
   const settings = serverSettings(parseConfig(file, { file: 'service.json', variables: {} }).config, '/').gateway
   if (settings === null) throw new Error('the file has the section')
-  const [api, clock, warnings] = [new MemoryCluster(), new ManualClock(), [] as string[]]
+  const [api, clock, warnings] = [await testCluster(), new ManualClock(), [] as string[]]
   const metrics = new Metrics({ api })
   const log = Object.assign(openLog({ level: 'silent', name: 'test' }), {
     warn: (fields: object, event: string) => warnings.push(`${event} ${JSON.stringify(fields)}`)

@@ -12,11 +12,11 @@ import { peerSettings } from '../../cli/daemon/peer-settings.ts'
 import { Timing } from '../../cli/daemon/timing.ts'
 import type { PeerParts, PeerSettings } from '../../cluster/parts/settings.ts'
 import { type Peer, startPeer } from '../../cluster/peer.ts'
-import { systemClock } from '../../src/runtime/clock.ts'
+import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import type { Cid, PeerStatus, Pin } from '../../src/types.ts'
-import { FakeKubo } from './fake-kubo.ts'
+import { FakeKubo, type Fault } from './fake-kubo.ts'
 import { MemoryIo } from './memory-io.ts'
 import { identities, kuboIds, peerIds } from './peer-ids.ts'
 import { until } from './until.ts'
@@ -44,6 +44,8 @@ interface Member {
 
 interface Controls {
   readonly kubos: readonly FakeKubo[]
+  /** The clock that all peers share. */
+  readonly clock: Clock
   member(number: number): Member
   /** The agreed pins, in the order of their last changes. */
   pinset(): Promise<Map<Cid, Pin>>
@@ -52,6 +54,8 @@ interface Controls {
   /** Kubos that begin to pin `cid` from now on fail with `message`, until `release`. */
   fail(cid: Cid, message: string): void
   release(cid: Cid): void
+  /** Makes every Kubo resolve `path` to `cid`. */
+  link(path: string, cid: Cid): void
   /** Waits until every copy of every pin is pinned, has failed, or is held. */
   settled(): Promise<void>
 }
@@ -98,7 +102,18 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
     return isComplete(members)
   })
   const owned = opened.move()
-  return Object.assign(first, controlsOf(first, members), { [Symbol.asyncDispose]: () => owned.disposeAsync() })
+  return Object.assign(first, controlsOf(first, members, parts.clock), { [Symbol.asyncDispose]: () => owned.disposeAsync() })
+}
+
+/** For `FakeKubo.faults`: the command answers with these lines. */
+export function answering(...lines: readonly unknown[]): Fault {
+  return { type: 'body', text: lines.map(line => `${JSON.stringify(line)}\n`).join('') }
+}
+
+/** What the daemon passes from its peer to the servers. */
+export function partsOf(peer: Peer) {
+  const { access, content, failover, pinRequests, trashSize } = peer
+  return { api: peer, access, content, failover, pinRequests, trashSize }
 }
 
 function settingsOf(number: number, kubo: FakeKubo, folder: string): PeerSettings {
@@ -138,7 +153,7 @@ async function isComplete(members: readonly Member[]): Promise<boolean> {
 }
 
 /** The calls are taken from the peer at once, so that a test which overrides them does not change the controls. */
-function controlsOf({ allocations, statuses }: Peer, members: readonly Member[]): Controls {
+function controlsOf({ allocations, statuses }: Peer, members: readonly Member[], clock: Clock): Controls {
   const kubos = members.map(({ kubo }) => kubo)
   const releases = new Map<Cid, () => void>()
   const isSettled = (cid: Cid, { status, progress }: PeerStatus) =>
@@ -147,6 +162,7 @@ function controlsOf({ allocations, statuses }: Peer, members: readonly Member[])
       : ['pinned', 'pin_error', 'remote', 'cluster_error'].includes(status)
   return {
     kubos,
+    clock,
     member: number => members[number] ?? assert.fail(`there is no peer-${number}`),
     async pinset() {
       const pins = await Array.fromAsync(allocations())
@@ -164,6 +180,9 @@ function controlsOf({ allocations, statuses }: Peer, members: readonly Member[])
       for (const { faults } of kubos) faults.delete(`pin/add ${cid}`)
       releases.get(cid)?.()
       releases.delete(cid)
+    },
+    link(path, cid) {
+      for (const { faults } of kubos) faults.set(`resolve ${path}`, answering({ Path: `/ipfs/${cid}` }))
     },
     async settled() {
       await until('every copy is pinned, has failed, or is held', async () => {

@@ -4,7 +4,7 @@ import { lastMs } from '../../src/text/time.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import { testCid } from './cids.ts'
 import fc from './fast-check.ts'
-import { memoryPeers } from './memory-cluster.ts'
+import { peerIds } from './peer-ids.ts'
 
 export function instants() {
   return fc.integer({ min: 1, max: lastMs })
@@ -24,7 +24,7 @@ export function metadata() {
 
 export function addresses() {
   return fc.array(
-    fc.nat({ max: 65_535 }).map(port => `/ip4/10.0.0.1/tcp/${port}/p2p/${memoryPeers[0]}` as Multiaddr),
+    fc.nat({ max: 65_535 }).map(port => `/ip4/10.0.0.1/tcp/${port}/p2p/${peerIds[0]}` as Multiaddr),
     { maxLength: 3 }
   )
 }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { denyStateOf, type PeerDenyState } from '../../../src/api/takedown.ts'
 import { FlotillaClient } from '../../../src/client/node-client.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { otherVersionOf, parseCid } from '../../../src/text/codec.ts'
@@ -9,10 +10,14 @@ import { reportedTarget } from '../../../src/text/typed-cid.ts'
 import { testCid } from '../../support/cids.ts'
 import { answeredOnTerminal } from '../../support/command.ts'
 import { CommandHost } from '../../support/command-host.ts'
-import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
+import { Dags } from '../../support/dags.ts'
+import { peerIds } from '../../support/peer-ids.ts'
 import { openTestServer } from '../../support/rest.ts'
+import { answering, testCluster } from '../../support/test-cluster.ts'
+import { until } from '../../support/until.ts'
 
-const [site, copy, other] = [testCid(1), testCid(2), testCid(3)]
+const dags = new Dags()
+const [site, copy, other] = [dags.node([]), dags.node([]), testCid(3)]
 const page = parseCid('bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi')
 const emptyFolder = 'QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn'
 const yes = ['--reason', 'case 7', '--yes']
@@ -23,7 +28,11 @@ after(() => host[Symbol.asyncDispose]())
 /** `page` is `/login.html` of `site`, which the customers a and b want, and is also in the operator's `copy`. */
 async function open() {
   await using opened = new AsyncDisposableStack()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster({ peers: 3 })
+  for (const { faults } of cluster.kubos) {
+    for (const root of [site, copy]) faults.set(`refs ${root}`, answering({ Ref: page, Err: '' }))
+    faults.set('resolve', { type: 'error', message: 'no link by that name' })
+  }
   const { url } = opened.use(await openTestServer(cluster))
   for (const name of ['a', 'b']) {
     const token = (await cluster.addToken(name, { prefix: `${name}/` })).token.reveal()
@@ -31,15 +40,32 @@ async function open() {
   }
   await cluster.pin(copy, { name: 'copy' })
   await cluster.pin(other, { name: 'other' })
-  cluster.denied.contents.set(page, [site, copy])
-  cluster.paths.set(`/ipfs/${site}/login.html`, page)
+  await cluster.settled()
+  // `FakeKubo` removes no blocks, so the test says what each peer reports. The default is `removed`.
+  const states = new Map<string, Partial<PeerDenyState>>()
+  const { denyRules } = cluster
+  cluster.denyRules = async function* (options) {
+    for await (const rule of denyRules(options)) {
+      const peers = rule.peers.map(peer => ({ ...peer, state: 'removed' as const, detail: '', keptBy: [], ...states.get(peer.peer) }))
+      yield { ...rule, state: denyStateOf(peers), peers }
+    }
+  }
+  cluster.link(`/ipfs/${site}/login.html`, page)
   const pipe = async (stdin: string, ...words: string[]) => {
     const { code, out, err } = await host.run(['--host', url, ...words], stdin)
     return { code, out, err }
   }
-  const denied = () => cluster.denied.list().map(({ cid }) => cid)
+  const denied = () => Array.fromAsync(denyRules(), ({ cid }) => cid)
   const owned = opened.move()
-  return { cluster, url, pipe, denied, run: (...words: string[]) => pipe('', ...words), [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  return {
+    cluster,
+    states,
+    url,
+    pipe,
+    denied,
+    run: (...words: string[]) => pipe('', ...words),
+    [Symbol.asyncDispose]: () => owned.disposeAsync()
+  }
 }
 
 function documentsIn(text: string) {
@@ -69,10 +95,11 @@ test('a path denies the CID to which it leads, after the pins and their owners a
   const trial = await run('deny', 'add', address, '--dry-run')
   assert.match(trial.out, new RegExp(`^/ipfs/${site}/login.html leads to ${page}\n${page} is in 2 pins of a \\(1\\), b \\(1\\), callers`))
   assert.match(trial.out, new RegExp(`${site} +a, b `))
-  assert.deepEqual([trial.code, denied(), cluster.pins.size], [0, [], 3])
+  assert.deepEqual([trial.code, await denied(), (await cluster.pinset()).size], [0, [], 3])
   const done = await run('deny', 'add', address, ...yes)
   assert.match(done.out, /\nDenied \w+\.\nPEER +BLOCKS\n(peer-\d +removed\n){3}$/)
-  assert.deepEqual([done.code, denied(), [...cluster.pins.keys()]], [0, [page], [other]])
+  await until('the pins are taken down', async () => (await cluster.pinset()).size < 2)
+  assert.deepEqual([done.code, await denied(), [...(await cluster.pinset()).keys()]], [0, [page], [other]])
   assert.match((await run('trash', 'ls')).out, /\(taken down\)/)
 })
 
@@ -83,9 +110,9 @@ test('nothing is denied without a reason, without --yes in a script, or if the a
     assert.equal((await run('deny', 'add', page, ...options)).code, 2, options.join(' '))
   const line = `flotilla deny add ${page} --reason case`
   assert.match(await answeredOnTerminal(url, line, 'n'), /is in 2 pins.*Deny this CID\? Whole pins.*nothing was changed\nexit 1/s)
-  assert.deepEqual(denied(), [])
+  assert.deepEqual(await denied(), [])
   assert.match(await answeredOnTerminal(url, line, 'y'), /removed\nexit 0/)
-  assert.deepEqual(denied(), [page])
+  assert.deepEqual(await denied(), [page])
 })
 
 test('in a list, one block has one rule, and an address that cannot be denied does not hold up the others or stand for its root', async () => {
@@ -97,9 +124,9 @@ test('in a list, one block has one rule, and an address that cannot be denied do
   assert.match(gone.error.message, /gone.html leads to no content/)
   assert.match(empty.error.message, /the empty folder/)
   assert.deepEqual([finding.cid, finding.found, finding.complete, finding.rule.state], [page, 2, true, 'removed'])
-  assert.deepEqual([code, last.error.message, denied()], [1, '2 of 4 addresses were not denied', [page]])
+  assert.deepEqual([code, last.error.message, await denied()], [1, '2 of 4 addresses were not denied', [page]])
   assert.equal((await pipe(`${other}\nnonsense\n`, 'deny', 'add', '-', ...yes)).code, 2)
-  assert.deepEqual(denied(), [page])
+  assert.deepEqual(await denied(), [page])
 })
 
 test('a search that outlasts its time shows the pins that are known, and says what is not', async () => {
@@ -110,7 +137,7 @@ test('a search that outlasts its time shows the pins that are known, and says wh
     while (waitMs === undefined) yield await sleep(20, { pins: [], found: 0, unindexed: 9, unsearched: [], done: false }, { signal })
     for await (const item of preview(cid)) yield { ...item, unindexed: 9 }
   }
-  cluster.silent.add(memoryPeers[2])
+  await cluster.member(2).stop()
   const { out } = await run('deny', 'add', page, testCid(9), '--dry-run', '--search-timeout', '300ms')
   assert.match(out, /is in at least 2 pins.* is in no pin that was searched\.\n/s)
   assert.match(out, /More pins may be affected, because 9 copies are not indexed yet, and peer-2 could not be searched/)
@@ -118,27 +145,27 @@ test('a search that outlasts its time shows the pins that are known, and says wh
 
 test('the exit code is 3 while a Kubo has or may have the blocks, and each peer is named with what to do', async () => {
   await using subject = await open()
-  const { run, cluster } = subject
+  const { run } = subject
   const keptBy = [{ kind: 'mfs', name: "/ann's files" } as const, { kind: 'pin', name: copy } as const]
-  cluster.denied.states.set(memoryPeers[0], { state: 'kept', keptBy })
-  cluster.denied.states.set(memoryPeers[1], { state: 'pending', detail: 'it is indexing' })
+  subject.states.set(peerIds[0], { state: 'kept', keptBy })
+  subject.states.set(peerIds[1], { state: 'pending', detail: 'it is indexing' })
   const { code, out } = await run('deny', 'add', page, ...yes, '--wait-timeout', '0s')
   assert.equal(code, 3)
   assert.match(out, /peer-0 +kept by MFS and a manual pin\npeer-1 +pending: it is indexing\npeer-2 +removed\n/)
   assert.ok(out.includes(`peer-0, run:\n  ipfs files rm -r '/ann'\\''s files'\n  ipfs pin rm ${copy}\n`))
   assert.deepEqual([(await run('deny', 'ls', page)).code, (await run('deny', 'ls')).code], [3, 0])
-  cluster.denied.states.clear()
+  subject.states.clear()
   assert.deepEqual([(await run('deny', 'ls', page)).code, (await run('deny', 'ls', page, other)).code], [0, 1])
 })
 
 test('deny add waits until no peer is at work', async () => {
   await using subject = await open()
   const { run, cluster } = subject
-  const list = cluster.denied.list.bind(cluster.denied)
+  const { denyRules } = cluster
   let polls = 0
-  cluster.denied.list = cid => {
-    cluster.denied.states.set(memoryPeers[1], { state: ++polls < 3 ? 'pending' : 'removed' })
-    return list(cid)
+  cluster.denyRules = options => {
+    subject.states.set(peerIds[1], { state: ++polls < 3 ? 'pending' : 'removed' })
+    return denyRules(options)
   }
   assert.deepEqual([(await run('deny', 'add', page, ...yes)).code, polls], [0, 3])
 })
@@ -151,11 +178,11 @@ test('a reason stays text, and a rule is removed by the other version of its CID
   assert.ok((await run('deny', 'ls')).out.endsWith(`removed  ${page}  case\\n\\x1b[2J\\u202e7 ✓\n`))
   assert.equal(documentsIn((await run('deny', 'ls', '--json')).out)[0].reason, reason)
   assert.equal((await run('deny', 'rm', otherVersionOf(page) ?? '')).out, `${page}  no longer denied\n`)
-  assert.deepEqual(denied(), [])
+  assert.deepEqual(await denied(), [])
   assert.match((await run('deny', 'rm', page)).err, /there is no deny rule/)
   await run('deny', 'add', page, other, '--yes', '--reason', 'a # b, "c"')
   assert.equal((await subject.pipe((await run('deny', 'ls', '--json')).out, 'deny', 'rm', '-')).code, 0)
-  assert.deepEqual(denied(), [])
+  assert.deepEqual(await denied(), [])
 })
 
 test('the route that denies refuses what it does not understand, such as a dry run', async () => {
@@ -165,6 +192,6 @@ test('the route that denies refuses what it does not understand, such as a dry r
   for (const body of ['', '[]', '{"reason": 7}', '{"reason": "x", "dry_run": true}', `{"reason": "${'x'.repeat(70_000)}"}`])
     assert.equal(await post('', body), 400, body.slice(0, 50))
   assert.equal(await post('?dry-run=true', '{"reason": "x"}'), 400)
-  assert.deepEqual(denied(), [])
+  assert.deepEqual(await denied(), [])
   assert.equal(await post('', '{"reason": "x"}'), 200)
 })

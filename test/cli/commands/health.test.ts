@@ -1,16 +1,23 @@
 /** `flotilla health` and `status` with a token that has a prefix. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { OwnShortages } from '../../../cluster/features/customers/own-shortage.ts'
+import type { Shortage } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { start } from '../../support/command.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { changeOverview } from '../../support/overrides.ts'
 import { openTestServer } from '../../support/rest.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 
-test('a token with a prefix is told the state of its own pins, and is reassured only by a count that covers them', async () => {
-  const cluster = new MemoryCluster()
+test('a token with a prefix is told the state of its own pins, and is reassured only by a count that covers them', async t => {
+  const cluster = await testCluster({ peers: 3 })
+  changeOverview(cluster, {}, [{}, {}, { role: 'unreachable', silentMs: 12_000 }])
   const example = await cluster.overview()
   let overview = { ...example, peers: example.peers.slice(0, 2), problems: ['A Kubo is full.'], notes: ['Other owners have 7 pins.'] }
   cluster.overview = async () => overview
+  let shortage: Shortage | null = null
+  const since = { short: 1, unreachable: 1, arriving: 1, failed: 1 }
+  t.mock.method(OwnShortages.prototype, 'of', async () => shortage && { shortage, since })
   const token = (await cluster.addToken('site', { prefix: 'site/' })).token.reveal()
   await cluster.pin(testCid(1), { name: 'site/page' })
   await using server = await openTestServer(cluster)
@@ -25,13 +32,13 @@ test('a token with a prefix is told the state of its own pins, and is reassured 
   assert.doesNotMatch(status.out, /FAILED|copies: none|Kubo is full|Other owners/)
 
   const counted = { ageMs: 0, pins: 1, short: 0, unreachable: 0, arriving: 0, failed: 0 }
-  cluster.known.ownShortage = { ...counted, pins: 0 }
+  shortage = { ...counted, pins: 0 }
   assert.equal(await healthy(), null)
-  cluster.known.ownShortage = counted
+  shortage = counted
   assert.equal(await healthy(), true)
 
   overview = { ...overview, peers: example.peers.map(peer => ({ ...peer, heldBytes: 7 })) }
-  cluster.known.ownShortage = { ...counted, short: 1, unreachable: 1, failed: 1 }
+  shortage = { ...counted, short: 1, unreachable: 1, failed: 1 }
   const [down, listed] = await Promise.all([run('health', '--json'), run('status', '--json')])
   assert.deepEqual([down.code, JSON.parse(down.out).healthy], [1, false])
   for (const { out } of [down, listed])

@@ -5,11 +5,11 @@ import { once } from 'node:events'
 import { test } from 'node:test'
 import { testCid } from '../../support/cids.ts'
 import { bin, runner, start } from '../../support/command.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { openTestServer } from '../../support/rest.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 
 test('add warns of an overlapping prefix and of existing pins, and ls repeats the overlap once', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await cluster.addToken('ann', { prefix: 'ann' })
   await cluster.addToken('bob', { prefix: 'bob/' })
   for (const name of ['annals', 'bob/site']) await cluster.pin(testCid(name), { name })
@@ -32,7 +32,7 @@ test('add warns of an overlapping prefix and of existing pins, and ls repeats th
 })
 
 test('edit changes only what is named, and says in one sentence what is wrong with a value', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const { token } = await cluster.addToken('ann', { prefix: 'ann/', pinsMax: 5, bytesMax: 1_000, forMs: 60_000 })
   await cluster.pin(testCid(1), { name: 'ann/site' })
   await using server = await openTestServer(cluster)
@@ -58,7 +58,7 @@ test('edit changes only what is named, and says in one sentence what is wrong wi
 })
 
 test('rm --with-pins asks at a terminal, and removes nothing unless the answer is yes', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await cluster.addToken('ann', { prefix: "ann's " })
   await cluster.pin(testCid(1), { name: "ann's site" })
   await using server = await openTestServer(cluster)
@@ -73,10 +73,10 @@ test('rm --with-pins asks at a terminal, and removes nothing unless the answer i
     return seen
   }
   assert.match(await answered(''), /remove its pins \(1 under ann's \)\?.*nothing was changed/s)
-  assert.deepEqual([cluster.pins.size, (await cluster.token('ann')).isRemoving], [1, false])
+  assert.deepEqual([(await cluster.pinset()).size, (await cluster.token('ann')).isRemoving], [1, false])
   assert.match(
     await answered('y'),
     /was removed with 1 pin\..*trash restore --name-prefix 'ann'\\''s ' --since \S+ --until \S+\.\d{3}Z.*deleted by the next garbage collection/s
   )
-  assert.deepEqual([cluster.pins.size, await cluster.tokens()], [0, []])
+  assert.deepEqual([(await cluster.pinset()).size, await cluster.tokens()], [0, []])
 })

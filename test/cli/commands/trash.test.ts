@@ -7,9 +7,9 @@ import type { Cid } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { answeredOnTerminal, start } from '../../support/command.ts'
 import { CommandHost } from '../../support/command-host.ts'
-import { ipnsTarget, MemoryCluster } from '../../support/memory-cluster.ts'
 import { openTestServer } from '../../support/rest.ts'
 import { collect } from '../../support/stream.ts'
+import { type TestClusterOptions, testCluster } from '../../support/test-cluster.ts'
 
 const [shared, ofB, own] = [testCid(1), testCid(2), testCid(3)]
 
@@ -17,9 +17,9 @@ const host = new CommandHost({})
 after(() => host[Symbol.asyncDispose]())
 
 /** The customers a and b want `shared`, b alone wants `ofB`, and the operator `own`. */
-async function open() {
+async function open(options?: TestClusterOptions) {
   await using opened = new AsyncDisposableStack()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster(options)
   const { url } = opened.use(await openTestServer(cluster))
   const customer = async (name: string) => {
     const token = (await cluster.addToken(name, { prefix: `${name}/` })).token.reveal()
@@ -30,12 +30,13 @@ async function open() {
   await b.client.pin(shared, { name: 'logo' })
   await b.client.pin(ofB, { name: 'photo' })
   await cluster.pin(own, { name: 'site' })
+  await cluster.settled()
   const pipe = async (stdin: string, ...words: string[]) => {
     const { code, out, err } = await host.run(['--host', url, ...words], stdin)
     return { code, out, err }
   }
   const names = async () => {
-    const requests = await Promise.all([...cluster.pins.keys()].map(cid => cluster.requests(cid)))
+    const requests = await Promise.all([...(await cluster.pinset()).keys()].map(cid => cluster.requests(cid)))
     return requests.flatMap(ofPin => ofPin.map(({ name }) => name)).sort()
   }
   const owned = opened.move()
@@ -106,13 +107,14 @@ test('pin rm removes only the requests of the owner, with the id, or in the list
 })
 
 test('in a script, pin rm names the owners, goes on, and prints a command that undoes exactly this', async () => {
-  await using subject = await open()
-  const { run, pipe, names, cluster, a } = subject
+  let behindMs = 600_000
+  await using subject = await open({ wallMs: () => Date.now() - behindMs })
+  const { run, pipe, names, a } = subject
   await a.client.pin(ofB, { name: 'unwanted' })
   await a.client.unpin(ofB)
   assert.deepEqual(await run('pin', 'rm', own), { code: 0, out: `${own}  unpinned\n`, err: '' })
   // Earlier removals are not a part of the undo.
-  cluster.trashed.entries = cluster.trashed.entries.map(entry => ({ ...entry, shown: { ...entry.shown, removedAt: 1_000 } }))
+  behindMs = 0
 
   const one = await run('pin', 'rm', `/ipfs/${ofB}`)
   assert.match(one.err, /^This removes 1 request of b\.\n/)
@@ -132,11 +134,13 @@ test('in a script, pin rm names the owners, goes on, and prints a command that u
 test('pin rm says so if the owners are not known before: behind a path, or if the lookup fails', async () => {
   await using subject = await open()
   const { run, names, cluster, a } = subject
-  await a.client.pin(ipnsTarget, { name: 'site' })
+  cluster.link('/ipns/example', testCid(4))
+  await a.client.pin(testCid(4), { name: 'site' })
   assert.match((await run('pin', 'rm', '/ipns/example')).err, /^This has removed 1 request of a\.\nTo undo it: /)
+  const { requests } = cluster
   cluster.requests = () => Promise.reject(new ClusterError({ code: 'refused' }, 'no lookup'))
   assert.match((await run('pin', 'rm', shared)).err, /^This may remove requests of other owners.*no lookup\nTo undo it: /)
-  Reflect.deleteProperty(cluster, 'requests')
+  cluster.requests = requests
   assert.deepEqual(await names(), ['b/photo', 'site'])
 })
 
@@ -152,7 +156,7 @@ test("on a terminal, pin rm asks before it removes others' requests, also behind
 
   assert.match(await answeredOnTerminal(url, 'flotilla trash empty --all', 'no'), /^Purge 3 requests\? .*\n.*\nexit 1\n$/)
   assert.match(await answeredOnTerminal(url, 'flotilla trash empty --owner a', 'yes'), /^Purge 1 request\? .*\n1 request purged\nexit 0\n$/)
-  assert.equal(cluster.trashed.entries.length, 2)
+  assert.equal((await collect(cluster.trash())).length, 2)
 })
 
 test('the filters of the trash select the same requests for ls, restore and empty', async () => {
@@ -194,7 +198,10 @@ test('the filters of the trash select the same requests for ls, restore and empt
   assert.match((await run('trash', 'ls', '--since', time, '--until', time)).out, / site$/m)
 
   const heldUntil = Date.now() + 3.5 * 86_400_000
-  cluster.trashed.entries = cluster.trashed.entries.map(entry => ({ ...entry, shown: { ...entry.shown, heldUntil } }))
+  const { trash } = cluster
+  cluster.trash = async function* (query) {
+    for await (const request of trash(query)) yield { ...request, heldUntil }
+  }
   assert.match((await run('trash', 'ls', ofB)).out, / rest +3d +b /)
   assert.match(
     (await run('trash', 'empty', '--by', 'b', '--dry-run')).err,
@@ -213,7 +220,7 @@ test('the filters of the trash select the same requests for ls, restore and empt
   for (const words of mistakes)
     for (const command of [['restore'], ['empty', '--yes']]) assert.equal((await run('trash', ...command, ...words)).code, 2, `${words}`)
   assert.match((await run('trash', 'empty', '--all')).err, /add --yes/)
-  assert.equal(cluster.trashed.entries.length, 4)
+  assert.equal((await collect(cluster.trash())).length, 4)
   assert.deepEqual(await run('trash', 'empty', '--by', 'b', '--yes', '--json'), { code: 0, out: '{"purged":2}\n', err: '' })
 })
 
@@ -221,11 +228,19 @@ test('restore lists what is not back with its content, and fails if something is
   await using subject = await open()
   const { run, cluster, b } = subject
   const removeAll = async () => {
-    for (const cid of [...cluster.pins.keys()]) await cluster.unpin(cid)
+    for (const cid of [...(await cluster.pinset()).keys()]) await cluster.unpin(cid)
   }
   await removeAll()
   await b.client.pin(shared, { name: 'new' })
-  cluster.contents.set(ofB, 'gone').set(own, 'unknown')
+  const contents = new Map([
+    [ofB, 'gone' as const],
+    [own, 'unknown' as const]
+  ])
+  const { restoreTrash } = cluster
+  cluster.restoreTrash = async function* (options) {
+    for await (const outcome of restoreTrash(options))
+      yield { ...outcome, content: outcome.content && (contents.get(outcome.request.cid) ?? outcome.content) }
+  }
   const { code, out } = await run('trash', 'restore', '--all')
   assert.equal(code, 3)
   assert.deepEqual(
@@ -274,5 +289,5 @@ test('a selection that would be wider than it looks is refused', async () => {
   await run('pin', 'rm', shared)
   assert.match((await pipe(ofA, 'trash', 'empty', '--yes', '-')).err, /add --owner or --name-prefix/)
   await assert.rejects(Array.fromAsync(a.client.emptyTrash({ namePrefix: undefined })), /every filter is undefined/)
-  assert.equal(cluster.trashed.entries.length, 2)
+  assert.equal((await collect(cluster.trash())).length, 2)
 })

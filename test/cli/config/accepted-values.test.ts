@@ -13,8 +13,7 @@ import { openLog } from '../../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import { testCid } from '../../support/cids.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
-import { MemoryContent } from '../../support/memory-content.ts'
+import { partsOf, type TestCluster, testCluster } from '../../support/test-cluster.ts'
 
 const words = [
   'a',
@@ -82,10 +81,10 @@ function ask(url: string, { method = 'GET', user = 'a:b' } = {}): Promise<{ stat
 }
 
 /** What is wrong with the answers of the servers of this configuration; `undefined` if nothing is. */
-async function fault(config: ReturnType<typeof parseConfig>['config'], api: MemoryCluster): Promise<string | undefined> {
+async function fault(config: ReturnType<typeof parseConfig>['config'], api: TestCluster): Promise<string | undefined> {
   try {
     await using servers = await openServers(
-      { api, content: new MemoryContent(api), log: openLog({ level: 'silent', name: 'test' }) },
+      { ...partsOf(api), log: openLog({ level: 'silent', name: 'test' }) },
       { ...serverSettings(config, '/'), gateway: null }
     )
     const [user = 'a', password = 'b'] = Object.entries(config.api.restapi?.basicAuthCredentials?.reveal() ?? {})[0] ?? []
@@ -108,7 +107,7 @@ async function fault(config: ReturnType<typeof parseConfig>['config'], api: Memo
 
 test('the servers answer with every value that they accept', async () => {
   await using kubo = await FakeKubo.start()
-  const api = new MemoryCluster()
+  const api = await testCluster()
   await api.pin(testCid(1), {})
   const servers = {
     restapi: { http_listen_multiaddress: anywhere },

@@ -12,10 +12,10 @@ import { testCid } from '../../support/cids.ts'
 import { CommandHost } from '../../support/command-host.ts'
 import { TestDaemon } from '../../support/daemon.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { openTestServer } from '../../support/rest.ts'
 import { schemaPins, transientFields } from '../../support/schema-pins.ts'
 import { collect } from '../../support/stream.ts'
+import { startCluster } from '../../support/test-cluster.ts'
 
 const opened = new AsyncDisposableStack()
 after(() => opened.disposeAsync())
@@ -78,15 +78,15 @@ const outputs: Readonly<Record<string, string>> = {
 
 /** What an empty cluster has after `fill`. */
 async function restored(fill: (url: string) => Promise<unknown>): Promise<readonly Json[]> {
-  const cluster = new MemoryCluster()
+  await using cluster = await startCluster()
   await using server = await openTestServer(cluster)
   await fill(server.url)
-  return comparable([...cluster.pins.values()].map(pinToJson))
+  return comparable([...(await cluster.pinset()).values()].map(pinToJson))
 }
 
 /** The CIDs that a command with the argument `-` finds in `text`. */
 async function cidsFoundBy(command: string, text: string): Promise<readonly unknown[]> {
-  const cluster = new MemoryCluster()
+  await using cluster = await startCluster()
   await using server = await openTestServer(cluster)
   for (const { cid } of expected) await cluster.pin(pinFromJson({ cid }).cid)
   const out = await printed(['pin', command, '--json', '--host', server.url, '-'], text)

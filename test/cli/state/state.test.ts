@@ -17,10 +17,11 @@ import { bin } from '../../support/command.ts'
 import { CommandHost } from '../../support/command-host.ts'
 import { TestDaemon } from '../../support/daemon.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { failListsLate } from '../../support/overrides.ts'
 import { examplePin } from '../../support/pins.ts'
 import { openTestServer } from '../../support/rest.ts'
 import { collect } from '../../support/stream.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 
 const goExport = resolve(import.meta.dirname, '../../support/go-export.ndjson')
 
@@ -87,13 +88,13 @@ test('recovery takes two calls: the first shows what can be lost, the second con
 
 test('through a peer: out to a file that is whole, and in again from stdin', async () => {
   await using folder = await peerFolder()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   for (const name of ['a', 'b', 'c']) await cluster.pin(inline(name), { name })
   const file = join(folder.path, 'pins.ndjson')
   const exported = await folder.run('state', 'export', '--host', server.url, '--file', file)
-  assert.equal(exported.out, `3 pins as of index 3 written to ${file}\n`)
-  cluster.pins.delete(inline('b'))
+  assert.equal(exported.out, `3 pins as of index ${(await cluster.allocation(inline('c'))).version} written to ${file}\n`)
+  await cluster.unpin(inline('b'))
   const imported = await folder.run('state', 'import', '--host', server.url, { stdin: await readFile(file, 'utf8') })
   assert.equal(imported.out, '3 pins: 1 added, 0 replaced, 2 as they were\n')
   const json = await folder.run('state', 'import', '--json', '--keep', '--host', server.url, '--file', file)
@@ -102,11 +103,11 @@ test('through a peer: out to a file that is whole, and in again from stdin', asy
 
 test('an export that is cut off leaves no file', async () => {
   await using folder = await peerFolder()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   await cluster.pin(inline('a'))
   await cluster.pin(inline('b'))
-  cluster.lateFault = new Error('gone')
+  failListsLate(cluster, new Error('gone'))
   const { code } = await folder.run('state', 'export', '--host', server.url, '--file', join(folder.path, 'pins.ndjson'))
   assert.equal(code, 1)
   assert.deepEqual((await readdir(folder.path)).sort(), ['identity.json', 'service.json'])
@@ -114,7 +115,7 @@ test('an export that is cut off leaves no file', async () => {
 
 test('an export without pins does not replace a backup', async () => {
   await using folder = await peerFolder()
-  await using server = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(await testCluster())
   const file = join(folder.path, 'pins.ndjson')
   await writeFile(file, exportLine(examplePin))
   const { code, err } = await folder.run('state', 'export', '--host', server.url, '--file', file)
@@ -124,7 +125,7 @@ test('an export without pins does not replace a backup', async () => {
 
 test('a mistake in the file is reported with its line, and how to go on', async () => {
   await using folder = await peerFolder()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   const good = exportLine(examplePin)
   const file = join(folder.path, 'pins.ndjson')
@@ -137,10 +138,10 @@ test('a mistake in the file is reported with its line, and how to go on', async 
     const { code, err } = await folder.run('state', 'import', '--host', server.url, '--file', file)
     assert.equal(code, 2)
     assert.equal(err, `flotilla: ${file}: ${reason}; nothing was imported\n`)
-    assert.equal(cluster.pins.size, 0, 'a file is read through first')
+    assert.equal((await cluster.pinset()).size, 0, 'a file is read through first')
     const piped = await folder.run('state', 'import', '--host', server.url, { stdin: `${good}\n${bad}\n${good}` })
     assert.deepEqual([piped.code, piped.err], [2, `flotilla: stdin: ${reason}; nothing was imported\n`])
-    assert.equal(cluster.pins.size, 0, 'so is what is piped')
+    assert.equal((await cluster.pinset()).size, 0, 'so is what is piped')
   }
   const forging = await folder.run('state', 'import', '--host', server.url, { stdin: `${good}\n{"cid":"x\\nforged\\u001b[2K"}` })
   assert.match(forging.err, /^flotilla: stdin: line 3: .*x\\nforged\\x1b\[2K.*\n$/)
@@ -162,12 +163,12 @@ test('a factor that is no whole number is a mistake in the call, before anything
 
 test('a list of CIDs adds pins, and leaves those that are there as they are', async () => {
   await using folder = await peerFolder()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   await cluster.pin(inline('a'), { name: 'a' })
   const { out } = await folder.run('state', 'import', '--host', server.url, { stdin: `${inline('a')}\n${inline('b')}\n` })
   assert.equal(out, '2 pins: 1 added, 0 replaced, 1 as they were\n')
-  assert.equal(cluster.pins.get(inline('a'))?.name, 'a')
+  assert.equal((await cluster.pinset()).get(inline('a'))?.name, 'a')
   const { code, err } = await folder.run('state', 'import', '--host', server.url, { stdin: '' })
   assert.equal(code, 1)
   assert.match(err, /there are no pins in it: an export that has failed leaves such a file/)
@@ -175,7 +176,7 @@ test('a list of CIDs adds pins, and leaves those that are there as they are', as
 
 test('an export goes to where a link leads, into a pipe, to stdout by a dash, and never in the place of a folder', async () => {
   await using folder = await peerFolder()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   await cluster.pin(inline('a'), { name: 'a' })
   const at = (name: string) => join(folder.path, name)
@@ -233,13 +234,13 @@ test('a backup of last month, read into a cluster that runs, ends no pin and bri
 
 test('a dry run shows what an import would do, also to an empty folder, and changes nothing', async () => {
   await using folder = await peerFolder()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   await cluster.pin(inline('a'), { name: 'a' })
   const list = { stdin: `${inline('a')}\n${inline('b')}\n` }
   const tried = await folder.run('state', 'import', '--dry-run', '--host', server.url, list)
   assert.equal(tried.out, '2 pins: 1 added, 0 replaced, 1 as they were (dry run: nothing was changed)\n')
-  assert.equal(cluster.pins.size, 1)
+  assert.equal((await cluster.pinset()).size, 1)
   const offline = await folder.run('state', 'import', '--dry-run', '--offline', '--file', goExport)
   assert.equal(offline.out, '3 pins: 3 added, 0 replaced, 0 as they were (dry run: nothing was changed)\n')
   assert.match((await folder.run('state', 'export', '--offline')).err, /the folder is empty/)
@@ -247,30 +248,30 @@ test('a dry run shows what an import would do, also to an empty folder, and chan
 
 test('the pins of a Kubo, and those of a cluster, come directly from there', async () => {
   await using folder = await peerFolder()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   await using kubo = await FakeKubo.start()
   kubo.pins.set(inline('a'), { mode: 'recursive', name: 'a site' })
   kubo.pins.set(inline('b'), { mode: 'direct', name: '' })
   const first = await folder.run('state', 'import', '--from', kubo.api, '--host', server.url)
   assert.deepEqual([first.err, first.out], ['', '2 pins: 2 added, 0 replaced, 0 as they were\n'])
-  assert.deepEqual([cluster.pins.get(inline('a'))?.name, cluster.pins.get(inline('b'))?.mode], ['a site', 'direct'])
+  assert.deepEqual([(await cluster.pinset()).get(inline('a'))?.name, (await cluster.pinset()).get(inline('b'))?.mode], ['a site', 'direct'])
 
-  const other = new MemoryCluster()
+  const other = await testCluster()
   await using otherServer = await openTestServer(other)
   const second = await folder.run('state', 'import', '--from', server.url, '--host', otherServer.url)
   assert.deepEqual([second.err, second.out], ['', '2 pins: 2 added, 0 replaced, 0 as they were\n'])
-  assert.deepEqual([...other.pins.keys()], [...cluster.pins.keys()])
+  assert.deepEqual([...(await other.pinset()).keys()], [...(await cluster.pinset()).keys()])
 
   await using closed = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
   const locked = await folder.run('state', 'import', '--from', closed.url, '--host', otherServer.url)
   assert.match(locked.err, /wants a password: set FLOTILLA_FROM_AUTH=user:password, or to the token\n$/)
 
-  await using nothing = await openTestServer(new MemoryCluster())
+  await using nothing = await openTestServer(await testCluster())
   const empty = await folder.run('state', 'import', '--from', nothing.url.replace('//', '//ann:hunter2@'))
   assert.match(empty.err, /^flotilla: http:\/\/\*\*\*@127.*there are no pins in it/)
 
-  cluster.lateFault = new Error('gone')
+  failListsLate(cluster, new Error('gone'))
   const cut = await folder.run('state', 'import', '--from', server.url, '--host', otherServer.url)
   assert.match(cut.err, /^flotilla: the list of http:.* broke off: /)
   const nobody = await folder.run('state', 'import', '--from', 'http://127.0.0.1:1')
@@ -293,14 +294,14 @@ test('the pins of a hosted service come with their names, by a token that is no 
   }).listen(0, '127.0.0.1')
   await once(service, 'listening')
   const address = `http://127.0.0.1:${(service.address() as AddressInfo).port}/psa/`
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   await using host = new CommandHost({ FLOTILLA_HOST: server.url, FLOTILLA_FROM_AUTH: 'hunter2' })
   const { code, out, err } = await host.run(['state', 'import', '--from', address])
   assert.deepEqual([code, out], [0, '2 pins: 2 added, 0 replaced, 0 as they were\n'])
   assert.match(err, /^1 pin had failed at the service: "flotilla status --filter error" shows/)
   assert.deepEqual(
-    [...cluster.pins.values()].map(({ name, metadata }) => [name, metadata]),
+    [...(await cluster.pinset()).values()].map(({ name, metadata }) => [name, metadata]),
     results.map(({ pin }) => [pin.name, pin.meta])
   )
   assert.deepEqual([...new Set(asked)], ['/psa/version', '/psa/pins'], 'nothing else is asked of a service')
@@ -325,7 +326,7 @@ test('a hosted service that limits its rate is waited for, and one that refuses 
   }).listen(0, '127.0.0.1')
   await once(service, 'listening')
   const address = `http://127.0.0.1:${(service.address() as AddressInfo).port}`
-  await using server = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(await testCluster())
   await using host = new CommandHost({ FLOTILLA_HOST: server.url })
   const { out, err } = await host.run(['state', 'import', '--from', address])
   assert.equal(err, `${address} answers 429 Too Many Requests after 1 of 2 pins: next attempt in 1 s\n`)
@@ -337,7 +338,7 @@ test('a hosted service that limits its rate is waited for, and one that refuses 
 })
 
 test('many CIDs without types are named, as "ipfs pin ls -q" gives blocks for pins', async () => {
-  await using server = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(await testCluster())
   await using host = new CommandHost({ FLOTILLA_HOST: server.url })
   const list = (count: number) => Array.from({ length: count }, (_, seed) => `${testCid(seed)}\n`).join('')
   const { out, err } = await host.run(['state', 'import', '--dry-run'], list(1_000))
@@ -371,7 +372,7 @@ async function peerFolder() {
 
 test('a pin that only gets the request of another owner is not called replaced', async () => {
   await using folder = await peerFolder()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   cluster.importPins = async function* (pins) {
     for await (const _ of pins);
     yield { pins: 3, added: 0, replaced: 3, extended: 2, unchanged: 0, done: true }

@@ -2,11 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readyPeer } from '../../../cli/up/up.ts'
 import type { ProblemCode } from '../../../src/types.ts'
-import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
+import { peerIds } from '../../support/peer-ids.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 
 test('a peer is not ready before the first report of every member has arrived, because tokens would be refused', async () => {
-  const overview = await new MemoryCluster().overview()
-  const [id, , late] = memoryPeers
+  const overview = await (await testCluster({ peers: 3 })).overview()
+  const [id, , late] = peerIds
   const ready = (appliedIndex: number | null) => {
     const peers = overview.peers.map(peer => (peer.id === late ? { ...peer, role: 'follower' as const, appliedIndex } : peer))
     return readyPeer({ ...overview, peers }, { id, peers: peers.length })?.id
@@ -15,8 +16,8 @@ test('a peer is not ready before the first report of every member has arrived, b
 })
 
 test('a peer is not ready while it catches up, because it would answer 503', async () => {
-  const overview = await new MemoryCluster().overview()
-  const [id] = memoryPeers
+  const overview = await (await testCluster({ peers: 3 })).overview()
+  const [id] = peerIds
   const peers = overview.peers.map(peer => ({ ...peer, role: 'follower' as const, appliedIndex: 1 }))
   const ready = (code: ProblemCode) => {
     const problem = { id: code, code, urgency: 'mending', since: 0, peers: [id], figures: {}, text: '', help: [] } as const

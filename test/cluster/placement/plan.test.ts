@@ -8,11 +8,11 @@ import { planned } from '../../../cluster/placement/plan.ts'
 import { planJson } from '../../../src/api/json/placement.ts'
 import type { Pin } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
-import { memoryPeers } from '../../support/memory-cluster.ts'
+import { peerIds } from '../../support/peer-ids.ts'
 import { examplePin } from '../../support/pins.ts'
 import { streamOf } from '../../support/stream.ts'
 
-const [a, b, c] = memoryPeers
+const [a, b, c] = peerIds
 const pinOn = (number: number, allocations: Pin['allocations']): Pin => {
   const copies = allocations.length || -1
   return { ...examplePin, type: 'pin', cid: testCid(number), allocations, replicationMin: copies, replicationMax: copies }

@@ -10,7 +10,7 @@ import { lastMs } from '../../../src/text/time.ts'
 import type { Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import fc from '../../support/fast-check.ts'
-import { memoryPeers } from '../../support/memory-cluster.ts'
+import { peerIds } from '../../support/peer-ids.ts'
 import { examplePin } from '../../support/pins.ts'
 import { readPinOptions } from '../../support/read-pin-options.ts'
 
@@ -40,7 +40,7 @@ const cids = fc.oneof(
   fc.string({ maxLength: 80 }).map(inline),
   fc.constantFrom(examplePin.cid, 'QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG' as Pin['cid'])
 )
-const peers = fc.subarray([...memoryPeers])
+const peers = fc.subarray([...peerIds])
 
 /** Also pins that no server would produce: the check is the last one before the log. */
 const anyFields = fc.record({

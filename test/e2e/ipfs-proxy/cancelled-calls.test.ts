@@ -7,7 +7,7 @@ import { type Daemon, Daemons } from '../../support/daemons.ts'
 import { chunked, multipart, multipartType, request } from '../../support/http-bytes.ts'
 import { call, openTestIpfsProxy } from '../../support/ipfs-proxy.ts'
 import { TestKubo } from '../../support/kubo.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 describe('a call that waits for a block', { timeout: 200_000 }, () => {
@@ -60,7 +60,7 @@ describe('a call that waits for a block', { timeout: 200_000 }, () => {
   }
 
   test('dag/import is refused after the pin timeout, and names the block', async () => {
-    await using proxy = await openTestIpfsProxy(new MemoryCluster(), { api: kubo.address }, { pinTimeoutMs: 200 })
+    await using proxy = await openTestIpfsProxy(await testCluster(), { api: kubo.address }, { pinTimeoutMs: 200 })
     const body = new FormData()
     body.append('file', new Blob([Buffer.from(await archiveOf({ next: { '/': absent } }))]))
     const { status, text } = await call(proxy, 'dag/import', { body })

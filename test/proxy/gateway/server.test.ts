@@ -13,9 +13,9 @@ import { openLog } from '../../../src/runtime/log.ts'
 import { otherVersionOf, parseCid } from '../../../src/text/codec.ts'
 import { certificates } from '../../support/certificates.ts'
 import { inline, testCid } from '../../support/cids.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { MemoryContent } from '../../support/memory-content.ts'
 import { freePorts } from '../../support/ports.ts'
+import { partsOf, testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 type Answer = (request: IncomingMessage, response: ServerResponse) => void
@@ -60,7 +60,7 @@ class ScriptedGateway implements AsyncDisposable {
 
 async function openTestGateway(nodes: readonly string[], settings: Partial<GatewaySettings> = {}, content = new MemoryContent()) {
   const server = await openGatewayServer(
-    { api: new MemoryCluster(), content, log: openLog({ level: 'silent', name: 'test' }) },
+    { ...partsOf(await testCluster()), content, log: openLog({ level: 'silent', name: 'test' }) },
     { listen: ['/ip4/127.0.0.1/tcp/0'], nodes, pinnedOnly: false, certificate: null, basicAuth: null, closeTimeoutMs: 100, ...settings }
   )
   const port = Number(/\/tcp\/(\d+)/.exec(server.addresses[0] ?? '')?.[1])
@@ -222,12 +222,11 @@ test('without any gateway the answer says what to set', async () => {
 
 test('only what is pinned, where it is set so, whatever leads there', async () => {
   await using kubo = await ScriptedGateway.start()
-  const cluster = new MemoryCluster()
-  const content = new MemoryContent(cluster)
+  const content = new MemoryContent()
   const [pinned, direct, foreign, unindexed] = [testCid(1), testCid(2), testCid(3), testCid(4)]
   const key = 'k51qzi5uqu5dlvj2baxnqndepeb86cbk3ng7n3i46uzyxzyqj2xjonzllnv0v8'
-  await cluster.pin(pinned)
-  await cluster.pin(direct, { mode: 'direct' })
+  content.locations.set(pinned, { kind: 'found', extent: 'dag', holders: content.members() })
+  content.locations.set(direct, { kind: 'found', extent: 'block', holders: content.members() })
   content.locations.set(unindexed, { kind: 'unknown', reason: 'a member is indexing' })
   for (const [name, root] of Object.entries({ pinned, direct, foreign }))
     content.names.set(`${name}.example`, { kind: 'found', root, path: ['a'] })

@@ -1,10 +1,10 @@
 /** Who is let in, by password and by token, on a server with routes of all kinds. */
 import assert from 'node:assert/strict'
-import { suite, test } from 'node:test'
+import { mock, suite, test } from 'node:test'
 import { SignJWT } from 'jose'
 import { testCid } from '../../support/cids.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { openTestServer } from '../../support/rest.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 
 const users = { ann: 'hunter2', ben: 'other', ghost: '' }
 const basic = (text: string) => `Basic ${Buffer.from(text).toString('base64')}`
@@ -53,7 +53,8 @@ const routes = [
 ] as const
 
 test('each route refuses missing credentials, a wrong password, a wrong token and an expired one', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
+  const leave = mock.method(cluster, 'leave')
   await using server = await openTestServer(cluster, { basicAuth: users })
   const over = await signed('ann', 'hunter2', token => token.setExpirationTime(ago(5)))
   const table = [
@@ -70,25 +71,25 @@ test('each route refuses missing credentials, a wrong password, a wrong token an
       })
     )
   )
-  assert.deepEqual([cluster.pins.size, cluster.removed.size], [0, 0])
+  assert.deepEqual([(await cluster.pinset()).size, leave.mock.callCount()], [0, 0])
   assert.equal((await ask(`${server.url}/health`, undefined)).status, 204)
 })
 
 suite('tokens', () => {
   test('POST /token gives a user a token, which is valid until the password changes', async () => {
-    await using server = await openTestServer(new MemoryCluster(), { basicAuth: users })
+    await using server = await openTestServer(await testCluster(), { basicAuth: users })
     const { token } = JSON.parse((await ask(`${server.url}/token`, basic('ann:hunter2'), 'POST')).text)
     for (let time = 0; time < 2; time++) assert.equal((await ask(`${server.url}/id`, `bearer ${token}`)).status, 200)
     const again = JSON.parse((await ask(`${server.url}/token`, `Bearer ${token}`, 'POST')).text)
     assert.deepEqual(JSON.parse(Buffer.from(again.token.split('.')[1], 'base64url').toString()), { iss: 'ann' })
-    await using changed = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter3' } })
+    await using changed = await openTestServer(await testCluster(), { basicAuth: { ann: 'hunter3' } })
     assert.equal((await ask(`${changed.url}/id`, `Bearer ${token}`)).status, 401)
-    await using open = await openTestServer(new MemoryCluster())
+    await using open = await openTestServer(await testCluster())
     assert.equal((await ask(`${open.url}/token`, undefined, 'POST')).status, 401)
   })
 
   test('of other algorithms, users, times and of none at all are refused', async () => {
-    await using server = await openTestServer(new MemoryCluster(), { basicAuth: users })
+    await using server = await openTestServer(await testCluster(), { basicAuth: users })
     const status = async (token: string) => (await ask(`${server.url}/id`, `Bearer ${token}`)).status
     assert.equal(await status(await signed('ann', 'hunter2', token => token, 'HS512')), 200)
     const unsigned = `${Buffer.from('{"alg":"none"}').toString('base64url')}.${Buffer.from('{"iss":"ann"}').toString('base64url')}.`
@@ -105,7 +106,7 @@ suite('tokens', () => {
 
   test('an expired one is refused although it was cached as valid', async t => {
     t.mock.timers.enable({ apis: ['Date'], now: Date.now() })
-    await using server = await openTestServer(new MemoryCluster(), { basicAuth: users })
+    await using server = await openTestServer(await testCluster(), { basicAuth: users })
     const soon = Math.floor(Date.now() / 1_000) + 2
     const token = await signed('ann', 'hunter2', token => token.setExpirationTime(soon))
     assert.equal((await ask(`${server.url}/id`, `Bearer ${token}`)).status, 200)
@@ -115,7 +116,7 @@ suite('tokens', () => {
 })
 
 test('a page of an allowed origin can read that it has to show a password', async () => {
-  await using server = await openTestServer(new MemoryCluster(), { basicAuth: users })
+  await using server = await openTestServer(await testCluster(), { basicAuth: users })
   const { status, headers } = await ask(`${server.url}/id`, undefined, 'GET', { origin: 'http://example.com' })
   assert.deepEqual([status, headers.get('access-control-allow-origin')], [401, '*'])
   assert.match(headers.get('www-authenticate') ?? '', /^Bearer .*, Basic /)

@@ -10,8 +10,8 @@ import type { TLSSocket } from 'node:tls'
 import { readCertificate } from '../../../proxy/http/certificate.ts'
 import { isFault } from '../../../src/errors.ts'
 import { certificates } from '../../support/certificates.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { openTestServer } from '../../support/rest.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 async function make(folder: string, name: keyof typeof certificates): Promise<{ certFile: string; keyFile: string }> {
@@ -37,7 +37,7 @@ test('the server shows the certificate of the files, also once they have changed
   try {
     const files = await make(folder, 'first')
     const second = await make(folder, 'second')
-    await using server = await openTestServer(new MemoryCluster(), { certificate: files })
+    await using server = await openTestServer(await testCluster(), { certificate: files })
     assert.deepEqual(await ask(server.url), { status: 200, name: 'first', protocol: 'TLSv1.3' })
     await copyFile(second.certFile, files.certFile)
     await until('it is logged', () => server.logged.some(line => line.includes('the old certificate stays in use')), 15_000)
@@ -53,12 +53,12 @@ test('the server shows the certificate of the files, also once they have changed
 test('HTTP at a port of HTTPS is answered with what to do, and HTTPS at one of HTTP is logged', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-certificate-'))
   try {
-    await using secure = await openTestServer(new MemoryCluster(), { certificate: await make(folder, 'first') })
+    await using secure = await openTestServer(await testCluster(), { certificate: await make(folder, 'first') })
     const answer = await fetch(`${secure.url.replace(/^https:/, 'http:')}/version`)
     assert.equal(answer.status, 400)
     assert.match(await answer.text(), /this port speaks HTTPS, .* ask https:/)
     assert.equal((await ask(secure.url)).status, 200)
-    await using plain = await openTestServer(new MemoryCluster())
+    await using plain = await openTestServer(await testCluster())
     await assert.rejects(ask(plain.url))
     await until('it is logged', () => plain.logged.some(line => line.includes('this port speaks plain HTTP')))
   } finally {
@@ -73,7 +73,7 @@ test('a server does not open with a file that is none, or is missing, and names 
     const broken = join(folder, 'broken.crt')
     await writeFile(broken, 'no certificate')
     for (const certFile of [broken, join(folder, 'missing.crt')]) {
-      await assert.rejects(openTestServer(new MemoryCluster(), { certificate: { ...files, certFile } }), error => {
+      await assert.rejects(openTestServer(await testCluster(), { certificate: { ...files, certFile } }), error => {
         assert.ok(isFault(error, 'cannot_start') && (error as Error).message.includes(certFile), String(error))
         return true
       })
@@ -134,7 +134,7 @@ test('a certificate that has expired is named in the log', async () => {
       ['first', false],
       ['expired', true]
     ] as const) {
-      await using server = await openTestServer(new MemoryCluster(), { certificate: await make(folder, name) })
+      await using server = await openTestServer(await testCluster(), { certificate: await make(folder, name) })
       assert.equal(
         server.logged.some(line => /2021.*clients refuse this certificate/.test(line)),
         isNamed

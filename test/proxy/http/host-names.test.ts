@@ -8,8 +8,8 @@ import { openMetricsServer } from '../../../proxy/metrics/server.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import { openTestIpfsProxy, ScriptedKubo } from '../../support/ipfs-proxy.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { openTestServer } from '../../support/rest.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 
 /** What Chromium and Firefox send by plain http for a page of the same site. */
 const browser = {
@@ -49,7 +49,7 @@ test('programs, and browsers that came by https, use any name', () => {
 })
 
 test('every HTTP port refuses a page under an unknown host name, and serves the same page under an address', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start({ 'debug/vars': (_, response) => void response.end('{}') })
   await using rest = await openTestServer(cluster)
   await using proxy = await openTestIpfsProxy(cluster, kubo)

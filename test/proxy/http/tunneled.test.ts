@@ -10,14 +10,15 @@ import { test } from 'node:test'
 import { openRestServer } from '../../../proxy/rest/server.ts'
 import { certificates } from '../../support/certificates.ts'
 import { testCid } from '../../support/cids.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { silent } from '../../support/network.ts'
+import { watchFollows } from '../../support/overrides.ts'
 import { restSettings } from '../../support/rest.ts'
+import { type TestCluster, testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 type Settings = Partial<typeof restSettings>
 
-async function open(api: MemoryCluster, settings: Settings = {}) {
+async function open(api: TestCluster, settings: Settings = {}) {
   let accept: ((connection: Duplex) => void) | undefined
   const server = await openRestServer(
     {
@@ -52,7 +53,7 @@ test('they are asked for the same passwords, and speak plain HTTP also if the po
   await writeFile(certFile, certificates.first.cert)
   await writeFile(keyFile, certificates.first.key)
   try {
-    await using server = await open(new MemoryCluster(), { certificate: { certFile, keyFile }, basicAuth: { ann: 'hunter2' } })
+    await using server = await open(await testCluster(), { certificate: { certFile, keyFile }, basicAuth: { ann: 'hunter2' } })
     assert.equal((await server.ask('/id')).statusCode, 401)
     const answer = await server.ask('/id', { authorization: `Basic ${btoa('ann:hunter2')}` })
     assert.equal(answer.statusCode, 200)
@@ -65,9 +66,10 @@ test('they are asked for the same passwords, and speak plain HTTP also if the po
 for (const ending of ['finishes in time', 'is cut off after the grace period']) {
   test(`a closing server accepts no more of them, and a request in progress ${ending}`, async () => {
     const finishes = ending === 'finishes in time'
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     const cid = testCid(1)
-    cluster.held.add(cid)
+    const follows = watchFollows(cluster)
+    cluster.hold(cid)
     await cluster.pin(cid)
     const server = await open(cluster, { closeTimeoutMs: finishes ? 3_600_000 : 50 })
     const lines = text(await server.ask(`/pins/${cid}/progress`)).catch(() => 'cut off')
@@ -76,6 +78,6 @@ for (const ending of ['finishes in time', 'is cut off after the grace period']) 
     if (finishes) cluster.release(cid)
     await closed
     assert.match(await lines, finishes ? /"done":true/ : /^cut off$/)
-    await until('the call behind it has ended', () => cluster.openStreams === 0)
+    await until('the call behind it has ended', () => follows.open === 0)
   })
 }

@@ -13,8 +13,8 @@ import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import type { Problem, ProblemCode } from '../../../src/types.ts'
 import { alertRules } from '../../docs/alert-rules.ts'
 import { boardQueries } from '../../docs/grafana-board.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { findProgram, Prometheus } from '../../support/prometheus.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 const prometheusProgram = findProgram('prometheus')
@@ -25,7 +25,7 @@ test('each alert begins and ends with its cause, and each query of the board fin
   skip: prometheusProgram === undefined && 'Prometheus is not installed'
 }, async () => {
   assert.ok(prometheusProgram)
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const overview = await cluster.overview()
   let problemDetails: readonly Problem[] = []
   let unreachable = 0

@@ -7,19 +7,22 @@ import { openLog } from '../../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import type { Problem, Urgency } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { changeOverview, rejecting } from '../../support/overrides.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 
 const log = openLog({ level: 'silent', name: 'test' })
 
 test('metrics are read at scrape time, and calls are counted', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const metrics = new Metrics({ api: cluster })
   await using server = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0' })
   const url = urlOf(socketAddressOf(server.addresses[0] ?? ''))
   const lines = async () => (await (await fetch(`${url}/metrics`)).text()).split('\n').filter(line => !line.startsWith('#'))
   assert.ok((await lines()).includes('ipfscluster_pins 0'))
+  cluster.hold(testCid(1))
   await cluster.pin(testCid(1))
-  cluster.held.add(testCid(1))
+  await cluster.settled()
+  changeOverview(cluster, {}, [{ freeBytes: 12_345_678_901 }])
   metrics.countUnreplicated('pin/future', 'passed')
   metrics.countUnreplicated('pin/future', 'passed')
   metrics.countUnreplicated('pin/future', 'refused')
@@ -34,16 +37,16 @@ test('metrics are read at scrape time, and calls are counted', async () => {
 
 test('pins that Kubo was asked for are counted under the names of ipfs-cluster, and left out if nobody counts them', async () => {
   const requests = { asked: 3, failed: 1 }
-  const metrics = new Metrics({ api: new MemoryCluster(), pinRequests: () => requests })
+  const metrics = new Metrics({ api: await testCluster(), pinRequests: () => requests })
   const lines = async () => (await metrics.text()).split('\n')
   for (const line of ['ipfscluster_pins_pin_add 3', 'ipfscluster_pins_pin_add_errors 1']) assert.ok((await lines()).includes(line), line)
   requests.asked = 5
   assert.ok((await lines()).includes('ipfscluster_pins_pin_add 5'))
-  assert.doesNotMatch(await new Metrics({ api: new MemoryCluster() }).text(), /pins_pin_add/)
+  assert.doesNotMatch(await new Metrics({ api: await testCluster() }).text(), /pins_pin_add/)
 })
 
 test('the age of the last complete backup is absent until there is one', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const overview = await cluster.overview()
   const metrics = new Metrics({ api: cluster })
   for (const ageMs of [null, 90_000]) {
@@ -53,10 +56,10 @@ test('the age of the last complete backup is absent until there is one', async (
 })
 
 test('followers of published pinsets are counted, but not before all have had time to report', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const metrics = new Metrics({ api: cluster })
   assert.doesNotMatch(await metrics.text(), /^flotilla_followers/m)
-  const publication = await cluster.publish('books')
+  const publication = await cluster.publish('books', { addresses: ['https://a.example'] })
   let isSettling = false
   cluster.publications = async () => [
     { ...publication, copies: { ...publication.copies, proven: 3, alone: 7, reportedAt: Date.now() - 60_000, isSettling } }
@@ -73,7 +76,7 @@ test('followers of published pinsets are counted, but not before all have had ti
 })
 
 test('one overview of the cluster is enough for all metrics', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const overview = await cluster.overview()
   let calls = 0
   cluster.overview = async () => {
@@ -85,7 +88,7 @@ test('one overview of the cluster is enough for all metrics', async () => {
 })
 
 test('each present problem has its age, with the peer and how urgent it is', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const overview = await cluster.overview()
   const [peer] = overview.peers
   const kuboGone = (urgency: Urgency, secondsAgo: number): Problem => {
@@ -107,7 +110,7 @@ test('each present problem has its age, with the peer and how urgent it is', asy
 })
 
 test('free space that is not known has no sample, and comes back', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const overview = await cluster.overview()
   let freeBytes: number | null = null
   cluster.overview = async () => ({ ...overview, peers: overview.peers.map(peer => ({ ...peer, freeBytes })) })
@@ -121,12 +124,12 @@ test('free space that is not known has no sample, and comes back', async () => {
 })
 
 test('there is nothing else, and a failure has a reason', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openMetricsServer({ metrics: new Metrics({ api: cluster }), log }, { listen: '/ip4/127.0.0.1/tcp/0' })
   const url = urlOf(socketAddressOf(server.addresses[0] ?? ''))
   assert.equal((await fetch(`${url}/`)).status, 404)
   assert.equal((await fetch(`${url}/metrics`, { method: 'POST' })).status, 405)
-  cluster.fault = new ClusterError({ code: 'not_ready' }, 'this peer is joining')
+  cluster.overview = rejecting(new ClusterError({ code: 'not_ready' }, 'this peer is joining'))
   const failed = await fetch(`${url}/metrics`)
   assert.deepEqual([failed.status, await failed.text()], [500, 'this peer is joining\n'])
 })

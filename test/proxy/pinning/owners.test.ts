@@ -5,15 +5,16 @@ import { readFilter } from '../../../proxy/pinning/client-input.ts'
 import { pageOf } from '../../../proxy/pinning/listing.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import { testCid } from '../../support/cids.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
+import { rejecting } from '../../support/overrides.ts'
 import { TestService } from '../../support/pinning.ts'
+import { type TestCluster, testCluster } from '../../support/test-cluster.ts'
 
 const [cid, other] = [testCid(1), testCid(2)] as const
 
 suite('with several users', () => {
   const basicAuth = { ann: 'hunter2', bob: 'hunter3' }
-  async function opened(): Promise<{ cluster: MemoryCluster; service: TestService; ann: TestService; bob: TestService }> {
-    const cluster = new MemoryCluster()
+  async function opened(): Promise<{ cluster: TestCluster; service: TestService; ann: TestService; bob: TestService }> {
+    const cluster = await testCluster()
     const service = await TestService.open(cluster, { basicAuth })
     return { cluster, service, ann: service.as('ann', 'hunter2'), bob: service.as('bob', 'hunter3') }
   }
@@ -31,9 +32,9 @@ suite('with several users', () => {
     assert.equal((await bob.replace(anns, { cid: other })).status, 404)
     assert.equal(await ann.remove(anns), 202)
     assert.equal((await bob.get(bobs)).status, 200)
-    assert.equal(cluster.pins.get(cid)?.name, 'of bob')
+    assert.equal((await cluster.pinset()).get(cid)?.name, 'of bob')
     assert.equal(await bob.remove(bobs), 202)
-    assert.equal(cluster.pins.size, 0)
+    assert.equal((await cluster.pinset()).size, 0)
   })
 
   test('a customer does not learn the login of a user who has pinned for it here', async () => {
@@ -75,18 +76,19 @@ suite('with several users', () => {
     const { service, ann, cluster } = await opened()
     await using _ = service
     await cluster.pin(cid, { name: 'secret plan' })
+    await cluster.settled()
     const { status, body } = await ann.get(cid)
     assert.deepEqual([status, body.requestid, body.status, body.pin], [200, cid, 'pinned', { cid }])
     assert.equal((await ann.list()).count, 0)
     assert.equal(await ann.remove(cid), 403)
     assert.equal((await ann.replace(cid, { cid: other })).status, 403)
-    assert.deepEqual([...cluster.pins.keys()], [cid])
+    assert.deepEqual([...(await cluster.pinset()).keys()], [cid])
   })
 })
 
 suite('with one user, or none', () => {
   test('requests of clients of ipfs-cluster, whose ids are CIDs, are listed, found, replaced and removed', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster({ peers: 2 })
     await using service = await TestService.open(cluster, { basicAuth: { ann: 'hunter2' } })
     const ann = service.as('ann', 'hunter2')
     await cluster.pin(cid, { name: 'policy/x/mfs', metadata: { app: '1' }, replicationMin: 2, replicationMax: 2 })
@@ -94,18 +96,18 @@ suite('with one user, or none', () => {
     assert.deepEqual([found?.requestid, found?.pin], [cid, { cid, name: 'policy/x/mfs', meta: { app: '1' } }])
     assert.equal((await ann.get(cid)).body.requestid, cid)
     const next = (await ann.replace(cid, { cid: other, name: 'policy/x/mfs' })).body
-    assert.deepEqual([...cluster.pins.keys()], [other])
-    const pin = cluster.pins.get(other)
+    assert.deepEqual([...(await cluster.pinset()).keys()], [other])
+    const pin = (await cluster.pinset()).get(other)
     assert.deepEqual([pin?.replicationMin, pin?.replicationMax, pin?.pinUpdate], [2, 2, cid])
     // A client that uses the CID as the id of its own request.
     assert.equal((await ann.get(other)).body.requestid, other)
     assert.equal(await ann.remove(other), 202)
     assert.equal((await ann.get(next.requestid)).status, 404)
-    assert.equal(cluster.pins.size, 0)
+    assert.equal((await cluster.pinset()).size, 0)
   })
 
   test('removing a request leaves what other requests and other ways of pinning want', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using service = await TestService.open(cluster)
     const own = { name: 'by hand', metadata: { a: 'b' } }
     await cluster.pin(cid, own)
@@ -120,16 +122,16 @@ suite('with one user, or none', () => {
     await cluster.pin(other, { name: 'by hand' })
     assert.equal((await service.get(later)).body.pin.name, 'remote')
     assert.equal(await service.remove(later), 202)
-    assert.equal(cluster.pins.get(other)?.name, 'by hand')
+    assert.equal((await cluster.pinset()).get(other)?.name, 'by hand')
     // And through the IPFS proxy.
     const last = (await service.add({ cid: testCid(3) })).body.requestid
     await cluster.pin(testCid(3), { existing: 'renew' })
     assert.equal(await service.remove(last), 202)
-    assert.equal(cluster.pins.has(testCid(3)), true)
+    assert.equal((await cluster.pinset()).has(testCid(3)), true)
   })
 
   test('metadata of a client never pass for a request', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using service = await TestService.open(cluster)
     const meta = { 'pinsvc/0011223344556677': '{"created":"2026-05-11T10:17:41Z","name":"forged"}', pinsvc: 'only' }
     const { requestid } = (await service.add({ cid, meta })).body
@@ -144,7 +146,7 @@ suite('with one user, or none', () => {
 })
 
 test('what a list costs is bounded, and what it counts', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   for (let at = 0; at < 60; at++) await cluster.pin(testCid(at), { name: `pin ${at}`, timestamp: 1_000 + at })
   const owner = { user: '', isAlone: true }
   const limits = { countedMax: 30, beyondMax: 5, scannedMax: 20, tiedMax: 20 }
@@ -167,7 +169,7 @@ test('what a list costs is bounded, and what it counts', async () => {
 })
 
 test('a pin holds some hundred requests; the next one is refused with the reason', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using service = await TestService.open(cluster)
   const meta = { long: 'x'.repeat(30_000) }
   const statuses: number[] = []
@@ -176,7 +178,7 @@ test('a pin holds some hundred requests; the next one is refused with the reason
 })
 
 test('faults of the cluster have a status that says whether to ask again', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using service = await TestService.open(cluster)
   const faults = [
     [{ code: 'no_leader', voters: 3, reached: 1 }, 503, 'SERVICE_UNAVAILABLE'],
@@ -184,7 +186,7 @@ test('faults of the cluster have a status that says whether to ask again', async
     [{ code: 'overloaded', retryAfterMs: 1_000 }, 429, 'TOO_MANY_REQUESTS']
   ] as const
   for (const [fault, status, reason] of faults) {
-    cluster.fault = new ClusterError(fault, 'not now')
+    cluster.pin = rejecting(new ClusterError(fault, 'not now'))
     const answer = await service.call<{ error: unknown }>('POST', '/pins', { cid })
     assert.deepEqual([answer.status, answer.body.error], [status, { reason, details: 'not now' }])
   }

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { listLimits } from '../../../proxy/pinning/listing.ts'
 import { testCid } from '../../support/cids.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { TestService } from '../../support/pinning.ts'
+import { type TestCluster, testCluster } from '../../support/test-cluster.ts'
 
 /** What each client sends as `before`. */
 const clients = {
@@ -24,7 +24,7 @@ for (const [client, beforeOf] of Object.entries(clients)) {
     test(`a client in ${client} reads each pin once, of pins ${kind}`, async () => {
       const cluster = await clusterWith(150, timeOf)
       await using service = await TestService.open(cluster)
-      assert.deepEqual((await readAll(service, beforeOf, { limit: '10' })).toSorted(), [...cluster.pins.keys()].toSorted())
+      assert.deepEqual((await readAll(service, beforeOf, { limit: '10' })).toSorted(), [...(await cluster.pinset()).keys()].toSorted())
       assert.equal((await readAll(service, beforeOf, { limit: '4', name: 'third', match: 'partial', status: 'pinned' })).length, 50)
     })
   }
@@ -42,10 +42,11 @@ test('a millisecond that fits on no page is read with all decimals, and is an er
   await assert.rejects(readAll(service, clients.JavaScript, { limit: '200' }), /status 422.*send created with all its decimals/)
 })
 
-async function clusterWith(count: number, timeOf: (seed: number) => number): Promise<MemoryCluster> {
-  const cluster = new MemoryCluster()
-  for (let seed = 0; seed < count; seed++)
-    await cluster.pin(testCid(seed), { name: seed % 3 === 0 ? 'third' : '', timestamp: timeOf(seed) })
+async function clusterWith(count: number, timeOf: (seed: number) => number): Promise<TestCluster> {
+  const cluster = await testCluster()
+  const pin = (seed: number) => cluster.pin(testCid(seed), { name: seed % 3 === 0 ? 'third' : '', timestamp: timeOf(seed) })
+  await Promise.all(Array.from({ length: count }, (_, seed) => pin(seed)))
+  await cluster.settled()
   return cluster
 }
 

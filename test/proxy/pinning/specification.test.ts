@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { testCid } from '../../support/cids.ts'
-import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
 import { TestService } from '../../support/pinning.ts'
+import { answering, type TestCluster, testCluster } from '../../support/test-cluster.ts'
 
 const [first, second, third] = [testCid(1), testCid(2), testCid(3)] as const
 const origin = '/ip4/203.0.113.7/tcp/4001/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN'
 
 /** @param names of pins, made one after the other */
-async function serviceWith(...names: readonly string[]): Promise<{ cluster: MemoryCluster; service: TestService; ids: readonly string[] }> {
-  const cluster = new MemoryCluster()
+async function serviceWith(...names: readonly string[]): Promise<{ cluster: TestCluster; service: TestService; ids: readonly string[] }> {
+  const cluster = await testCluster()
   const service = await TestService.open(cluster)
   const ids: string[] = []
   for (const [at, name] of names.entries()) ids.push((await service.add({ cid: testCid(at + 1), name })).body.requestid)
@@ -29,7 +29,7 @@ suite('a pin object', () => {
     assert.ok(['queued', 'pinning', 'pinned'].includes(body.status))
     assert.match(body.created, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z$/)
     assert.ok(Math.abs(Date.parse(body.created) - before) < 5_000)
-    const agreed = cluster.pins.get(first)
+    const agreed = (await cluster.pinset()).get(first)
     assert.deepEqual([agreed?.mode, agreed?.name, agreed?.origins], ['recursive', 'Précieux.pdf', [origin]])
     assert.deepEqual((await service.get(body.requestid)).body.pin, pin)
   })
@@ -63,7 +63,7 @@ suite('a pin object', () => {
       assert.match(answer.body.error.details, details)
     }
     assert.equal((await service.add({ cid: first, name: 'é'.repeat(255) })).status, 202)
-    assert.equal(cluster.pins.size, 1)
+    assert.equal((await cluster.pinset()).size, 1)
   })
 
   test('has another request id each time, also for the same cid, name and user', async () => {
@@ -80,7 +80,7 @@ suite('a pin object', () => {
     await using _ = service
     const { status, body } = await service.call('DELETE', `/pins/${ids[0]}`)
     assert.deepEqual([status, body], [202, undefined])
-    assert.equal(cluster.pins.size, 0)
+    assert.equal((await cluster.pinset()).size, 0)
     for (const method of ['GET', 'DELETE']) {
       const answer = await service.call<{ error: { reason: string } }>(method, `/pins/${ids[0]}`)
       assert.deepEqual([answer.status, answer.body.error.reason], [404, 'NOT_FOUND'])
@@ -97,9 +97,9 @@ suite('a pin object', () => {
     assert.equal(body.pin.cid, second)
     assert.equal((await service.get(ids[0] ?? '')).status, 404)
     assert.equal((await service.get(body.requestid)).status, 200)
-    assert.deepEqual([...cluster.pins.keys()], [second])
+    assert.deepEqual([...(await cluster.pinset()).keys()], [second])
     assert.equal((await service.replace(ids[0] ?? '', { cid: third })).status, 404)
-    assert.equal(cluster.pins.has(third), false)
+    assert.equal((await cluster.pinset()).has(third), false)
     // Also by one for the same content.
     const again = await service.replace(body.requestid, { cid: second, name: 'renamed' })
     assert.equal((await service.get(body.requestid)).status, 404)
@@ -111,30 +111,32 @@ suite('the status of a pin', () => {
   test('is pinning with how far it is, then pinned; failed with the reason', async () => {
     const { service, cluster } = await serviceWith()
     await using _ = service
-    cluster.held.add(first)
+    cluster.hold(first)
     const { requestid } = (await service.add({ cid: first })).body
+    await cluster.settled()
     const under = (await service.get(requestid)).body
     assert.equal(under.status, 'pinning')
-    assert.match(under.info?.status_details ?? '', /peer-0: 7 blocks, 1234 bytes fetched/)
+    assert.match(under.info?.status_details ?? '', /peer-0: (\d+) blocks, \1(?:00) bytes fetched/)
     cluster.release(first)
+    await cluster.settled()
     assert.equal((await service.get(requestid)).body.status, 'pinned')
-    cluster.failures.set(first, 'nobody has it')
-    const { status, info } = (await service.get(requestid)).body
+    cluster.fail(second, 'nobody has it')
+    const failing = (await service.add({ cid: second })).body
+    await cluster.settled()
+    const { status, info } = (await service.get(failing.requestid)).body
     assert.equal(status, 'failed')
     assert.match(info?.status_details ?? '', /peer-0: nobody has it/)
   })
 
   test('comes with delegates: addresses of the Kubos that are to hold it, each with its id', async () => {
-    const { service, cluster } = await serviceWith()
-    await using _ = service
     const kubo = '12D3KooWHdNTvK5F1XCBBGm3Xt6vZ6aPHZ4XFzXqgYsKZ5pd6aJq'
     const at = (address: string) => `${address}/p2p/${kubo}`
-    cluster.kuboAddresses.set(memoryPeers[0], ['/ip4/127.0.0.1/tcp/4001', '/ip4/10.0.0.1/tcp/4001', '/ip4/203.0.113.9/tcp/4001'].map(at))
-    assert.deepEqual((await service.add({ cid: first })).body.delegates, [at('/ip4/203.0.113.9/tcp/4001')])
-    cluster.kuboAddresses.set(memoryPeers[0], ['/ip4/127.0.0.1/tcp/4001', '/ip4/10.0.0.1/tcp/4001'].map(at))
-    assert.deepEqual((await service.add({ cid: first })).body.delegates, [at('/ip4/10.0.0.1/tcp/4001')])
-    cluster.kuboAddresses.set(memoryPeers[0], [at('/ip4/127.0.0.1/tcp/4001')])
-    assert.deepEqual((await service.add({ cid: first })).body.delegates, [at('/ip4/127.0.0.1/tcp/4001')])
+    const addresses = ['/ip4/127.0.0.1/tcp/4001', '/ip4/10.0.0.1/tcp/4001', '/ip4/203.0.113.9/tcp/4001'].map(at)
+    for (const count of [3, 2, 1]) {
+      const identity = answering({ ID: kubo, Addresses: addresses.slice(0, count) })
+      await using service = await TestService.open(await testCluster({ prepare: ({ faults }) => faults.set('id', identity) }))
+      assert.deepEqual((await service.add({ cid: first })).body.delegates, [addresses[count - 1]])
+    }
   })
 })
 
@@ -217,10 +219,13 @@ suite('a list', () => {
   })
 
   test('of statuses takes several, repeated or between commas; without one it has all', async () => {
-    const { service, cluster } = await serviceWith('pinned', 'pinning', 'failed')
+    const { service, cluster } = await serviceWith('pinned')
     await using _ = service
-    cluster.held.add(second)
-    cluster.failures.set(third, 'nobody has it')
+    cluster.hold(second)
+    cluster.fail(third, 'nobody has it')
+    await service.add({ cid: second, name: 'pinning' })
+    await service.add({ cid: third, name: 'failed' })
+    await cluster.settled()
     const found = async (query: string) => {
       const { body } = await service.call<{ count: number; results: { pin: { name: string } }[] }>('GET', `/pins?${query}`)
       assert.equal(body.count, body.results.length)
@@ -248,7 +253,7 @@ suite('a list', () => {
 })
 
 test('every failure has a reason and details, also without a token or with a wrong one', async () => {
-  await using service = await TestService.open(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+  await using service = await TestService.open(await testCluster(), { basicAuth: { ann: 'hunter2' } })
   for (const [headers, details] of [
     [{}, /no auth provided/],
     [{ authorization: 'Bearer nonsense' }, /invalid token/]

@@ -10,8 +10,8 @@ import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { type Scripted, ScriptedKubo, says } from '../../support/ipfs-proxy.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { openTestServer } from '../../support/rest.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 const [a, b, c] = [testCid(1), testCid(2), testCid(3)]
@@ -27,7 +27,7 @@ async function open(
   { pinTimeoutMs = 120_000, ...settings }: Parameters<typeof openTestServer>[1] & { readonly pinTimeoutMs?: number } = {}
 ) {
   await using opened = new AsyncDisposableStack()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const kubo = opened.use(await ScriptedKubo.start(scripts))
   const server = opened.use(await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null, pinTimeoutMs }, ...settings }))
   const owned = opened.move()
@@ -62,7 +62,7 @@ test('a folder becomes one pin with the options of the call, and its line comes 
   assert.deepEqual([answer.status, answer.headers.get('x-chunked-output')], [200, '1'])
   const [first, second, root, ...more] = lines(await answer.text())
   assert.deepEqual([first, second, more], [{ name: 'dir/x', cid: null, bytes: 1 }, { name: 'dir/x', cid: a, size: 9 }, []])
-  const [pin, ...others] = world.cluster.pins.values()
+  const [pin, ...others] = (await world.cluster.pinset()).values()
   assert.deepEqual(root, { name: 'dir', cid: b, size: 60, allocations: pin?.allocations })
   assert.deepEqual([pin?.cid, pin?.name, pin?.metadata, pin?.replicationMax, others], [b, 'n', { k: 'v' }, 2, []])
 })
@@ -98,7 +98,7 @@ test('without stream-channels the answer is one array', async () => {
     { name: 'x', cid: a, size: 1 },
     { name: '', cid: b, size: 2 }
   ])
-  assert.deepEqual([...world.cluster.pins.keys()], [b])
+  assert.deepEqual([...(await world.cluster.pinset()).keys()], [b])
 })
 
 test('an archive has one line for its root; not pinned, the root is read from its header', async () => {
@@ -115,12 +115,12 @@ test('an archive has one line for its root; not pinned, the root is read from it
   const line = { name: 'x.car', cid: a, bytes: 70, size: 50 }
   const pinned = await world.add('format=car', form(archive(a), 'x.car'))
   assert.deepEqual(lines(await pinned.text()), [line])
-  assert.deepEqual([...world.cluster.pins.keys()], [a])
-  world.cluster.pins.clear()
+  assert.deepEqual([...(await world.cluster.pinset()).keys()], [a])
+  await world.cluster.unpin(a)
   for (const content of [archive(a), secondVersion(archive(a))]) {
     assert.deepEqual(lines(await (await world.add('format=car&no-pin=true', form(content, 'x.car'))).text()), [line])
   }
-  assert.equal(world.cluster.pins.size, 0)
+  assert.equal((await world.cluster.pinset()).size, 0)
 })
 
 test('an archive whose root Kubo cannot pin, and a file that is none, are reported and leave nothing', async () => {
@@ -131,7 +131,7 @@ test('an archive whose root Kubo cannot pin, and a file that is none, are report
     [partial.status, await messageOf(partial)],
     [502, `the root ${b} of the archive cannot be pinned: block was not found locally`]
   )
-  assert.equal(world.cluster.pins.size, 0)
+  assert.equal((await world.cluster.pinset()).size, 0)
   await using other = await open({ 'dag/import': fails('unexpected EOF') })
   const text = await other.add('format=car', form('hello'))
   assert.deepEqual([text.status, await messageOf(text)], [400, 'the file cannot be read as a CAR file: unexpected EOF'])
@@ -153,7 +153,10 @@ test('an upload to a Kubo that has frozen ends with an error, and one to a busy 
   assert.equal((await world.add()).status, 200)
   isFrozen = true
   const answer = await world.add()
-  assert.deepEqual([answer.status, /has stopped answering/.test(await messageOf(answer)), world.cluster.pins.size], [502, true, 1])
+  assert.deepEqual(
+    [answer.status, /has stopped answering/.test(await messageOf(answer)), (await world.cluster.pinset()).size],
+    [502, true, 1]
+  )
 })
 
 test('two files of one name in one folder get an error that says so', async () => {
@@ -185,7 +188,7 @@ test('an archive that lacks a block is answered with the block, once nobody has 
   assert.equal(answer.status, 502)
   assert.match(await messageOf(answer), new RegExp(`lacks block ${b}.*no-pin=true`))
   await cutOff.promise
-  assert.deepEqual([world.cluster.pins.size, answers], [0, []])
+  assert.deepEqual([(await world.cluster.pinset()).size, answers], [0, []])
   answers = [b, c, c]
   assert.match(await messageOf(await world.add('format=car', form(archive(a), 'x.car'))), new RegExp(`lacks block ${c}`))
 })
@@ -206,7 +209,7 @@ test('an archive whose missing block comes by another upload is pinned, although
   )
   const answer = await world.add('format=car', form(archive(a), 'x.car'))
   assert.deepEqual([answer.status, lines(await answer.text())], [200, [{ name: 'x.car', cid: a, size: 50 }]])
-  assert.deepEqual([...world.cluster.pins.keys()], [a])
+  assert.deepEqual([...(await world.cluster.pinset()).keys()], [a])
   await cutOff.promise
 })
 
@@ -220,7 +223,7 @@ test('when the cluster refuses one of several roots, the others are taken back, 
   }
   const answer = await world.add()
   assert.deepEqual([answer.status, await messageOf(answer)], [409, 'not this one'])
-  assert.deepEqual([...world.cluster.pins.keys()], [a])
+  assert.deepEqual([...(await world.cluster.pinset()).keys()], [a])
 })
 
 test('a failure behind the first line is in the trailer, and nothing is pinned', async () => {
@@ -236,7 +239,7 @@ test('a failure behind the first line is in the trailer, and nothing is pinned',
   const { text, trailer } = await rawAdd(world.server.url, 'file')
   assert.match(text, new RegExp(`"cid":"${a}"`))
   assert.match(trailer, /x-stream-error: no space left on device/i)
-  assert.equal(world.cluster.pins.size, 0)
+  assert.equal((await world.cluster.pinset()).size, 0)
 })
 
 test('a client that leaves half-way ends the call to Kubo, and nothing is pinned', async () => {
@@ -258,7 +261,7 @@ test('a client that leaves half-way ends the call to Kubo, and nothing is pinned
   await until('Kubo to read', async () => isReading)
   socket.destroy()
   await until('the end of the call', async () => hasEnded)
-  assert.equal(world.cluster.pins.size, 0)
+  assert.equal((await world.cluster.pinset()).size, 0)
 })
 
 test('a client that leaves when all is sent lets Kubo finish, and nothing stays pinned', async () => {
@@ -285,7 +288,7 @@ test('a client that leaves when all is sent lets Kubo finish, and nothing stays 
   await until('the server to notice', async () => world.server.logged.some(line => line.includes('aborted')))
   finish()
   await until('the pin of Kubo to be given back', async () => asked.length > 0)
-  assert.deepEqual([asked, world.cluster.pins.size], [[[a, -1]], 0])
+  assert.deepEqual([asked, (await world.cluster.pinset()).size], [[[a, -1]], 0])
 })
 
 test('an unreachable Kubo, a body that is no form, and a form without a file are one sentence each', async () => {
@@ -304,7 +307,7 @@ test('an unreachable Kubo, a body that is no form, and a form without a file are
   const [status, text] = await message(await world.add())
   assert.equal(status, 502)
   assert.match(text, /^the Kubo of this peer does not answer \(E[A-Z]+\): \D+$/, 'a customer must not learn its address')
-  assert.equal(world.cluster.pins.size, 0)
+  assert.equal((await world.cluster.pinset()).size, 0)
 })
 
 test('Kubo is shown the secret of this peer, and nothing of the client', async () => {
@@ -316,7 +319,7 @@ test('Kubo is shown the secret of this peer, and nothing of the client', async (
       await reads({ Name: 'x', Hash: a, Size: '1' })(request, response, query)
     }
   })
-  await using server = await openTestServer(new MemoryCluster(), { kubo: { node: kubo.api, authorization: 'Bearer ours' } })
+  await using server = await openTestServer(await testCluster(), { kubo: { node: kubo.api, authorization: 'Bearer ours' } })
   const headers = { authorization: 'Bearer theirs', cookie: 'a=b' }
   assert.equal((await fetch(`${server.url}/add`, { method: 'POST', body: form(), headers })).status, 200)
   assert.deepEqual(shown, { authorization: 'Bearer ours', cookie: undefined, type: 'multipart/form-data' })
@@ -337,7 +340,7 @@ test('a server that closes ends uploads under way', async () => {
   await until('Kubo to read', async () => isReading)
   await world.server[Symbol.asyncDispose]()
   await cut
-  assert.equal(world.cluster.pins.size, 0)
+  assert.equal((await world.cluster.pinset()).size, 0)
 })
 
 test('an unauthorized client is refused before Kubo hears of it', async () => {

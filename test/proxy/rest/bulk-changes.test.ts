@@ -12,8 +12,8 @@ import { gzipSync } from 'node:zlib'
 import { ReadAhead } from '../../../proxy/rest/read-ahead.ts'
 import { changeOfLine } from '../../../src/api/json/changes.ts'
 import { inline, testCid } from '../../support/cids.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { openTestServer } from '../../support/rest.ts'
+import { startCluster, testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 const [a, b] = [inline('a'), inline('b')]
@@ -24,11 +24,11 @@ const changes = [
 const lines = changes.map(change => `${JSON.stringify(change)}\n`).join('')
 
 async function posted(body: string | Buffer, headers: Record<string, string> = {}) {
-  const cluster = new MemoryCluster()
+  await using cluster = await startCluster()
   await using server = await openTestServer(cluster)
   const answer = await fetch(`${server.url}/pins/changes`, { method: 'POST', body, headers })
   const documents = (await answer.text()).match(/.+/g)?.map(line => JSON.parse(line)) ?? []
-  return { status: answer.status, documents, names: [...cluster.pins.values()].map(({ name }) => name) }
+  return { status: answer.status, documents, names: [...(await cluster.pinset()).values()].map(({ name }) => name) }
 }
 
 test('changes are read in the layouts and encodings in which pins are', async () => {
@@ -85,7 +85,7 @@ test('a client that reads only after it has sent everything gets all outcomes', 
   await using removal = new AsyncDisposableStack()
   removal.defer(() => rm(folder, { recursive: true }))
   const socketPath = join(folder, 'rest')
-  await using _server = await openTestServer(new MemoryCluster(), { listen: [`/unix${socketPath}`] })
+  await using _server = await openTestServer(await testCluster(), { listen: [`/unix${socketPath}`] })
   const count = 20_000
   const call = request({ socketPath, method: 'POST', path: '/pins/changes', signal: AbortSignal.timeout(60_000) })
   // A response that nobody reads stops the socket when its buffer is full.

@@ -6,8 +6,8 @@ import { fastify } from 'fastify'
 import { sendFeed } from '../../../proxy/rest/feed-response.ts'
 import type { FeedOptions, FeedPage } from '../../../src/api/feed.ts'
 import { FlotillaClient } from '../../../src/client/node-client.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { openTestServer } from '../../support/rest.ts'
+import { type TestCluster, testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 const event = (text: string, place: string): FeedPage => ({
@@ -17,8 +17,8 @@ const event = (text: string, place: string): FeedPage => ({
 })
 
 /** Gives these pages, and then nothing until the reader leaves. */
-function scripted(pages: readonly FeedPage[]): { readonly cluster: MemoryCluster; readonly asked: FeedOptions[] } {
-  const cluster = new MemoryCluster()
+async function scripted(pages: readonly FeedPage[]): Promise<{ readonly cluster: TestCluster; readonly asked: FeedOptions[] }> {
+  const cluster = await testCluster()
   const asked: FeedOptions[] = []
   cluster.feed = async function* (options = {}) {
     asked.push(options)
@@ -30,7 +30,7 @@ function scripted(pages: readonly FeedPage[]): { readonly cluster: MemoryCluster
 }
 
 test('a browser gets events with the cursor as their id, and resumes from the last one', async () => {
-  const { cluster, asked } = scripted([event('one', 'p1'), event('two', 'p2')])
+  const { cluster, asked } = await scripted([event('one', 'p1'), event('two', 'p2')])
   await using server = await openTestServer(cluster)
   const leave = new AbortController()
   const headers = { accept: 'text/event-stream', 'last-event-id': 'p0' }
@@ -84,7 +84,7 @@ test('the feed ends for a client that reads nothing, which can then read why', a
 })
 
 test('a port that closes ends the feed, and the client goes on through the next address', async () => {
-  const [first, second] = [scripted([event('one', 'p1')]), scripted([event('two', 'p2')])]
+  const [first, second] = [await scripted([event('one', 'p1')]), await scripted([event('two', 'p2')])]
   // Longer than the test may take: the feed must end without it.
   const closing = await openTestServer(first.cluster, { closeTimeoutMs: 3_600_000 })
   await using staying = await openTestServer(second.cluster)
@@ -102,7 +102,7 @@ test('a port that closes ends the feed, and the client goes on through the next 
 })
 
 test('the client also goes on if the port closes before the first page', async () => {
-  const [first, second] = [scripted([]), scripted([event('two', 'p2')])]
+  const [first, second] = [await scripted([]), await scripted([event('two', 'p2')])]
   await using closing = await openTestServer(first.cluster)
   await using staying = await openTestServer(second.cluster)
   await using client = new FlotillaClient({ address: [closing.url, staying.url] })

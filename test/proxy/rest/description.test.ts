@@ -7,8 +7,10 @@ import type { RouteDescription } from '../../../proxy/rest/route.ts'
 import { described } from '../../../proxy/rest/routes.ts'
 import { testCid } from '../../support/cids.ts'
 import fc from '../../support/fast-check.ts'
-import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
+import { failListsLate } from '../../support/overrides.ts'
+import { peerIds } from '../../support/peer-ids.ts'
 import { openTestServer, type TestServer } from '../../support/rest.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 
 const seed = 1218
 const requestsEach = 25
@@ -47,7 +49,7 @@ async function pathsOf(server: TestServer): Promise<Paths> {
 const left = ['/add', '/changes', '/token']
 const cids = [1, 2, 3].map(number => String(testCid(number)))
 /** Texts that mean something to some option. */
-const known = [...cids, ...memoryPeers, '48h', 'freespace', 'pinned,error', 'pin', 'id 1', '/ip4/1.2.3.4/tcp/4001']
+const known = [...cids, ...peerIds, '48h', 'freespace', 'pinned,error', 'pin', 'id 1', '/ip4/1.2.3.4/tcp/4001']
 
 function textFor({ type, enum: allowed, format, minimum = 0, maximum = 9, patternProperties }: Schema): fc.Arbitrary<string> {
   if (patternProperties) return fc.constant('')
@@ -89,7 +91,7 @@ function assertDescribed(document: unknown, { answers }: RouteDescription, reque
 }
 
 test(`every answer is described (seed ${seed})`, async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   const paths = await pathsOf(server)
   const statuses = new Set<number>()
@@ -100,7 +102,8 @@ test(`every answer is described (seed ${seed})`, async () => {
     if (left.includes(path)) continue
     for (const target of fc.sample(requestTo(path, operation), { seed, numRuns: requestsEach })) {
       const request = `${route.method} ${target}`
-      for (const cid of cids.slice(1)) await cluster.pin(cid as never)
+      const pins = await cluster.pinset()
+for (const cid of [2, 3].map(testCid)) if (!pins.has(cid)) await cluster.pin(cid)
       const answer = await fetch(`${server.url}${target}`, { method: route.method, ...(route.body && { body: '{}' }) })
       const text = await answer.text()
       statuses.add(answer.status)
@@ -118,12 +121,13 @@ test(`every answer is described (seed ${seed})`, async () => {
 })
 
 test('a stream has the same documents as lines and as one list', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   const ask = async (query: string) => (await fetch(`${server.url}/pins?${query}`)).text()
   assert.equal(await ask(''), '')
   assert.equal(await ask('form=list'), '[]\n')
   for (const cid of cids) await cluster.pin(cid as never)
+  await cluster.settled()
   const lines = (await ask('')).trim().split('\n')
   assert.deepEqual(
     JSON.parse(await ask('form=list')),
@@ -132,16 +136,16 @@ test('a stream has the same documents as lines and as one list', async () => {
 })
 
 test('a list that fails early is an error with a status', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using server = await openTestServer(cluster)
   for (const cid of cids) await cluster.pin(cid as never)
-  cluster.lateFault = new Error('the disk is gone')
+  failListsLate(cluster, new Error('the disk is gone'))
   const answer = await fetch(`${server.url}/allocations?form=list`)
   assert.equal(answer.status, 500)
 })
 
 test('each name of a call is there once', async () => {
-  await using server = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(await testCluster())
   const names = Object.values(await pathsOf(server)).flatMap(path => Object.values(path).map(({ operationId }) => operationId))
   assert.deepEqual(names.toSorted(), [...new Set(names)].sort())
 })

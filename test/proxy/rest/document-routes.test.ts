@@ -2,26 +2,21 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { collectToDocument } from '../../../proxy/rest/garbage.ts'
-import type { Collected, Overview, PeerHealth, PeerInfo } from '../../../src/types.ts'
+import type { Collected, PeerInfo } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
-import { ipnsTarget, MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
+import { clusterWithGarbage, garbage } from '../../support/garbage.ts'
+import { changeOverview } from '../../support/overrides.ts'
+import { peerIds } from '../../support/peer-ids.ts'
 import { openTestServer } from '../../support/rest.ts'
+import { type TestCluster, testCluster } from '../../support/test-cluster.ts'
 
-const [first, second, third] = memoryPeers
+const [first, second, third] = peerIds
 
-/** Its peers differ from those of a memory cluster by what is given for each. */
-class Changed extends MemoryCluster {
-  health: readonly Partial<PeerHealth>[] = []
-  info: readonly Partial<PeerInfo>[] = []
-
-  override async overview(): Promise<Overview> {
-    const overview = await super.overview()
-    return { ...overview, peers: overview.peers.map((peer, at) => ({ ...peer, ...this.health[at] })) }
-  }
-
-  override async *peers(): AsyncIterable<PeerInfo> {
-    let at = 0
-    for await (const peer of super.peers()) yield { ...peer, ...this.info[at++] }
+/** Replaces fields of what the peers say about themselves, in their order. */
+function changePeers(cluster: TestCluster, fields: readonly Partial<PeerInfo>[]): void {
+  const { peers } = cluster
+  cluster.peers = async function* (options) {
+    for await (const peer of peers(options)) yield { ...peer, ...fields[peerIds.indexOf(peer.id)] }
   }
 }
 
@@ -33,8 +28,8 @@ async function get(url: string) {
 
 suite('metrics', () => {
   test('are those of the members that were heard of within 30 seconds, with the times of that', async () => {
-    const cluster = new Changed()
-    cluster.health = [{ queued: 250_000 }, { silentMs: 4_000 }, { silentMs: 30_000 }]
+    const cluster = await testCluster({ peers: 3 })
+    changeOverview(cluster, {}, [{ queued: 250_000 }, { silentMs: 4_000 }, { silentMs: 30_000 }])
     await using server = await openTestServer(cluster)
     const beforeMs = Date.now()
     const metrics = await get(`${server.url}/monitor/metrics/pinqueue`)
@@ -51,8 +46,8 @@ suite('metrics', () => {
   })
 
   test('have the tags of the peers that say any', async () => {
-    const cluster = new Changed()
-    cluster.health = [{ tags: { region: 'eu', group: 'a' } }, { tags: { region: 'us' } }]
+    const cluster = await testCluster({ peers: 2 })
+    changeOverview(cluster, {}, [{ tags: { region: 'eu', group: 'a' } }, { tags: { region: 'us' } }])
     await using server = await openTestServer(cluster)
     assert.deepEqual(await get(`${server.url}/monitor/metrics`), ['freespace', 'ping', 'pinqueue', 'tag:group', 'tag:region'])
     const samples = async (name: string) =>
@@ -70,8 +65,8 @@ suite('metrics', () => {
   })
 
   test('have whole numbers that a signed 64-bit integer can take, also where a Kubo has no limit', async () => {
-    const cluster = new Changed()
-    cluster.health = [{ freeBytes: 2 ** 64 }, { freeBytes: 5 }]
+    const cluster = await testCluster({ peers: 2 })
+    changeOverview(cluster, {}, [{ freeBytes: 2 ** 64 }, { freeBytes: 5 }])
     await using server = await openTestServer(cluster)
     const text = await (await fetch(`${server.url}/monitor/metrics/freespace`)).text()
     const numbers = [...text.matchAll(/"(?:expire|weight|received_at)":([^,}]+)/g)].map(([, digits = '']) => digits)
@@ -80,16 +75,16 @@ suite('metrics', () => {
   })
 
   test('of free space are missing for a Kubo that is full, or does not say', async () => {
-    const cluster = new Changed()
-    cluster.health = [{ freeBytes: 0 }, { freeBytes: null }]
+    const cluster = await testCluster({ peers: 2 })
+    changeOverview(cluster, {}, [{ freeBytes: 0 }, { freeBytes: null }])
     await using server = await openTestServer(cluster)
     assert.deepEqual(await get(`${server.url}/monitor/metrics/freespace`), [])
   })
 
   test('of the kind ping name the peer and its Kubo, with the addresses that lead there from elsewhere', async () => {
-    const cluster = new Changed()
+    const cluster = await testCluster({ peers: 2 })
     const addresses = ['/ip4/127.0.0.1/tcp/4001', '/ip6/::1/tcp/4001', '/ip4/10.0.0.1/tcp/4001', '/dns4/kubo/tcp/4001']
-    cluster.info = [{ ipfs: { id: third, addresses, error: '' } }]
+    changePeers(cluster, [{ ipfs: { id: third, addresses, error: '' } }, { ipfs: { id: null, addresses: [], error: '' } }])
     await using server = await openTestServer(cluster)
     const metrics = await get(`${server.url}/monitor/metrics/ping`)
     const values = metrics.map(({ value }: { value: string }) => JSON.parse(value))
@@ -98,20 +93,20 @@ suite('metrics', () => {
   })
 
   test('have names, and one that nobody knows is an empty list', async () => {
-    await using server = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(await testCluster())
     const names = await get(`${server.url}/monitor/metrics`)
-    assert.deepEqual(names, ['freespace', 'ping', 'pinqueue'])
+    assert.deepEqual(names, ['freespace', 'ping', 'pinqueue', 'tag:group'])
     for (const name of names) assert.equal((await get(`${server.url}/monitor/metrics/${name}`))[0]?.name, name)
-    for (const name of ['tag:group', 'toString']) assert.deepEqual(await get(`${server.url}/monitor/metrics/${name}`), [])
+    for (const name of ['tag:region', 'toString']) assert.deepEqual(await get(`${server.url}/monitor/metrics/${name}`), [])
   })
 })
 
 test('a member that has been silent for 30 seconds is an alert, the latest first; one that was never heard of is none', async () => {
   const beforeMs = Date.now()
-  const cluster = new Changed()
+  const cluster = await testCluster({ peers: 3 })
   await using server = await openTestServer(cluster)
   assert.deepEqual(await get(`${server.url}/health/alerts`), [])
-  cluster.health = [{}, { silentMs: 90_000 }, { silentMs: 40_000 }]
+  changeOverview(cluster, {}, [{}, { silentMs: 90_000 }, { silentMs: 40_000 }])
   const alerts = await get(`${server.url}/health/alerts`)
   assert.deepEqual(
     alerts.map(({ peer, name }: Record<string, unknown>) => [peer, name]),
@@ -122,19 +117,20 @@ test('a member that has been silent for 30 seconds is an alert, the latest first
   )
   const answeredAtMs = Date.parse(alerts[0].triggered_at) + 10_000
   assert.ok(answeredAtMs >= beforeMs && answeredAtMs <= Date.now(), String(answeredAtMs))
-  cluster.health = [{}, {}, { silentMs: 0 }]
+  changeOverview(cluster, {}, [{}, { silentMs: 0 }, { role: 'unreachable', silentMs: 0 }])
   assert.deepEqual(await get(`${server.url}/health/alerts`), [])
 })
 
 suite('the graph', () => {
   test('has each connection at both ends, and no Kubo that does not answer', async () => {
-    const cluster = new Changed()
+    const cluster = await testCluster({ peers: 3 })
+    await cluster.member(2).stop()
     const kubo = (id: string) => ({ id, addresses: [], error: '' })
-    cluster.info = [
+    changePeers(cluster, [
       { ipfs: kubo('kubo-0'), links: { peers: [second], kubos: [] } },
       { ipfs: kubo('kubo-1'), links: { peers: [first, third], kubos: ['kubo-0', 'kubo-outside-the-cluster'] } },
       { ipfs: { id: null, addresses: [], error: 'connection refused' }, error: 'connection refused' }
-    ]
+    ])
     await using server = await openTestServer(cluster)
     assert.deepEqual(await get(`${server.url}/health/graph`), {
       cluster_id: first,
@@ -147,7 +143,8 @@ suite('the graph', () => {
   })
 
   test('has the connections of this peer to members that do not name theirs', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster({ peers: 3 })
+    await cluster.member(2).stop()
     const all = await Array.fromAsync(cluster.peers(), ({ links: _, ...peer }) => peer)
     cluster.peers = async function* () {
       yield* all
@@ -159,24 +156,24 @@ suite('the graph', () => {
 })
 
 test('bandwidth is an empty object: it is not measured', async () => {
-  await using server = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(await testCluster())
   assert.deepEqual(await get(`${server.url}/health/bandwidth`), {})
 })
 
 suite('a garbage collection', () => {
   test('is one document with what each peer has removed, or why it could not', async () => {
-    await using server = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(await clusterWithGarbage())
     const collect = async (query: string) => {
       const answer = await fetch(`${server.url}/ipfs/gc${query}`, { method: 'POST' })
       assert.equal(answer.status, 200)
       return JSON.parse(await answer.text())
     }
-    const own = { peer: first, peername: 'peer-0', keys: [{ key: ipnsTarget }] }
+    const own = { peer: first, peername: 'peer-0', keys: [{ key: garbage }] }
     assert.deepEqual(await collect('?local=true'), { peer_map: { [first]: own } })
     assert.deepEqual(await collect(''), {
       peer_map: {
         [first]: own,
-        [second]: { peer: second, peername: 'peer-1', keys: [{ key: ipnsTarget }] },
+        [second]: { peer: second, peername: 'peer-1', keys: [{ key: garbage }] },
         [third]: { peer: third, peername: 'peer-2', keys: [], error: 'connection refused' }
       }
     })
@@ -184,7 +181,7 @@ suite('a garbage collection', () => {
   })
 
   test('names so many blocks as fit into memory, all errors, and how many blocks are left out', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     cluster.collectGarbage = async function* (): AsyncGenerator<Collected, void, undefined> {
       for (let at = 0; at < 5; at++) yield { peer: first, cid: testCid(at), error: '' }
       yield { peer: first, cid: null, error: 'a block cannot be read' }
@@ -199,7 +196,7 @@ suite('a garbage collection', () => {
 
 test('a duration in an option may have days, as on the command line', async () => {
   const asked: unknown[] = []
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   cluster.setDuty = async (_peer, _duty, { forMs }: { forMs?: number | undefined; signal?: unknown } = {}) => void asked.push(forMs)
   await using server = await openTestServer(cluster)
   for (const length of ['for=1d12h', 'for-ms=5000'])

@@ -3,22 +3,24 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { request } from 'node:http'
 import { connect } from 'node:net'
-import { suite, test } from 'node:test'
+import { mock, suite, test } from 'node:test'
 import { defaultCors } from '../../../proxy/http/cors.ts'
 import { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import { exportLine } from '../../../src/pin-files/lines.ts'
 import { testCid } from '../../support/cids.ts'
-import { MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
+import { changeOverview, failingLate, failingStream, rejecting, watchFollows } from '../../support/overrides.ts'
+import { kuboIds, peerIds } from '../../support/peer-ids.ts'
 import { examplePin } from '../../support/pins.ts'
 import { openTestServer, type TestServer } from '../../support/rest.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 const cid = testCid(1)
 
 suite('documents', () => {
   test('are one line of JSON without a character set, and carry the id of the request', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using server = await openTestServer(cluster)
     const answer = await fetch(`${server.url}/pins/${cid}?name=a%26b&meta-k=v`, { method: 'POST', headers: { 'x-request-id': 'mine-1' } })
     const text = await answer.text()
@@ -28,29 +30,33 @@ suite('documents', () => {
     assert.ok(text.endsWith('\n') && !text.slice(0, -1).includes('\n'))
     const { name, metadata, cid: pinned } = JSON.parse(text)
     assert.deepEqual({ name, metadata, pinned }, { name: 'a&b', metadata: { k: 'v' }, pinned: cid })
-    assert.deepEqual(cluster.pins.get(cid)?.metadata, { k: 'v' })
+    assert.deepEqual((await cluster.pinset()).get(cid)?.metadata, { k: 'v' })
   })
 
   test('a read is as fresh as the query or the header asks, and another value is refused', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
+    const reads = (['allocation', 'status', 'allocations', 'statuses'] as const).map(name => mock.method(cluster, name))
+    const isFresh = (options: unknown) => Object(options).consistency === 'linearizable'
+    const freshReads = () => reads.flatMap(({ mock }) => mock.calls.filter(call => isFresh(call.arguments.at(-1)))).length
     await using server = await openTestServer(cluster)
     await fetch(`${server.url}/pins/${cid}`, { method: 'POST' })
     for (const path of [`/allocations/${cid}`, `/pins/${cid}`, '/allocations', '/pins']) {
-      const before = cluster.freshReads
+      const before = freshReads()
       const ask = async (query: string, headers: Record<string, string> = {}) => {
         const answer = await fetch(`${server.url}${path}${query}`, { headers })
         await answer.text()
         return answer.status
       }
-      assert.deepEqual([await ask(''), await ask('?consistency=local'), cluster.freshReads - before], [200, 200, 0], path)
-      assert.deepEqual([await ask('?consistency=linearizable'), cluster.freshReads - before], [200, 1], path)
-      assert.deepEqual([await ask('', { 'x-flotilla-consistency': 'linearizable' }), cluster.freshReads - before], [200, 2], path)
-      assert.deepEqual([await ask('?consistency=fresh'), cluster.freshReads - before], [400, 2], path)
+      assert.deepEqual([await ask(''), await ask('?consistency=local'), freshReads() - before], [200, 200, 0], path)
+      assert.deepEqual([await ask('?consistency=linearizable'), freshReads() - before], [200, 1], path)
+      assert.deepEqual([await ask('', { 'x-flotilla-consistency': 'linearizable' }), freshReads() - before], [200, 2], path)
+      assert.deepEqual([await ask('?consistency=fresh'), freshReads() - before], [400, 2], path)
     }
   })
 
   test('a list of statuses says how old its oldest records are, and one CID does not', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster({ peers: 2 })
+    changeOverview(cluster, {}, [{ recordsAgeMs: 12_000 }, { recordsAgeMs: 41_200 }])
     await using server = await openTestServer(cluster)
     await fetch(`${server.url}/pins/${cid}`, { method: 'POST' })
     const age = async (path: string) => {
@@ -65,16 +71,19 @@ suite('documents', () => {
   })
 
   test('a peer is removed, or leaves, by force where that is said, and the client of the API can say it', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using server = await openTestServer(cluster)
-    const [first, second, third] = memoryPeers
+    const [first, second, third] = peerIds
+    const removed = new Map<string, boolean>()
+    cluster.removePeer = async (peer, { force = false } = {}) => void removed.set(peer, force)
+    cluster.leave = async ({ force = false } = {}) => void removed.set(first, force)
     const remove = (path: string) => fetch(`${server.url}/peers/${path}`, { method: 'DELETE' })
     assert.equal((await remove(first)).status, 204)
     assert.equal((await remove(`${second}?force=true`)).status, 204)
     await using client = new FlotillaClient({ address: server.url })
     await client.removePeer(third, { force: true })
     assert.deepEqual(
-      [...cluster.removed],
+      [...removed],
       [
         [first, false],
         [second, true],
@@ -82,22 +91,22 @@ suite('documents', () => {
       ]
     )
     await client.leave()
-    assert.equal(cluster.removed.get(first), false)
+    assert.equal(removed.get(first), false)
     assert.equal((await remove('self?force=true')).status, 204)
-    assert.equal(cluster.removed.get(first), true)
+    assert.equal(removed.get(first), true)
     assert.equal((await remove('nobody')).status, 400)
-    cluster.fault = new ClusterError({ code: 'refused' }, 'it may have the only copy of 1 pin')
+    cluster.removePeer = rejecting(new ClusterError({ code: 'refused' }, 'it may have the only copy of 1 pin'))
     await assert.rejects(client.removePeer(third), error => isFault(error, 'refused'))
   })
 
   test('an invitation is made for a time and a peer; what cannot be understood is refused, and an older peer is distinguished from a fault', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster({ wallMs: () => 1_000 })
     await using server = await openTestServer(cluster)
     const ask = async (query: string) => {
       const answer = await fetch(`${server.url}/invitations${query}`, { method: 'POST' })
       return { status: answer.status, json: (await answer.json()) as Record<string, string> }
     }
-    const [, , third] = memoryPeers
+    const [, , third] = peerIds
     const { status, json } = await ask(`?for=2h&peer=${third}`)
     assert.deepEqual([status, json.peer, json.created, json.expire_at], [200, third, '1970-01-01T00:00:01Z', '1970-01-01T02:00:01Z'])
     assert.equal(Buffer.from(json.token ?? '', 'base64url').length, 32)
@@ -106,17 +115,17 @@ suite('documents', () => {
     assert.match((await ask('?for=soon')).json.message ?? '', /^parameter for invalid: /)
     assert.equal((await ask('?peer=x')).status, 400)
     await using client = new FlotillaClient({ address: server.url })
-    cluster.fault = new ClusterError({ code: 'older_peers' }, 'upgrade b')
+    cluster.invite = rejecting(new ClusterError({ code: 'older_peers' }, 'upgrade b'))
     await assert.rejects(client.invite(), error => isFault(error, 'older_peers'))
   })
 
   test('a peer is not added from outside: a member is returned, and for others the error says how to join', async () => {
-    await using server = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(await testCluster())
     const add = async (body: string) => {
       const answer = await fetch(`${server.url}/peers`, { method: 'POST', body })
       return { status: answer.status, ...((await answer.json()) as { id?: string; message?: string }) }
     }
-    const [first] = memoryPeers
+    const [first] = peerIds
     const member = await add(JSON.stringify({ peer_id: first }))
     assert.deepEqual([member.status, member.id], [200, first])
     const unknown = await add('{"peer_id":"12D3KooWA9D95A8nF9HuAnj1ax5dE8SpB98ok2tVsxqjFyTLsQqd"}')
@@ -127,7 +136,7 @@ suite('documents', () => {
   })
 
   test('a body that nobody asked for is read and forgotten, up to 64 KiB', async () => {
-    await using server = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(await testCluster())
     for (const contentType of ['application/json', 'application/x-www-form-urlencoded', 'text/plain']) {
       const headers = { 'content-type': contentType }
       assert.equal((await fetch(`${server.url}/pins/${cid}`, { method: 'POST', headers, body: '' })).status, 200, contentType)
@@ -138,14 +147,20 @@ suite('documents', () => {
   })
 
   test('an import takes a body of any length, and reports its progress', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using server = await openTestServer(cluster)
     const lines = Array.from({ length: 2_000 }, (_, at) => exportLine({ ...examplePin, cid: testCid(at) }))
     const answer = await fetch(`${server.url}/state/import?existing=keep`, { method: 'POST', body: lines.join('') })
-    assert.deepEqual(JSON.parse(await answer.text()), { pins: 2_000, added: 2_000, replaced: 0, unchanged: 0, done: true })
+    assert.deepEqual(JSON.parse((await answer.text()).trim().split('\n').at(-1) ?? ''), {
+      pins: 2_000,
+      added: 2_000,
+      replaced: 0,
+      unchanged: 0,
+      done: true
+    })
     const exported = await fetch(`${server.url}/state/export`)
-    assert.equal(exported.headers.get('x-flotilla-index'), '2000')
-    assert.equal(await exported.text(), lines.join(''))
+    assert.equal(exported.headers.get('x-flotilla-index'), String((await cluster.overview()).peers[0]?.appliedIndex))
+    assert.deepEqual((await exported.text()).match(/.*\n/g)?.toSorted(), lines.toSorted())
     assert.equal((await fetch(`${server.url}/state/import?existing=both`, { method: 'POST', body: '' })).status, 400)
     assert.equal((await fetch(`${server.url}/state/import`)).status, 405)
     const broken = await fetch(`${server.url}/state/import`, { method: 'POST', body: `${lines[0]}oops\n` })
@@ -153,7 +168,7 @@ suite('documents', () => {
   })
 
   test('both routes of a pin honour direct mode', async () => {
-    await using server = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(await testCluster())
     for (const path of [cid, `ipfs/${cid}`]) {
       const pin = await bodyOf(await fetch(`${server.url}/pins/${path}?mode=direct`, { method: 'POST' }))
       assert.deepEqual([pin.mode, pin.max_depth], ['direct', 0])
@@ -161,14 +176,14 @@ suite('documents', () => {
   })
 
   test('a CID of any length fits into the path', async () => {
-    await using server = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(await testCluster())
     const inBase2 = `0${'0'.repeat(300)}`
     const answer = await fetch(`${server.url}/pins/${inBase2}`)
     assert.match((await bodyOf(answer)).message, /is not a CID/)
   })
 
   test('a wrong option ends the request: nothing is pinned, and one document says why', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using server = await openTestServer(cluster)
     for (const query of ['replication-min=x', 'expire-in=1ms', 'origins=/ip4/1.2.3.4/tcp/1']) {
       const answer = await fetch(`${server.url}/pins/${cid}?${query}`, { method: 'POST' })
@@ -176,11 +191,11 @@ suite('documents', () => {
       assert.deepEqual([answer.status, code], [400, 400])
       assert.ok(message.includes(query.split('=')[0]))
     }
-    assert.equal(cluster.pins.size, 0)
+    assert.equal((await cluster.pinset()).size, 0)
   })
 
   test('HEAD is answered as GET, without the body, and without reading a list', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using server = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
     const pin = await cluster.pin(cid)
     let read = 0
@@ -200,7 +215,7 @@ suite('documents', () => {
   })
 
   test('health is 204 without a body', async () => {
-    await using server = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(await testCluster())
     const answer = await fetch(`${server.url}/health`)
     assert.deepEqual([answer.status, await answer.text()], [204, ''])
   })
@@ -208,7 +223,7 @@ suite('documents', () => {
 
 suite('failures', () => {
   test('each kind has its status, Retry-After where asking again helps', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using server = await openTestServer(cluster)
     const table = [
       [{ code: 'not_ready' }, 503],
@@ -219,7 +234,7 @@ suite('failures', () => {
       [{ code: 'kubo_unreachable' }, 502]
     ] as const
     for (const [fault, status] of table) {
-      cluster.fault = new ClusterError(fault, 'because')
+      cluster.allocations = failingStream(new ClusterError(fault, 'because'))
       const answer = await fetch(`${server.url}/allocations`)
       assert.deepEqual([answer.status, await bodyOf(answer)], [status, { code: status, message: 'because' }], fault.code)
       assert.equal(answer.headers.get('retry-after'), status === 429 ? '2' : null)
@@ -227,7 +242,7 @@ suite('failures', () => {
   })
 
   test('a bug is logged, and the client gets only the id of the request', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using server = await openTestServer(cluster)
     cluster.id = () => Promise.reject(new TypeError('secret detail'))
     const answer = await fetch(`${server.url}/id`)
@@ -238,7 +253,7 @@ suite('failures', () => {
   })
 
   test('the log has a line for each request at level debug, and otherwise for those that failed by a fault of ours', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     const ask = async (server: TestServer, path: string) => {
       const answer = await fetch(`${server.url}${path}`)
       await answer.text()
@@ -256,7 +271,7 @@ suite('failures', () => {
     await using verbose = await openTestServer(cluster, { level: 'debug' })
     await ask(busy, '/id')
     const good = await ask(verbose, '/id')
-    cluster.fault = new ClusterError({ code: 'storage_failed' }, 'no space')
+    cluster.allocations = failingStream(new ClusterError({ code: 'storage_failed' }, 'no space'))
     const [quiet, loud] = [await ask(busy, '/allocations'), await ask(verbose, '/allocations')]
     await until('the lines are there', () => lines(busy).length === 1 && lines(verbose).length === 2)
     assert.deepEqual(lines(busy), [line(50, quiet, '/allocations', 500)])
@@ -264,7 +279,7 @@ suite('failures', () => {
   })
 
   test('unknown paths are 404, wrong methods 405 with what is allowed, both in JSON', async () => {
-    await using server = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(await testCluster())
     const unknown = await fetch(`${server.url}/nope`)
     assert.deepEqual([unknown.status, await bodyOf(unknown)], [404, { code: 404, message: 'not found' }])
     for (const [method, path, allow] of [
@@ -278,7 +293,7 @@ suite('failures', () => {
   })
 
   test('a slash at the end is sent on without it, query and method kept, and never to another host', async () => {
-    await using server = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(await testCluster())
     const answer = await fetch(`${server.url}/pins/?cids=a,b?c`, { redirect: 'manual' })
     assert.deepEqual([answer.status, answer.headers.get('location')], [307, '/pins?cids=a,b?c'])
     for (const other of ['//evil.example/', '/\\evil.example/']) {
@@ -287,7 +302,7 @@ suite('failures', () => {
   })
 
   test('what is too large or no HTTP is refused in JSON', async () => {
-    await using server = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(await testCluster())
     const large = await rawAnswer(server.url, `GET /id HTTP/1.1\r\nHost: x\r\nX-Large: ${'x'.repeat(10_000)}\r\n`)
     assert.match(large, /^HTTP\/1.1 431 [\s\S]*\{"code":431,/)
     assert.match(await rawAnswer(server.url, 'hello\r\n'), /^HTTP\/1.1 400 [\s\S]*\{"code":400,/)
@@ -297,7 +312,7 @@ suite('failures', () => {
 
 suite('streams', () => {
   test('are a document a line, with an empty error trailer that says all is there', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using server = await openTestServer(cluster)
     await cluster.pin(cid)
     const raw = await rawAnswer(server.url, 'GET /allocations HTTP/1.1\r\nHost: x\r\n')
@@ -307,15 +322,15 @@ suite('streams', () => {
   })
 
   test('without an item are 204', async () => {
-    await using server = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(await testCluster())
     const answer = await fetch(`${server.url}/pins`)
     assert.deepEqual([answer.status, await answer.text()], [204, ''])
   })
 
   test('that fail late say so in the trailer', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using server = await openTestServer(cluster)
-    cluster.lateFault = new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'nobody leads')
+    cluster.peers = failingLate(cluster.peers, new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'nobody leads'))
     assert.match(
       await rawAnswer(server.url, 'GET /peers HTTP/1.1\r\nHost: x\r\n'),
       /\r\n0\r\nx-stream-error: nobody leads\r\nx-flotilla-fault: /i
@@ -323,7 +338,7 @@ suite('streams', () => {
   })
 
   test('that fail late break off for a client of HTTP/1.0, which gets all lines before and takes its time', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using server = await openTestServer(cluster)
     const pin = await cluster.pin(cid, { name: 'x'.repeat(1_000) })
     cluster.allocations = async function* () {
@@ -346,7 +361,7 @@ suite('streams', () => {
   })
 
   test('go no faster than the client reads, and end when it leaves', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using server = await openTestServer(cluster)
     const pin = await cluster.pin(cid, { name: 'x'.repeat(1_000) })
     let sent = 0
@@ -397,7 +412,7 @@ suite('a body without an end', () => {
   }
 
   test('ends the connection behind a whole answer, whatever the path and the method', async () => {
-    await using server = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(await testCluster())
     for (const [head, status] of [
       ['GET /id', 200],
       ['GET /nope', 404],
@@ -415,15 +430,15 @@ suite('a body without an end', () => {
   })
 
   test('of an import that is refused behind its first line is not waited for', async () => {
-    const cluster = new MemoryCluster()
-    cluster.lateFault = new ClusterError({ code: 'not_ready' }, 'it has left')
+    const cluster = await testCluster()
+    cluster.importPins = failingLate(cluster.importPins, new ClusterError({ code: 'not_ready' }, 'it has left'))
     await using server = await openTestServer(cluster)
     const { answer } = await endless(server.url, 'POST /state/import', line)
     assert.match(answer, /^HTTP\/1.1 200 [\s\S]*\r\n0\r\nx-stream-error: it has left\r\n[\s\S]*\r\n\r\n$/)
   })
 
   test('that is short and comes late leaves the connection open for the next request', async () => {
-    await using server = await openTestServer(new MemoryCluster(), { basicAuth: { ann: 'hunter2' } })
+    await using server = await openTestServer(await testCluster(), { basicAuth: { ann: 'hunter2' } })
     const socket = connect(Number(new URL(server.url).port), '127.0.0.1')
     let text = ''
     socket.on('data', chunk => (text += chunk))
@@ -440,7 +455,7 @@ suite('authentication', () => {
   const login = (text: string) => ({ authorization: `Basic ${Buffer.from(text).toString('base64')}` })
 
   test('admits known users, and anonymous ones to GET /health', async () => {
-    await using server = await openTestServer(new MemoryCluster(), { basicAuth })
+    await using server = await openTestServer(await testCluster(), { basicAuth })
     assert.equal((await fetch(`${server.url}/id`, { headers: login('ann:hunter2') })).status, 200)
     assert.equal((await fetch(`${server.url}/health`)).status, 204)
     for (const headers of [{}, login('ann:'), login('ann:Hunter2'), login('ghost:'), login(':'), { authorization: 'Bearer x' }]) {
@@ -453,7 +468,7 @@ suite('authentication', () => {
   })
 
   test('never shows a password in the log', async () => {
-    await using server = await openTestServer(new MemoryCluster(), { basicAuth, level: 'debug' })
+    await using server = await openTestServer(await testCluster(), { basicAuth, level: 'debug' })
     await (await fetch(`${server.url}/id?token=hunter2`, { headers: login('ann:hunter2') })).text()
     await until('the request is logged', () => server.logged.some(line => line.includes('/id')))
     const log = server.logged.join('')
@@ -465,7 +480,7 @@ suite('other origins', () => {
   const preflight = { Origin: 'http://a.example', 'Access-Control-Request-Method': 'GET', 'Access-Control-Request-Headers': 'content-type' }
 
   test('may read by default, and not write', async () => {
-    await using server = await openTestServer(new MemoryCluster(), { basicAuth: null, headers: { 'X-Extra': ['a', 'b'] } })
+    await using server = await openTestServer(await testCluster(), { basicAuth: null, headers: { 'X-Extra': ['a', 'b'] } })
     const allowed = await fetch(`${server.url}/id`, { method: 'OPTIONS', headers: preflight })
     assert.equal(allowed.status, 204)
     assert.equal(allowed.headers.get('access-control-allow-origin'), '*')
@@ -485,7 +500,7 @@ suite('other origins', () => {
   })
 
   test('that write are refused before their body is read, and the log does not grow with them', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using server = await openTestServer(cluster)
     const head = 'POST /state/import HTTP/1.1\r\nHost: x\r\nOrigin: http://a.example\r\nContent-Length: 1000000\r\n'
     for (let count = 0; count < 20; count++) assert.match(await rawAnswer(server.url, head), /^HTTP\/1.1 403 /)
@@ -494,7 +509,7 @@ suite('other origins', () => {
 
   test('that are not on the list get nothing', async () => {
     const cors = { ...defaultCors, allowedOrigins: ['http://a.example'] }
-    await using server = await openTestServer(new MemoryCluster(), { cors })
+    await using server = await openTestServer(await testCluster(), { cors })
     for (const [origin, expected] of [
       ['http://a.example', 'http://a.example'],
       ['http://b.example', null]
@@ -512,7 +527,7 @@ suite('opening and closing', () => {
       [0, 500],
       [3_600_000, 500]
     ] as const) {
-      await using server = await openTestServer(new MemoryCluster(), { readTimeoutMs, readHeaderTimeoutMs })
+      await using server = await openTestServer(await testCluster(), { readTimeoutMs, readHeaderTimeoutMs })
       const socket = connect(Number(new URL(server.url).port), '127.0.0.1')
       socket.write('GET /id HTTP/1.1\r\nHost: ')
       const [answer] = await once(socket, 'data')
@@ -522,19 +537,19 @@ suite('opening and closing', () => {
   })
 
   test('the error for an address in use names its setting', async () => {
-    await using server = await openTestServer(new MemoryCluster())
+    await using server = await openTestServer(await testCluster())
     const [taken = ''] = server.addresses
-    await assert.rejects(openTestServer(new MemoryCluster(), { listen: ['/ip4/127.0.0.1/tcp/0', taken] }), {
+    await assert.rejects(openTestServer(await testCluster(), { listen: ['/ip4/127.0.0.1/tcp/0', taken] }), {
       fault: { code: 'cannot_start' },
       message: `cannot listen on ${taken}: this peer itself uses it, for api.restapi.http_listen_multiaddress; the setting is api.restapi.http_listen_multiaddress`
     })
   })
 
   test('a call in flight is finished, idle connections are not waited for, twice is once', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     const server = await openTestServer(cluster, { closeTimeoutMs: 30_000 })
     await (await fetch(`${server.url}/id`)).text()
-    cluster.held.add(cid)
+    cluster.hold(cid)
     await cluster.pin(cid)
     const answer = await fetch(`${server.url}/pins/${cid}/progress`)
     const closing = [server[Symbol.asyncDispose](), server[Symbol.asyncDispose]()]
@@ -546,18 +561,19 @@ suite('opening and closing', () => {
   })
 
   test('what does not end in time is cut off, and its call aborted', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     const server = await openTestServer(cluster, { closeTimeoutMs: 10 })
-    cluster.held.add(cid)
+    const follows = watchFollows(cluster)
+    cluster.hold(cid)
     await cluster.pin(cid)
     const answer = await fetch(`${server.url}/pins/${cid}/progress`)
     await server[Symbol.asyncDispose]()
     await assert.rejects(answer.text())
-    await until('the stream is closed', () => cluster.openStreams === 0)
+    await until('the stream is closed', () => follows.open === 0)
   })
 
   test('a client that leaves ends the call behind it', async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using server = await openTestServer(cluster)
     let reason: unknown
     cluster.pin = (_target, { signal } = {}) =>
@@ -578,12 +594,12 @@ suite('opening and closing', () => {
 })
 
 test('a peer describes itself in the order of the contract, and then says what it is connected to', async () => {
-  await using server = await openTestServer(new MemoryCluster())
+  await using server = await openTestServer(await testCluster())
   const text = await (await fetch(`${server.url}/id`)).text()
   assert.match(
     text,
     new RegExp(
-      `^\\{"id":"${memoryPeers[0]}","addresses":\\[.*\\],"cluster_peers":\\[.*"ipfs":\\{"addresses":\\[\\],"error":""\\},"peername":"peer-0","links":\\{"peers":\\[.*\\],"kubos":\\[\\]\\}\\}\n$`
+      `^\\{"id":"${peerIds[0]}","addresses":\\[.*\\],"cluster_peers":\\[.*"ipfs":\\{"id":"${kuboIds[0]}","addresses":\\[.*\\],"error":""\\},"peername":"peer-0","links":\\{"peers":\\[.*\\],"kubos":\\[\\]\\},"services":\\{\\}\\}\n$`
     )
   )
 })

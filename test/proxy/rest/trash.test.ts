@@ -9,16 +9,16 @@ import { FlotillaClient } from '../../../src/client/node-client.ts'
 import { isFault } from '../../../src/errors.ts'
 import type { IpfsPath } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
-import { MemoryCluster } from '../../support/memory-cluster.ts'
 import { openTestServer } from '../../support/rest.ts'
 import { collect, streamOf } from '../../support/stream.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 
 const [shared, removed] = [testCid(1), testCid(2)]
 
 /** Two customers want `shared`, and each has removed its request for `removed`. */
 async function open() {
   await using opened = new AsyncDisposableStack()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const { url } = opened.use(await openTestServer(cluster))
   const operator = opened.use(new FlotillaClient({ address: url }))
   const clientOf = async (name: string, options: Parameters<ClusterApi['addToken']>[1]) =>
@@ -27,7 +27,7 @@ async function open() {
   const [reader, pinner] = [await clientOf('reader', { may: 'read' }), await clientOf('pinner', { may: 'pin' })]
   for (const client of [a, b]) for (const cid of [shared, removed]) await client.pin(cid, { name: 'logo' })
   for (const client of [a, b]) await client.unpin(removed)
-  const state = () => structuredClone([cluster.pins, cluster.trashed.entries])
+  const state = async () => [await cluster.pinset(), await collect(cluster.trash())]
   const owned = opened.move()
   return { url, operator, a, b, reader, pinner, state, [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }
@@ -40,7 +40,7 @@ test("a customer sees, changes and restores its own requests, and cannot reach a
   const { operator, a } = subject
   const { id: request = '' } = (await operator.requests(shared)).find(({ owner }) => owner === 'b') ?? {}
   const entries = (await collect(operator.trash({ owner: 'b' }))).map(({ entry }) => entry)
-  const before = subject.state()
+  const before = await subject.state()
   assert.equal(entries.length, 1)
   assert.deepEqual(namesOf(await a.requests(shared)), ['a/logo'])
   assert.deepEqual(namesOf(await collect(a.requestsFor([removed, shared]))), ['a/logo'])
@@ -52,7 +52,7 @@ test("a customer sees, changes and restores its own requests, and cannot reach a
   await assert.rejects(collect(a.trash({ owner: 'b' })), isUnauthorized)
   await assert.rejects(collect(a.restoreTrash({ owner: 'b' })), isUnauthorized)
   assert.deepEqual(await collect(a.restoreTrash({ entries })), [])
-  assert.deepEqual(subject.state(), before)
+  assert.deepEqual(await subject.state(), before)
 
   await collect(a.restoreTrash())
   assert.deepEqual(namesOf(await operator.requests(removed)), ['a/logo'])
@@ -61,14 +61,14 @@ test("a customer sees, changes and restores its own requests, and cannot reach a
 test('reading needs the right to read, restoring the right to pin, and purging the right to administer', async () => {
   await using subject = await open()
   const { operator, a, reader, pinner } = subject
-  const before = subject.state()
+  const before = await subject.state()
   assert.deepEqual(namesOf(await collect(reader.trash())), ['a/logo', 'b/logo'])
   assert.deepEqual(namesOf(await reader.requests(shared)), ['a/logo', 'b/logo'])
   await assert.rejects(collect(reader.restoreTrash()), isUnauthorized)
   await assert.rejects(reader.unpin(shared, { owner: 'a' }), isUnauthorized)
   await assert.rejects(reader.pin(shared, { request: 'base' }), isUnauthorized)
   for (const client of [a, reader, pinner]) await assert.rejects(collect(client.emptyTrash()), isUnauthorized)
-  assert.deepEqual(subject.state(), before)
+  assert.deepEqual(await subject.state(), before)
 
   assert.equal((await collect(pinner.restoreTrash({ removedBy: 'a' }))).length, 1)
   assert.deepEqual(await collect(operator.emptyTrash()), [1])
@@ -76,7 +76,7 @@ test('reading needs the right to read, restoring the right to pin, and purging t
 
 test('a filter that is missing, unknown, empty or repeated is refused, and nothing changes', async () => {
   await using subject = await open()
-  const before = subject.state()
+  const before = await subject.state()
   const bodies: readonly (readonly [string, RegExp])[] = [
     ['', /needs a filter/],
     ['{"all":false}', /needs a filter/],
@@ -118,13 +118,13 @@ test('a filter that is missing, unknown, empty or repeated is refused, and nothi
     const answer = await fetch(`${subject.url}/pins/changes`, { method: 'POST', body: `{"unpin":"${shared}","request":${request}}` })
     assert.match(await answer.text(), /"done":false.*request.* is missing/)
   }
-  assert.deepEqual(subject.state(), before)
+  assert.deepEqual(await subject.state(), before)
 })
 
 test('the client refuses what HTTP cannot carry, and what would select more on the way', async () => {
   await using subject = await open()
   const api: ClusterApi = subject.operator
-  const before = subject.state()
+  const before = await subject.state()
   const scope = { name: 'a', prefix: 'a/', pinsMax: null, bytesMax: null }
   const calls = [
     ...['', '.', '..'].flatMap(name => [() => api.unpin(shared, { request: name }), () => api.unpin(shared, { owner: name })]),
@@ -141,7 +141,7 @@ test('the client refuses what HTTP cannot carry, and what would select more on t
     () => collect(api.emptyTrash({ cids: null } as object))
   ]
   for (const call of calls) await assert.rejects(call, error => isFault(error, 'invalid'), `${call}`)
-  assert.deepEqual(subject.state(), before)
+  assert.deepEqual(await subject.state(), before)
 })
 
 test('callers without a login are a filter of their own, and long lists fit', async () => {

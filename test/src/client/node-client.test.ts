@@ -15,24 +15,20 @@ import type { IpfsPath } from '../../../src/types.ts'
 import { certificates } from '../../support/certificates.ts'
 import { testCid } from '../../support/cids.ts'
 import { clusterApiSuite } from '../../support/cluster-api-suite.ts'
-import { ipnsTarget, MemoryCluster, memoryPeers } from '../../support/memory-cluster.ts'
 import { findNginx, Nginx } from '../../support/nginx.ts'
+import { failingStream, failListsLate, rejecting, watchFollows } from '../../support/overrides.ts'
+import { peerIds } from '../../support/peer-ids.ts'
 import { openTestServer, type TestServer } from '../../support/rest.ts'
 import { collect } from '../../support/stream.ts'
+import { type TestCluster, type TestClusterOptions, testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 const cid = testCid(1)
 const nginx = findNginx()
 let seed = 100
 
-clusterApiSuite('the memory cluster', async () => ({
-  api: new MemoryCluster(),
-  nextCid: async () => testCid(seed++),
-  [Symbol.asyncDispose]: async () => {}
-}))
-
 clusterApiSuite('the typed client over HTTP', async () => {
-  const { client, [Symbol.asyncDispose]: close } = await open()
+  const { client, [Symbol.asyncDispose]: close } = await open({}, { peers: 2 })
   return { api: client, nextCid: async () => testCid(seed++), [Symbol.asyncDispose]: close }
 })
 
@@ -48,8 +44,8 @@ const faults: readonly Fault[] = [
   { code: 'not_ready' },
   { code: 'kubo_unreachable' },
   { code: 'kubo_error', status: 500, kuboCode: 1 },
-  { code: 'pin_failed', peers: [memoryPeers[0]] },
-  { code: 'peer_unreachable', peer: memoryPeers[1] },
+  { code: 'pin_failed', peers: [peerIds[0]] },
+  { code: 'peer_unreachable', peer: peerIds[1] },
   { code: 'wrong_cluster' },
   { code: 'not_a_member' },
   { code: 'unauthorized' },
@@ -75,7 +71,9 @@ test('the timeout for repositories is sent with the request', async () => {
 test('every fault of a peer is thrown by the client as it was', async () => {
   await using subject = await open()
   for (const fault of faults) {
-    subject.cluster.fault = new ClusterError(fault, `because of ${fault.code}`)
+    const error = new ClusterError(fault, `because of ${fault.code}`)
+    subject.cluster.pin = rejecting(error)
+    subject.cluster.allocations = failingStream(error)
     await assert.rejects(subject.client.pin(cid), { name: 'ClusterError', fault, message: `because of ${fault.code}` })
     await assert.rejects(collect(subject.client.allocations()), { fault })
   }
@@ -84,7 +82,7 @@ test('every fault of a peer is thrown by the client as it was', async () => {
 test('a stream that fails late gives its items, then the fault, in any script', async () => {
   await using subject = await open()
   await subject.client.pin(cid)
-  subject.cluster.lateFault = new ClusterError({ code: 'kubo_unreachable' }, 'Kubo schläft 💤\nsince noon')
+  using _failing = failListsLate(subject.cluster, new ClusterError({ code: 'kubo_unreachable' }, 'Kubo schläft 💤\nsince noon'))
   const seen: string[] = []
   await assert.rejects(
     async () => {
@@ -97,18 +95,20 @@ test('a stream that fails late gives its items, then the fault, in any script', 
 
 test('leaving a stream early ends it at the peer too', async () => {
   await using subject = await open()
-  subject.cluster.held.add(cid)
+  const follows = watchFollows(subject.cluster)
+  subject.cluster.hold(cid)
   await subject.client.pin(cid)
   for await (const progress of subject.client.follow(cid)) {
     assert.equal(progress.done, false)
     break
   }
-  await until('the stream is closed', () => subject.cluster.openStreams === 0)
+  await until('the stream is closed', () => follows.open === 0)
 })
 
 test('aborting a stream rejects with the reason and ends it at the peer', async () => {
   await using subject = await open()
-  subject.cluster.held.add(cid)
+  const follows = watchFollows(subject.cluster)
+  subject.cluster.hold(cid)
   await subject.client.pin(cid)
   const stop = new AbortController()
   const reason = new Error('enough')
@@ -118,27 +118,29 @@ test('aborting a stream rejects with the reason and ends it at the peer', async 
     },
     error => error === reason
   )
-  await until('the stream is closed', () => subject.cluster.openStreams === 0)
+  await until('the stream is closed', () => follows.open === 0)
 })
 
 test('follow reports the progress of a pin until it is done', async () => {
   await using subject = await open()
-  subject.cluster.held.add(cid)
+  subject.cluster.hold(cid)
   await subject.client.pin(cid)
   const seen: boolean[] = []
   for await (const { done } of subject.client.follow(cid)) {
     seen.push(done)
     subject.cluster.release(cid)
   }
-  assert.deepEqual(seen, [false, true])
+  assert.deepEqual([seen[0], seen.indexOf(true)], [false, seen.length - 1])
 })
 
 test('paths are escaped segment by segment and resolved once', async () => {
   await using subject = await open()
-  assert.equal((await subject.client.pin('/ipns/example/a b?c#d%/ü' as IpfsPath)).cid, ipnsTarget)
-  assert.equal((await subject.client.unpin('/ipns/example/a b?c#d%/ü' as IpfsPath)).cid, ipnsTarget)
+  subject.cluster.link('/ipns/example/a b?c#d%/ü', cid)
+  subject.cluster.member(0).kubo.faults.set('resolve', { type: 'error', message: 'no link by that name' })
+  assert.equal((await subject.client.pin('/ipns/example/a b?c#d%/ü' as IpfsPath)).cid, cid)
+  assert.equal((await subject.client.unpin('/ipns/example/a b?c#d%/ü' as IpfsPath)).cid, cid)
   await assert.rejects(subject.client.pin(`/ipfs/${cid}/missing` as IpfsPath), {
-    message: `/ipfs/${cid}/missing leads to no content: cannot resolve /ipfs/${cid}/missing: no link by that name`
+    message: `/ipfs/${cid}/missing leads to no content: no link by that name`
   })
 })
 
@@ -164,18 +166,18 @@ test('basic authentication comes from the settings or the URL', async () => {
   await using subject = await open({ basicAuth: { ann: 'sécret:x' } })
   await assert.rejects(subject.client.id(), error => isFault(error, 'unauthorized'))
   await using known = new FlotillaClient({ address: subject.rest.url, basicAuth: 'ann:sécret:x' })
-  assert.equal((await known.id()).id, memoryPeers[0])
+  assert.equal((await known.id()).id, peerIds[0])
   await using inUrl = new FlotillaClient({ address: subject.rest.url.replace('//', '//ann:s%C3%A9cret%3Ax@') })
-  assert.equal((await inUrl.id()).id, memoryPeers[0])
+  assert.equal((await inUrl.id()).id, peerIds[0])
 })
 
 test('a Unix socket is an address like any other', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-'))
   try {
     const address = `/unix${folder}/rest.sock`
-    await using _door = await openTestServer(new MemoryCluster(), { listen: [address] })
+    await using _door = await openTestServer(await testCluster(), { listen: [address] })
     await using client = new FlotillaClient({ address })
-    assert.equal((await client.id()).id, memoryPeers[0])
+    assert.equal((await client.id()).id, peerIds[0])
   } finally {
     await rm(folder, { recursive: true })
   }
@@ -249,7 +251,6 @@ test('through nginx a complete list is accepted, and a late failure is reported'
   const port = Number(new URL(subject.rest.url).port)
   for (const version of ['1.0', '1.1']) {
     await t.test(`by HTTP/${version}`, async () => {
-      subject.cluster.lateFault = undefined
       await using proxy = await Nginx.start(nginx ?? '', [port], `proxy_http_version ${version};`)
       await using client = new FlotillaClient({ address: `/unix${proxy.socketOf(port)}` })
       assert.deepEqual(
@@ -257,7 +258,7 @@ test('through nginx a complete list is accepted, and a late failure is reported'
         [cid]
       )
       assert.equal((await collect((await client.exportState()).pins)).length, 1)
-      subject.cluster.lateFault = new ClusterError({ code: 'kubo_unreachable' }, 'Kubo schläft')
+      using _failing = failListsLate(subject.cluster, new ClusterError({ code: 'kubo_unreachable' }, 'Kubo schläft'))
       const failure = { fault: { code: 'kubo_unreachable' }, message: 'Kubo schläft' }
       await assert.rejects(collect(client.allocations()), failure)
       await assert.rejects(collect((await client.exportState()).pins), failure)
@@ -270,12 +271,12 @@ test('nginx hands on each line as it comes', { skip: !nginx && 'nginx is not ins
   const port = Number(new URL(subject.rest.url).port)
   await using proxy = await Nginx.start(nginx ?? '', [port])
   await using client = new FlotillaClient({ address: `/unix${proxy.socketOf(port)}` })
-  subject.cluster.held.add(cid)
+  subject.cluster.hold(cid)
   await client.pin(cid)
   const steps = client.follow(cid, { signal: AbortSignal.timeout(5_000) })[Symbol.asyncIterator]()
   assert.equal((await steps.next()).value?.done, false)
   subject.cluster.release(cid)
-  assert.equal((await steps.next()).value?.done, true)
+  assert.equal((await collect({ [Symbol.asyncIterator]: () => steps })).at(-1)?.done, true)
 })
 
 test('a line that does not end is not taken for ever', async () => {
@@ -361,9 +362,10 @@ test('what is no address is refused without repeating a password', () => {
 })
 
 async function open(
-  settings: Parameters<typeof openTestServer>[1] = {}
-): Promise<AsyncDisposable & { cluster: MemoryCluster; client: FlotillaClient; rest: TestServer }> {
-  const cluster = new MemoryCluster()
+  settings: Parameters<typeof openTestServer>[1] = {},
+  options?: TestClusterOptions
+): Promise<AsyncDisposable & { cluster: TestCluster; client: FlotillaClient; rest: TestServer }> {
+  const cluster = await testCluster(options)
   const rest = await openTestServer(cluster, settings)
   const client = new FlotillaClient({ address: rest.addresses[0] ?? '' })
   return {

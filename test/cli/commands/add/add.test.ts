@@ -15,8 +15,8 @@ import { testCid } from '../../../support/cids.ts'
 import { runner } from '../../../support/command.ts'
 import { CommandHost } from '../../../support/command-host.ts'
 import { type Scripted, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
-import { MemoryCluster } from '../../../support/memory-cluster.ts'
 import { openTestServer } from '../../../support/rest.ts'
+import { testCluster } from '../../../support/test-cluster.ts'
 import { until } from '../../../support/until.ts'
 
 const [a, b] = [testCid(1), testCid(2)]
@@ -36,7 +36,7 @@ after(() => rm(folder, { recursive: true }))
 
 async function open(add: Scripted, settings: Parameters<typeof openTestServer>[1] = {}) {
   await using opened = new AsyncDisposableStack()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const kubo = opened.use(await ScriptedKubo.start({ add }))
   const server = opened.use(await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null }, ...settings }))
   const owned = opened.move()
@@ -114,7 +114,7 @@ test('stdin and what a web address leads to are added as files', async () => {
     '',
     `flotilla: "${web}/none" cannot be read: the server answers 404 Not Found\n`
   ])
-  assert.deepEqual([...world.cluster.pins.keys()], [a])
+  assert.deepEqual([...(await world.cluster.pinset()).keys()], [a])
 })
 
 test('a folder becomes one pin with the options of the call', async () => {
@@ -125,7 +125,7 @@ test('a folder becomes one pin with the options of the call', async () => {
     out: `${a}  site/sub/c\n${b}  site\n`,
     err: '1 hidden name left out: --hidden adds them\n'
   })
-  const [pin, ...others] = world.cluster.pins.values()
+  const [pin, ...others] = (await world.cluster.pinset()).values()
   assert.deepEqual([pin?.cid, pin?.name, pin?.replicationMax, pin?.metadata, others], [b, 'site', 2, { k: 'v' }, []])
   assert.ok(Math.abs((pin?.expireAt ?? 0) - Date.now() - 86_400_000) < 60_000)
   assert.equal((await world.run('add', '-r', '-Q', '-H', at('site'))).out, `${b}\n`)
@@ -164,7 +164,7 @@ test('a file that goes away meanwhile is named, and nothing is pinned', async ()
   await assert.rejects(async () => {
     for await (const _ of client.add(form.bytes(), { type: form.type }));
   }, /short-lived" is not there/)
-  assert.equal(world.cluster.pins.size, 0)
+  assert.equal((await world.cluster.pinset()).size, 0)
 })
 
 test('a file is read no faster than Kubo takes it', async () => {

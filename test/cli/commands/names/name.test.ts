@@ -8,15 +8,15 @@ import { SigningKey } from '../../../../cluster/features/ipns/keys.ts'
 import { testCid } from '../../../support/cids.ts'
 import { answeredOnTerminal } from '../../../support/command.ts'
 import { CommandHost } from '../../../support/command-host.ts'
-import { MemoryCluster } from '../../../support/memory-cluster.ts'
 import { openTestServer } from '../../../support/rest.ts'
+import { testCluster } from '../../../support/test-cluster.ts'
 
 const [first, second] = [testCid(1), testCid(2)]
 const host = new CommandHost({})
 after(() => host[Symbol.asyncDispose]())
 
 async function open() {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const server = await openTestServer(cluster, { level: 'debug' })
   const pipe = (stdin: string, ...words: string[]) => host.run(['--host', server.url, 'name', ...words], stdin)
   const run = async (...words: string[]) => {
@@ -105,7 +105,7 @@ test('a mistake in the call gets one sentence, and changes nothing', async () =>
     assert.match(err, message)
     assert.deepEqual([code, err.split('\n').length], [2, 2], err)
   }
-  assert.deepEqual([await Array.fromAsync(world.cluster.names()), world.cluster.pins.size], [[], 0])
+  assert.deepEqual([await Array.fromAsync(world.cluster.names()), (await world.cluster.pinset()).size], [[], 0])
 })
 
 test('a peer without the routes for names gets no upload', async () => {

@@ -25,9 +25,9 @@ import { multihashOf } from '../../../../src/text/codec.ts'
 import type { Cid } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
 import { counterTable, scratchTable } from '../../../support/example-table.ts'
-import { MemoryCluster } from '../../../support/memory-cluster.ts'
 import { examplePin } from '../../../support/pins.ts'
 import { PinsetWorld } from '../../../support/pinset-world.ts'
+import { testCluster } from '../../../support/test-cluster.ts'
 
 const dayMs = 86_400_000
 const startMs = Date.parse('2026-05-11T10:00:00Z')
@@ -344,10 +344,7 @@ test('an earlier state brings back no secret that a later one has revoked or rot
 })
 
 test('a name whose content was missing gets its version from the next restore', async () => {
-  await using next = await Cluster.empty()
-  const { names, table } = new MemoryCluster().named
-  const parts = { ...next.parts, names, pinset: Object.create(next.pinset, { table: { value: () => table } }), ledger: next.ledger }
-  const api = { restoreState: (...[page, options]: Parameters<ClusterApi['restoreState']>) => new Restoration(parts, page, options).run() }
+  const api = await testCluster()
   const made = { createdAt: startMs - 1, createdBy: '' }
   const { id: _, key: __, record: ___, revision: ____, ...blank } = newName('books', made)
   const versions = [{ number: 1, cid: testCid('site'), path: '', message: '', ...made }]
@@ -355,7 +352,8 @@ test('a name whose content was missing gets its version from the next restore', 
   const document = { version: 1, ...savedStateJson.write({ ...emptied({ origins: ['a'], takenAt: startMs, prefix: '' }), names: [name] }) }
   const restore = async (isThere: boolean) => {
     const { isWhole } = await (await openState(document, {})).restoreAfter(api, { isRestored: async () => isThere })
-    return [isWhole, table.byLabel('books')?.current, Boolean(table.byLabel('books')?.record)]
+    const restored = await api.name('books')
+    return [isWhole, restored?.current, Boolean(restored?.validUntil)]
   }
   assert.deepEqual(await restore(false), [false, null, false])
   assert.deepEqual(await restore(false), [false, null, false])

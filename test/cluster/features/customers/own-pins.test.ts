@@ -4,8 +4,8 @@ import { OwnPins } from '../../../../cluster/features/customers/own-pins.ts'
 import { ClusterError, messageOf } from '../../../../src/errors.ts'
 import { testCid } from '../../../support/cids.ts'
 import { FakeKubo } from '../../../support/fake-kubo.ts'
-import { MemoryCluster } from '../../../support/memory-cluster.ts'
 import { collect } from '../../../support/stream.ts'
+import { testCluster } from '../../../support/test-cluster.ts'
 
 test('a customer learns neither the address of a Kubo that is down, nor what the peers are fetching', async () => {
   await using fake = await FakeKubo.start()
@@ -13,7 +13,7 @@ test('a customer learns neither the address of a Kubo that is down, nor what the
   await fake.stop()
   const error = await kubo.id().then(() => '', messageOf)
   assert.match(error, /127\.0\.0\.1/)
-  const api = new MemoryCluster()
+  const api = await testCluster()
   const { cid } = await api.pin(testCid(1), { name: 'a/file' })
   const [overview, status] = [await api.overview(), await api.status(cid)]
   const moves = { pins: 4_711, bytes: 0 }

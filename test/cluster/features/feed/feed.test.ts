@@ -11,16 +11,18 @@ import type { Change, FeedOptions, FeedPage } from '../../../../src/api/feed.ts'
 import { systemClock } from '../../../../src/runtime/clock.ts'
 import type { Cid, ClusterEvent, Overview, PeerId, Pin } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
-import { MemoryCluster } from '../../../support/memory-cluster.ts'
 import { MemoryNetwork } from '../../../support/memory-rpc.ts'
 import { requestOf, sharedPin } from '../../../support/shared-pins.ts'
+import { startCluster } from '../../../support/test-cluster.ts'
 
 const ids = [
   '12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN',
   '12D3KooWHdNTvK5F1XCBBGm3Xt6vZ6aPHZ4XFzXqgYsKZ5pd6aJq'
 ] as string[] as PeerId[]
 const [a, b] = ids as [PeerId, PeerId]
-const overview = await new MemoryCluster().overview()
+const cluster = await startCluster({ peers: 3 })
+const overview = await cluster.overview()
+await cluster[Symbol.asyncDispose]()
 
 /** A peer with agreed pins, and the status of its copies. */
 class FeedPeer {

@@ -1,20 +1,35 @@
-/** What the calls about names accept, on the cluster in memory. */
+/** What the calls about names accept. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import { SigningKey } from '../../../../cluster/features/ipns/keys.ts'
+import { RecordLookup } from '../../../../cluster/features/ipns/record-lookup.ts'
 import { newName } from '../../../../cluster/features/names/name-edits.ts'
+import { NameTable } from '../../../../cluster/features/names/name-table.ts'
 import type { SavedName } from '../../../../cluster/features/names/names.ts'
+import { Names } from '../../../../cluster/features/names/names.ts'
 import { parseDomain, requireLabel } from '../../../../src/api/names.ts'
 import { Secret } from '../../../../src/secret.ts'
 import type { IpfsPath } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
-import { MemoryCluster } from '../../../support/memory-cluster.ts'
+import { kuboIds } from '../../../support/peer-ids.ts'
+import { answering, type TestCluster, testCluster } from '../../../support/test-cluster.ts'
 
 const cid = testCid(1)
 const key = new SigningKey(SigningKey.newSeed())
 const file = new Secret(key.export('protobuf'))
-const set = async (cluster: MemoryCluster, ...call: Parameters<MemoryCluster['setName']>) =>
+const set = async (cluster: TestCluster, ...call: Parameters<TestCluster['setName']>) =>
   (await Array.fromAsync(cluster.setName(...call))).at(-1)
+
+/** The parts behind the calls of a peer. Its workers and a restore use more of them than the API offers. */
+async function namesOf(cluster: TestCluster): Promise<{ names: Names; table: NameTable }> {
+  const [get, byLabel] = [mock.method(Names.prototype, 'get'), mock.method(NameTable.prototype, 'byLabel')]
+  await cluster.name('any')
+  cluster.content.ownKey('any')
+  mock.restoreAll()
+  const [names, table] = [get.mock.calls[0]?.this, byLabel.mock.calls.at(-1)?.this]
+  assert.ok(names instanceof Names && table instanceof NameTable)
+  return { names, table }
+}
 
 test('a domain has one form, whatever its case, script or trailing dot, and nothing else passes for one', () => {
   for (const text of ['bücher.example', 'BÜCHER.Example.', 'xn--bcher-kva.example'])
@@ -51,9 +66,9 @@ test('a label is short and plain, and cannot be taken for a key', () => {
 })
 
 test('the dry run refuses what the call refuses, and neither changes anything', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await set(cluster, 'other', testCid(2), { domains: ['books.example'] })
-  cluster.named.kuboKeys.add('site')
+  cluster.member(0).kubo.faults.set('key/list', answering({ Keys: [{ Name: 'site', Id: kuboIds[0] }] }))
   for (const [label, options, message] of [
     ['books', { domains: ['Books.example.'] }, /belongs to the name other/],
     ['books', { domains: Array.from({ length: 21 }, (_, at) => `d${at}.example`) }, /at most 20 domains/],
@@ -73,29 +88,32 @@ test('the dry run refuses what the call refuses, and neither changes anything', 
   await assert.rejects(cluster.importName('site', file), /has a key called site/)
   await assert.rejects(set(cluster, 'books', `/ipfs/${cid}/../a` as IpfsPath), { code: 'invalid' })
   assert.equal(await cluster.checkName('books'), null)
-  assert.deepEqual([[...cluster.named.table.rows.keys()], [...cluster.pins.keys()]], [['other'], [testCid(2)]])
+  assert.deepEqual([[...(await namesOf(cluster)).table.rows.keys()], [...(await cluster.pinset()).keys()]], [['other'], [testCid(2)]])
 })
 
 test('a version may be a path below its root, which is pinned whole', async () => {
-  const cluster = new MemoryCluster()
-  cluster.paths.set(`/ipfs/${cid}/my docs`, testCid(2))
+  const cluster = await testCluster()
+  cluster.link(`/ipfs/${cid}/my docs`, testCid(2))
   const { name } = (await set(cluster, 'books', `/ipfs/${cid}//my docs/` as IpfsPath)) ?? {}
-  assert.deepEqual([name?.versions[0]?.path, [...cluster.pins.keys()]], ['/my docs', [cid]])
+  assert.deepEqual([name?.versions[0]?.path, [...(await cluster.pinset()).keys()]], ['/my docs', [cid]])
 })
 
-test('records go on above the sequence number that the network has, and above any count of Kubo if it has none', async () => {
-  const [cluster, unknown] = [new MemoryCluster(), new MemoryCluster()]
-  cluster.named.sequences.set(key.ipnsName, 5_000)
+test('records go on above the sequence number that the network has, and above any count of Kubo if it has none', async t => {
+  const [cluster, unknown] = [await testCluster(), await testCluster()]
+  let sequence: number | undefined = 5_000
+  t.mock.method(RecordLookup.prototype, 'knownSequence', async () => sequence)
+  t.mock.method(RecordLookup.prototype, 'search', async () => sequence && { sequence })
   assert.equal((await cluster.importName('books', file, { sequence: 7 })).sequence, 5_000)
   assert.equal((await set(cluster, 'books', cid))?.name?.sequence, 5_001)
-  cluster.named.sequences.set(key.ipnsName, 6_000)
+  sequence = 6_000
   assert.equal((await cluster.rollBackName('books', { to: 1 })).sequence, 6_001)
+  sequence = undefined
   assert.ok(((await unknown.importName('books', file)).sequence ?? 0) > 1e9)
 })
 
 test('a renewal that has read the name before a deploy stores nothing', async () => {
-  const cluster = new MemoryCluster()
-  const { names, table } = cluster.named
+  const cluster = await testCluster()
+  const { names, table } = await namesOf(cluster)
   const read = () => table.byLabel('books') ?? assert.fail()
   await set(cluster, 'books', cid)
   const stale = read()
@@ -105,8 +123,8 @@ test('a renewal that has read the name before a deploy stores nothing', async ()
 })
 
 test('a restore creates a name with its current version pinned, and only raises the sequence number of one that exists', async () => {
-  const cluster = new MemoryCluster()
-  const { names } = cluster.named
+  const cluster = await testCluster()
+  const { names } = await namesOf(cluster)
   await set(cluster, 'other', testCid(2), { domains: ['taken.example'] })
   const saved: SavedName = {
     ...newName('books', { createdAt: 1, createdBy: 'ann' }),
@@ -130,20 +148,26 @@ test('a restore creates a name with its current version pinned, and only raises 
   await assert.rejects(names.restore({ ...saved, label: 'other' }), /the name other exists/)
 })
 
-test('a rollback to a version of which no peer has a copy is refused after a while, and changes nothing', async () => {
-  const cluster = new MemoryCluster()
+test('a rollback to a version of which no peer has a copy is refused after a while, and changes nothing', async t => {
+  const cluster = await testCluster()
   for (const number of [1, 2]) await set(cluster, 'books', testCid(number))
-  let nowMs = 0
-  cluster.named.clock.monotonicMs = () => (nowMs += 10_000)
-  cluster.held.add(cid)
+  const { kubo } = cluster.member(0)
+  cluster.hold(cid)
+  kubo.pins.delete(cid)
+  await cluster.recover(cid)
+  await cluster.settled()
+  // Time runs a hundred times as fast.
+  const startMs = performance.now()
+  t.mock.method(cluster.clock, 'monotonicMs', () => startMs + 100 * (performance.now() - startMs))
   await assert.rejects(cluster.rollBackName('books'), /no peer that answers has a whole copy of version 1/)
   assert.equal((await cluster.name('books'))?.current, 2)
 })
 
 test('a source that goes back to the version of a rollback gives a new version, so that its next change is seen', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
+  const { names } = await namesOf(cluster)
   const source = '/ipns/wiki.example' as IpfsPath
-  const follow = (number: number) => Array.fromAsync(cluster.named.names.setName('wiki', testCid(number), { source }))
+  const follow = (number: number) => Array.fromAsync(names.setName('wiki', testCid(number), { source }))
   await cluster.trackName('wiki', source)
   for (const number of [1, 2]) await follow(number)
   await cluster.rollBackName('wiki')

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testCid } from '../../../support/cids.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
-import { MemoryCluster } from '../../../support/memory-cluster.ts'
+import { testCluster } from '../../../support/test-cluster.ts'
 
 const cid = testCid(1)
 /** Signs that `String.replace` would read as its own. */
@@ -19,7 +19,7 @@ async function protectedKubo(): Promise<ScriptedKubo> {
 
 test('a client gets what its own secret allows in Kubo, for calls that pass and for those of the cluster', async () => {
   await using kubo = await protectedKubo()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await cluster.pin(cid)
   await using proxy = await openTestIpfsProxy(cluster, kubo, { nodeAuthorization: `bearer:${ofPeer}` })
   for (const path of ['config/show', 'id', `pin/rm?arg=${cid}`, 'pin/ls?type=recursive', 'repo/gc', 'add']) {
@@ -29,7 +29,7 @@ test('a client gets what its own secret allows in Kubo, for calls that pass and 
   assert.equal((await call(proxy, 'id', ann)).status, 200)
   assert.match((await call(proxy, 'pin/ls?type=recursive', ann)).text, new RegExp(cid))
   for (const path of ['config/show', `pin/rm?arg=${cid}`]) assert.equal((await call(proxy, path, ann)).status, 403)
-  assert.ok(cluster.pins.has(cid))
+  assert.ok((await cluster.pinset()).has(cid))
   assert.ok(proxy.logged.some(line => line.includes('flotilla.door_access')))
   assert.ok(!proxy.logged.some(line => /Bearer|bearer:/.test(line)))
 })
@@ -37,7 +37,7 @@ test('a client gets what its own secret allows in Kubo, for calls that pass and 
 test('secrets of the proxy open its paths with the rights of the peer, and no others', async () => {
   await using kubo = await protectedKubo()
   const access = [{ secret: 'bearer:reader', paths: ['/api/v0/config/show'] }]
-  await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo, { nodeAuthorization: `bearer:${ofPeer}`, access })
+  await using proxy = await openTestIpfsProxy(await testCluster(), kubo, { nodeAuthorization: `bearer:${ofPeer}`, access })
   const reader = { headers: { Authorization: 'Bearer reader' } }
   assert.equal((await call(proxy, 'config/show', reader)).status, 200)
   assert.equal((await call(proxy, 'id', reader)).status, 403)
@@ -46,7 +46,7 @@ test('secrets of the proxy open its paths with the rights of the peer, and no ot
 
 test('while a protected Kubo does not answer, nobody changes or reads pins through the proxy', async () => {
   const kubo = await protectedKubo()
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await cluster.pin(cid)
   await using proxy = await openTestIpfsProxy(cluster, kubo, { nodeAuthorization: `bearer:${ofPeer}` })
   await kubo[Symbol.asyncDispose]()
@@ -55,5 +55,5 @@ test('while a protected Kubo does not answer, nobody changes or reads pins throu
     assert.equal(status, 502)
     assert.match(JSON.parse(text).Message, /only Kubo can say what this client may do/)
   }
-  assert.ok(cluster.pins.has(cid))
+  assert.ok((await cluster.pinset()).has(cid))
 })

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import { create } from 'kubo-rpc-client'
 import { ClusterError } from '../../../../src/errors.ts'
 import { testCid } from '../../../support/cids.ts'
 import { exchange } from '../../../support/http-bytes.ts'
 import { call, openTestIpfsProxy, type Scripted, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
-import { MemoryCluster } from '../../../support/memory-cluster.ts'
+import { watchFollows } from '../../../support/overrides.ts'
+import { testCluster } from '../../../support/test-cluster.ts'
 import { until } from '../../../support/until.ts'
 
 const [a, b, c] = [testCid(1), testCid(2), testCid(3)]
@@ -17,11 +18,11 @@ function form(...names: readonly string[]): FormData {
 }
 
 async function rootsOf(query: string, command: string, ...lines: readonly unknown[]) {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start({ [command]: says(...lines) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const { text } = await call(proxy, `${command}?${query}`, { body: form('x') })
-  return { pinned: [...cluster.pins.values()].map(({ cid, name }) => (name === '' ? cid : `${cid} ${name}`)), text }
+  return { pinned: [...(await cluster.pinset()).values()].map(({ cid, name }) => (name === '' ? cid : `${cid} ${name}`)), text }
 }
 
 test('every entry without a slash is a root, and only the folder where one is wrapped around', async () => {
@@ -52,15 +53,16 @@ test('the proxy applies the option silent itself, so that it sees the roots', as
 })
 
 test('the line that names a root waits for the cluster', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster({ peers: 2 })
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  cluster.held.add(a)
+  const follows = watchFollows(cluster)
+  cluster.hold(a)
   let isAnswered = false
   const answer = call(proxy, 'add', { body: form('x') }).finally(() => {
     isAnswered = true
   })
-  await until('the call waits for the pin', () => cluster.openStreams === 1)
+  await until('the call waits for the pin', () => follows.open === 1)
   assert.ok(!isAnswered)
   cluster.release(a)
   assert.match((await answer).text, new RegExp(a))
@@ -72,7 +74,7 @@ const upload = (path: string) => {
 }
 
 test('a root that the cluster does not take is not named, and the client gets an error status', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   cluster.pin = async () => {
@@ -84,7 +86,7 @@ test('a root that the cluster does not take is not named, and the client gets an
 })
 
 test('a folder that is refused after the lines of its files fails in a client that reads no trailers', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'dir/x', Hash: a, Size: '1' }, { Name: 'dir', Hash: b, Size: '1' }) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   cluster.pin = async () => {
@@ -98,7 +100,7 @@ test('a folder that is refused after the lines of its files fails in a client th
 })
 
 test('an import reports a root that the cluster refuses in its line, and goes on', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const root = (cid: string) => ({ Root: { Cid: { '/': cid }, PinErrorMsg: '' } })
   await using kubo = await ScriptedKubo.start({ 'dag/import': says(root(a), root(b)) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
@@ -117,15 +119,15 @@ test('if Kubo aborts, the upload fails and its root is not pinned', async () => 
     response.writeHead(200, { 'content-type': 'application/json' })
     response.write(`${JSON.stringify({ Name: 'x', Hash: a, Size: '1' })}\n`, () => response.socket?.destroy())
   }
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start({ add: breaks })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   assert.equal((await call(proxy, 'add', { body: form('x') })).status, 502)
-  assert.equal(cluster.pins.size, 0)
+  assert.equal((await cluster.pinset()).size, 0)
 })
 
 test("an upload renews the pin that is there, hands Kubo's own pin to the cluster, and removes nothing itself", async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   await cluster.pin(a, {
@@ -135,10 +137,14 @@ test("an upload renews the pin that is there, hands Kubo's own pin to the cluste
     replicationMax: 2,
     expireAt: Date.now() + 60_000
   })
+  const pin = mock.method(cluster, 'pin')
   await call(proxy, 'add', { body: form('x') })
-  const { name, metadata, replicationMin, replicationMax, expireAt } = cluster.pins.get(a) ?? assert.fail()
+  const { name, metadata, replicationMin, replicationMax, expireAt } = (await cluster.pinset()).get(a) ?? assert.fail()
   assert.deepEqual([name, metadata, replicationMin, replicationMax, expireAt], ['preview', { made: 'before' }, 1, 2, null])
-  assert.deepEqual(cluster.uploaded, [a])
+  assert.deepEqual(
+    pin.mock.calls.flatMap(({ arguments: [cid, options] }) => (options?.isUploaded ? cid : [])),
+    [a]
+  )
   assert.deepEqual(
     kubo.calls.filter(call => call.startsWith('pin/')),
     []
@@ -160,7 +166,7 @@ test('an upload that Kubo has whole is brought to its end there, also when its c
       response.end(`${JSON.stringify({ Root: { Cid: { '/': a }, PinErrorMsg: '' } })}\n`)
       state.isDone = true
     }
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using kubo = await ScriptedKubo.start({ 'dag/import': works })
     await using proxy = await openTestIpfsProxy(cluster, kubo)
     const client = new AbortController()
@@ -173,7 +179,7 @@ test('an upload that Kubo has whole is brought to its end there, also when its c
     assert.equal(state.isCutOff, false, ending)
     gate.resolve()
     await until('Kubo is done', () => state.isDone)
-    assert.equal(cluster.pins.size, 0, 'no client got its line')
+    assert.equal((await cluster.pinset()).size, 0, 'no client got its line')
   }
 })
 
@@ -183,7 +189,7 @@ test('a refusal of Kubo is passed on unchanged', async () => {
     response.writeHead(500, { 'content-type': 'application/json' }).end('{"Message":"no space","Code":0,"Type":"error"}\n')
   }
   await using kubo = await ScriptedKubo.start({ add: refuses })
-  await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo)
+  await using proxy = await openTestIpfsProxy(await testCluster(), kubo)
   const { status, text } = await call(proxy, 'add', { body: form('x') })
   assert.deepEqual([status, text], [500, '{"Message":"no space","Code":0,"Type":"error"}\n'])
   assert.equal((await call(proxy, 'add?encoding=text', { body: form('x') })).text, 'no space')

@@ -4,10 +4,10 @@ import { test } from 'node:test'
 import { SigningKey } from '../../../../cluster/features/ipns/keys.ts'
 import type { TokenOptions } from '../../../../src/api/customers.ts'
 import type { NamesApi } from '../../../../src/api/names.ts'
+import type { IpfsPath } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
-import { MemoryCluster } from '../../../support/memory-cluster.ts'
-import { MemoryContent } from '../../../support/memory-content.ts'
+import { testCluster } from '../../../support/test-cluster.ts'
 
 const [cid, next] = [testCid(1), testCid(2)]
 const ofKubo = new SigningKey(SigningKey.newSeed()).ipnsName
@@ -17,7 +17,8 @@ const passing = ['name/publish', 'name/resolve', 'key/gen', 'key/import', 'key/r
 /** The names `books`, `old` and `ann/blog`. Kubo still has a key `old`. */
 async function opened(labels = ['books', 'old', 'ann/blog']) {
   const owned = new AsyncDisposableStack()
-  const [cluster, content] = [new MemoryCluster(), new MemoryContent()]
+  const cluster = await testCluster()
+  cluster.link(`/ipfs/${cid}/a b`, testCid(3))
   const as = async (name: string, options: TokenOptions) => ({
     headers: { authorization: `Bearer ${(await cluster.addToken(name, options)).token.reveal()}` }
   })
@@ -28,10 +29,7 @@ async function opened(labels = ['books', 'old', 'ann/blog']) {
   }
   const ids = new Map<string, string>()
   for (const label of labels) {
-    const id = (await Array.fromAsync(cluster.setName(label, cid))).at(-1)?.name?.id ?? assert.fail()
-    const current = { number: 1, root: cid, path: ['a b'] }
-    content.ownKeys.set(id, label)
-    content.ownNames.set(id, { current, versions: [current], lastNumber: 1 })
+    const id = (await Array.fromAsync(cluster.setName(label, `/ipfs/${cid}/a b` as IpfsPath))).at(-1)?.name?.id ?? assert.fail()
     ids.set(label, id)
   }
   const sets: Parameters<NamesApi['setName']>[] = []
@@ -42,7 +40,7 @@ async function opened(labels = ['books', 'old', 'ann/blog']) {
   }
   const scripts = { ...Object.fromEntries(passing.map(command => [command, says('from Kubo')])), 'key/list': says(kuboKeys) }
   const kubo = owned.use(await ScriptedKubo.start({ ...scripts, 'dag/resolve': says({ Cid: { '/': next } }) }))
-  const proxy = owned.use(await openTestIpfsProxy(cluster, kubo, {}, undefined, content))
+  const proxy = owned.use(await openTestIpfsProxy(cluster, kubo, {}, undefined, cluster.content))
   const calls = () => kubo.calls.filter(path => /^(name|key|cat|dag)/.test(path))
   return { proxy, tokens, ids, sets, calls, [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }

@@ -1,32 +1,43 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import { testCid } from '../../../support/cids.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
-import { MemoryCluster, memoryPeers } from '../../../support/memory-cluster.ts'
+import { watchFollows } from '../../../support/overrides.ts'
+import { peerIds } from '../../../support/peer-ids.ts'
+import { type TestCluster, testCluster } from '../../../support/test-cluster.ts'
 import { until } from '../../../support/until.ts'
 
 const cid = testCid(1)
 
+/** Every pin has 7 blocks and 1,234 bytes so far, whenever the proxy asks. */
+function fixProgress(cluster: TestCluster): void {
+  const { follow } = cluster
+  cluster.follow = async function* (...args) {
+    for await (const progress of follow(...args)) yield { ...progress, nodes: 7, bytes: 1_234 }
+  }
+}
+
 test('a pin is answered when enough peers have it, and not before', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  cluster.held.add(cid)
+  const follows = watchFollows(cluster)
+  cluster.hold(cid)
   let isAnswered = false
   const answer = call(proxy, `pin/add?arg=${cid}`).finally(() => {
     isAnswered = true
   })
-  await until('the call waits for the pin', () => cluster.openStreams === 1)
+  await until('the call waits for the pin', () => follows.open === 1)
   assert.ok(!isAnswered)
   cluster.release(cid)
   assert.deepEqual((await answer).text, `{"Pins":["${cid}"]}\n`)
 })
 
 test('a call says how long it waits, by a header or an option', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  cluster.held.add(cid)
+  cluster.hold(cid)
   assert.equal((await call(proxy, `pin/add?arg=${cid}`, { headers: { 'X-Flotilla-Wait': 'committed' } })).status, 200)
   assert.equal((await call(proxy, `pin/add?arg=${cid}&flotilla-wait=committed`)).status, 200)
   const wrong = await call(proxy, `pin/add?arg=${cid}`, { headers: { 'X-Flotilla-Wait': 'soon' } })
@@ -34,10 +45,11 @@ test('a call says how long it waits, by a header or an option', async () => {
 })
 
 test('progress is reported twice a second, and its final counts before the pins', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
+  fixProgress(cluster)
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  cluster.held.add(cid)
+  cluster.hold(cid)
   const answer = fetch(`${proxy.url}/api/v0/pin/add?arg=${cid}&progress=true`, { method: 'POST' })
   const reader = (await answer).body?.getReader()
   const first = Buffer.from((await reader?.read())?.value ?? []).toString()
@@ -49,7 +61,8 @@ test('progress is reported twice a second, and its final counts before the pins'
 })
 
 test('the counts of several arguments add up, and the final ones are reported once', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
+  fixProgress(cluster)
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const { text } = await call(proxy, `pin/add?arg=${cid}&arg=${testCid(2)}&progress=true`)
@@ -61,113 +74,119 @@ for (const [keepsTrying, stays] of [
   [true, true]
 ] as const) {
   test(`a pin whose client leaves is ${stays ? 'kept, where it is set so' : 'taken back'}`, async () => {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using kubo = await ScriptedKubo.start()
     await using proxy = await openTestIpfsProxy(cluster, kubo, { keepsTrying })
-    cluster.held.add(cid)
+    const follows = watchFollows(cluster)
+    cluster.hold(cid)
     const leaving = new AbortController()
     const answer = call(proxy, `pin/add?arg=${cid}`, { signal: leaving.signal }).catch(() => {})
-    await until('it is agreed', () => cluster.pins.has(cid) && cluster.openStreams === 1)
+    await until('it is agreed', async () => (await cluster.pinset()).has(cid) && follows.open === 1)
     leaving.abort()
     await answer
-    await until('no call waits any more', () => cluster.openStreams === 0)
-    if (!stays) await until('it is gone', () => !cluster.pins.has(cid))
-    assert.equal(cluster.pins.has(cid), stays)
+    await until('no call waits any more', () => follows.open === 0)
+    if (!stays) await until('it is gone', async () => !(await cluster.pinset()).has(cid))
+    assert.equal((await cluster.pinset()).has(cid), stays)
   })
 }
 
 test('a pin that times out gets the message of Kubo, and is rolled back', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  cluster.held.add(cid)
+  cluster.hold(cid)
   const { status, text } = await call(proxy, `pin/add?arg=${cid}&timeout=50ms`)
   assert.deepEqual([status, JSON.parse(text).Message], [500, 'pin: context deadline exceeded'])
-  assert.ok(!cluster.pins.has(cid))
+  assert.ok(!(await cluster.pinset()).has(cid))
 })
 
 test('a call that fails leaves a pin of before as it was, also where it asked for more of it', async () => {
   for (const mode of ['recursive', 'direct'] as const) {
-    const cluster = new MemoryCluster()
+    const cluster = await testCluster()
     await using kubo = await ScriptedKubo.start()
     await using proxy = await openTestIpfsProxy(cluster, kubo)
     const options = { name: 'contract', mode, metadata: { a: 'b' }, replicationMin: 1, replicationMax: 2, expireAt: Date.now() + 60_000 }
+    cluster.hold(cid)
     await cluster.pin(cid, options)
-    cluster.held.add(cid)
     for (const name of ['', '&name=other']) {
       assert.equal((await call(proxy, `pin/add?arg=${cid}&timeout=50ms${name}`)).status, 500)
-      const { expireAt, metadata, replicationMin, replicationMax, ...rest } = cluster.pins.get(cid) ?? assert.fail()
+      const { expireAt, metadata, replicationMin, replicationMax, ...rest } = (await cluster.pinset()).get(cid) ?? assert.fail()
       assert.deepEqual({ name: rest.name, mode: rest.mode, metadata, replicationMin, replicationMax, expireAt }, options)
     }
   }
 })
 
 test('a pin that waits for peers which do not answer is asked for anew, so that others get it', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster({ peers: 2 })
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
+  cluster.hold(cid)
   await cluster.pin(cid, { name: 'old', replicationMin: 2, replicationMax: 2 })
-  cluster.held.add(cid)
+  const follows = watchFollows(cluster)
+  const status = mock.method(cluster, 'status')
   const answer = call(proxy, `pin/add?arg=${cid}&name=new`)
-  await until('the call waits for the pin', () => cluster.openStreams === 1)
-  await cluster.pin(testCid(2))
-  await until('the call has checked the status', () => cluster.statusesAsked === 1)
-  assert.equal(cluster.pins.get(cid)?.name, 'old')
-  cluster.silent.add(memoryPeers[0])
-  await cluster.pin(testCid(3))
-  await until('it is pinned again', () => cluster.pins.get(cid)?.name === 'new')
+  await until('the call waits for the pin', () => follows.open === 1)
+  await until('the call has checked the status', () => status.mock.callCount() > 0)
+  assert.equal((await cluster.pinset()).get(cid)?.name, 'old')
+  // A real outage would make the wait itself move the copy, if it can.
+const seen = await cluster.status(cid)
+const silent = { ...(seen.peers.get(peerIds[1]) ?? assert.fail()), status: 'cluster_error' } as const
+cluster.status = async () => ({ ...seen, peers: new Map(seen.peers).set(peerIds[1], silent) })
+  await until('it is pinned again', async () => (await cluster.pinset()).get(cid)?.name === 'new')
   cluster.release(cid)
   assert.equal((await answer).status, 200)
 })
 
 test('a pin that is there is renewed: with the name of the call, as in Kubo, and without an end', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   await cluster.pin(cid, { name: 'old', metadata: { a: 'b' }, replicationMin: 1, replicationMax: 2, expireAt: Date.now() + 60_000 })
   await call(proxy, `pin/add?arg=${cid}&name=new`)
-  const { name, metadata, replicationMin, replicationMax, expireAt } = cluster.pins.get(cid) ?? assert.fail()
+  const { name, metadata, replicationMin, replicationMax, expireAt } = (await cluster.pinset()).get(cid) ?? assert.fail()
   assert.deepEqual([name, metadata, replicationMin, replicationMax, expireAt], ['new', { a: 'b' }, 1, 2, null])
 })
 
 test('an update keeps the options and the end, and the old pin goes when the new one is there, whatever the client waits for', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const to = testCid(2)
   const expireAt = Date.now() + 60_000
   await cluster.pin(cid, { name: 'site', metadata: { a: 'b' }, expireAt })
-  cluster.held.add(to)
+  const follows = watchFollows(cluster)
+  cluster.hold(to)
   const answer = call(proxy, `pin/update?arg=${cid}&arg=${to}&flotilla-wait=committed`)
-  await until('it is agreed', () => cluster.pins.has(to))
-  await until('the call waits for the new pin', () => cluster.openStreams === 1)
-  assert.ok(cluster.pins.has(cid))
+  await until('it is agreed', async () => (await cluster.pinset()).has(to))
+  await until('the call waits for the new pin', () => follows.open === 1)
+  assert.ok((await cluster.pinset()).has(cid))
   cluster.release(to)
   assert.equal((await answer).status, 200)
-  const pin = cluster.pins.get(to)
-  assert.deepEqual([pin?.name, pin?.metadata, pin?.expireAt, cluster.pins.has(cid)], ['site', { a: 'b' }, expireAt, false])
+  const pin = (await cluster.pinset()).get(to)
+  assert.deepEqual([pin?.name, pin?.metadata, pin?.expireAt, (await cluster.pinset()).has(cid)], ['site', { a: 'b' }, expireAt, false])
 })
 
 test('a pin that another client has requested meanwhile is not rolled back', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  cluster.held.add(cid)
+  const follows = watchFollows(cluster)
+  cluster.hold(cid)
   const leaving = new AbortController()
   const first = call(proxy, `pin/add?arg=${cid}`, { signal: leaving.signal }).catch(() => {})
-  await until('it is agreed', () => cluster.pins.has(cid) && cluster.openStreams === 1)
+  await until('it is agreed', async () => (await cluster.pinset()).has(cid) && follows.open === 1)
   const second = await call(proxy, `pin/add?arg=${cid}&name=second&flotilla-wait=committed`)
   assert.equal(second.status, 200)
   leaving.abort()
   await first
-  await until('no call waits any more', () => cluster.openStreams === 0)
+  await until('no call waits any more', () => follows.open === 0)
   // A call through the same proxy that has to wait for everything the first one left behind.
   await call(proxy, `pin/ls`)
-  assert.equal(cluster.pins.get(cid)?.name, 'second')
+  assert.equal((await cluster.pinset()).get(cid)?.name, 'second')
 })
 
 test('a call under way is answered when the proxy closes', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo, { closeTimeoutMs: 10_000 })
   const pin = cluster.pin.bind(cluster)
@@ -189,13 +208,13 @@ test('a call under way is answered when the proxy closes', async () => {
 
 test('a name that Kubo would refuse is refused with its message', async () => {
   await using kubo = await ScriptedKubo.start()
-  await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo)
+  await using proxy = await openTestIpfsProxy(await testCluster(), kubo)
   const { status, text } = await call(proxy, `pin/add?arg=${cid}&name=${'ä'.repeat(128)}`)
   assert.deepEqual([status, JSON.parse(text).Message], [500, 'pin name is 256 bytes (max 255 bytes)'])
 })
 
 test('a call that wants no announcement says so to the cluster', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const asked: unknown[] = []
   const pin = cluster.pin.bind(cluster)
   cluster.pin = (target, options) => {
@@ -218,7 +237,7 @@ test('what a call wants announced beyond the settings of Kubo is asked of the Ku
       response.end(`{"Message":"'from' cid was not recursively pinned already","Code":0,"Type":"error"}\n`)
     }
   })
-  await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo)
+  await using proxy = await openTestIpfsProxy(await testCluster(), kubo)
   const add = async (query: string) => {
     const { status, text, headers } = await call(proxy, `pin/add?${query}`)
     assert.deepEqual([status, Object.keys(JSON.parse(text))], [200, ['Pins']])

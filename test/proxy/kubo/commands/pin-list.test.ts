@@ -2,16 +2,18 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { test } from 'node:test'
+import { pagesOf } from '../../../../src/api/pin-page.ts'
 import { testCid } from '../../../support/cids.ts'
 import { call, openTestIpfsProxy, type Scripted, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
-import { MemoryCluster } from '../../../support/memory-cluster.ts'
 import { requestOf, sharedPin } from '../../../support/shared-pins.ts'
+import { streamOf } from '../../../support/stream.ts'
+import { type TestCluster, testCluster } from '../../../support/test-cluster.ts'
 import { until } from '../../../support/until.ts'
 
 const [recursive, direct, inner] = [testCid(1), testCid(2), testCid(3)]
 
-async function cluster(): Promise<MemoryCluster> {
-  const cluster = new MemoryCluster()
+async function cluster(): Promise<TestCluster> {
+  const cluster = await testCluster()
   await cluster.pin(direct, { mode: 'direct', name: 'one <&>' })
   await cluster.pin(recursive, { name: 'many' })
   return cluster
@@ -52,8 +54,9 @@ test('by type, by a part of the name, as text, and nothing at all', async () => 
 })
 
 test('a shared pin is found once, by the name of any of its requests', async () => {
-  const shared = new MemoryCluster()
-  shared.pins.set(recursive, sharedPin(1, [requestOf('k1', 'a/contract'), requestOf('k2', 'b/logo', { created: 2_000 })]))
+  const shared = await testCluster()
+  const pin = sharedPin(1, [requestOf('k1', 'a/contract'), requestOf('k2', 'b/logo', { created: 2_000 })])
+  await Array.fromAsync(shared.importPins(streamOf([pin])))
   await using kubo = await ScriptedKubo.start({})
   await using proxy = await openTestIpfsProxy(shared, kubo)
   const get = async (query: string) => (await call(proxy, `pin/ls?${query}`)).text
@@ -64,17 +67,18 @@ test('a shared pin is found once, by the name of any of its requests', async () 
 })
 
 test('a list begins at once, and goes no faster than it is read', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   const pin = await cluster.pin(recursive)
   let produced = 0
   let isOver = false
-  cluster.allocations = async function* () {
+  async function* pins() {
     try {
       for (; produced < 1_000_000; produced++) yield pin
     } finally {
       isOver = true
     }
   }
+  cluster.pinPages = () => pagesOf(pins())
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const client = connect(proxy.port, '127.0.0.1')

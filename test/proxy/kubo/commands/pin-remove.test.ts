@@ -2,12 +2,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testCid } from '../../../support/cids.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
-import { MemoryCluster } from '../../../support/memory-cluster.ts'
+import { peerIds } from '../../../support/peer-ids.ts'
+import { testCluster } from '../../../support/test-cluster.ts'
+import { until } from '../../../support/until.ts'
 
 const [a, b] = [testCid(1), testCid(2)]
 
 test('arguments end one after the other, up to the first that cannot', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await cluster.pin(a)
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
@@ -16,7 +18,7 @@ test('arguments end one after the other, up to the first that cannot', async () 
     404,
     'Kubo is asked for what only it may have, and says what it says'
   )
-  assert.ok(!cluster.pins.has(a))
+  assert.ok(!(await cluster.pinset()).has(a))
   assert.deepEqual(
     kubo.calls.filter(call => call.startsWith('pin/')),
     [`pin/rm?arg=${b}&recursive=true`]
@@ -25,29 +27,29 @@ test('arguments end one after the other, up to the first that cannot', async () 
 
 test('a pin of this Kubo alone is removed there', async () => {
   await using kubo = await ScriptedKubo.start({ 'pin/rm': says({ Pins: [a] }) })
-  await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo)
+  await using proxy = await openTestIpfsProxy(await testCluster(), kubo)
   assert.equal((await call(proxy, `pin/rm/${a}`)).text, `{"Pins":["${a}"]}\n`)
 })
 
 test('a pin that another peer has just acknowledged is removed from the cluster, not only from this Kubo', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await cluster.pin(a)
   const allocation = cluster.allocation.bind(cluster)
   cluster.allocation = (cid, options) => allocation(options?.consistency === 'linearizable' ? cid : b, options)
   await using kubo = await ScriptedKubo.start({ 'pin/rm': says({ Pins: [a] }) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   assert.equal((await call(proxy, `pin/rm?arg=${a}`)).status, 200)
-  assert.ok(!cluster.pins.has(a))
+  assert.ok(!(await cluster.pinset()).has(a))
 })
 
 test('a recursive pin is not ended as a direct one', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await cluster.pin(a)
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const { text } = await call(proxy, `pin/rm?arg=${a}&r=false`)
   assert.equal(JSON.parse(text).Message, `${a} is pinned recursively`)
-  assert.ok(cluster.pins.has(a))
+  assert.ok((await cluster.pinset()).has(a))
 })
 
 test('the answer waits until the Kubo behind the proxy has dropped it', () => assertWaitsForKubo(`pin/rm?arg=${a}`))
@@ -55,13 +57,14 @@ test('the answer waits until the Kubo behind the proxy has dropped it', () => as
 test('pin/update waits until the Kubo behind the proxy has dropped the old pin', () => assertWaitsForKubo(`pin/update?arg=${a}&arg=${b}`))
 
 async function assertWaitsForKubo(path: string): Promise<void> {
-  const cluster = new MemoryCluster()
+  const cluster = await testCluster()
   await cluster.pin(a)
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const status = cluster.status.bind(cluster)
   let polls = 0
   cluster.status = async (cid, options) => {
+    await until('Kubo has dropped it', async () => (await status(a)).peers.get(peerIds[0])?.status === 'unpinned')
     const seen = await status(cid, options)
     if (++polls > 3) return seen
     const [[peer, one] = []] = seen.peers

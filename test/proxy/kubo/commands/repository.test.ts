@@ -1,14 +1,25 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { humanSize } from '../../../../proxy/kubo/commands/repository.ts'
+import { clusterWithGarbage, garbage } from '../../../support/garbage.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
-import { ipnsTarget, MemoryCluster, memoryPeers } from '../../../support/memory-cluster.ts'
+import { peerIds } from '../../../support/peer-ids.ts'
+import { type TestCluster, testCluster } from '../../../support/test-cluster.ts'
 
 const own = { RepoSize: 500, StorageMax: 10_000, NumObjects: 3, RepoPath: '/data', Version: 'fs-repo@18' }
 
+/** The second Kubo has no limit, and the third one fails. */
+async function clusterWithSizes(): Promise<TestCluster> {
+  const cluster = await testCluster({ peers: 3 })
+  const text = `{"RepoSize":1000,"StorageMax":${2n ** 64n - 1n},"NumObjects":10}`
+  cluster.member(1).kubo.faults.set('repo/stat', { type: 'body', text })
+  cluster.member(2).kubo.faults.set('repo/stat', { type: 'error', message: 'connection refused' })
+  return cluster
+}
+
 test('sizes are sums over the peers that answer, and never more than no limit', async () => {
   await using kubo = await ScriptedKubo.start({ 'repo/stat': says(own) })
-  await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo)
+  await using proxy = await openTestIpfsProxy(await clusterWithSizes(), kubo)
   for (const command of ['repo/stat', 'stats/repo']) {
     const { text } = await call(proxy, command)
     const sums = '{"RepoSize":1500,"StorageMax":18446744073709551615,"NumObjects":13,"RepoPath":"/data","Version":"fs-repo@18"}\n'
@@ -20,7 +31,7 @@ test('sizes are sums over the peers that answer, and never more than no limit', 
 })
 
 test('a peer that is not in a sum is named, and the sum does not wait for it for long', async () => {
-  const cluster = new MemoryCluster()
+  const cluster = await clusterWithSizes()
   const sizes = cluster.repositories.bind(cluster)
   const limits: (number | undefined)[] = []
   cluster.repositories = options => {
@@ -30,7 +41,7 @@ test('a peer that is not in a sum is named, and the sum does not wait for it for
   await using kubo = await ScriptedKubo.start({ 'repo/stat': says(own) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const { headers } = await call(proxy, 'repo/stat')
-  assert.equal(headers.get('x-flotilla-missing'), memoryPeers[2])
+  assert.equal(headers.get('x-flotilla-missing'), peerIds[2])
   assert.ok(
     limits.every(limitMs => limitMs !== undefined && limitMs >= 5_000 && limitMs < 60_000),
     `${limits}`
@@ -43,23 +54,23 @@ test('a peer that is not in a sum is named, and the sum does not wait for it for
 
 test('sums of one peer are for a setting to ask for', async () => {
   await using kubo = await ScriptedKubo.start({ 'repo/stat': says(own), 'repo/gc': says({ Key: { '/': 'own' } }) })
-  await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo, { sums: 'local' })
+  await using proxy = await openTestIpfsProxy(await clusterWithSizes(), kubo, { sums: 'local' })
   assert.deepEqual(JSON.parse((await call(proxy, 'repo/stat')).text), own)
   assert.equal((await call(proxy, 'repo/gc')).text, '{"Key":{"/":"own"}}\n')
 })
 
 test('all peers collect garbage, and those that fail are reported at the end', async () => {
   await using kubo = await ScriptedKubo.start()
-  await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo)
-  const key = `{"Key":{"/":"${ipnsTarget}"}}\n`
+  await using proxy = await openTestIpfsProxy(await clusterWithGarbage(), kubo)
+  const key = `{"Key":{"/":"${garbage}"}}\n`
   // An answer of status 200, broken off by the trailer that this client cannot read.
   assert.deepEqual(await call(proxy, 'repo/gc').then(({ status, text }) => [status, text]), [200, key + key])
   const { text } = await call(proxy, 'repo/gc?stream-errors=true')
-  assert.equal(text, `${key}${key}{"Key":null,"Error":"${memoryPeers[2]}: connection refused"}\n`)
+  assert.equal(text, `${key}${key}{"Key":null,"Error":"${peerIds[2]}: connection refused"}\n`)
   assert.equal((await call(proxy, 'repo/gc?silent=true')).text, '')
   assert.match(
     (await call(proxy, 'repo/gc?encoding=text&stream-errors=')).text,
-    /^removed bafy.*\nremoved bafy.*\nError: Qm.*: connection refused\n$/
+    /^removed bafk.*\nremoved bafk.*\nError: 12D3.*: connection refused\n$/
   )
 })
 

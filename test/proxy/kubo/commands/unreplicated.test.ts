@@ -6,7 +6,7 @@ import { systemClock } from '../../../../src/runtime/clock.ts'
 import { openLog } from '../../../../src/runtime/log.ts'
 import { runWorker } from '../../../../src/runtime/worker.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
-import { MemoryCluster } from '../../../support/memory-cluster.ts'
+import { testCluster } from '../../../support/test-cluster.ts'
 import { until } from '../../../support/until.ts'
 
 test('commands that pin and are not in the table are found, whatever they are called', () => {
@@ -51,7 +51,7 @@ test('what pins on one node only passes with a warning, or is refused, and is co
     await using kubo = await ScriptedKubo.start({ commands: says(future), 'pin/future': says({ Pins: ['x'] }) })
     const counted: string[] = []
     const metrics = { countUnreplicated: (command: string, fate: string) => counted.push(`${command} ${fate}`) }
-    await using proxy = await openTestIpfsProxy(new MemoryCluster(), kubo, { isStrict }, metrics)
+    await using proxy = await openTestIpfsProxy(await testCluster(), kubo, { isStrict }, metrics)
     await until('the commands are learnt', () => proxy.logged.some(line => line.includes('kubo has commands that pin on one node only')))
     const { status, text } = await call(proxy, 'pin/future?arg=x&api-auth=secret')
     assert.deepEqual(counted, [`pin/future ${isStrict ? 'refused' : 'passed'}`])

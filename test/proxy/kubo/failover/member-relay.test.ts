@@ -12,7 +12,7 @@ import { relayedHead } from '../../../../proxy/kubo/failover/relayed-request.ts'
 import type { FailoverApi } from '../../../../src/api/proxy-failover.ts'
 import type { PeerId } from '../../../../src/types.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
-import { MemoryCluster } from '../../../support/memory-cluster.ts'
+import { testCluster } from '../../../support/test-cluster.ts'
 import { until } from '../../../support/until.ts'
 
 /** Members are named by their ports. */
@@ -29,8 +29,8 @@ function clusterOf(...members: readonly ScriptedKubo[]): FailoverApi {
   }
 }
 
-const open = (kubo: ScriptedKubo, failover: FailoverApi, settings: Parameters<typeof openTestIpfsProxy>[2] = {}) =>
-  openTestIpfsProxy(new MemoryCluster(), kubo, settings, undefined, undefined, failover)
+const open = async (kubo: ScriptedKubo, failover: FailoverApi, settings: Parameters<typeof openTestIpfsProxy>[2] = {}) =>
+  openTestIpfsProxy(await testCluster(), kubo, settings, undefined, undefined, failover)
 
 test("a member gets no secret of the proxy, and only calls that the client and this peer's secret may make", async () => {
   await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-profile-'))

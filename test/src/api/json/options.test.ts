@@ -9,11 +9,11 @@ import { isFault } from '../../../../src/errors.ts'
 import type { PinOptions } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
 import fc from '../../../support/fast-check.ts'
-import { memoryPeers } from '../../../support/memory-cluster.ts'
+import { peerIds } from '../../../support/peer-ids.ts'
 import { readPinOptions } from '../../../support/read-pin-options.ts'
 import { addresses, instants, metadata, someCids } from '../../../support/wire-samples.ts'
 
-const [peerA, peerB] = memoryPeers
+const [peerA, peerB] = peerIds
 const cid = 'QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWKPMbd'
 
 suite('pin options in a query', () => {
@@ -158,7 +158,7 @@ function pinOptions(): fc.Arbitrary<PinOptions> {
       mode: fc.constant('direct' as const),
       replicationMin: factor,
       replicationMax: factor,
-      userAllocations: fc.subarray([...memoryPeers], { minLength: 1 }),
+      userAllocations: fc.subarray([...peerIds], { minLength: 1 }),
       expireAt: instants(),
       expireInMs: fc.integer({ min: 1_000, max: 1e12 }),
       metadata: metadata().filter(map => Object.keys(map).length > 0),

@@ -21,10 +21,12 @@ import { isFault } from '../../../../src/errors.ts'
 import type { PeerStatus, Pin, PinStatus } from '../../../../src/types.ts'
 import { statuses } from '../../../../src/types.ts'
 import fc from '../../../support/fast-check.ts'
-import { MemoryCluster, memoryPeers } from '../../../support/memory-cluster.ts'
+import { changeOverview } from '../../../support/overrides.ts'
+import { peerIds } from '../../../support/peer-ids.ts'
+import { testCluster } from '../../../support/test-cluster.ts'
 import { addresses, instants, metadata, someCids } from '../../../support/wire-samples.ts'
 
-const [peerA, peerB] = memoryPeers
+const [peerA, peerB] = peerIds
 const cid = 'QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWKPMbd'
 const now = Date.parse('2026-05-11T10:17:41Z')
 
@@ -233,8 +235,9 @@ suite('a peer', () => {
   })
 
   test('and the overview survive the wire', async () => {
-    const cluster = new MemoryCluster()
-    cluster.problems = ['peer-2 is silent']
+    const cluster = await testCluster({ peers: 3 })
+    await cluster.member(2).stop()
+    changeOverview(cluster, { problems: ['peer-2 is silent'] })
     const info = await cluster.id()
     const overview = await cluster.overview()
     assert.deepEqual(peerInfoJson.read(overTheWire(peerInfoJson.write(info)), 'answer'), info)
@@ -280,7 +283,7 @@ function pins(): fc.Arbitrary<Pin> {
       mode: fc.constantFrom('recursive', 'direct'),
       replicationMin: fc.integer({ min: -1, max: 9 }),
       replicationMax: fc.integer({ min: -1, max: 9 }),
-      allocations: fc.subarray([...memoryPeers]),
+      allocations: fc.subarray([...peerIds]),
       expireAt: fc.option(instants()),
       metadata: metadata(),
       pinUpdate: fc.option(someCids()),
@@ -313,14 +316,14 @@ function pinStatuses(): fc.Arbitrary<PinStatus> {
     .record({
       cid: someCids(),
       name: fc.string(),
-      allocations: fc.subarray([...memoryPeers]),
+      allocations: fc.subarray([...peerIds]),
       origins: addresses(),
       created: fc.oneof(instants(), fc.constant(0)),
       metadata: metadata(),
-      entries: fc.array(fc.oneof(one, failed), { minLength: 0, maxLength: memoryPeers.length })
+      entries: fc.array(fc.oneof(one, failed), { minLength: 0, maxLength: peerIds.length })
     })
     .map(({ entries, ...status }) => {
-      const sorted = [...memoryPeers].sort()
+      const sorted = [...peerIds].sort()
       return { ...status, peers: new Map(entries.map((entry, index) => [sorted[index] ?? peerA, entry])) }
     })
 }
