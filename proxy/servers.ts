@@ -41,10 +41,9 @@ interface Servers extends AsyncDisposable {
 
 interface ServersParts extends Pick<RestParts, 'serveHttp'>, Pick<MetricsParts, 'pinRequests' | 'trashSize'> {
   readonly api: ClusterApi
-  /** Authorizes callers. Without it, every authenticated caller may do everything. */
-  readonly access?: Access | undefined
+  readonly access: Access
   readonly content: ContentApi
-  readonly failover?: FailoverApi | undefined
+  readonly failover: FailoverApi
   readonly log: Log
 }
 

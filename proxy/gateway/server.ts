@@ -1,6 +1,6 @@
 /** The read-only gateway: `/ipfs` and `/ipns` for browsers. It has its own port, and so its own origin, because untrusted pages run on it. */
 import type { FastifyReply } from 'fastify'
-import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import type { Access, ClusterApi } from '../../src/api/cluster-api.ts'
 import type { ContentApi } from '../../src/api/gateway.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import type { PeerId } from '../../src/types.ts'
@@ -35,6 +35,7 @@ export interface GatewaySettings extends Pick<ApiServerSettings, 'listen' | 'cer
 
 interface GatewayParts extends ApiServerParts, AdmissionParts {
   readonly api: Pick<ClusterApi, 'answerFollower'>
+  readonly access: Access
   readonly content: ContentApi
 }
 

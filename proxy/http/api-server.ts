@@ -80,11 +80,11 @@ type AddRoutes = (app: FastifyInstance, callers: Callers) => void
 
 export interface ApiServerParts {
   readonly log: Log
-  /** Authorizes callers. Without it tokens are not accepted, and all callers may do everything. */
+  /** Authorizes callers. The ports for metrics and for a starting peer have none, and accept no tokens. */
   readonly access?: Access | undefined
   /** Passes connections from another transport (libp2p) to this server, as plain HTTP, until its result is disposed of. */
   readonly serveHttp?: ((accept: (connection: Duplex) => void) => Promise<AsyncDisposable>) | undefined
-  readonly metrics?: Partial<SecretMetrics> | undefined
+  readonly metrics?: SecretMetrics | undefined
   /** Whether this origin is the dashboard of another member, which has the same rights as this server's own. */
   readonly isOfMember?: ((origin: string) => boolean | Promise<boolean>) | undefined
 }

@@ -19,11 +19,11 @@ const logIntervalMs = 60_000
 
 export class RefusedSecrets {
   readonly #server: ProtectedServer
-  readonly #metrics: Partial<SecretMetrics> | undefined
+  readonly #metrics: SecretMetrics | undefined
   readonly #line: RateLimitedLine
   #waiting = 0
 
-  constructor({ log, metrics }: { log: Log; metrics: Partial<SecretMetrics> | undefined }, server: ProtectedServer) {
+  constructor({ log, metrics }: { log: Log; metrics: SecretMetrics | undefined }, server: ProtectedServer) {
     this.#server = server
     this.#metrics = metrics
     this.#line = new RateLimitedLine(log, logIntervalMs)
@@ -34,7 +34,7 @@ export class RefusedSecrets {
    * @param answer sends the refusal; also called if the client has left
    */
   refuse(address: string | undefined, answer: () => void): void {
-    this.#metrics?.countRefusedSecret?.(this.#server)
+    this.#metrics?.countRefusedSecret(this.#server)
     this.#line.warn({ door: this.#server, address }, 'a wrong password or token was shown')
     if (this.#waiting >= waitingMax) {
       answer()

@@ -73,18 +73,16 @@ export interface IpfsProxySettings {
   readonly isTokenRequired?: boolean
 }
 
-export interface IpfsProxyMetrics extends Partial<SecretMetrics> {
+export interface IpfsProxyMetrics extends SecretMetrics {
   countUnreplicated(command: string, fate: 'passed' | 'refused'): void
 }
 
 interface IpfsProxyParts {
   readonly api: ClusterApi
-  /** Authorizes the owners of tokens. Without it tokens are not accepted. */
-  readonly access?: Access | undefined
-  /** Without it, every call about names and keys is left to Kubo. */
-  readonly content?: NameDirectory | undefined
-  /** Without it, calls that need Kubo fail or wait while it is down. */
-  readonly failover?: FailoverApi | undefined
+  /** Authorizes the owners of tokens. */
+  readonly access: Access
+  readonly content: NameDirectory
+  readonly failover: FailoverApi
   readonly log: Log
   readonly metrics?: IpfsProxyMetrics | undefined
 }
@@ -117,7 +115,7 @@ class IpfsProxy implements OpenServer {
   readonly #settings: IpfsProxySettings
   readonly #upstream: Upstream
   readonly #secrets: ProxySecrets
-  readonly #tokens: Access | undefined
+  readonly #tokens: Access
   /** For clients without a token. */
   readonly #runner: CommandRunner
   /** For clients with a token and for other members, whose calls reach Kubo with the secret of this peer. */
@@ -129,9 +127,9 @@ class IpfsProxy implements OpenServer {
   readonly #missingSecrets: RateLimitedLine
   readonly #refusedSecrets: RefusedSecrets
   readonly #tasks: Tasks
-  readonly #cluster: FailoverApi | undefined
+  readonly #cluster: FailoverApi
   readonly #profile: KuboProfile
-  readonly #failover: MemberRelay | undefined
+  readonly #failover: MemberRelay
   readonly #subscriptions = new DisposableStack()
   readonly #servers: Server[] = []
   readonly #connections = new Set<Connection>()
@@ -158,11 +156,11 @@ class IpfsProxy implements OpenServer {
     this.#tokenRunner = new CommandRunner(parts, { waitFor, keepsTrying, pinTimeoutMs, hasOwnSecrets: true })
     this.#cluster = cluster
     this.#profile = new KuboProfile({ ...parts, gate: this.#runner.gate }, { node: settings.node, file: settings.profileFile })
-    this.#failover = cluster && new MemberRelay({ cluster, profile: this.#profile, log }, { waitFor })
+    this.#failover = new MemberRelay({ cluster, profile: this.#profile, log }, { waitFor })
   }
 
   async start(): Promise<void> {
-    if (this.#cluster) await this.#startFailover(this.#cluster)
+    await this.#startFailover(this.#cluster)
     for (const address of this.#settings.listen) {
       // With `allowHalfOpen`, a client that has closed its sending side still gets its answer.
       const server = createServer({ allowHalfOpen: true, noDelay: true }, client => this.#accept(client))
@@ -206,7 +204,7 @@ class IpfsProxy implements OpenServer {
     const ports: Ports = { proxy: client.localPort ?? null, kubo: this.#upstream.port }
     const decide = (head: RequestHead, outage?: ClusterError) => this.#decide(head, { ports, address: client.remoteAddress ?? '', outage })
     const retry = (head: RequestHead, error: Error) => {
-      const decision = this.#failover && relayableCall(head) && decide(head, this.#upstream.unreachable(error))
+      const decision = relayableCall(head) && decide(head, this.#upstream.unreachable(error))
       return decision?.kind === 'serve' ? decision.serve : undefined
     }
     this.#open({ client, decide, retry })
@@ -264,8 +262,8 @@ class IpfsProxy implements OpenServer {
 
   /** @returns `undefined` if the request has no token */
   #callerOf({ headers }: RequestHead, address: string): Caller | ClusterError | undefined {
-    const token = this.#tokens && tokenIn(headerOf(headers, 'authorization'))
-    return token === undefined ? undefined : this.#tokens?.holder(token, address, 'proxy')
+    const token = tokenIn(headerOf(headers, 'authorization'))
+    return token === undefined ? undefined : this.#tokens.holder(token, address, 'proxy')
   }
 
   #runnerFor({ caller, relay }: Client): CommandRunner {

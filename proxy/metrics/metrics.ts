@@ -15,10 +15,10 @@ import { GatewayMetrics } from './gateway.ts'
 
 export interface MetricsParts {
   readonly api: Pick<ClusterApi, 'overview' | 'shortage' | 'publications'>
-  /** Pins that this peer has requested from its Kubo since it started, and requests that failed. Without this function these metrics are absent. */
-  readonly pinRequests?: (() => PinRequests) | undefined
+  /** Pins that this peer has requested from its Kubo since it started, and requests that failed. */
+  readonly pinRequests: () => PinRequests
   /** Number of removals in the trash. */
-  readonly trashSize?: (() => number) | undefined
+  readonly trashSize: () => number
 }
 
 interface PinRequests {
@@ -33,7 +33,7 @@ interface Metric {
 
 interface GaugeRow extends Metric {
   /** Without a result the sample is left out. */
-  readonly read: (overview: Overview, shortage: Shortage | null, trashSize: number | undefined) => number | undefined
+  readonly read: (overview: Overview, shortage: Shortage | null, trashSize: number) => number | undefined
 }
 
 /** Current values. */
@@ -186,7 +186,6 @@ export class Metrics {
     this.#unreplicated = counter('flotilla_unreplicated_pinning_calls_total')
     this.#refusedSecrets = counter('flotilla_refused_secrets_total')
     for (const port of ports) this.#refusedSecrets.inc({ door: port }, 0)
-    if (pinRequests === undefined) return
     for (const [name, { help, read }] of Object.entries(pinCounters)) {
       new Counter({
         name,
@@ -237,7 +236,7 @@ export class Metrics {
       }
     }
     for (const [gauge, read] of this.#gauges) {
-      const value = read(overview, shortage, this.#trashSize?.())
+      const value = read(overview, shortage, this.#trashSize())
       if (value === undefined) gauge.remove()
       else gauge.set(value)
     }

@@ -1,12 +1,15 @@
 /** The pinning service API, port 9097, for `ipfs pin remote` and other clients. */
-import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import type { Access, ClusterApi } from '../../src/api/cluster-api.ts'
 import { type ApiServerParts, type ApiServerSettings, openApiServer } from '../http/api-server.ts'
 import type { OpenServer } from '../http/server.ts'
 import { pinningErrors } from './errors.ts'
 import { addRoutes } from './routes.ts'
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
-export function openPinningServer(parts: ApiServerParts & { readonly api: ClusterApi }, settings: ApiServerSettings): Promise<OpenServer> {
+export function openPinningServer(
+  parts: ApiServerParts & { readonly api: ClusterApi; readonly access: Access },
+  settings: ApiServerSettings
+): Promise<OpenServer> {
   const service = {
     title: 'pinning service',
     name: 'pinsvc',

@@ -27,7 +27,7 @@ const heldLinesMax = 100_000
 
 export function addUploads(
   app: FastifyInstance,
-  { api, log, callers }: Pick<UploadParts, 'api' | 'log'> & { callers?: Callers },
+  { api, log, callers }: Pick<UploadParts, 'api' | 'log'> & { callers: Callers },
   settings: KuboSettings
 ): void {
   const kubo = new Upstream(settings.node, settings.authorization)
@@ -45,15 +45,15 @@ export function addUploads(
     addPath(scope, '/add', {
       async POST({ query, signal }, reply) {
         const options = readAddOptions(query)
-        const caller = await callers?.of(reply.request.raw, api)
-        if (caller !== undefined) requireRight(caller, 'pin')
-        if (caller !== undefined && options.kubo.get('nocopy') === 'true') requireRight(caller, 'administer')
+        const caller = await callers.of(reply.request.raw, api)
+        requireRight(caller, 'pin')
+        if (options.kubo.get('nocopy') === 'true') requireRight(caller, 'administer')
         const body = reply.request.raw
         const type = body.headers['content-type'] ?? ''
         if (!/^multipart\/form-data\s*;.*boundary=/i.test(type))
           throw invalid("request Content-Type isn't multipart/form-data: expected a form with the files to add")
-        const limit = await caller?.beginUpload?.({ signal })
-        const answered = answer(reply, upload({ ...parts, api: caller?.api ?? api }, { options, body, type, signal, limit }), options)
+        const limit = await caller.beginUpload?.({ signal })
+        const answered = answer(reply, upload({ ...parts, api: caller.api }, { options, body, type, signal, limit }), options)
         running.add(answered)
         await answered.finally(() => running.delete(answered))
       }

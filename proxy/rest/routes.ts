@@ -47,12 +47,11 @@ export const described: readonly RouteDescription[] = [...routes, uploadRoute, t
 /** The header `Allow` has this order, also if some routes of a path are declared and others are written by hand. */
 const methodOrder: readonly Method[] = ['GET', 'POST', 'DELETE']
 
-/** @param parts.callers identifies callers. Without it, every caller may do everything. */
-export function addRoutes(app: FastifyInstance, { api, callers }: { api: ClusterApi; callers?: Callers | undefined }): void {
+export function addRoutes(app: FastifyInstance, { api, callers }: { api: ClusterApi; callers: Callers }): void {
   const handlerOf =
     ({ right, query, answers, answerType, isStream, isStrict, answer }: RestRoute): Handler =>
     async (call, reply) => {
-      const caller = right === null ? undefined : await callers?.of(reply.request.raw, api)
+      const caller = right === null ? undefined : await callers.of(reply.request.raw, api)
       if (caller !== undefined && right !== null) requireRight(caller, right)
       const { author: { name } = { name: '' }, may = 'administer', prefix = '', allowance } = caller ?? {}
       if (isStrict) refuseIgnored(query && schemaOf(query), call.query)

@@ -1,5 +1,5 @@
 /** The REST API of ipfs-cluster, port 9094, in front of `ClusterApi`. */
-import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import type { Access, ClusterApi } from '../../src/api/cluster-api.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { MemberPages } from '../dashboard/member-pages.ts'
 import { addDashboard, isPageFile, pagePaths } from '../dashboard/routes.ts'
@@ -17,6 +17,7 @@ export interface RestSettings extends ApiServerSettings {
 
 export interface RestParts extends ApiServerParts {
   readonly api: ClusterApi
+  readonly access: Access
 }
 
 const service = {

@@ -12,6 +12,7 @@ import { commandLine } from '../../cli/main.ts'
 import { testCid } from '../support/cids.ts'
 import { bin } from '../support/command.ts'
 import { CommandHost } from '../support/command-host.ts'
+import { examplePin } from '../support/pins.ts'
 import { openTestServer } from '../support/rest.ts'
 import { startCluster, type TestCluster } from '../support/test-cluster.ts'
 
@@ -62,7 +63,8 @@ suite('every command', () => {
   let server: Awaited<ReturnType<typeof openTestServer>>
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'flotilla-arguments-'))
-    cluster = await startCluster()
+    // The clock stands still, because outputs with times are compared.
+    cluster = await startCluster({ wallMs: () => examplePin.timestamp })
     server = await openTestServer(cluster)
     host = new CommandHost({ FLOTILLA_HOST: server.url, FLOTILLA_PATH: join(folder, 'none') })
   })

@@ -16,6 +16,7 @@ import { testCid } from '../support/cids.ts'
 import { bin, onTerminal, runner, start } from '../support/command.ts'
 import { changeOverview, failingStream, watchFollows } from '../support/overrides.ts'
 import { peerIds } from '../support/peer-ids.ts'
+import { examplePin } from '../support/pins.ts'
 import { openTestServer } from '../support/rest.ts'
 import { testCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
@@ -27,15 +28,17 @@ test('a pin is added, listed, shown and removed', async () => {
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   const words = ['pin', 'add', '--name', 'site', '--rmin', '1', '--rmax', '2', '--meta', 'a=b=c', '--expire-in', '2h', '--wait=all', cid]
-  assert.deepEqual(await run(...words, '--allocations', 'peer-0,peer-1'), { code: 0, out: `${cid}  pinned by 2 peers\n`, err: '' })
+  const added = await run(...words, '--allocations', 'peer-0,peer-1')
+  assert.deepEqual([added.code, added.out], [0, `${cid}  pinned by 2 peers\n`])
+  assert.match(added.err, /^(peer-[01]: .*\n)+$/)
   const pin = (await cluster.pinset()).get(cid)
-  assert.deepEqual([pin?.name, pin?.replicationMin, pin?.replicationMax, pin?.metadata], ['site', 1, 2, { a: 'b=c' }])
+  assert.deepEqual([pin?.name, pin?.replicationMin, pin?.replicationMax, pin?.metadata], ['site', 1, 2, { a: 'b=c', 'flotilla/placed': 'true' }])
   assert.ok(Math.abs((pin?.expireAt ?? 0) - Date.now() - 7_200_000) < 60_000)
   assert.equal((await run('pin', 'ls')).out, `${cid}  1 to 2 copies  site\n`)
   assert.equal((await run('pin', 'ls', cid)).out, `${cid}  1 to 2 copies  site\n`)
   assert.match((await run('status', cid)).out, /peer-0 {2}pinned[\s\S]*peer-2 {2}remote/)
   assert.deepEqual(await run('pin', 'rm', cid), { code: 0, out: `${cid}  unpinned\n`, err: '' })
-  assert.deepEqual(await run('pin', 'rm', cid), { code: 1, out: '', err: `flotilla: ${cid} is not part of the pinset\n` })
+  assert.deepEqual(await run('pin', 'rm', cid), { code: 1, out: '', err: 'flotilla: pin is not part of the pinset\n' })
 })
 
 test('a pin is named as its address was copied, and its times have a zone', async () => {
@@ -153,7 +156,7 @@ test('with --json every command prints documents, lists one a line, also when it
   assert.equal((await json('status', cid))[0].peer_map[peerIds[0]].status, 'pinned')
   assert.deepEqual(await json('health'), [{ healthy: true, problems: [] }])
   assert.deepEqual(await json('pin', 'rm', testCid(3)), [
-    { error: { code: 'not_pinned', message: `${testCid(3)} is not part of the pinset` } }
+    { error: { code: 'not_pinned', message: 'pin is not part of the pinset' } }
   ])
 })
 
@@ -193,7 +196,7 @@ test('the status screen fits into 80 columns and says what is wrong', async () =
   const { code, out } = await runner(server.url)('status')
   assert.equal(code, 0)
   assert.match(out, /peer-0 answers; peer-1 leads in term 4; 2 of 3 voters reached/)
-  assert.match(out, /peer-0 {2}voter +0 {2}12.3 GB/)
+  assert.match(out, /peer-0 {2}voter +0 {3}12.3 GB/)
   assert.deepEqual(out.match(/^peer-\d(?= {2})/gm), ['peer-0', 'peer-1', 'peer-2'])
   assert.match(out, /Problems:\n- peer-2 has been silent/)
   assert.ok(out.split('\n').every(line => line.length <= 80))
@@ -227,7 +230,7 @@ test('a line break in what others wrote makes no line of its own, and no escape 
 })
 
 test('`recover` with CIDs is `pin recover`, which the help does not show', async () => {
-  const cluster = await testCluster()
+  const cluster = await testCluster({ wallMs: () => examplePin.timestamp })
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   await run('pin', 'add', cid)

@@ -36,7 +36,7 @@ test('a list is pinned with the options of the call, listed and removed, in its 
   const removed = (exported.match(/(?<="cid":")\w+/g) ?? []).filter(cid => cid !== first && cid !== second && cid !== third)
   assert.deepEqual(rest.out.match(/^\S+/gm), removed)
   assert.equal((await cluster.pinset()).size, 0)
-  assert.match(rest.err, /^(flotilla: \S+ is not part of the pinset\n){3}flotilla: 3 of 100 items failed, the others are done\n$/)
+  assert.match(rest.err, /^(flotilla: \S+: pin is not part of the pinset\n){3}flotilla: 3 of 100 items failed, the others are done\n$/)
 })
 
 test('what failed is recovered by a pipe from the list of statuses', async () => {

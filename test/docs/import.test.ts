@@ -17,7 +17,7 @@ test('the page of imports works as it stands', async () => {
   const page = await readFile(join(root, 'docs/import.md'), 'utf8')
   const commands = [...page.matchAll(/^```sh\n([\s\S]*?)^```$/gm)].flatMap(([, block = '']) => block.trim().split('\n'))
   assert.equal(commands.length, 9)
-  const [cluster, other] = [await testCluster(), await testCluster()]
+  const [cluster, other] = [await testCluster({ peers: 2 }), await testCluster()]
   await using server = await openTestServer(cluster)
   await using otherServer = await openTestServer(other)
   await using kubo = await FakeKubo.start()

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { test } from 'node:test'
 import { Metrics } from '../../proxy/metrics/metrics.ts'
-import { testCluster } from '../support/test-cluster.ts'
+import { partsOf, testCluster } from '../support/test-cluster.ts'
 import { alertRules } from './alert-rules.ts'
 import { commandsPage } from './commands-page.ts'
 import { grafanaBoard } from './grafana-board.ts'
@@ -34,7 +34,7 @@ test('the tables of rest-api.md are as the code prints them (WRITE_PAGES=1 write
 })
 
 test('every metric that a peer serves is on the page', async () => {
-  const metrics = new Metrics({ api: await testCluster(), pinRequests: () => ({ asked: 0, failed: 0 }) })
+  const metrics = new Metrics({ ...partsOf(await testCluster()), pinRequests: () => ({ asked: 0, failed: 0 }) })
   metrics.ofGateway()
   const served = [...(await metrics.text()).matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name)
   assert.deepEqual(served.toSorted(), [...metricsPage().matchAll(/^\| `(\w+_\w+)`/gm)].map(([, name]) => name).toSorted())

@@ -17,6 +17,7 @@ import { parseMultiaddr } from '../../src/text/codec.ts'
 import type { Port } from '../../src/types.ts'
 import { EtcdServers } from '../support/etcd.ts'
 import { freeBase } from '../support/ports.ts'
+import { partsOf } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 import { ModelNode, type Published } from './node.ts'
 import { defaultCopies, type File, holdHours } from './reference.ts'
@@ -148,9 +149,7 @@ export class ModelCluster implements AsyncDisposable {
         { ...settings, ...pace }
       )
     )
-    peer.offer(
-      parts.use(await openServers({ api: peer, access: peer.access, content: peer.content, log }, serverSettings(config, folder))).services
-    )
+    peer.offer(parts.use(await openServers({ ...partsOf(peer), log }, serverSettings(config, folder))).services)
     this.#running.set(number, { peer, parts: parts.move() })
   }
 

@@ -3,7 +3,6 @@
  * read from the program, so a new one is asked too.
  */
 import assert from 'node:assert/strict'
-import { endFeeds } from '../support/overrides.ts'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -18,6 +17,7 @@ import { testCid } from '../support/cids.ts'
 import { exchange, multipart, multipartType, request } from '../support/http-bytes.ts'
 import { ScriptedKubo, says } from '../support/ipfs-proxy.ts'
 import { findNginx, Nginx } from '../support/nginx.ts'
+import { endFeeds } from '../support/overrides.ts'
 import { peerIds } from '../support/peer-ids.ts'
 import { examplePin } from '../support/pins.ts'
 import { restSettings } from '../support/rest.ts'
@@ -77,7 +77,7 @@ interface World extends AsyncDisposable {
 async function openWorld(): Promise<World> {
   await using opened = new AsyncDisposableStack()
   const cluster = opened.use(await startCluster())
-endFeeds(cluster)
+  endFeeds(cluster)
   // All peers answer. An error at the end would break the answer off for clients of HTTP/1.0.
   cluster.collectGarbage = async function* () {
     for (const peer of peerIds) yield { peer, cid, error: '' }
@@ -189,6 +189,33 @@ function bytesOf({ name, method, path }: Question, { version, headers }: Way): B
   return request(`${method} ${path}`, { version, headers: [...headers, ...more], ...(body !== undefined && { body }) })
 }
 
+/** Calls whose answers have random ids or ages, or depend on how far the peer's background work is. */
+const varying = ['overview', 'shortage', 'activity', 'events', 'feed', 'invite', 'saveState', 'previewDeny', 'denyRules', 'status', 'statuses', 'follow', 'recover', 'recoverAll', 'cancel', 'findPins', 'trash'] as const
+const firstAnswers = new Map<string, () => unknown>()
+
+/** Until the result is disposed of, the varying calls answer as they did in the first cluster that got this question. */
+function repeatAnswers(cluster: TestCluster, question: Question): Disposable {
+const calls = Object.fromEntries(varying.map(name => [name, cluster[name]]))
+for (const [name, call] of Object.entries(calls)) {
+let count = 0
+Reflect.set(cluster, name, (...args: readonly unknown[]) => {
+const key = `${question.name} ${name} ${count++}`
+if (!firstAnswers.has(key)) firstAnswers.set(key, repeatable(Reflect.apply(call, cluster, args)))
+return firstAnswers.get(key)?.()
+})
+}
+return { [Symbol.dispose]: () => void Object.assign(cluster, calls) }
+}
+
+function repeatable(answer: Promise<unknown> | AsyncIterable<unknown>): () => unknown {
+if (answer instanceof Promise) return () => answer
+let items: Promise<unknown[]> | undefined
+return async function* () {
+items ??= Array.fromAsync(answer)
+yield* await items
+}
+}
+
 /** The answers to all questions, by their names. What depends on the time or the port is left out. */
 async function answersOf(way: Way): Promise<ReadonlyMap<string, { readonly text: string; readonly isStream: boolean }>> {
   await using world = await openWorld()
@@ -199,7 +226,8 @@ async function answersOf(way: Way): Promise<ReadonlyMap<string, { readonly text:
     const last = Date.now()
     await until('the next millisecond', () => Date.now() > last)
     await world.cluster.pin(cid)
-await world.cluster.settled()
+    await world.cluster.settled()
+using _repeated = repeatAnswers(world.cluster, question)
     const where = proxy?.socketOf(question.port) ?? question.port
     const steps = [bytesOf(question, way)]
     const recording = await exchange(where, { steps, isHead: question.method === 'HEAD', isLeft: true }, 5_000)
@@ -262,7 +290,7 @@ test('a client that leaves a list half-way ends it at the peer', async t => {
       let left = 0
       for (const question of world.questions) {
         await world.cluster.pin(cid)
-await world.cluster.settled()
+        await world.cluster.settled()
         const before = open.begun
         const where = proxy?.socketOf(question.port) ?? question.port
         // Through nginx the lines of the IPFS proxy come late, so the client does not wait for them.

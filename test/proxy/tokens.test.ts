@@ -3,7 +3,6 @@
  * removed, one with fewer rights, and one for other pins. Routes and commands are read from the program, so a new one is asked too.
  */
 import assert from 'node:assert/strict'
-import { endFeeds } from '../support/overrides.ts'
 import { suite, test } from 'node:test'
 import { readable, tokenRefusal } from '../../proxy/kubo/admission/token-rights.ts'
 import { table } from '../../proxy/kubo/commands/table.ts'
@@ -14,6 +13,7 @@ import { allows, rights } from '../../src/api/rights.ts'
 import { requestsOf } from '../../src/pin-requests.ts'
 import { testCid } from '../support/cids.ts'
 import { call, openTestIpfsProxy, type Scripted, ScriptedKubo, says } from '../support/ipfs-proxy.ts'
+import { endFeeds } from '../support/overrides.ts'
 import { peerIds } from '../support/peer-ids.ts'
 import { TestService } from '../support/pinning.ts'
 import { openTestServer } from '../support/rest.ts'
@@ -31,7 +31,7 @@ async function opened() {
   const clock = { aheadMs: 0 }
   const cluster = await testCluster({ wallMs: () => Date.now() + clock.aheadMs })
   endFeeds(cluster)
-const [expired, removed] = [await tokenOf(cluster, 'expired', { may: 'administer', forMs: 1_000 }), await tokenOf(cluster, 'removed')]
+  const [expired, removed] = [await tokenOf(cluster, 'expired', { may: 'administer', forMs: 1_000 }), await tokenOf(cluster, 'removed')]
   clock.aheadMs = 2_000
   await cluster.removeToken('removed')
   const byRight = await Promise.all(rights.map(async may => [may, await tokenOf(cluster, may, { may })] as const))
@@ -266,7 +266,8 @@ suite('two token owners who pin the same CID', () => {
     assert.ok('api' in caller)
     const { api } = caller
     const { faults } = cluster.member(0).kubo
-    for (const [at, size] of [1_000, 1_000, 1_000, 1_600, 2_501].entries()) faults.set(`dag/stat ${testCid(11 + at)}`, answering({ UniqueBlocks: 1, TotalSize: size }))
+    for (const [at, size] of [1_000, 1_000, 1_000, 1_600, 2_501].entries())
+      faults.set(`dag/stat ${testCid(11 + at)}`, answering({ UniqueBlocks: 1, TotalSize: size }))
     await api.pin(testCid(11))
     await api.pin(testCid(12))
     await api.pin(testCid(12), { name: 'again' })

@@ -2,13 +2,11 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { Writable } from 'node:stream'
+import type { Peer } from '../../cluster/peer.ts'
 import { accessDenied } from '../../proxy/kubo/admission/proxy-secrets.ts'
-import type { NameDirectory } from '../../proxy/kubo/commands/own-names.ts'
 import { type IpfsProxyMetrics, type IpfsProxySettings, openIpfsProxy } from '../../proxy/kubo/server.ts'
-import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import type { FailoverApi } from '../../src/api/proxy-failover.ts'
 import { openLog } from '../../src/runtime/log.ts'
-import { accessOf } from './rest.ts'
 
 export type Scripted = (request: IncomingMessage, response: ServerResponse, query: URLSearchParams) => void | Promise<void>
 
@@ -94,12 +92,11 @@ interface TestIpfsProxy extends AsyncDisposable {
 }
 
 export async function openTestIpfsProxy(
-  api: ClusterApi,
+  api: Peer,
   kubo: Pick<ScriptedKubo, 'api'>,
   settings: Partial<IpfsProxySettings> = {},
   metrics?: IpfsProxyMetrics,
-  content?: NameDirectory,
-  failover?: FailoverApi
+  failover: FailoverApi = api.failover
 ): Promise<TestIpfsProxy> {
   const logged: string[] = []
   const sink = new Writable({
@@ -109,7 +106,7 @@ export async function openTestIpfsProxy(
     }
   })
   const proxy = await openIpfsProxy(
-    { api, access: accessOf(api), content, failover, log: openLog({ level: 'debug', name: 'test' }, sink), metrics },
+    { api, access: api.access, content: api.content, failover, log: openLog({ level: 'debug', name: 'test' }, sink), metrics },
     { listen: ['/ip4/127.0.0.1/tcp/0'], node: kubo.api, waitFor: 'min', closeTimeoutMs: 200, ...settings }
   )
   const port = Number(/\/tcp\/(\d+)/.exec(proxy.addresses[0] ?? '')?.[1])

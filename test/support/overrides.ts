@@ -68,10 +68,10 @@ export function reportDenyStates(api: ClusterApi): Map<PeerId, Partial<PeerDenyS
 
 /** Ends every feed after its first page, for tests that read the whole answer of each route. */
 export function endFeeds(api: ClusterApi): void {
-const { feed } = api
-api.feed = async function* (options) {
-for await (const page of feed(options)) return yield page
-}
+  const { feed } = api
+  api.feed = async function* (options) {
+    for await (const page of feed(options)) return yield page
+  }
 }
 
 /** Counts the calls of `follow` that have not ended. */

@@ -1,10 +1,11 @@
 /** A pinning service on a free port in front of any cluster, with a JSON client. */
+
+import type { Peer } from '../../cluster/peer.ts'
 import type { ApiServerSettings } from '../../proxy/http/api-server.ts'
 import { openPinningServer } from '../../proxy/pinning/server.ts'
-import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
-import { accessOf, restSettings } from './rest.ts'
+import { restSettings } from './rest.ts'
 
 interface ServicePin {
   readonly cid: string
@@ -38,9 +39,9 @@ export class TestService implements AsyncDisposable {
     this.#authorization = authorization
   }
 
-  static async open(api: ClusterApi, settings: Partial<ApiServerSettings> = {}): Promise<TestService> {
+  static async open(api: Peer, settings: Partial<ApiServerSettings> = {}): Promise<TestService> {
     const server = await openPinningServer(
-      { api, access: accessOf(api), log: openLog({ level: 'silent', name: 'test' }) },
+      { api, access: api.access, log: openLog({ level: 'silent', name: 'test' }) },
       { ...restSettings, ...settings }
     )
     return new TestService(urlOf(socketAddressOf(server.addresses[0] ?? '')), server)

@@ -12,7 +12,7 @@ import { defaultGatewayConfig } from '../../src/api/gateway-hosts.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import { ManualClock } from './manual-clock.ts'
-import { testCluster } from './test-cluster.ts'
+import { partsOf, testCluster } from './test-cluster.ts'
 
 export const self = parsePeerId('12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN')
 
@@ -36,7 +36,7 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
   const settings = serverSettings(parseConfig(file, { file: 'service.json', variables: {} }).config, '/').gateway
   if (settings === null) throw new Error('the file has the section')
   const [api, clock, warnings] = [await testCluster(), new ManualClock(), [] as string[]]
-  const metrics = new Metrics({ api })
+  const metrics = new Metrics(partsOf(api))
   const log = Object.assign(openLog({ level: 'silent', name: 'test' }), {
     warn: (fields: object, event: string) => warnings.push(`${event} ${JSON.stringify(fields)}`)
   })
@@ -55,7 +55,10 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
     connect: () => Promise.reject(new Error('there are no other members')),
     ...content
   }
-  const server = await openGatewayServer({ api, log, clock, content: scripted, gatewayMetrics: metrics.ofGateway() }, settings)
+  const server = await openGatewayServer(
+    { api, access: api.access, log, clock, content: scripted, gatewayMetrics: metrics.ofGateway() },
+    settings
+  )
   const port = Number(/\/tcp\/(\d+)/.exec(server.addresses[0] ?? '')?.[1])
 
   /** @returns the response, with only its head read */

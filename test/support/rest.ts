@@ -28,14 +28,9 @@ export interface TestServer extends OpenServer {
   readonly logged: readonly string[]
 }
 
-/** What the cluster says who may do what, if it has an opinion. */
-export function accessOf(api: ClusterApi & { readonly access?: Access }): Access | undefined {
-  return api.access
-}
-
 /** @param level of the log; default: `info`, as in production */
 export async function openTestServer(
-  api: ClusterApi,
+  api: ClusterApi & { readonly access: Access },
   {
     level = 'info',
     metrics,
@@ -50,7 +45,7 @@ export async function openTestServer(
     }
   })
   const server = await openRestServer(
-    { api, access: accessOf(api), metrics, log: openLog({ level, name: 'test' }, sink) },
+    { api, access: api.access, metrics, log: openLog({ level, name: 'test' }, sink) },
     { ...restSettings, ...settings }
   )
   return {

@@ -7,23 +7,23 @@ import { readPair, splitTarget } from '../http/target.ts'
 export type NameDirectory = Pick<ContentApi, 'ownName' | 'ownKey' | 'hasOwnKeys'>
 
 export class OwnNames {
-  readonly #directory: NameDirectory | undefined
+  readonly #directory: NameDirectory
 
-  constructor(directory: NameDirectory | undefined) {
+  constructor(directory: NameDirectory) {
     this.#directory = directory
   }
 
   get hasKeys(): boolean {
-    return this.#directory?.hasOwnKeys() ?? false
+    return this.#directory.hasOwnKeys()
   }
 
   /** @param key a label or an IPNS name */
   isKey(key: string): boolean {
-    return this.#directory?.ownKey(key) !== undefined
+    return this.#directory.ownKey(key) !== undefined
   }
 
   isLabel(label: string): boolean {
-    return this.#directory?.ownKey(label)?.label === label
+    return this.#directory.ownKey(label)?.label === label
   }
 
   /**
@@ -35,7 +35,7 @@ export class OwnNames {
     const [, start, name = '', rest = ''] = /^(\/ipns\/|ipns:(?:\/\/)?)?([^/]+)(\/.*)?$/s.exec(argument) ?? []
     if (name === '' || (start === undefined && !mayBeBare)) return undefined
     // A peer that is not ready leaves the name to Kubo.
-    const current = tryParse(() => this.#directory?.ownName(name))?.current
+    const current = tryParse(() => this.#directory.ownName(name))?.current
     return current && ['/ipfs', current.root, ...current.path].join('/') + rest
   }
 

@@ -1,5 +1,6 @@
 /** Every output with pins is read back by every input, with every field. A real peer writes the outputs. */
 import assert from 'node:assert/strict'
+import type { Cid, Pin } from '../../../src/types.ts'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -76,12 +77,21 @@ const outputs: Readonly<Record<string, string>> = {
   'GET /pins/page': await pages()
 }
 
-/** What an empty cluster has after `fill`. */
+/** What an empty cluster has after `fill`. It replaces holders that are no members, so those are given as they have reached it. */
 async function restored(fill: (url: string) => Promise<unknown>): Promise<readonly Json[]> {
   await using cluster = await startCluster()
   await using server = await openTestServer(cluster)
-  await fill(server.url)
-  return comparable([...(await cluster.pinset()).values()].map(pinToJson))
+  const holders = new Map<Cid, Pin['allocations']>()
+async function* noted(pins: AsyncIterable<Pin>) {
+for await (const pin of pins) {
+holders.set(pin.cid, pin.allocations)
+yield pin
+}
+}
+const { importPins } = cluster
+cluster.importPins = (pins, options) => importPins(noted(pins), options)
+await fill(server.url)
+return comparable([...(await cluster.pinset()).values()].map(pin => pinToJson({ ...pin, allocations: holders.get(pin.cid) ?? [] })))
 }
 
 /** The CIDs that a command with the argument `-` finds in `text`. */

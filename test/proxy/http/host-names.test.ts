@@ -9,7 +9,7 @@ import { openLog } from '../../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import { openTestIpfsProxy, ScriptedKubo } from '../../support/ipfs-proxy.ts'
 import { openTestServer } from '../../support/rest.ts'
-import { testCluster } from '../../support/test-cluster.ts'
+import { partsOf, testCluster } from '../../support/test-cluster.ts'
 
 /** What Chromium and Firefox send by plain http for a page of the same site. */
 const browser = {
@@ -54,7 +54,7 @@ test('every HTTP port refuses a page under an unknown host name, and serves the 
   await using rest = await openTestServer(cluster)
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const log = openLog({ level: 'silent', name: 'test' })
-  await using metrics = await openMetricsServer({ metrics: new Metrics({ api: cluster }), log }, { listen: '/ip4/127.0.0.1/tcp/0' })
+  await using metrics = await openMetricsServer({ metrics: new Metrics(partsOf(cluster)), log }, { listen: '/ip4/127.0.0.1/tcp/0' })
   const pages = [`${rest.url}/id`, `${proxy.url}/api/v0/debug/vars`, `${urlOf(socketAddressOf(metrics.addresses[0] ?? ''))}/metrics`]
   for (const page of pages) {
     assert.equal(await statusOf(page, { ...browser, host: 'evil.example' }), 403, page)

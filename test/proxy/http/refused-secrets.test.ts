@@ -6,13 +6,13 @@ import { Metrics } from '../../../proxy/metrics/metrics.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../support/ipfs-proxy.ts'
 import { silent } from '../../support/network.ts'
 import { openTestServer } from '../../support/rest.ts'
-import { testCluster } from '../../support/test-cluster.ts'
+import { partsOf, testCluster } from '../../support/test-cluster.ts'
 
 const basic = (text: string) => ({ Authorization: `Basic ${Buffer.from(text).toString('base64')}` })
 
 test('a wrong password is counted, and logged once, by the REST API and the IPFS proxy; others are served meanwhile', async () => {
   const cluster = await testCluster()
-  const metrics = new Metrics({ api: cluster })
+  const metrics = new Metrics(partsOf(cluster))
   await using kubo = await ScriptedKubo.start({ version: says({}) })
   await using rest = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' }, metrics })
   await using proxy = await openTestIpfsProxy(cluster, kubo, { access: [{ secret: 'bearer:hunter2', paths: ['/'] }] }, metrics)
@@ -50,7 +50,7 @@ test('a refusal is delayed by a second; beyond a hundred waiting ones, the other
 })
 
 test('a client without a password is asked for one at once, and not counted', async () => {
-  const metrics = new Metrics({ api: await testCluster() })
+  const metrics = new Metrics(partsOf(await testCluster()))
   await using rest = await openTestServer(await testCluster(), { basicAuth: { ann: 'hunter2' }, metrics })
   for (let count = 0; count < 5; count++) assert.equal((await fetch(`${rest.url}/id`)).status, 401)
   assert.match(await metrics.text(), /^flotilla_refused_secrets_total\{door="rest"\} 0$/m)

@@ -23,6 +23,7 @@ async function open(api: TestCluster, settings: Settings = {}) {
   const server = await openRestServer(
     {
       api,
+      access: api.access,
       log: silent,
       async serveHttp(given) {
         accept = given

@@ -14,7 +14,7 @@ import type { Problem, ProblemCode } from '../../../src/types.ts'
 import { alertRules } from '../../docs/alert-rules.ts'
 import { boardQueries } from '../../docs/grafana-board.ts'
 import { findProgram, Prometheus } from '../../support/prometheus.ts'
-import { testCluster } from '../../support/test-cluster.ts'
+import { partsOf, testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 const prometheusProgram = findProgram('prometheus')
@@ -31,7 +31,7 @@ test('each alert begins and ends with its cause, and each query of the board fin
   let unreachable = 0
   cluster.overview = async () => ({ ...overview, problemDetails })
   cluster.shortage = async () => ({ ageMs: 0, pins: 9, short: unreachable, unreachable, arriving: 0 })
-  const metrics = new Metrics({ api: cluster, pinRequests: () => ({ asked: 3, failed: 1 }) })
+  const metrics = new Metrics({ ...partsOf(cluster), pinRequests: () => ({ asked: 3, failed: 1 }) })
   const gateway = metrics.ofGateway()
   const server = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0' })
   await using _server = server

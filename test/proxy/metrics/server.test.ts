@@ -8,13 +8,13 @@ import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import type { Problem, Urgency } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { changeOverview, rejecting } from '../../support/overrides.ts'
-import { testCluster } from '../../support/test-cluster.ts'
+import { partsOf, testCluster } from '../../support/test-cluster.ts'
 
 const log = openLog({ level: 'silent', name: 'test' })
 
 test('metrics are read at scrape time, and calls are counted', async () => {
   const cluster = await testCluster()
-  const metrics = new Metrics({ api: cluster })
+  const metrics = new Metrics(partsOf(cluster))
   await using server = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0' })
   const url = urlOf(socketAddressOf(server.addresses[0] ?? ''))
   const lines = async () => (await (await fetch(`${url}/metrics`)).text()).split('\n').filter(line => !line.startsWith('#'))
@@ -35,20 +35,19 @@ test('metrics are read at scrape time, and calls are counted', async () => {
   assert.ok(received.includes('flotilla_unreplicated_pinning_calls_total{command="pin/future",fate="refused"} 1'))
 })
 
-test('pins that Kubo was asked for are counted under the names of ipfs-cluster, and left out if nobody counts them', async () => {
+test('pins that Kubo was asked for are counted under the names of ipfs-cluster', async () => {
   const requests = { asked: 3, failed: 1 }
-  const metrics = new Metrics({ api: await testCluster(), pinRequests: () => requests })
+  const metrics = new Metrics({ ...partsOf(await testCluster()), pinRequests: () => requests })
   const lines = async () => (await metrics.text()).split('\n')
   for (const line of ['ipfscluster_pins_pin_add 3', 'ipfscluster_pins_pin_add_errors 1']) assert.ok((await lines()).includes(line), line)
   requests.asked = 5
   assert.ok((await lines()).includes('ipfscluster_pins_pin_add 5'))
-  assert.doesNotMatch(await new Metrics({ api: await testCluster() }).text(), /pins_pin_add/)
 })
 
 test('the age of the last complete backup is absent until there is one', async () => {
   const cluster = await testCluster()
   const overview = await cluster.overview()
-  const metrics = new Metrics({ api: cluster })
+  const metrics = new Metrics(partsOf(cluster))
   for (const ageMs of [null, 90_000]) {
     cluster.overview = async () => ({ ...overview, backup: { completeAt: ageMs, ageMs, last: null, dueAt: null } })
     assert.equal(/^flotilla_backup_age_seconds (.*)$/m.exec(await metrics.text())?.[1], ageMs === null ? undefined : '90')
@@ -57,7 +56,7 @@ test('the age of the last complete backup is absent until there is one', async (
 
 test('followers of published pinsets are counted, but not before all have had time to report', async () => {
   const cluster = await testCluster()
-  const metrics = new Metrics({ api: cluster })
+  const metrics = new Metrics(partsOf(cluster))
   assert.doesNotMatch(await metrics.text(), /^flotilla_followers/m)
   const publication = await cluster.publish('books', { addresses: ['https://a.example'] })
   let isSettling = false
@@ -83,7 +82,7 @@ test('one overview of the cluster is enough for all metrics', async () => {
     calls++
     return overview
   }
-  assert.match(await new Metrics({ api: cluster }).text(), /^ipfscluster_pins 0$/m)
+  assert.match(await new Metrics(partsOf(cluster)).text(), /^ipfscluster_pins 0$/m)
   assert.equal(calls, 1)
 })
 
@@ -97,7 +96,7 @@ test('each present problem has its age, with the peer and how urgent it is', asy
   }
   let problemDetails: readonly Problem[] = []
   cluster.overview = async () => ({ ...overview, problemDetails })
-  const metrics = new Metrics({ api: cluster })
+  const metrics = new Metrics(partsOf(cluster))
   const samples = async () => (await metrics.text()).split('\n').filter(line => /^flotilla_problem_age/.test(line))
   assert.deepEqual(await samples(), [])
   problemDetails = [kuboGone('mending', 60)]
@@ -114,7 +113,7 @@ test('free space that is not known has no sample, and comes back', async () => {
   const overview = await cluster.overview()
   let freeBytes: number | null = null
   cluster.overview = async () => ({ ...overview, peers: overview.peers.map(peer => ({ ...peer, freeBytes })) })
-  const metrics = new Metrics({ api: cluster })
+  const metrics = new Metrics(partsOf(cluster))
   const samples = async () => (await metrics.text()).split('\n').filter(line => line.startsWith('ipfscluster_informer_disk'))
   assert.deepEqual(await samples(), [])
   freeBytes = 5
@@ -125,7 +124,7 @@ test('free space that is not known has no sample, and comes back', async () => {
 
 test('there is nothing else, and a failure has a reason', async () => {
   const cluster = await testCluster()
-  await using server = await openMetricsServer({ metrics: new Metrics({ api: cluster }), log }, { listen: '/ip4/127.0.0.1/tcp/0' })
+  await using server = await openMetricsServer({ metrics: new Metrics(partsOf(cluster)), log }, { listen: '/ip4/127.0.0.1/tcp/0' })
   const url = urlOf(socketAddressOf(server.addresses[0] ?? ''))
   assert.equal((await fetch(`${url}/`)).status, 404)
   assert.equal((await fetch(`${url}/metrics`, { method: 'POST' })).status, 405)

@@ -9,6 +9,7 @@ import { testCid } from '../../support/cids.ts'
 import fc from '../../support/fast-check.ts'
 import { failListsLate } from '../../support/overrides.ts'
 import { peerIds } from '../../support/peer-ids.ts'
+import { examplePin } from '../../support/pins.ts'
 import { openTestServer, type TestServer } from '../../support/rest.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 
@@ -103,7 +104,7 @@ test(`every answer is described (seed ${seed})`, async () => {
     for (const target of fc.sample(requestTo(path, operation), { seed, numRuns: requestsEach })) {
       const request = `${route.method} ${target}`
       const pins = await cluster.pinset()
-for (const cid of [2, 3].map(testCid)) if (!pins.has(cid)) await cluster.pin(cid)
+      for (const cid of [2, 3].map(testCid)) if (!pins.has(cid)) await cluster.pin(cid)
       const answer = await fetch(`${server.url}${target}`, { method: route.method, ...(route.body && { body: '{}' }) })
       const text = await answer.text()
       statuses.add(answer.status)
@@ -121,7 +122,7 @@ for (const cid of [2, 3].map(testCid)) if (!pins.has(cid)) await cluster.pin(cid
 })
 
 test('a stream has the same documents as lines and as one list', async () => {
-  const cluster = await testCluster()
+  const cluster = await testCluster({ wallMs: () => examplePin.timestamp })
   await using server = await openTestServer(cluster)
   const ask = async (query: string) => (await fetch(`${server.url}/pins?${query}`)).text()
   assert.equal(await ask(''), '')

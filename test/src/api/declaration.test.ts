@@ -1,6 +1,7 @@
 /** What follows from the declaration of a call. `tsc` checks the declarations at the end of this file. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ownVersion } from '../../../cli/own-version.ts'
 import { OwnPins } from '../../../cluster/features/customers/own-pins.ts'
 import { openApiOf } from '../../../proxy/rest/openapi/document.ts'
 import { described } from '../../../proxy/rest/routes.ts'
@@ -15,6 +16,7 @@ import { refused } from '../../../src/errors.ts'
 import { bundled } from '../../support/bundle.ts'
 import { openTestServer } from '../../support/rest.ts'
 import { sampleCalls } from '../../support/sample-calls.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 
 const clients: Readonly<Record<string, () => Promise<typeof FlotillaClient>>> = {
   'the client for Node.js': async () => FlotillaClient,
@@ -28,12 +30,12 @@ for (const [title, load] of Object.entries(clients)) {
     const recorder =
       (name: string) =>
       (...args: object[]) => {
-        const options = Object.entries(args.pop() ?? {}).filter(([key]) => key !== 'signal' && key !== 'reader')
+        const options = Object.entries(args.pop() ?? {}).filter(([key]) => !['signal', 'reader', 'author', 'may'].includes(key))
         received = { name, args, options: Object.fromEntries(options) }
         throw refused('recorded')
       }
     const api = Object.fromEntries(sampleCalls.map(({ name }) => [name, recorder(name)]))
-    await using server = await openTestServer(api as unknown as ClusterApi) // only regular calls are made
+    await using server = await openTestServer(Object.assign(await testCluster(), api))
     await using client = new (await load())({ address: server.url })
     for (const sent of sampleCalls) {
       const result = Reflect.get(client, sent.name).call(client, ...sent.args, sent.options)
@@ -54,9 +56,9 @@ test('a subclass of the client can override a generated method, and call it', as
       return `${await super.version()}-marked`
     }
   }
-  await using server = await openTestServer({ version: async () => '1.0' } as ClusterApi)
+  await using server = await openTestServer(await testCluster())
   await using client = new Marking({ address: server.url })
-  assert.equal(await client.version(), '1.0-marked')
+  assert.equal(await client.version(), `${ownVersion()}-marked`)
 })
 
 test('OwnPins has exactly the calls that are declared as filtered', () => {

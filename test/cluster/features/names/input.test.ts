@@ -1,10 +1,11 @@
 /** What the calls about names accept. */
 import assert from 'node:assert/strict'
+import { Pinset } from '../../../../cluster/state/pinset.ts'
 import { mock, test } from 'node:test'
 import { SigningKey } from '../../../../cluster/features/ipns/keys.ts'
 import { RecordLookup } from '../../../../cluster/features/ipns/record-lookup.ts'
 import { newName } from '../../../../cluster/features/names/name-edits.ts'
-import { NameTable } from '../../../../cluster/features/names/name-table.ts'
+import { nameTable } from '../../../../cluster/features/names/name-table.ts'
 import type { SavedName } from '../../../../cluster/features/names/names.ts'
 import { Names } from '../../../../cluster/features/names/names.ts'
 import { parseDomain, requireLabel } from '../../../../src/api/names.ts'
@@ -21,14 +22,13 @@ const set = async (cluster: TestCluster, ...call: Parameters<TestCluster['setNam
   (await Array.fromAsync(cluster.setName(...call))).at(-1)
 
 /** The parts behind the calls of a peer. Its workers and a restore use more of them than the API offers. */
-async function namesOf(cluster: TestCluster): Promise<{ names: Names; table: NameTable }> {
-  const [get, byLabel] = [mock.method(Names.prototype, 'get'), mock.method(NameTable.prototype, 'byLabel')]
+async function namesOf(cluster: TestCluster): Promise<{ names: Names; pinset: Pinset }> {
+  const [get, table] = [mock.method(Names.prototype, 'get'), mock.method(Pinset.prototype, 'table')]
   await cluster.name('any')
-  cluster.content.ownKey('any')
-  mock.restoreAll()
-  const [names, table] = [get.mock.calls[0]?.this, byLabel.mock.calls.at(-1)?.this]
-  assert.ok(names instanceof Names && table instanceof NameTable)
-  return { names, table }
+    mock.restoreAll()
+  const [names, pinset] = [get.mock.calls[0]?.this, table.mock.calls.at(-1)?.this]
+  assert.ok(names instanceof Names && pinset instanceof Pinset)
+  return { names, pinset }
 }
 
 test('a domain has one form, whatever its case, script or trailing dot, and nothing else passes for one', () => {
@@ -88,7 +88,7 @@ test('the dry run refuses what the call refuses, and neither changes anything', 
   await assert.rejects(cluster.importName('site', file), /has a key called site/)
   await assert.rejects(set(cluster, 'books', `/ipfs/${cid}/../a` as IpfsPath), { code: 'invalid' })
   assert.equal(await cluster.checkName('books'), null)
-  assert.deepEqual([[...(await namesOf(cluster)).table.rows.keys()], [...(await cluster.pinset()).keys()]], [['other'], [testCid(2)]])
+  assert.deepEqual([[...(await namesOf(cluster)).pinset.table(nameTable).rows.keys()], [...(await cluster.pinset()).keys()]], [['other'], [testCid(2)]])
 })
 
 test('a version may be a path below its root, which is pinned whole', async () => {
@@ -113,8 +113,8 @@ test('records go on above the sequence number that the network has, and above an
 
 test('a renewal that has read the name before a deploy stores nothing', async () => {
   const cluster = await testCluster()
-  const { names, table } = await namesOf(cluster)
-  const read = () => table.byLabel('books') ?? assert.fail()
+  const { names, pinset } = await namesOf(cluster)
+  const read = () => pinset.table(nameTable).byLabel('books') ?? assert.fail()
   await set(cluster, 'books', cid)
   const stale = read()
   await set(cluster, 'books', testCid(2))

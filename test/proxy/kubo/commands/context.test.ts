@@ -7,9 +7,10 @@ import { Upstream } from '../../../../proxy/kubo/http/upstream.ts'
 import { isFault } from '../../../../src/errors.ts'
 import { testCid } from '../../../support/cids.ts'
 import { type Scripted, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
+import { MemoryContent } from '../../../support/memory-content.ts'
 
 const cid = testCid(1)
-const names = new OwnNames(undefined)
+const names = new OwnNames(new MemoryContent())
 const { signal } = new AbortController()
 
 function callOf(query: string) {

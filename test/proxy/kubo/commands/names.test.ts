@@ -40,7 +40,7 @@ async function opened(labels = ['books', 'old', 'ann/blog']) {
   }
   const scripts = { ...Object.fromEntries(passing.map(command => [command, says('from Kubo')])), 'key/list': says(kuboKeys) }
   const kubo = owned.use(await ScriptedKubo.start({ ...scripts, 'dag/resolve': says({ Cid: { '/': next } }) }))
-  const proxy = owned.use(await openTestIpfsProxy(cluster, kubo, {}, undefined, cluster.content))
+  const proxy = owned.use(await openTestIpfsProxy(cluster, kubo))
   const calls = () => kubo.calls.filter(path => /^(name|key|cat|dag)/.test(path))
   return { proxy, tokens, ids, sets, calls, [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }

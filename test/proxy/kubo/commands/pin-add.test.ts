@@ -129,9 +129,9 @@ test('a pin that waits for peers which do not answer is asked for anew, so that 
   await until('the call has checked the status', () => status.mock.callCount() > 0)
   assert.equal((await cluster.pinset()).get(cid)?.name, 'old')
   // A real outage would make the wait itself move the copy, if it can.
-const seen = await cluster.status(cid)
-const silent = { ...(seen.peers.get(peerIds[1]) ?? assert.fail()), status: 'cluster_error' } as const
-cluster.status = async () => ({ ...seen, peers: new Map(seen.peers).set(peerIds[1], silent) })
+  const seen = await cluster.status(cid)
+  const silent = { ...(seen.peers.get(peerIds[1]) ?? assert.fail()), status: 'cluster_error' } as const
+  cluster.status = async () => ({ ...seen, peers: new Map(seen.peers).set(peerIds[1], silent) })
   await until('it is pinned again', async () => (await cluster.pinset()).get(cid)?.name === 'new')
   cluster.release(cid)
   assert.equal((await answer).status, 200)

@@ -50,7 +50,10 @@ test('what pins on one node only passes with a warning, or is refused, and is co
   for (const isStrict of [false, true]) {
     await using kubo = await ScriptedKubo.start({ commands: says(future), 'pin/future': says({ Pins: ['x'] }) })
     const counted: string[] = []
-    const metrics = { countUnreplicated: (command: string, fate: string) => counted.push(`${command} ${fate}`) }
+    const metrics = {
+      countRefusedSecret: () => {},
+      countUnreplicated: (command: string, fate: string) => counted.push(`${command} ${fate}`)
+    }
     await using proxy = await openTestIpfsProxy(await testCluster(), kubo, { isStrict }, metrics)
     await until('the commands are learnt', () => proxy.logged.some(line => line.includes('kubo has commands that pin on one node only')))
     const { status, text } = await call(proxy, 'pin/future?arg=x&api-auth=secret')

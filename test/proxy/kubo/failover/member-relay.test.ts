@@ -30,7 +30,7 @@ function clusterOf(...members: readonly ScriptedKubo[]): FailoverApi {
 }
 
 const open = async (kubo: ScriptedKubo, failover: FailoverApi, settings: Parameters<typeof openTestIpfsProxy>[2] = {}) =>
-  openTestIpfsProxy(await testCluster(), kubo, settings, undefined, undefined, failover)
+  openTestIpfsProxy(await testCluster(), kubo, settings, undefined, failover)
 
 test("a member gets no secret of the proxy, and only calls that the client and this peer's secret may make", async () => {
   await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-profile-'))
