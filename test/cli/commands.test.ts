@@ -32,7 +32,10 @@ test('a pin is added, listed, shown and removed', async () => {
   assert.deepEqual([added.code, added.out], [0, `${cid}  pinned by 2 peers\n`])
   assert.match(added.err, /^(peer-[01]: .*\n)+$/)
   const pin = (await cluster.pinset()).get(cid)
-  assert.deepEqual([pin?.name, pin?.replicationMin, pin?.replicationMax, pin?.metadata], ['site', 1, 2, { a: 'b=c', 'flotilla/placed': 'true' }])
+  assert.deepEqual(
+    [pin?.name, pin?.replicationMin, pin?.replicationMax, pin?.metadata],
+    ['site', 1, 2, { a: 'b=c', 'flotilla/placed': 'true' }]
+  )
   assert.ok(Math.abs((pin?.expireAt ?? 0) - Date.now() - 7_200_000) < 60_000)
   assert.equal((await run('pin', 'ls')).out, `${cid}  1 to 2 copies  site\n`)
   assert.equal((await run('pin', 'ls', cid)).out, `${cid}  1 to 2 copies  site\n`)
@@ -155,9 +158,7 @@ test('with --json every command prints documents, lists one a line, also when it
   assert.equal((await json('status'))[0].answered_by, peerIds[0])
   assert.equal((await json('status', cid))[0].peer_map[peerIds[0]].status, 'pinned')
   assert.deepEqual(await json('health'), [{ healthy: true, problems: [] }])
-  assert.deepEqual(await json('pin', 'rm', testCid(3)), [
-    { error: { code: 'not_pinned', message: 'pin is not part of the pinset' } }
-  ])
+  assert.deepEqual(await json('pin', 'rm', testCid(3)), [{ error: { code: 'not_pinned', message: 'pin is not part of the pinset' } }])
 })
 
 test('pins are listed by name and by time', async () => {

@@ -21,8 +21,8 @@ test('the program on the page of the client works as it stands', async () => {
     await writeFile(file, program.replace("'flotilla'", "'../../../src/index.ts'").replace('http://127.0.0.1:9094', server.url))
     const { stdout } = await run(process.execPath, [file])
     const progress = /^([01] of 2 copies\n)*[23] of 2 copies\n/
-assert.match(stdout, progress)
-assert.deepEqual(stdout.replace(progress, '').split('\n'), [
+    assert.match(stdout, progress)
+    assert.deepEqual(stdout.replace(progress, '').split('\n'), [
       'only 3 peers can take it',
       'bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy site',
       ''

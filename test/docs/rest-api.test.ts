@@ -10,9 +10,13 @@ import { addUploads } from '../../proxy/rest/add.ts'
 import { addRoutes } from '../../proxy/rest/routes.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { testCid } from '../support/cids.ts'
+import { clusterWithGarbage } from '../support/garbage.ts'
+import { changeOverview, endFeeds, reportDenyStates } from '../support/overrides.ts'
 import { peerIds } from '../support/peer-ids.ts'
 import { openTestServer } from '../support/rest.ts'
+import { streamOf } from '../support/stream.ts'
 import { testCluster } from '../support/test-cluster.ts'
+import { until } from '../support/until.ts'
 
 const page = readFileSync(join(resolve(import.meta.dirname, '../..'), 'docs/reference/rest-api.md'), 'utf8')
 
@@ -64,10 +68,11 @@ function fieldsOf(value: unknown, path = ''): ReadonlySet<string> {
 }
 
 /** They say nothing where the cluster of this test has nothing to say. */
-const mayBeMissing = /^\.(ipfs\.(id|addresses)|ipfs_links|cluster_to_ipfs|links\.kubos|cluster_peers_addresses|services)\b/
+const mayBeMissing =
+  /^\.(ipfs\.(id|addresses)|ipfs_links|cluster_to_ipfs|links\.kubos|cluster_peers_addresses|services|peers\.\*\.block_index)\b/
 
 test('the examples have the fields that the API answers with', async () => {
-  const cluster = await testCluster({ peers: 3 })
+  const cluster = await clusterWithGarbage()
   await using server = await openTestServer(cluster, { basicAuth: { ann: 'hunter2' } })
   const headers = { authorization: `Basic ${Buffer.from('ann:hunter2').toString('base64')}` }
   const cid = testCid(1)
@@ -78,27 +83,29 @@ test('the examples have the fields that the API answers with', async () => {
   await cluster.pin(testCid(2))
   await fetch(`${server.url}/pins/${testCid(2)}`, { method: 'DELETE', headers })
   await cluster.deny(testCid(3), { reason: 'phishing' })
-  const { denyRules } = cluster
-  const kept = { state: 'kept', keptBy: [{ kind: 'mfs', name: '/drafts' }] } as const
-  cluster.denyRules = async function* (options) {
-    for await (const rule of denyRules(options)) yield { ...rule, peers: rule.peers.map(peer => ({ ...peer, ...kept })) }
-  }
-  await cluster.settled()
+  reportDenyStates(cluster).set(peerIds[0], { state: 'kept', keptBy: [{ kind: 'mfs', name: '/drafts' }] })
+  endFeeds(cluster)
+  changeOverview(cluster, { copies: { pinned: 2, pinning: 0 }, problems: [], problemDetails: [], notes: [] })
+  const [event = assert.fail()] = await Array.fromAsync(cluster.events())
+  cluster.events = () => streamOf([{ ...event, problem: { id: 'a', code: 'peer-unreachable', since: 0 } }])
+  await until('the copies are counted', () => cluster.shortage())
   let compared = 0
+  const wrong: string[] = []
   for (const { routes, example } of sections) {
     const [method = '', path = ''] = routes[0]?.split(' ') ?? []
     if (example === undefined || path === '/add') continue
     // Only now, because the examples of pins have no version among them.
     if (path === '/names') await Array.fromAsync(cluster.setName('books', testCid(4), { domains: ['books.example'] }))
+    await cluster.settled()
     const filled = path.replace('{cid}', cid).replace('{peer}', peerIds[0]).replace('{name}', 'freespace')
     const options = method === 'POST' && filled.endsWith(cid) ? '?name=site&replication-min=1&replication-max=2&meta-owner=ann' : ''
     const answer = await fetch(`${server.url}${filled}${options}`, { method, headers })
     const [line = ''] = (await answer.text()).split('\n')
     const [said, shown] = [fieldsOf(JSON.parse(line)), fieldsOf(example)]
     const odd = [...said.symmetricDifference(shown)].filter(field => !mayBeMissing.test(field))
-    if (odd.length) console.log('DBG',path,odd.map(f=>(said.has(f)?'+':'-')+f).join(' ')); else //DBG
-assert.deepEqual(odd, [], `${method} ${path}`)
+    wrong.push(...odd.map(field => `${method} ${path}: ${field} is only in the ${said.has(field) ? 'answer' : 'example'}`))
     compared++
   }
+  assert.deepEqual(wrong, [])
   assert.ok(compared > 12)
 })

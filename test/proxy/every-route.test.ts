@@ -190,30 +190,48 @@ function bytesOf({ name, method, path }: Question, { version, headers }: Way): B
 }
 
 /** Calls whose answers have random ids or ages, or depend on how far the peer's background work is. */
-const varying = ['overview', 'shortage', 'activity', 'events', 'feed', 'invite', 'saveState', 'previewDeny', 'denyRules', 'status', 'statuses', 'follow', 'recover', 'recoverAll', 'cancel', 'findPins', 'trash'] as const
+const varying = [
+  'overview',
+  'shortage',
+  'activity',
+  'events',
+  'feed',
+  'invite',
+  'saveState',
+  'previewDeny',
+  'denyRules',
+  'status',
+  'statuses',
+  'follow',
+  'recover',
+  'recoverAll',
+  'cancel',
+  'findPins',
+  'trash'
+] as const
 const firstAnswers = new Map<string, () => unknown>()
 
 /** Until the result is disposed of, the varying calls answer as they did in the first cluster that got this question. */
 function repeatAnswers(cluster: TestCluster, question: Question): Disposable {
-const calls = Object.fromEntries(varying.map(name => [name, cluster[name]]))
-for (const [name, call] of Object.entries(calls)) {
-let count = 0
-Reflect.set(cluster, name, (...args: readonly unknown[]) => {
-const key = `${question.name} ${name} ${count++}`
-if (!firstAnswers.has(key)) firstAnswers.set(key, repeatable(Reflect.apply(call, cluster, args)))
-return firstAnswers.get(key)?.()
-})
-}
-return { [Symbol.dispose]: () => void Object.assign(cluster, calls) }
+  const calls = Object.fromEntries(varying.map(name => [name, cluster[name]]))
+  for (const [name, call] of Object.entries(calls)) {
+    let count = 0
+    Reflect.set(cluster, name, (...args: readonly unknown[]) => {
+      const key = `${question.name} ${name} ${count++}`
+      if (!firstAnswers.has(key)) firstAnswers.set(key, repeatable(Reflect.apply(call, cluster, args)))
+      return firstAnswers.get(key)?.()
+    })
+  }
+  return { [Symbol.dispose]: () => void Object.assign(cluster, calls) }
 }
 
 function repeatable(answer: Promise<unknown> | AsyncIterable<unknown>): () => unknown {
-if (answer instanceof Promise) return () => answer
-let items: Promise<unknown[]> | undefined
-return async function* () {
-items ??= Array.fromAsync(answer)
-yield* await items
-}
+  if (answer instanceof Promise) return () => answer
+  let items: Promise<unknown[]> | undefined
+  return async function* () {
+    items ??= Array.fromAsync(answer)
+    yield* await items
+  }
 }
 
 /** The answers to all questions, by their names. What depends on the time or the port is left out. */
@@ -227,7 +245,7 @@ async function answersOf(way: Way): Promise<ReadonlyMap<string, { readonly text:
     await until('the next millisecond', () => Date.now() > last)
     await world.cluster.pin(cid)
     await world.cluster.settled()
-using _repeated = repeatAnswers(world.cluster, question)
+    using _repeated = repeatAnswers(world.cluster, question)
     const where = proxy?.socketOf(question.port) ?? question.port
     const steps = [bytesOf(question, way)]
     const recording = await exchange(where, { steps, isHead: question.method === 'HEAD', isLeft: true }, 5_000)

@@ -21,7 +21,7 @@ export interface CallersParts extends OwnPinsParts {
   /** @throws ClusterError `not_ready` while this peer cannot know which tokens there are */
   readonly requireState: () => void
   readonly allowanceOf: (token: AgreedToken) => Promise<TokenAllowance>
-  readonly beginUpload?: Quotas['beginUpload']
+  readonly beginUpload: Quotas['beginUpload']
   /** Called with the name of a token each time it is used. */
   readonly onUse: (token: string) => void
 }
@@ -54,7 +54,7 @@ export class Callers implements Access {
       prefix,
       api: restricted(api, { author, may, current }),
       allowance: async () => this.#parts.allowanceOf(current()),
-      ...(beginUpload && token.bytesMax !== null && { beginUpload: options => beginUpload(current(), options) })
+      ...(token.bytesMax !== null && { beginUpload: options => beginUpload(current(), options) })
     }
   }
 

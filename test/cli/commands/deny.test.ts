@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { denyStateOf, type PeerDenyState } from '../../../src/api/takedown.ts'
 import { FlotillaClient } from '../../../src/client/node-client.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { otherVersionOf, parseCid } from '../../../src/text/codec.ts'
@@ -11,6 +10,7 @@ import { testCid } from '../../support/cids.ts'
 import { answeredOnTerminal } from '../../support/command.ts'
 import { CommandHost } from '../../support/command-host.ts'
 import { Dags } from '../../support/dags.ts'
+import { reportDenyStates } from '../../support/overrides.ts'
 import { peerIds } from '../../support/peer-ids.ts'
 import { openTestServer } from '../../support/rest.ts'
 import { answering, testCluster } from '../../support/test-cluster.ts'
@@ -41,21 +41,13 @@ async function open() {
   await cluster.pin(copy, { name: 'copy' })
   await cluster.pin(other, { name: 'other' })
   await cluster.settled()
-  // `FakeKubo` removes no blocks, so the test says what each peer reports. The default is `removed`.
-  const states = new Map<string, Partial<PeerDenyState>>()
-  const { denyRules } = cluster
-  cluster.denyRules = async function* (options) {
-    for await (const rule of denyRules(options)) {
-      const peers = rule.peers.map(peer => ({ ...peer, state: 'removed' as const, detail: '', keptBy: [], ...states.get(peer.peer) }))
-      yield { ...rule, state: denyStateOf(peers), peers }
-    }
-  }
+  const states = reportDenyStates(cluster)
   cluster.link(`/ipfs/${site}/login.html`, page)
   const pipe = async (stdin: string, ...words: string[]) => {
     const { code, out, err } = await host.run(['--host', url, ...words], stdin)
     return { code, out, err }
   }
-  const denied = () => Array.fromAsync(denyRules(), ({ cid }) => cid)
+  const denied = () => Array.fromAsync(cluster.denyRules(), ({ cid }) => cid)
   const owned = opened.move()
   return {
     cluster,

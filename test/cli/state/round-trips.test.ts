@@ -1,6 +1,5 @@
 /** Every output with pins is read back by every input, with every field. A real peer writes the outputs. */
 import assert from 'node:assert/strict'
-import type { Cid, Pin } from '../../../src/types.ts'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -9,6 +8,7 @@ import type { Json } from '../../../src/api/json/fields.ts'
 import { pinFromJson, pinToJson } from '../../../src/api/json/pins.ts'
 import { FlotillaClient } from '../../../src/client/node-client.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
+import type { Cid, Pin } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { CommandHost } from '../../support/command-host.ts'
 import { TestDaemon } from '../../support/daemon.ts'
@@ -82,16 +82,16 @@ async function restored(fill: (url: string) => Promise<unknown>): Promise<readon
   await using cluster = await startCluster()
   await using server = await openTestServer(cluster)
   const holders = new Map<Cid, Pin['allocations']>()
-async function* noted(pins: AsyncIterable<Pin>) {
-for await (const pin of pins) {
-holders.set(pin.cid, pin.allocations)
-yield pin
-}
-}
-const { importPins } = cluster
-cluster.importPins = (pins, options) => importPins(noted(pins), options)
-await fill(server.url)
-return comparable([...(await cluster.pinset()).values()].map(pin => pinToJson({ ...pin, allocations: holders.get(pin.cid) ?? [] })))
+  async function* noted(pins: AsyncIterable<Pin>) {
+    for await (const pin of pins) {
+      holders.set(pin.cid, pin.allocations)
+      yield pin
+    }
+  }
+  const { importPins } = cluster
+  cluster.importPins = (pins, options) => importPins(noted(pins), options)
+  await fill(server.url)
+  return comparable([...(await cluster.pinset()).values()].map(pin => pinToJson({ ...pin, allocations: holders.get(pin.cid) ?? [] })))
 }
 
 /** The CIDs that a command with the argument `-` finds in `text`. */

@@ -13,7 +13,7 @@ import { type TestCluster, testCluster } from '../../support/test-cluster.ts'
 const [first, second, third] = peerIds
 
 /** Replaces fields of what the peers say about themselves, in their order. */
-function changePeers(cluster: TestCluster, fields: readonly Partial<PeerInfo>[]): void {
+function changeInfos(cluster: TestCluster, fields: readonly Partial<PeerInfo>[]): void {
   const { peers } = cluster
   cluster.peers = async function* (options) {
     for await (const peer of peers(options)) yield { ...peer, ...fields[peerIds.indexOf(peer.id)] }
@@ -84,7 +84,7 @@ suite('metrics', () => {
   test('of the kind ping name the peer and its Kubo, with the addresses that lead there from elsewhere', async () => {
     const cluster = await testCluster({ peers: 2 })
     const addresses = ['/ip4/127.0.0.1/tcp/4001', '/ip6/::1/tcp/4001', '/ip4/10.0.0.1/tcp/4001', '/dns4/kubo/tcp/4001']
-    changePeers(cluster, [{ ipfs: { id: third, addresses, error: '' } }, { ipfs: { id: null, addresses: [], error: '' } }])
+    changeInfos(cluster, [{ ipfs: { id: third, addresses, error: '' } }, { ipfs: { id: null, addresses: [], error: '' } }])
     await using server = await openTestServer(cluster)
     const metrics = await get(`${server.url}/monitor/metrics/ping`)
     const values = metrics.map(({ value }: { value: string }) => JSON.parse(value))
@@ -126,7 +126,7 @@ suite('the graph', () => {
     const cluster = await testCluster({ peers: 3 })
     await cluster.member(2).stop()
     const kubo = (id: string) => ({ id, addresses: [], error: '' })
-    changePeers(cluster, [
+    changeInfos(cluster, [
       { ipfs: kubo('kubo-0'), links: { peers: [second], kubos: [] } },
       { ipfs: kubo('kubo-1'), links: { peers: [first, third], kubos: ['kubo-0', 'kubo-outside-the-cluster'] } },
       { ipfs: { id: null, addresses: [], error: 'connection refused' }, error: 'connection refused' }

@@ -30,12 +30,15 @@ for (const [title, load] of Object.entries(clients)) {
     const recorder =
       (name: string) =>
       (...args: object[]) => {
-        const options = Object.entries(args.pop() ?? {}).filter(([key]) => !['signal', 'reader', 'author', 'may'].includes(key))
+        const options = Object.entries(args.pop() ?? {}).filter(([key]) => key !== 'signal' && key !== 'reader')
         received = { name, args, options: Object.fromEntries(options) }
         throw refused('recorded')
       }
     const api = Object.fromEntries(sampleCalls.map(({ name }) => [name, recorder(name)]))
-    await using server = await openTestServer(Object.assign(await testCluster(), api))
+    const cluster = Object.assign(await testCluster(), api)
+    // Authorization would add the author and its right to the options.
+    cluster.access.user = author => ({ author, may: 'administer', prefix: '', api: cluster })
+    await using server = await openTestServer(cluster)
     await using client = new (await load())({ address: server.url })
     for (const sent of sampleCalls) {
       const result = Reflect.get(client, sent.name).call(client, ...sent.args, sent.options)

@@ -59,6 +59,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
     }
   } as unknown as ClusterApi
   const callers = new Callers({
+    beginUpload: () => assert.fail('nothing is uploaded here'),
     ...{
       api,
       owners: new Owners(() => pinset.tokens),

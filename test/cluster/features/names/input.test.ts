@@ -1,6 +1,5 @@
 /** What the calls about names accept. */
 import assert from 'node:assert/strict'
-import { Pinset } from '../../../../cluster/state/pinset.ts'
 import { mock, test } from 'node:test'
 import { SigningKey } from '../../../../cluster/features/ipns/keys.ts'
 import { RecordLookup } from '../../../../cluster/features/ipns/record-lookup.ts'
@@ -8,6 +7,7 @@ import { newName } from '../../../../cluster/features/names/name-edits.ts'
 import { nameTable } from '../../../../cluster/features/names/name-table.ts'
 import type { SavedName } from '../../../../cluster/features/names/names.ts'
 import { Names } from '../../../../cluster/features/names/names.ts'
+import { Pinset } from '../../../../cluster/state/pinset.ts'
 import { parseDomain, requireLabel } from '../../../../src/api/names.ts'
 import { Secret } from '../../../../src/secret.ts'
 import type { IpfsPath } from '../../../../src/types.ts'
@@ -25,7 +25,7 @@ const set = async (cluster: TestCluster, ...call: Parameters<TestCluster['setNam
 async function namesOf(cluster: TestCluster): Promise<{ names: Names; pinset: Pinset }> {
   const [get, table] = [mock.method(Names.prototype, 'get'), mock.method(Pinset.prototype, 'table')]
   await cluster.name('any')
-    mock.restoreAll()
+  mock.restoreAll()
   const [names, pinset] = [get.mock.calls[0]?.this, table.mock.calls.at(-1)?.this]
   assert.ok(names instanceof Names && pinset instanceof Pinset)
   return { names, pinset }
@@ -88,7 +88,10 @@ test('the dry run refuses what the call refuses, and neither changes anything', 
   await assert.rejects(cluster.importName('site', file), /has a key called site/)
   await assert.rejects(set(cluster, 'books', `/ipfs/${cid}/../a` as IpfsPath), { code: 'invalid' })
   assert.equal(await cluster.checkName('books'), null)
-  assert.deepEqual([[...(await namesOf(cluster)).pinset.table(nameTable).rows.keys()], [...(await cluster.pinset()).keys()]], [['other'], [testCid(2)]])
+  assert.deepEqual(
+    [[...(await namesOf(cluster)).pinset.table(nameTable).rows.keys()], [...(await cluster.pinset()).keys()]],
+    [['other'], [testCid(2)]]
+  )
 })
 
 test('a version may be a path below its root, which is pinned whole', async () => {

@@ -58,6 +58,8 @@ test('the line that names a root waits for the cluster', async () => {
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const follows = watchFollows(cluster)
   cluster.hold(a)
+  // The Kubo that took the upload has the content.
+  cluster.member(0).kubo.faults.clear()
   let isAnswered = false
   const answer = call(proxy, 'add', { body: form('x') }).finally(() => {
     isAnswered = true

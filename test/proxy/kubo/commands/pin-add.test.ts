@@ -4,18 +4,13 @@ import { testCid } from '../../../support/cids.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { watchFollows } from '../../../support/overrides.ts'
 import { peerIds } from '../../../support/peer-ids.ts'
-import { type TestCluster, testCluster } from '../../../support/test-cluster.ts'
+import { streamOf } from '../../../support/stream.ts'
+import { testCluster } from '../../../support/test-cluster.ts'
 import { until } from '../../../support/until.ts'
 
 const cid = testCid(1)
 
-/** Every pin has 7 blocks and 1,234 bytes so far, whenever the proxy asks. */
-function fixProgress(cluster: TestCluster): void {
-  const { follow } = cluster
-  cluster.follow = async function* (...args) {
-    for await (const progress of follow(...args)) yield { ...progress, nodes: 7, bytes: 1_234 }
-  }
-}
+const copies = { nodes: 7, bytes: 1_234, pinned: 1, wanted: 1, done: true }
 
 test('a pin is answered when enough peers have it, and not before', async () => {
   const cluster = await testCluster()
@@ -46,15 +41,19 @@ test('a call says how long it waits, by a header or an option', async () => {
 
 test('progress is reported twice a second, and its final counts before the pins', async () => {
   const cluster = await testCluster()
-  fixProgress(cluster)
+  const fetched = Promise.withResolvers<void>()
+  cluster.follow = async function* () {
+    yield { ...copies, pinned: 0, done: false }
+    await fetched.promise
+    yield copies
+  }
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  cluster.hold(cid)
   const answer = fetch(`${proxy.url}/api/v0/pin/add?arg=${cid}&progress=true`, { method: 'POST' })
   const reader = (await answer).body?.getReader()
   const first = Buffer.from((await reader?.read())?.value ?? []).toString()
   assert.equal(first, '{"Progress":7,"Bytes":1234}\n')
-  cluster.release(cid)
+  fetched.resolve()
   let rest = ''
   for (let part = await reader?.read(); part && !part.done; part = await reader?.read()) rest += Buffer.from(part.value).toString()
   assert.equal(rest, `{"Progress":7,"Bytes":1234}\n{"Pins":["${cid}"]}\n`)
@@ -62,7 +61,7 @@ test('progress is reported twice a second, and its final counts before the pins'
 
 test('the counts of several arguments add up, and the final ones are reported once', async () => {
   const cluster = await testCluster()
-  fixProgress(cluster)
+  cluster.follow = () => streamOf([copies])
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const { text } = await call(proxy, `pin/add?arg=${cid}&arg=${testCid(2)}&progress=true`)
