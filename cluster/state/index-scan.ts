@@ -46,22 +46,28 @@ export async function* keysIn(
   try {
     for (;;) {
       await Promise.all([one.fill(), other.fill()])
-      const merged: Uint8Array[] = []
-      while (!one.needsFilling && !other.needsFilling) {
-        const [a, b] = [one.first, other.first]
-        const order = a === undefined ? 1 : b === undefined ? -1 : sign * Buffer.compare(a, b)
-        const next = order <= 0 ? a : b
-        if (next === undefined) break
-        merged.push(next)
-        if (order <= 0) one.shift()
-        if (order >= 0) other.shift()
-      }
+      const merged = takeMerged(one, other, sign)
       if (merged.length === 0) return
       yield merged
     }
   } finally {
     await Promise.all([one.close(), other.close()])
   }
+}
+
+/** Takes keys from both queues in order, each once, until one of the queues needs its next page. */
+function takeMerged(one: KeyQueue, other: KeyQueue, sign: 1 | -1): readonly Uint8Array[] {
+  const merged: Uint8Array[] = []
+  while (!one.needsFilling && !other.needsFilling) {
+    const [a, b] = [one.first, other.first]
+    const order = a === undefined ? 1 : b === undefined ? -1 : sign * Buffer.compare(a, b)
+    const next = order <= 0 ? a : b
+    if (next === undefined) break
+    merged.push(next)
+    if (order <= 0) one.shift()
+    if (order >= 0) other.shift()
+  }
+  return merged
 }
 
 /** The first `limit` of {@link keysIn}. */

@@ -58,6 +58,13 @@ export async function* listed(
   const hasManyKeys = isAboutRequests(criteria)
   const reader = new PinReader(rows, pin => selected(pin, criteria, view))
   const changed = new Recent<Cid, true>(changedMax)
+  const isListedAt = (pin: Pin, row: Uint8Array): boolean => {
+    if (pin.version <= index) return isAt(pin, row)
+    // The key at which a changed pin belongs now may be missing from the snapshot, so it is listed at the first that comes.
+    if (changed.get(pin.cid)) return false
+    changed.set(pin.cid, true)
+    return true
+  }
   for await (const keys of keysFor(rows, filter, criteria, options)) {
     for (let from = 0; from < keys.length; from += pageMax) {
       signal?.throwIfAborted()
@@ -65,12 +72,7 @@ export async function* listed(
       const found = await reader.read(some.map(cidOfKey))
       for (const [at, row] of some.entries()) {
         const pin = found[at]
-        if (pin === undefined) continue
-        // The key at which a changed pin belongs now may be missing from the snapshot, so it is listed at the first that comes.
-        const hasChanged = hasManyKeys && pin.version > index
-        if (hasChanged ? changed.get(pin.cid) : hasManyKeys && !isAt(pin, row)) continue
-        if (hasChanged) changed.set(pin.cid, true)
-        yield pin
+        if (pin !== undefined && (!hasManyKeys || isListedAt(pin, row))) yield pin
       }
     }
   }
