@@ -65,7 +65,7 @@ export async function openServers(
     settings.gateway && (await openGatewayServer({ ...served, gatewayMetrics: metrics?.ofGateway() }, settings.gateway))
   )
   const pinning: OpenServer | null = opened.use(settings.pinning && (await openPinningIfPortIsFree(served, settings.pinning)))
-  const publicUrl = settings.gateway?.router?.publicUrl
+  const publicUrl = settings.gateway?.router.publicUrl
   const owned = opened.move()
   return {
     rest: rest?.addresses ?? [],

@@ -85,14 +85,14 @@ export function electionLimit(node: Node): number {
 }
 
 /** Extra ticks that a follower waits for an idle leader, which sends fewer heartbeats. None if the leader sent entries recently. */
-export function idleGraceOf({ settings: { electionTicks, idleGraceTicks = 0 }, quietTicks }: Node): number {
+export function idleGraceOf({ settings: { electionTicks, idleGraceTicks }, quietTicks }: Node): number {
   return quietTicks > electionTicks / 2 ? idleGraceTicks : 0
 }
 
 /** A leader that has not heard from a majority for an election timeout steps down, because there may be another leader by now. */
 export function checkQuorum(node: Node): void {
   node.electionElapsed++
-  const { electionTicks, idleGraceTicks = 0 } = node.settings
+  const { electionTicks, idleGraceTicks } = node.settings
   if (node.electionElapsed < electionTicks + idleGraceTicks) return
   node.electionElapsed = 0
   const ids = voters(node.membership.current)

@@ -127,7 +127,7 @@ export class Raft {
    */
   skip(ticks: number): void {
     const node = this.#node
-    const { electionTicks, heartbeatTicks, idleGraceTicks = 0 } = node.settings
+    const { electionTicks, heartbeatTicks, idleGraceTicks } = node.settings
     const isLeader = node.role === 'leader'
     const electionMax = isLeader ? electionTicks + idleGraceTicks - 1 : electionLimit(node) - heartbeatTicks
     node.electionElapsed = Math.max(node.electionElapsed, Math.min(node.electionElapsed + ticks, electionMax))

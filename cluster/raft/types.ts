@@ -127,9 +127,9 @@ export interface RaftSettings {
   readonly heartbeatTicks: number
   /**
    * An idle leader may send fewer heartbeats. So a leader waits this much longer for a quorum, and so does a follower for a leader whose
-   * last entries are half an election timeout old, though never for two election timeouts in all. Default 0.
+   * last entries are half an election timeout old, though never for two election timeouts in all.
    */
-  readonly idleGraceTicks?: number
+  readonly idleGraceTicks: number
   /** Bytes of entries in one append. One entry always fits. */
   readonly appendBytesMax: number
   /** Appends to one follower that may be unanswered. */

@@ -27,10 +27,8 @@ export interface GatewaySettings extends Pick<ApiServerSettings, 'listen' | 'cer
   readonly nodes: readonly string[]
   /** Whether only the blocks of pins are served. */
   readonly pinnedOnly: boolean
-  /** Default: it names only this gateway, at the address that the client has used. */
-  readonly router?: Pick<RouterSettings, 'publicUrl' | 'listsKubos'>
-  /** Default: no limits per client. */
-  readonly clients?: AdmissionSettings
+  readonly router: Pick<RouterSettings, 'publicUrl' | 'listsKubos'>
+  readonly clients: AdmissionSettings
 }
 
 interface GatewayParts extends ApiServerParts, AdmissionParts {
@@ -48,7 +46,6 @@ const limits = {
   // Leaves file descriptors for the rest of the peer.
   connectionsMax: 1_024
 }
-const noClientLimits = { trustedProxies: [], unlimitedClients: [], clientRequestsMax: 0, clientRequestsPerSecond: 0 }
 const readMethods = ['GET', 'HEAD', 'OPTIONS']
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
@@ -64,8 +61,16 @@ export async function openGatewayServer(parts: GatewayParts, settings: GatewaySe
   } as const
   const upstream = await Upstream.open(settings.nodes, parts.content)
   const gateway = new Gateway(upstream, parts, settings)
-  const admission = new Admission(parts, settings.clients ?? noClientLimits)
-  return openApiServer(parts, service, { ...limits, ...settings, headers: {}, cors: { ...defaultCors, allowedOrigins: [] } }, app => {
+  const admission = new Admission(parts, settings.clients)
+  const serverSettings = {
+    ...limits,
+    ...settings,
+    headers: {},
+    cors: { ...defaultCors, allowedOrigins: [] },
+    isTokenRequired: false,
+    hostNames: []
+  }
+  return openApiServer(parts, service, serverSettings, app => {
     app.addHook('onClose', async () => upstream[Symbol.dispose]())
     app.addHook('onClose', async () => admission[Symbol.dispose]())
     addFollowers(app, parts)
@@ -91,7 +96,7 @@ class Gateway {
         .holdersOfRecord(key, { signal })
         .then(() => ownRecordOf(content, key) ?? kuboRecordOf(upstream, key, signal), ignoreFinalRefusal)
     }
-    this.#router = new Router({ content, ipnsRecord }, { publicUrl: '', listsKubos: false, ...router, ...settings })
+    this.#router = new Router({ content, ipnsRecord }, { ...router, ...settings })
   }
 
   async serve(reply: FastifyReply, client: Client): Promise<void> {

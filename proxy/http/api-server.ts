@@ -29,16 +29,16 @@ export interface ApiServerSettings {
   /** Multiaddresses to listen on. */
   readonly listen: readonly string[]
   /** `null` speaks plain HTTP. */
-  readonly certificate?: CertificateFiles | null
+  readonly certificate: CertificateFiles | null
   /** Passwords by user name; `null` needs no password. */
   readonly basicAuth: Readonly<Record<string, string>> | null
-  /** Whether a port without passwords refuses callers without a token; the setting `flotilla.require_token`. Default: it does not. */
-  readonly isTokenRequired?: boolean
+  /** Whether a port without passwords refuses callers without a token; the setting `flotilla.require_token`. */
+  readonly isTokenRequired: boolean
   /** Added to every response of a route. */
   readonly headers: Readonly<Record<string, readonly string[]>>
   readonly cors: CorsSettings
   /** Host names that browsers may use, besides addresses and local names; the setting `flotilla.host_names`. */
-  readonly hostNames?: readonly string[]
+  readonly hostNames: readonly string[]
   /** Limit of a request head. As in Go, 4 KiB more are accepted. Longer heads get status 431. */
   readonly maxHeaderBytes: number
   /** 0 means no limit. */
@@ -122,7 +122,7 @@ class ApiServer implements OpenServer {
   readonly #stopping = new AbortController()
 
   constructor(parts: ApiServerParts, service: Service, settings: ApiServerSettings, addRoutes: AddRoutes) {
-    const { basicAuth, isTokenRequired = false } = settings
+    const { basicAuth, isTokenRequired } = settings
     const port = service.name === 'rest' ? 'rest' : service.name === 'pinsvc' ? 'pinning' : undefined
     const callers = new Callers({ authentication: new Authentication(basicAuth), access: parts.access, isTokenRequired, port })
     this.#app = createApp(parts, service, settings, callers)
@@ -248,7 +248,7 @@ function createApp(
     settings,
     callers,
     refusedPages: new RateLimitedLine(log),
-    hostNames: new HostNames(settings.hostNames ?? []),
+    hostNames: new HostNames(settings.hostNames),
     isOfMember,
     refusedSecrets: name === 'metrics' ? undefined : new RefusedSecrets({ log, metrics }, name)
   }

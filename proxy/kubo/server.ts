@@ -22,7 +22,6 @@ import { drain, listen, type OpenServer, opened } from '../http/server.ts'
 import type { Ports } from './admission/origins.ts'
 import { accessDenied, ProxySecrets } from './admission/proxy-secrets.ts'
 import { readable, tokenRefusal } from './admission/token-rights.ts'
-import { defaultPinTimeoutMs } from './archives/missing-block.ts'
 import { isComplete } from './commands/arguments.ts'
 import { sendFailure, sendText } from './commands/command-answer.ts'
 import { CommandRunner } from './commands/command-runner.ts'
@@ -54,23 +53,23 @@ export interface IpfsProxySettings {
    * Secret of this peer for a Kubo with `API.Authorizations`: `bearer:…` or `basic:user:password`. Clients need a secret of their own for Kubo, unless
    * `access` says what they may do.
    */
-  readonly nodeAuthorization?: string | null
-  /** Whether a new pin stays if its client leaves, or its `timeout` ends, before enough peers have it. Default: it does not, as with Kubo. */
-  readonly keepsTrying?: boolean
+  readonly nodeAuthorization: string | null
+  /** Whether a new pin stays if its client leaves, or its `timeout` ends, before enough peers have it. With Kubo alone it does not. */
+  readonly keepsTrying: boolean
   /** How long an archive may wait for a block that it lacks; the setting `ipfs_connector.ipfshttp.pin_timeout`. */
-  readonly pinTimeoutMs?: number
-  /** Where the settings of Kubo are kept for its outages. Default: only in memory. */
-  readonly profileFile?: string
-  /** Whether `repo/stat`, `stats/repo` and `repo/gc` cover the Kubos of all peers, or only the Kubo behind the proxy. Default: all. */
-  readonly sums?: 'all' | 'local'
-  /** Refuses commands that pin and that the proxy cannot replicate. Default: they pass, with a warning in the log. */
-  readonly isStrict?: boolean
+  readonly pinTimeoutMs: number
+  /** Where the settings of Kubo are kept for its outages. `undefined` keeps them only in memory. */
+  readonly profileFile: string | undefined
+  /** Whether `repo/stat`, `stats/repo` and `repo/gc` cover the Kubos of all peers, or only the Kubo behind the proxy. */
+  readonly sums: 'all' | 'local'
+  /** Refuses commands that pin and that the proxy cannot replicate. Otherwise they pass, with a warning in the log. */
+  readonly isStrict: boolean
   /** Host names that browsers may use, besides addresses and local names; the setting `flotilla.host_names`. */
-  readonly hostNames?: readonly string[]
-  /** Secrets of clients, and the paths that each may use. Default: none, and Kubo authorizes each client. */
-  readonly access?: readonly AccessRule[]
-  /** Whether callers without a token are refused, unless `access` allows them; the setting `flotilla.require_token`. Default: they are not. */
-  readonly isTokenRequired?: boolean
+  readonly hostNames: readonly string[]
+  /** Secrets of clients, and the paths that each may use. If there are none, Kubo authorizes each client. */
+  readonly access: readonly AccessRule[]
+  /** Whether callers without a token are refused, unless `access` allows them; the setting `flotilla.require_token`. */
+  readonly isTokenRequired: boolean
 }
 
 export interface IpfsProxyMetrics extends SecretMetrics {
@@ -84,7 +83,7 @@ interface IpfsProxyParts {
   readonly content: NameDirectory
   readonly failover: FailoverApi
   readonly log: Log
-  readonly metrics?: IpfsProxyMetrics | undefined
+  readonly metrics: IpfsProxyMetrics | undefined
 }
 
 interface Client {
@@ -139,17 +138,17 @@ class IpfsProxy implements OpenServer {
     this.#log = log
     this.#metrics = metrics
     this.#settings = settings
-    const { nodeAuthorization = null } = settings
+    const { nodeAuthorization } = settings
     this.#upstream = new Upstream(settings.node, nodeAuthorization === null ? null : authorizationOf(nodeAuthorization))
-    this.#secrets = new ProxySecrets(settings.access ?? [])
+    this.#secrets = new ProxySecrets(settings.access)
     this.#tokens = access
     this.#unreplicated = new UnreplicatedCommands({ upstream: this.#upstream, log })
-    this.#hostNames = new HostNames(settings.hostNames ?? [])
+    this.#hostNames = new HostNames(settings.hostNames)
     this.#refusedPages = new RateLimitedLine(log)
     this.#missingSecrets = new RateLimitedLine(log)
     this.#refusedSecrets = new RefusedSecrets({ log, metrics }, 'kubo')
     this.#tasks = new Tasks(logFailures(log))
-    const { waitFor, keepsTrying = false, pinTimeoutMs = defaultPinTimeoutMs } = settings
+    const { waitFor, keepsTrying, pinTimeoutMs } = settings
     this.#names = new OwnNames(content)
     const parts = { api, log, clock, names: this.#names, tasks: this.#tasks, upstream: this.#upstream }
     this.#runner = new CommandRunner(parts, { waitFor, keepsTrying, pinTimeoutMs, hasOwnSecrets: this.#secrets.isOn })

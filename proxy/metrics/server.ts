@@ -12,7 +12,7 @@ export interface MetricsSettings {
   /** A multiaddress; the setting `observations.metrics.prometheus_endpoint`. */
   readonly listen: string
   /** Host names that browsers may use, besides addresses and local names; the setting `flotilla.host_names`. */
-  readonly hostNames?: readonly string[]
+  readonly hostNames: readonly string[]
 }
 
 /** @throws ClusterError `cannot_start` if it cannot listen */
@@ -29,10 +29,12 @@ export function openMetricsServer(
   } as const
   const settings = {
     listen: [listen],
+    certificate: null,
     basicAuth: null,
+    isTokenRequired: false,
     headers: {},
     cors: { ...defaultCors, allowedOrigins: [] },
-    ...(hostNames && { hostNames }),
+    hostNames,
     maxHeaderBytes: 4_096,
     readTimeoutMs: 10_000,
     readHeaderTimeoutMs: 5_000,

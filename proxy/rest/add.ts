@@ -6,7 +6,6 @@ import { ClusterError, invalid } from '../../src/errors.ts'
 import type { Callers } from '../http/callers.ts'
 import { addPath, withRawBodies } from '../http/paths.ts'
 import { asksForList, sendJson, sendLines } from '../http/reply.ts'
-import { defaultPinTimeoutMs } from '../kubo/archives/missing-block.ts'
 import { Upstream } from '../kubo/http/upstream.ts'
 import { type AddOptions, readAddOptions } from './add-options.ts'
 import { requireRight } from './routes.ts'
@@ -19,7 +18,7 @@ export interface KuboSettings {
   /** Value of the header `Authorization`; `null` if Kubo needs none. */
   readonly authorization: string | null
   /** How long an archive may wait for a block that it lacks; the setting `ipfs_connector.ipfshttp.pin_timeout`. */
-  readonly pinTimeoutMs?: number
+  readonly pinTimeoutMs: number
 }
 
 /** Some 20 MB. */
@@ -39,7 +38,7 @@ export function addUploads(
     await Promise.allSettled(running)
     kubo[Symbol.dispose]()
   })
-  const { pinTimeoutMs = defaultPinTimeoutMs } = settings
+  const { pinTimeoutMs } = settings
   const parts: UploadParts = { api, log, kubo, closing: closing.signal, pinTimeoutMs }
   withRawBodies(app, scope => {
     addPath(scope, '/add', {

@@ -11,8 +11,8 @@ import { sendEnd, wantsEvents } from './feed-response.ts'
 import { addRoutes } from './routes.ts'
 
 export interface RestSettings extends ApiServerSettings {
-  /** The Kubo for uploads. Without it there is no `POST /add`. */
-  readonly kubo?: KuboSettings | undefined
+  /** The Kubo for uploads. */
+  readonly kubo: KuboSettings
 }
 
 export interface RestParts extends ApiServerParts {
@@ -39,7 +39,7 @@ export function openRestServer(parts: RestParts, settings: RestSettings): Promis
   return openApiServer({ ...parts, isOfMember: origin => members.has(origin) }, service, settings, (app, callers) => {
     addDashboard(app, { log, members })
     addRoutes(app, { api, callers })
-    if (settings.kubo) addUploads(app, { api, log, callers }, settings.kubo)
+    addUploads(app, { api, log, callers }, settings.kubo)
   })
 }
 

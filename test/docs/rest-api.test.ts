@@ -42,7 +42,11 @@ test('the page has each route, and no other', async () => {
   app.addHook('onRoute', ({ url }) => void paths.add(url))
   const callers = new Callers({ authentication: new Authentication(null), access: api.access, isTokenRequired: false })
   addRoutes(app, { api, callers })
-  addUploads(app, { api, callers, log: openLog({ level: 'silent', name: 'test' }) }, { node: '/ip4/127.0.0.1/tcp/1', authorization: null })
+  addUploads(
+    app,
+    { api, callers, log: openLog({ level: 'silent', name: 'test' }) },
+    { node: '/ip4/127.0.0.1/tcp/1', authorization: null, pinTimeoutMs: 120_000 }
+  )
   await app.ready()
   const routes: string[] = []
   for (const path of paths) {

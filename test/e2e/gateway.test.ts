@@ -24,6 +24,7 @@ import { DnsOverHttp } from '../support/dns-over-http.ts'
 import { type KuboConfig, TestKubo } from '../support/kubo.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { MemoryContent } from '../support/memory-content.ts'
+import { unlimitedGateway } from '../support/public-gateway.ts'
 import { partsOf, startCluster, type TestCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
@@ -90,7 +91,7 @@ describe('what passes the gateway is what Kubo gives', () => {
   const content = new MemoryContent()
   const owned = new AsyncDisposableStack()
   const portOf = (address = '') => Number(/\/tcp\/(\d+)/.exec(address)?.[1])
-  const settings = { listen: ['/ip4/127.0.0.1/tcp/0'], certificate: null, basicAuth: null, closeTimeoutMs: 500 }
+  const settings = { ...unlimitedGateway, listen: ['/ip4/127.0.0.1/tcp/0'], certificate: null, basicAuth: null, closeTimeoutMs: 500 }
   const log = openLog({ level: 'silent', name: 'test' })
 
   before(async () => {

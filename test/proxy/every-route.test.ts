@@ -15,11 +15,12 @@ import { exportLine } from '../../src/pin-files/lines.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { testCid } from '../support/cids.ts'
 import { exchange, multipart, multipartType, request } from '../support/http-bytes.ts'
-import { ScriptedKubo, says } from '../support/ipfs-proxy.ts'
+import { proxySettings, ScriptedKubo, says } from '../support/ipfs-proxy.ts'
 import { findNginx, Nginx } from '../support/nginx.ts'
 import { endFeeds } from '../support/overrides.ts'
 import { peerIds } from '../support/peer-ids.ts'
 import { examplePin } from '../support/pins.ts'
+import { unlimitedGateway } from '../support/public-gateway.ts'
 import { restSettings } from '../support/rest.ts'
 import { partsOf, startCluster, type TestCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
@@ -123,11 +124,12 @@ async function openWorld(): Promise<World> {
     const log = openLog({ level: 'info', name: 'test' }, sink)
     const listen = restSettings.listen
     const settings = {
-      rest: { ...restSettings, kubo: { node: kubo.api, authorization: null } },
-      kubo: { listen, node: kubo.api, waitFor: 'min', closeTimeoutMs: 100 },
+      rest: { ...restSettings, kubo: { node: kubo.api, authorization: null, pinTimeoutMs: 120_000 } },
+      kubo: { ...proxySettings, node: kubo.api, closeTimeoutMs: 100 },
       pinning: { ...restSettings, isByDefault: false },
-      metrics: { listen: listen[0] ?? '' },
+      metrics: { listen: listen[0] ?? '', hostNames: [] },
       gateway: {
+        ...unlimitedGateway,
         ...{ listen, nodes: [`/ip4/127.0.0.1/tcp/${(gateway.address() as AddressInfo).port}`], pinnedOnly: false },
         ...{ certificate: null, basicAuth: null, closeTimeoutMs: 100 }
       }

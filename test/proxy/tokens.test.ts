@@ -139,7 +139,7 @@ suite('the REST API', () => {
 test('an upload asks for the right to pin', async () => {
   const { cluster, byRight, wrong } = await opened()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: cid, Size: '9' }), 'pin/rm': says({ Pins: [cid] }) })
-  await using server = await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null } })
+  await using server = await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null, pinTimeoutMs: 120_000 } })
   const statusOf = async (headers: Readonly<Record<string, string>>) => {
     const body = new FormData()
     body.append('file', new Blob(['x']), 'x')

@@ -91,6 +91,21 @@ interface TestIpfsProxy extends AsyncDisposable {
   readonly logged: readonly string[]
 }
 
+export const proxySettings: Omit<IpfsProxySettings, 'node'> = {
+  listen: ['/ip4/127.0.0.1/tcp/0'],
+  waitFor: 'min',
+  closeTimeoutMs: 200,
+  nodeAuthorization: null,
+  keepsTrying: false,
+  pinTimeoutMs: 120_000,
+  profileFile: undefined,
+  sums: 'all',
+  isStrict: false,
+  hostNames: [],
+  access: [],
+  isTokenRequired: false
+}
+
 export async function openTestIpfsProxy(
   api: Peer,
   kubo: Pick<ScriptedKubo, 'api'>,
@@ -107,7 +122,7 @@ export async function openTestIpfsProxy(
   })
   const proxy = await openIpfsProxy(
     { api, access: api.access, content: api.content, failover, log: openLog({ level: 'debug', name: 'test' }, sink), metrics },
-    { listen: ['/ip4/127.0.0.1/tcp/0'], node: kubo.api, waitFor: 'min', closeTimeoutMs: 200, ...settings }
+    { ...proxySettings, node: kubo.api, ...settings }
   )
   const port = Number(/\/tcp\/(\d+)/.exec(proxy.addresses[0] ?? '')?.[1])
   return { url: `http://127.0.0.1:${port}`, port, logged, [Symbol.asyncDispose]: () => proxy[Symbol.asyncDispose]() }

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { parseConfig } from '../../cli/config/parse.ts'
 import { serverSettings } from '../../cli/daemon/server-settings.ts'
-import { openGatewayServer } from '../../proxy/gateway/server.ts'
+import { type GatewaySettings, openGatewayServer } from '../../proxy/gateway/server.ts'
 import { Metrics } from '../../proxy/metrics/metrics.ts'
 import type { ContentApi } from '../../src/api/gateway.ts'
 import { defaultGatewayConfig } from '../../src/api/gateway-hosts.ts'
@@ -88,4 +88,10 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
       kuboServer.close().closeAllConnections()
     }
   }
+}
+
+/** Settings of a gateway that limits no client, and whose router names only the address that the client has used. */
+export const unlimitedGateway: Pick<GatewaySettings, 'router' | 'clients'> = {
+  router: { publicUrl: '', listsKubos: false },
+  clients: { trustedProxies: [], unlimitedClients: [], clientRequestsMax: 0, clientRequestsPerSecond: 0 }
 }

@@ -66,6 +66,7 @@ export function createRaft(id: NodeId, beginning: Beginning): Raft {
     id,
     electionTicks,
     heartbeatTicks: 1,
+    idleGraceTicks: 0,
     appendBytesMax: 10_000,
     inflightMax: 8,
     inflightBytesMax: 100_000,

@@ -11,14 +11,19 @@ import { until } from './until.ts'
 
 export const restSettings: RestSettings = {
   listen: ['/ip4/127.0.0.1/tcp/0'],
+  certificate: null,
   basicAuth: null,
+  isTokenRequired: false,
+  hostNames: [],
   headers: {},
   cors: defaultCors,
   maxHeaderBytes: 4_096,
   readTimeoutMs: 0,
   readHeaderTimeoutMs: 5_000,
   idleTimeoutMs: 120_000,
-  closeTimeoutMs: 1_000
+  closeTimeoutMs: 1_000,
+  // Tests of uploads name a Kubo of their own.
+  kubo: { node: '/unix/nonexistent/kubo.sock', authorization: null, pinTimeoutMs: 120_000 }
 }
 
 export interface TestServer extends OpenServer {

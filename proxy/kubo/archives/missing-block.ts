@@ -9,8 +9,6 @@ import type { Cid } from '../../../src/types.ts'
 import type { Upstream } from '../http/upstream.ts'
 import type { ArchiveForm } from './archive-form.ts'
 
-/** The default of `ipfs_connector.ipfshttp.pin_timeout`. */
-export const defaultPinTimeoutMs = 120_000
 /** Time for Kubo to store the last blocks of an import whose client has left. */
 const abandonedGraceMs = 1_000
 

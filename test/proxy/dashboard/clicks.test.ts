@@ -62,7 +62,7 @@ describe('the dashboard', { skip }, () => {
         version: (_request, response) => void response.end('{"Version":"0.43.1"}')
       })
     )
-    dashboard = opened.use(await Dashboard.open(cluster, { kubo: { node: kubo.api, authorization: null } }))
+    dashboard = opened.use(await Dashboard.open(cluster, { kubo: { node: kubo.api, authorization: null, pinTimeoutMs: 120_000 } }))
   })
   afterEach(() => {
     cluster.overview = overview

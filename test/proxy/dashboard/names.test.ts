@@ -31,7 +31,9 @@ describe('names on the dashboard', { skip }, () => {
       },
       version: (_request, response) => void response.end('{"Version":"0.43.1"}')
     })
-    dashboard = opened.use(await Dashboard.open(cluster, { kubo: { node: opened.use(kubo).api, authorization: null } }))
+    dashboard = opened.use(
+      await Dashboard.open(cluster, { kubo: { node: opened.use(kubo).api, authorization: null, pinTimeoutMs: 120_000 } })
+    )
     await dashboard.goTo('names')
   })
   after(() => opened.disposeAsync())

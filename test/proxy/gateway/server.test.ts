@@ -15,6 +15,7 @@ import { certificates } from '../../support/certificates.ts'
 import { inline, testCid } from '../../support/cids.ts'
 import { MemoryContent } from '../../support/memory-content.ts'
 import { freePorts } from '../../support/ports.ts'
+import { unlimitedGateway } from '../../support/public-gateway.ts'
 import { partsOf, testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
@@ -61,7 +62,16 @@ class ScriptedGateway implements AsyncDisposable {
 async function openTestGateway(nodes: readonly string[], settings: Partial<GatewaySettings> = {}, content = new MemoryContent()) {
   const server = await openGatewayServer(
     { ...partsOf(await testCluster()), content, log: openLog({ level: 'silent', name: 'test' }) },
-    { listen: ['/ip4/127.0.0.1/tcp/0'], nodes, pinnedOnly: false, certificate: null, basicAuth: null, closeTimeoutMs: 100, ...settings }
+    {
+      ...unlimitedGateway,
+      listen: ['/ip4/127.0.0.1/tcp/0'],
+      nodes,
+      pinnedOnly: false,
+      certificate: null,
+      basicAuth: null,
+      closeTimeoutMs: 100,
+      ...settings
+    }
   )
   const port = Number(/\/tcp\/(\d+)/.exec(server.addresses[0] ?? '')?.[1])
   return { port, address: server.addresses[0] ?? '', [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() }

@@ -54,7 +54,10 @@ test('every HTTP port refuses a page under an unknown host name, and serves the 
   await using rest = await openTestServer(cluster)
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const log = openLog({ level: 'silent', name: 'test' })
-  await using metrics = await openMetricsServer({ metrics: new Metrics(partsOf(cluster)), log }, { listen: '/ip4/127.0.0.1/tcp/0' })
+  await using metrics = await openMetricsServer(
+    { metrics: new Metrics(partsOf(cluster)), log },
+    { listen: '/ip4/127.0.0.1/tcp/0', hostNames: [] }
+  )
   const pages = [`${rest.url}/id`, `${proxy.url}/api/v0/debug/vars`, `${urlOf(socketAddressOf(metrics.addresses[0] ?? ''))}/metrics`]
   for (const page of pages) {
     assert.equal(await statusOf(page, { ...browser, host: 'evil.example' }), 403, page)

@@ -33,7 +33,7 @@ test('each alert begins and ends with its cause, and each query of the board fin
   cluster.shortage = async () => ({ ageMs: 0, pins: 9, short: unreachable, unreachable, arriving: 0 })
   const metrics = new Metrics({ ...partsOf(cluster), pinRequests: () => ({ asked: 3, failed: 1 }) })
   const gateway = metrics.ofGateway()
-  const server = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0' })
+  const server = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0', hostNames: [] })
   await using _server = server
   const { host } = new URL(urlOf(socketAddressOf(server.addresses[0] ?? '')))
   await using prometheus = await Prometheus.start(prometheusProgram, {

@@ -15,7 +15,7 @@ const log = openLog({ level: 'silent', name: 'test' })
 test('metrics are read at scrape time, and calls are counted', async () => {
   const cluster = await testCluster()
   const metrics = new Metrics(partsOf(cluster))
-  await using server = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0' })
+  await using server = await openMetricsServer({ metrics, log }, { listen: '/ip4/127.0.0.1/tcp/0', hostNames: [] })
   const url = urlOf(socketAddressOf(server.addresses[0] ?? ''))
   const lines = async () => (await (await fetch(`${url}/metrics`)).text()).split('\n').filter(line => !line.startsWith('#'))
   assert.ok((await lines()).includes('ipfscluster_pins 0'))
@@ -124,7 +124,10 @@ test('free space that is not known has no sample, and comes back', async () => {
 
 test('there is nothing else, and a failure has a reason', async () => {
   const cluster = await testCluster()
-  await using server = await openMetricsServer({ metrics: new Metrics(partsOf(cluster)), log }, { listen: '/ip4/127.0.0.1/tcp/0' })
+  await using server = await openMetricsServer(
+    { metrics: new Metrics(partsOf(cluster)), log },
+    { listen: '/ip4/127.0.0.1/tcp/0', hostNames: [] }
+  )
   const url = urlOf(socketAddressOf(server.addresses[0] ?? ''))
   assert.equal((await fetch(`${url}/`)).status, 404)
   assert.equal((await fetch(`${url}/metrics`, { method: 'POST' })).status, 405)

@@ -319,7 +319,9 @@ test('Kubo is shown the secret of this peer, and nothing of the client', async (
       await reads({ Name: 'x', Hash: a, Size: '1' })(request, response, query)
     }
   })
-  await using server = await openTestServer(await testCluster(), { kubo: { node: kubo.api, authorization: 'Bearer ours' } })
+  await using server = await openTestServer(await testCluster(), {
+    kubo: { node: kubo.api, authorization: 'Bearer ours', pinTimeoutMs: 120_000 }
+  })
   const headers = { authorization: 'Bearer theirs', cookie: 'a=b' }
   assert.equal((await fetch(`${server.url}/add`, { method: 'POST', body: form(), headers })).status, 200)
   assert.deepEqual(shown, { authorization: 'Bearer ours', cookie: undefined, type: 'multipart/form-data' })

@@ -211,7 +211,7 @@ suite('documents', () => {
     }
     assert.equal((await ask('/allocations', 'HEAD')).status, 200)
     assert.equal(read, 0)
-    assert.equal((await ask('/add', 'HEAD')).status, 404)
+    assert.equal((await ask('/add', 'HEAD')).status, 405)
   })
 
   test('health is 204 without a body', async () => {

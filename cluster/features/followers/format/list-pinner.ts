@@ -18,7 +18,10 @@ export interface ListPinnerParts {
   readonly store: Pick<Store, 'get' | 'write'>
   /** Roots of the current lists, each with the name of its pinset. */
   readonly lists: () => Iterable<readonly [Cid, string]>
-  /** Roots of lists that have not been read since the start. They stay pinned, but are not pinned anew: their blocks may never arrive. */
+  /**
+   * Roots of lists that a follower has not read since its start; a member has none. They stay pinned, but are not pinned anew: their
+   * blocks may never arrive.
+   */
   readonly unread?: () => Iterable<Cid>
   readonly kubo: Pick<Kubo, 'hasPin' | 'pin' | 'unpin'>
   readonly log: Log

@@ -38,7 +38,9 @@ async function open(add: Scripted, settings: Parameters<typeof openTestServer>[1
   await using opened = new AsyncDisposableStack()
   const cluster = await testCluster()
   const kubo = opened.use(await ScriptedKubo.start({ add }))
-  const server = opened.use(await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null }, ...settings }))
+  const server = opened.use(
+    await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null, pinTimeoutMs: 120_000 }, ...settings })
+  )
   const owned = opened.move()
   return { cluster, kubo, server, run: runner(server.url), [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }
