@@ -206,6 +206,7 @@ export class Member {
     const unused = { store: {}, raft: {}, joining: {}, network: { identity: { id: this.id } } } as unknown as PeerSettings
     return {
       ...unused,
+      wayToPins: null,
       name: this.id,
       version: '1.0.0',
       dataFolder: name,
