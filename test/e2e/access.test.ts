@@ -12,6 +12,7 @@ import { openServers } from '../../proxy/servers.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { inline, testCid } from '../support/cids.ts'
 import { type KuboConfig, TestKubo } from '../support/kubo.ts'
+import { MemoryContent } from '../support/memory-content.ts'
 import { freePorts } from '../support/ports.ts'
 import { partsOf, testCluster } from '../support/test-cluster.ts'
 
@@ -108,7 +109,7 @@ describe('the ports', () => {
       const url = `http://127.0.0.1:${ports[port]}`
       const file = JSON.stringify(fileOf(settings, { kubo, ports }))
       const { config } = parseConfig(file, { file: 'service.json', variables: {} })
-      const parts = { ...partsOf(cluster), log: openLog({ level: 'silent', name: 'test' }) }
+      const parts = { ...partsOf(cluster), content: new MemoryContent(), log: openLog({ level: 'silent', name: 'test' }) }
       await using _servers = await openServers(parts, serverSettings(config, '/'))
       const headersOf = clients[client] ?? assert.fail(`there is no client "${client}"`)
       const may = async (what: 'reads' | 'changes') => {

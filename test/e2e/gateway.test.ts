@@ -190,9 +190,9 @@ describe('what passes the gateway is what Kubo gives', () => {
 
   test('limited to what is pinned, a site and its pages are there, on a host of its own too, and others are not', async () => {
     const nodes = [`/ip4/127.0.0.1/tcp/${kubo.gateway}`]
-    await using limited = await openGatewayServer({ ...partsOf(cluster), log }, { ...settings, nodes, pinnedOnly: true })
-    await cluster.pin(parseCid(site))
-    await cluster.settled()
+    const pinned = new MemoryContent()
+    await using limited = await openGatewayServer({ ...partsOf(cluster), content: pinned, log }, { ...settings, nodes, pinnedOnly: true })
+    pinned.locations.set(parseCid(site), { kind: 'found', extent: 'dag', holders: pinned.members() })
     const statusOf = async (path: string, headers = {}) =>
       Number.parseInt((await ask(portOf(limited.addresses[0]), ['GET', path, headers])).status, 10)
     assert.equal(await statusOf(`/ipfs/${site}/folder/a%20%26%20b.txt`), 200)

@@ -16,6 +16,7 @@ import { openLog } from '../../src/runtime/log.ts'
 import { testCid } from '../support/cids.ts'
 import { exchange, multipart, multipartType, request } from '../support/http-bytes.ts'
 import { proxySettings, ScriptedKubo, says } from '../support/ipfs-proxy.ts'
+import { MemoryContent } from '../support/memory-content.ts'
 import { findNginx, Nginx } from '../support/nginx.ts'
 import { endFeeds } from '../support/overrides.ts'
 import { peerIds } from '../support/peer-ids.ts'
@@ -134,7 +135,7 @@ async function openWorld(): Promise<World> {
         ...{ certificate: null, basicAuth: null, closeTimeoutMs: 100 }
       }
     } as const
-    const servers = opened.use(await openServers({ ...partsOf(cluster), log }, settings))
+    const servers = opened.use(await openServers({ ...partsOf(cluster), content: new MemoryContent(), log }, settings))
     assert.equal(ports.length, made.length)
     const questions: Question[] = []
     for (const { title, port, paths } of ports)

@@ -12,7 +12,7 @@ import { defaultGatewayConfig } from '../../src/api/gateway-hosts.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import { ManualClock } from './manual-clock.ts'
-import { partsOf, testCluster } from './test-cluster.ts'
+import { partsOf, startCluster } from './test-cluster.ts'
 
 export const self = parsePeerId('12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN')
 
@@ -35,7 +35,7 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
   const file = JSON.stringify({ api: { gateway }, flotilla: { close_timeout: '10ms' } })
   const settings = serverSettings(parseConfig(file, { file: 'service.json', variables: {} }).config, '/').gateway
   if (settings === null) throw new Error('the file has the section')
-  const [api, clock, warnings] = [await testCluster(), new ManualClock(), [] as string[]]
+  const [api, clock, warnings] = [await startCluster(), new ManualClock(), [] as string[]]
   const metrics = new Metrics(partsOf(api))
   const log = Object.assign(openLog({ level: 'silent', name: 'test' }), {
     warn: (fields: object, event: string) => warnings.push(`${event} ${JSON.stringify(fields)}`)
@@ -85,6 +85,7 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
     },
     async [Symbol.asyncDispose]() {
       await server[Symbol.asyncDispose]()
+      await api[Symbol.asyncDispose]()
       kuboServer.close().closeAllConnections()
     }
   }
