@@ -5,15 +5,15 @@ import { dirname, join, relative, resolve } from 'node:path'
 import { test } from 'node:test'
 
 const root = resolve(import.meta.dirname, '..')
-const rooms = ['src', 'proxy', 'cluster', 'cli'] as const
+const topFolders = ['src', 'proxy', 'cluster', 'cli'] as const
 const mayImport: Readonly<Record<string, readonly string[]>> = {
   src: ['src'],
   proxy: ['src', 'proxy'],
   cluster: ['src', 'cluster'],
   cli: ['src', 'proxy', 'cluster', 'cli']
 }
-/** What other rooms may name: everything else is private. */
-const entrances = [
+/** What other top-level folders may import: everything else is private. */
+const entryPoints = [
   /^src\//,
   /^proxy\/servers\.ts$/,
   /^cluster\/(stopped-)?peer\.ts$/,
@@ -39,8 +39,8 @@ interface Module {
   readonly imports: readonly string[]
 }
 
-const modules: readonly Module[] = rooms.flatMap(room =>
-  globSync(`${room}/**/*.ts`, { cwd: root }).map(path => {
+const modules: readonly Module[] = topFolders.flatMap(topFolder =>
+  globSync(`${topFolder}/**/*.ts`, { cwd: root }).map(path => {
     const text = readFileSync(join(root, path), 'utf8')
     const statements = [...text.matchAll(/^(?:import|export)\s+[^'"]*?from\s+'([^']+)'|\bimport\('([^']+)'\)/gm)]
     const target = (specifier: string) => (specifier.startsWith('.') ? relative(root, resolve(root, dirname(path), specifier)) : specifier)
@@ -52,16 +52,16 @@ const modules: readonly Module[] = rooms.flatMap(room =>
   })
 )
 
-const isLocal = (target: string) => rooms.some(room => target.startsWith(`${room}/`))
-const roomOf = (path: string) => path.split('/')[0] ?? ''
+const isLocal = (target: string) => topFolders.some(topFolder => target.startsWith(`${topFolder}/`))
+const topFolderOf = (path: string) => path.split('/')[0] ?? ''
 
-test('each room imports only what lies below it, and other rooms only through their entrances', () => {
+test('each top-level folder imports only those below it, and only their entry points', () => {
   const wrong = modules.flatMap(({ path, imports }) =>
     imports
       .filter(isLocal)
       .filter(target => {
-        if (!mayImport[roomOf(path)]?.includes(roomOf(target))) return true
-        return roomOf(target) !== roomOf(path) && !entrances.some(entrance => entrance.test(target))
+        if (!mayImport[topFolderOf(path)]?.includes(topFolderOf(target))) return true
+        return topFolderOf(target) !== topFolderOf(path) && !entryPoints.some(entryPoint => entryPoint.test(target))
       })
       .map(target => `${path} imports ${target}`)
   )
@@ -136,11 +136,11 @@ test('the environment is read in one place, and the exit code is set in one plac
   assert.deepEqual(users(/(?<![#.\w])process\.exitCode\b/, /^cli\/main\.ts$/), [])
 })
 
-test('imports, also those of types, form no circle', () => {
+test('imports, also those of types, form no cycle', () => {
   const byPath = new Map(modules.map(module => [module.path, module]))
   const done = new Set<string>()
   const visit = (path: string, trail: readonly string[]): void => {
-    assert.ok(!trail.includes(path), `circle: ${[...trail, path].join(' -> ')}`)
+    assert.ok(!trail.includes(path), `cycle: ${[...trail, path].join(' -> ')}`)
     if (done.has(path)) return
     for (const target of byPath.get(path)?.imports ?? []) if (isLocal(target)) visit(target, [...trail, path])
     done.add(path)
@@ -167,30 +167,30 @@ test('each folder of a feature has one entry, which the list of features imports
 })
 
 test('neither the folders in a top-level folder nor the features form a cycle', () => {
-  for (const parent of [...rooms, 'cluster/features']) {
+  for (const parent of [...topFolders, 'cluster/features']) {
     const below = new Map<string, Set<string>>()
     const isInside = (path: string) => path.startsWith(`${parent}/`)
     // A file that lies in the parent itself stands for itself.
-    const boxOf = (path: string) => path.slice(parent.length + 1).split('/')[0] ?? ''
+    const childOf = (path: string) => path.slice(parent.length + 1).split('/')[0] ?? ''
     for (const { path, imports } of modules.filter(module => isInside(module.path))) {
-      const boxes = below.get(boxOf(path)) ?? new Set()
-      for (const target of imports) if (isInside(target) && boxOf(target) !== boxOf(path)) boxes.add(boxOf(target))
-      below.set(boxOf(path), boxes)
+      const children = below.get(childOf(path)) ?? new Set()
+      for (const target of imports) if (isInside(target) && childOf(target) !== childOf(path)) children.add(childOf(target))
+      below.set(childOf(path), children)
     }
     const done = new Set<string>()
-    const visit = (box: string, trail: readonly string[]): void => {
-      assert.ok(!trail.includes(box), `circle: ${[...trail, box].join(' -> ')}`)
-      if (done.has(box)) return
-      for (const target of below.get(box) ?? []) visit(target, [...trail, box])
-      done.add(box)
+    const visit = (child: string, trail: readonly string[]): void => {
+      assert.ok(!trail.includes(child), `cycle: ${[...trail, child].join(' -> ')}`)
+      if (done.has(child)) return
+      for (const target of below.get(child) ?? []) visit(target, [...trail, child])
+      done.add(child)
     }
-    for (const box of below.keys()) visit(box, [])
+    for (const child of below.keys()) visit(child, [])
   }
 })
 
-test('each file that a README of a room names exists', () => {
-  const missing = rooms
-    .flatMap(room => globSync(`${room}/**/README.md`, { cwd: root }))
+test('each file that a README of the source names exists', () => {
+  const missing = topFolders
+    .flatMap(topFolder => globSync(`${topFolder}/**/README.md`, { cwd: root }))
     .flatMap(page =>
       namesIn(readFileSync(join(root, page), 'utf8'))
         .filter(

@@ -67,7 +67,10 @@ const addCommand = command({
     if (prefix === '') throw invalid('--prefix is empty: leave it out for a token for all pins')
     await using client = connect(options)
     const made = await client.addToken(name, {
-      ...{ may, prefix, pinsMax, copiesMax },
+      may,
+      prefix,
+      pinsMax,
+      copiesMax,
       ...(time !== undefined && { forMs: parseValidity('--for', time) }),
       ...(size !== undefined && { bytesMax: parseSize('--max-bytes', size) })
     })

@@ -80,7 +80,9 @@ export class ExportImport {
     const expired: Expired = { count: 0, first: [] }
     const progress = (done: boolean): ImportProgress => ({
       pins: tally.added + tally.replaced + tally.unchanged,
-      ...{ added: tally.added, replaced: tally.replaced, unchanged: tally.unchanged },
+      added: tally.added,
+      replaced: tally.replaced,
+      unchanged: tally.unchanged,
       ...(tally.extended > 0 && { extended: tally.extended }),
       ...(expired.count > 0 && { expired: expired.count, expiredFirst: [...expired.first] }),
       done

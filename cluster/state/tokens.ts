@@ -231,7 +231,15 @@ function tokenOf(fields: unknown): AgreedToken | undefined {
   const may = rights[right]
   if (may === undefined) return undefined
   return {
-    ...{ name, hash: hexOf(hash), may, prefix, expireAt, pinsMax, bytesMax, createdAt, createdBy },
+    name,
+    hash: hexOf(hash),
+    may,
+    prefix,
+    expireAt,
+    pinsMax,
+    bytesMax,
+    createdAt,
+    createdBy,
     ...(copiesMax !== null && { copiesMax }),
     ...(previous !== null && { previous: { hash: hexOf(previous[0]), until: previous[1] } })
   }

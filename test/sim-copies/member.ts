@@ -203,10 +203,15 @@ export class Member {
   #settings(name: string): PeerSettings {
     const { plan } = this.#world
     // These are for the parts that `replaced.ts` replaces.
-    const unused = { store: {}, raft: {}, joining: {}, network: { identity: { id: this.id } } } as unknown as PeerSettings
+    const unused = { store: {}, raft: {}, joining: {}, network: { identity: { id: this.id } } } as unknown as Pick<
+      PeerSettings,
+      'store' | 'raft' | 'joining' | 'network'
+    >
     return {
       ...unused,
       wayToPins: null,
+      isPinnedOnly: false,
+      massRemovalThreshold: 0,
       name: this.id,
       version: '1.0.0',
       dataFolder: name,

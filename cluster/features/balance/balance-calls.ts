@@ -70,7 +70,10 @@ export class BalanceCalls {
     const meanBytes = Math.round([...sizes.values()].reduce((sum, bytes) => sum + bytes, 0) / Math.max(1, sizes.size))
     const after = forecast(disks, { sample: sample.map(pin => [pin, sizes.get(pin.cid) ?? meanBytes]), weight }, rules)
     return {
-      ...{ isEven, leftOut, unmoved, ...totalsOf(after) },
+      isEven,
+      leftOut,
+      unmoved,
+      ...totalsOf(after),
       bytesMax: isEven ? 0 : surplusOf(disks),
       isEstimate: weight > 1 || sizes.size < sample.length,
       movesSince: includesOlder ? null : rules.movesSince,

@@ -46,7 +46,9 @@ export class BalanceRecord {
   described(disk: Disk): BalancedPeer {
     const { peer, capacityBytes, usedBytes, movedBytes, movedCopies } = disk
     return {
-      ...{ peer, peerName: this.#parts.nameOf(peer), capacityBytes },
+      peer,
+      peerName: this.#parts.nameOf(peer),
+      capacityBytes,
       beforeBytes: usedBytes,
       afterBytes: Math.max(0, usedBytes + movedBytes),
       garbageBytes: garbageOn(disk),

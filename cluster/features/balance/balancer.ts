@@ -284,7 +284,9 @@ export class Balancer {
       const [moved, failed, moves] = [those('moved'), those('failed').length, those('open')]
       if (moves.length === now.moves.length) return undefined
       return {
-        ...{ ...now, moves, disks: withMoves(now.disks, moved, candidates()) },
+        ...now,
+        moves,
+        disks: withMoves(now.disks, moved, candidates()),
         hasMoved: now.hasMoved || moved.length > 0,
         failed: now.failed + failed,
         failedInRow: moved.length > 0 ? 0 : now.failedInRow + failed

@@ -11,7 +11,12 @@ export function ownOverview(
   const { clusterId, answeredBy, leader, term, voters, votersReached } = whole
   const found = problemsOf(whole, own)
   return {
-    ...{ clusterId, answeredBy, leader, term, voters, votersReached },
+    clusterId,
+    answeredBy,
+    leader,
+    term,
+    voters,
+    votersReached,
     peers: whole.peers.map(visiblePeer),
     pins: own.pins,
     copies: {},
@@ -32,9 +37,23 @@ function visiblePeer(peer: PeerHealth): PeerHealth {
   const { id, name, role, isVoter, duty, tags, lagEntries, appliedIndex, stateHash, kuboError, inspectionAgeMs, recordsAgeMs, silentMs } =
     peer
   return {
-    ...{ id, name, role, isVoter, lagEntries, appliedIndex, stateHash, inspectionAgeMs, recordsAgeMs, silentMs },
+    id,
+    name,
+    role,
+    isVoter,
+    lagEntries,
+    appliedIndex,
+    stateHash,
+    inspectionAgeMs,
+    recordsAgeMs,
+    silentMs,
     kuboError: withoutAddress(kuboError),
-    ...{ freeBytes: null, queued: 0, pinning: 0, failed: 0, pinned: 0, hasHiddenCounts: true },
+    freeBytes: null,
+    queued: 0,
+    pinning: 0,
+    failed: 0,
+    pinned: 0,
+    hasHiddenCounts: true,
     ...(duty && { duty }),
     ...(tags && { tags })
   }

@@ -276,7 +276,12 @@ export class Tokens {
     const { name, hash, may, prefix, expireAt, createdAt, createdBy } = token
     const isRemoving = hash === removingHash
     return {
-      ...{ name, may, prefix, createdAt, createdBy, isRemoving },
+      name,
+      may,
+      prefix,
+      createdAt,
+      createdBy,
+      isRemoving,
       ...(await this.allowanceOf(token)),
       ...overlaps.remarksOn(token),
       isExpired: isRemoving || (expireAt !== null && expireAt <= this.#parts.nowMs()),

@@ -22,8 +22,22 @@ const sequenceMax = 2 ** 52
 
 export function newName(label: string, created: Pick<AgreedName, 'createdAt' | 'createdBy'>): AgreedName {
   return {
-    ...{ label, id: null, key: null, tracking: null, domains: [], keep: defaultKeep, versions: [], current: null, lastNumber: 0 },
-    ...{ sequence: null, record: null, ttlMs: null, replicationMin: 0, replicationMax: 0, removedAt: null, revision: 0 },
+    label,
+    id: null,
+    key: null,
+    tracking: null,
+    domains: [],
+    keep: defaultKeep,
+    versions: [],
+    current: null,
+    lastNumber: 0,
+    sequence: null,
+    record: null,
+    ttlMs: null,
+    replicationMin: 0,
+    replicationMax: 0,
+    removedAt: null,
+    revision: 0,
     ...created
   }
 }

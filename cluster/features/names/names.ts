@@ -159,7 +159,13 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const stored = keep === undefined ? name : undefined
     const { scope, author, signal, isUploaded, uploadBegan, isQuiet, origins = [] } = call
     return pins.pin(cid, {
-      ...{ scope, author, signal, isUploaded, uploadBegan, isQuiet, origins },
+      scope,
+      author,
+      signal,
+      isUploaded,
+      uploadBegan,
+      isQuiet,
+      origins,
       name: label,
       expireInMs: stagedMs,
       replicationMin: call.replicationMin || (stored?.replicationMin ?? 0),
@@ -585,9 +591,21 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       return { ...version, createdBy: seen(version.createdBy), state: isDenied ? 'denied' : isPinned ? 'pinned' : 'unpinned' }
     }
     return {
-      ...{ label, id, domains, keep, versions: await Promise.all(name.versions.map(shown)), current, sequence },
-      ...{ validUntil: name.record?.validUntil ?? null, ttlMs, replicationMin, replicationMax, tracking },
-      ...{ createdAt, createdBy: seen(name.createdBy), removedAt }
+      label,
+      id,
+      domains,
+      keep,
+      versions: await Promise.all(name.versions.map(shown)),
+      current,
+      sequence,
+      validUntil: name.record?.validUntil ?? null,
+      ttlMs,
+      replicationMin,
+      replicationMax,
+      tracking,
+      createdAt,
+      createdBy: seen(name.createdBy),
+      removedAt
     }
   }
 }

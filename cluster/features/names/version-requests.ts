@@ -16,7 +16,7 @@ export function versionHook(pinset: Pick<Pinset, 'table' | 'index'>): VersionHoo
 }
 
 /** Whether a request is that of the version which a name serves. */
-export function isServed(pinset: Pick<Pinset, 'table' | 'index'>, pin: Pin, { key, name: label }: PinRequest): boolean {
+function isServed(pinset: Pick<Pinset, 'table' | 'index'>, pin: Pin, { key, name: label }: PinRequest): boolean {
   if (!isVersion({ key })) return false
   requireApplied(pin, pinset.index)
   const name = pinset.table(nameTable).byLabel(label)
@@ -28,7 +28,7 @@ export function isServed(pinset: Pick<Pinset, 'table' | 'index'>, pin: Pin, { ke
  * Whether a name has the version of a request. The trash and imports also bring back requests of versions that were dropped.
  * @param pin as the caller has read it
  */
-export function isListed(
+function isListed(
   pinset: Pick<Pinset, 'table' | 'index'>,
   pin: Pin | undefined,
   { cid, key }: { readonly cid: Cid; readonly key: string }
@@ -50,7 +50,7 @@ function requireApplied({ cid, version }: Pin, index: number): void {
  *
  * @throws ClusterError `refused`
  */
-export function sparing(edit: Edit, isSpared: (request: PinRequest) => boolean, author: Author | undefined): Edit {
+function sparing(edit: Edit, isSpared: (request: PinRequest) => boolean, author: Author | undefined): Edit {
   const spared = edit.removed.filter(isSpared)
   if (spared[0] === undefined) return edit
   if (author?.port !== 'proxy' || spared.length === edit.removed.length) throw stillServed(spared[0])

@@ -238,9 +238,21 @@ export class Prefetcher {
     const levels = new Levels({ kubo: this.#parts.kubo, isDenied: this.#parts.isDenied, fetch }, pin)
     const openedMs = this.#parts.clock.monotonicMs()
     return {
-      ...{ openedMs, retryAtMs: openedMs + retryMs },
-      ...{ pin, size, progress, allowance, levels, limit: new Limit([signal]), streamed: new Set(), pace: 'slow' },
-      ...{ hasLargeBlocks: false, running: undefined, hasFailed: false, bulk: { nodes: 0, bytes: 0 }, total: { nodes: 0, bytes: 0 } }
+      openedMs,
+      retryAtMs: openedMs + retryMs,
+      pin,
+      size,
+      progress,
+      allowance,
+      levels,
+      limit: new Limit([signal]),
+      streamed: new Set(),
+      pace: 'slow',
+      hasLargeBlocks: false,
+      running: undefined,
+      hasFailed: false,
+      bulk: { nodes: 0, bytes: 0 },
+      total: { nodes: 0, bytes: 0 }
     }
   }
 

@@ -76,7 +76,10 @@ function chart(slots: readonly ActivitySlot[], incidents: readonly Incident[], {
   return svg(
     'svg.chart',
     {
-      ...{ viewBox: `0 0 ${width} ${height}`, role: 'img', tabindex: 0, 'data-memo': version },
+      viewBox: `0 0 ${width} ${height}`,
+      role: 'img',
+      tabindex: 0,
+      'data-memo': version,
       'aria-label': `Copies made in the last 24 hours: ${formatCount(copies.reduce((sum, n) => sum + n, 0))}. Incidents: ${peerNames.join(', ') || 'none'}.`,
       onpointermove: event => {
         const { left, width: chartWidth } = (event.currentTarget as Element).getBoundingClientRect() // the chart

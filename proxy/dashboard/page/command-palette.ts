@@ -43,7 +43,11 @@ export function openPalette(pages: readonly (readonly [path: string, text: strin
       input.setAttribute('aria-activedescendant', `choice-${selected}`)
     }
     const input: HTMLInputElement = h('input', {
-      ...{ role: 'combobox', 'aria-expanded': 'true', 'aria-controls': 'choices', 'aria-label': 'Go to', autocomplete: 'off' },
+      role: 'combobox',
+      'aria-expanded': 'true',
+      'aria-controls': 'choices',
+      'aria-label': 'Go to',
+      autocomplete: 'off',
       placeholder: 'Search pages, peers, pins and actions',
       oninput: () => {
         const wanted = input.value.toLowerCase()

@@ -198,8 +198,15 @@ export const nameCommands: Readonly<Record<string, NameCommand>> = {
     right: 'pin',
     does: 'With the label or the IPNS name of a name as `key`: pins the content, waits for its minimum of copies, and makes it the current version, as `flotilla name set` does.',
     options: {
-      ...{ key: ['text', 'k'], lifetime: ['text', 't'], ttl: ['text'], sequence: ['text'], quieter: ['flag', 'Q'], resolve: ['flag'] },
-      ...{ v1compat: ['flag'], 'allow-offline': ['flag'], 'allow-delegated': ['flag'] }
+      key: ['text', 'k'],
+      lifetime: ['text', 't'],
+      ttl: ['text'],
+      sequence: ['text'],
+      quieter: ['flag', 'Q'],
+      resolve: ['flag'],
+      v1compat: ['flag'],
+      'allow-offline': ['flag'],
+      'allow-delegated': ['flag']
     },
     arguments: 'paths',
     isOwn: (call, names) => names.isKey(call.text('key') ?? 'self'),

@@ -150,7 +150,13 @@ export function readReport(message: Uint8Array): Report & { readonly follower: s
   const [, ipns, number, kuboId, space, headroom, heldHash, held, answer, copiesOf] = report.parse(decode(payload, strictCbor))
   return {
     follower: Buffer.from(publicKey).toString('hex'),
-    ...{ ipns, number, kuboId, space, headroom, heldHash, copiesOf },
+    ipns,
+    number,
+    kuboId,
+    space,
+    headroom,
+    heldHash,
+    copiesOf,
     held: held && { complete: held[0], fetching: held[1] },
     answer: answer && { nonce: answer[0], proofs: answer[1] }
   }

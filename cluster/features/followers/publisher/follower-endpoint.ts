@@ -79,7 +79,14 @@ export class FollowerEndpoint {
     const keys = answer && new Set(keysOf(held.complete))
     const hasPassed = answer && challenges.verify(`${ipns} ${id}`, answer, key => keys?.has(key) ?? false)
     const follower = {
-      ...{ ipns, id, number, kuboId, space, headroom, heldHash: report.heldHash, ...held },
+      ipns,
+      id,
+      number,
+      kuboId,
+      space,
+      headroom,
+      heldHash: report.heldHash,
+      ...held,
       reportedAt: nowMs,
       joinedAt: before?.joinedAt ?? nowMs,
       provenAt: hasPassed === true ? nowMs : (before?.provenAt ?? 0),

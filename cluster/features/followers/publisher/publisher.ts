@@ -168,7 +168,11 @@ export class Publisher {
         'no peer has its gateway port open, where followers ask for the list: add the section api.gateway to service.json, or give --address'
       )
     const publication = {
-      ...{ name, prefix, metadata, hasNames, addresses: addresses.slice(0, linkAddressesMax) },
+      name,
+      prefix,
+      metadata,
+      hasNames,
+      addresses: addresses.slice(0, linkAddressesMax),
       seed: before?.seed ?? new Uint8Array(randomBytes(32)),
       createdAt: before?.createdAt ?? nowMs(),
       createdBy: before?.createdBy ?? (author?.name ?? '').slice(0, 200),
@@ -361,7 +365,12 @@ export class Publisher {
     const published = this.#parts.catalogue.of(publication)
     const { error = '', progress } = progressByName.get(name) ?? {}
     return {
-      ...{ name, prefix, metadata, hasNames, createdAt, createdBy },
+      name,
+      prefix,
+      metadata,
+      hasNames,
+      createdAt,
+      createdBy,
       link: linkText({ ipns: published.key.ipnsName, addresses }),
       publishedAt: list?.signedAt ?? null,
       pins: list?.pins ?? 0,

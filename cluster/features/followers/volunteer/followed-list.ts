@@ -106,7 +106,14 @@ export class FollowedList {
     const { complete, missing } = usageOf(this.#pins)
     const [usable, listBytes] = [this.#space(complete.bytes), this.#list?.bytes ?? 0]
     return {
-      ...{ name, ipns, space, isPaused, listBytes, heardAt, ...complete, ...this.#summary },
+      name,
+      ipns,
+      space,
+      isPaused,
+      listBytes,
+      heardAt,
+      ...complete,
+      ...this.#summary,
       missing: missing.pins,
       missingBytes: missing.bytes,
       title: this.#list?.title ?? '',
@@ -272,7 +279,9 @@ export class FollowedList {
     const space = this.#space()
     const { taken, dropped } = round.choose(
       {
-        ...{ space, pins: mine, used: usageOf(this.#pins).bytes },
+        space,
+        pins: mine,
+        used: usageOf(this.#pins).bytes,
         has: at => mine.has(at),
         isRefused: at => this.#exceptions.has(at) || this.#givenUp.has(keys[at] ?? -1),
         bytesMax: mine.size + 1 > reportPinsMax ? 0 : space * roundShare

@@ -103,8 +103,15 @@ export class Subscription {
     if (this.#addresses().length === 0) await this.restore({ signal })
     const held = { complete: new Uint8Array(), fetching: new Uint8Array() }
     const report = encodeReport(chosen.signer, {
-      ...{ ipns: follow().ipns, number: this.#nextNumber(), kuboId: kuboId(), space: 0, headroom: 0 },
-      ...{ heldHash: hashOfHeld(held), held, answer: null, copiesOf: null }
+      ipns: follow().ipns,
+      number: this.#nextNumber(),
+      kuboId: kuboId(),
+      space: 0,
+      headroom: 0,
+      heldHash: hashOfHeld(held),
+      held,
+      answer: null,
+      copiesOf: null
     })
     await Promise.allSettled(this.#addresses().map(address => calls.send(address, report, { signal })))
   }
@@ -148,7 +155,10 @@ export class Subscription {
     for (let call = 0; call < 4; call++) {
       const held = this.#held()
       const report = encodeReport(chosen.signer, {
-        ...{ ipns: follow().ipns, number: this.#nextNumber(), kuboId: kuboId(), answer },
+        ipns: follow().ipns,
+        number: this.#nextNumber(),
+        kuboId: kuboId(),
+        answer,
         ...this.#parts.capacity(),
         heldHash: hashOfHeld(held),
         held: isAsked ? held : null,
