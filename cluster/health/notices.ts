@@ -91,9 +91,9 @@ export class Notices {
     wakeup: this.#wakeup,
     setUp: () => this.#parts.sent.read(),
     work: async signal => {
-await this.deliver({ signal })
-await this.#parts.sent.write()
-}
+      await this.deliver({ signal })
+      await this.#parts.sent.write()
+    }
   }
 
   /** Sends what is due, if this peer is the sender. */

@@ -5,8 +5,8 @@
 import type { FailoverApi } from '../../../src/api/proxy-failover.ts'
 import { isFromReverseProxy } from '../../../src/kubo/reverse-proxy.ts'
 import { Limit } from '../../../src/runtime/lifetime.ts'
+import type { Worker } from '../../../src/runtime/worker.ts'
 import type { KuboState, Upstream } from '../http/upstream.ts'
-import { type Worker } from '../../../src/runtime/worker.ts'
 
 interface OutageParts {
   readonly cluster: Pick<FailoverApi, 'isKuboSuspected' | 'checkKubo'>
