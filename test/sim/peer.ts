@@ -38,6 +38,8 @@ export interface Life extends ClockLife {
 export class SimPeer implements Endpoint {
   readonly id: PeerId
   readonly name: string
+  /** A scenario may change them while the peer runs. */
+  readonly logLimits: { entriesMax: number; bytesMax: number; ageMsMax: number }
   readonly disk: Disk
   readonly #self: Newcomer
   readonly #bootstrap: (peer: SimPeer) => Bootstrap
@@ -60,6 +62,7 @@ export class SimPeer implements Endpoint {
     this.#bootstrap = bootstrap
     this.#world = world
     this.#random = random
+    this.logLimits = { ...world.plan.snapshots.log }
     this.disk = new Disk(random.fork(), world.plan.diskDelayMax)
     const factor = 1 + (world.plan.clockSkew - 1) * (random.below(1_001) / 1_000)
     this.#pace = random.chance(0.5) ? factor : 1 / factor
@@ -212,7 +215,7 @@ export class SimPeer implements Endpoint {
       {
         timing: { tickMs, electionMs, heartbeatMs: plan.heartbeatMs },
         proposals: { timeoutMs: 5_000, countMax: plan.proposalsMax, bytesMax: 1 << 20 },
-        snapshots: plan.snapshots,
+        snapshots: { ...plan.snapshots, log: this.logLimits },
         // A rollback is only promised to be safe if the others answer in time, so here the wait outlasts the faults of the network.
         get restartWaitMs() {
           return mustHearOthers() ? Number.POSITIVE_INFINITY : undefined

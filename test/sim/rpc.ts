@@ -12,6 +12,8 @@ export interface RpcWorld {
   readonly network: Network
   readonly random: Random
   readonly now: number
+  /** The extra time that each chunk of a snapshot takes to arrive. */
+  readonly chunkDelayMs: number
   after(delay: number, work: () => void): void
   /** The life of `id` that is running now. */
   rpcOf(id: PeerId): SimRpc | undefined
@@ -69,7 +71,8 @@ export class SimRpc implements Rpc {
       this.#later(network.delay(this.self, to, now) + (isConnected ? 0 : 20), () => {
         const answered = (answer: Uint8Array | Error): void => {
           if (network.isCut(to, this.self)) return
-          this.#later(network.delay(to, this.self, this.#world.now), () => {
+          const extraMs = method === 'consensus/snapshot' ? this.#world.chunkDelayMs : 0
+          this.#later(network.delay(to, this.self, this.#world.now) + extraMs, () => {
             this.#life.run(() => settle(() => (answer instanceof Error ? reject(answer) : resolve(answer))))
           })
         }

@@ -45,6 +45,7 @@ test(`nothing goes wrong in ${seeds} seeds from ${first} on, and everything heal
     'entries rolled back',
     'rolled back before a fault',
     'leader diverged',
+    'snapshot overtaken',
     'lied to'
   ]
   const wanted = [...troubles, ...effects].filter(event => event !== 'overloaded')
@@ -67,6 +68,10 @@ test('the same seed is the same run, line by line, and another seed is another',
     assert.deepEqual(runs[0], runs[1])
   }
   assert.notEqual((await simulate(1)).digest, (await simulate(2)).digest)
+})
+
+test('a member whose snapshot comes from a leader that freezes turns to the new leader after one timeout', async () => {
+  for (const seed of [899, 1246]) assert.equal((await simulate(seed)).failure, null)
 })
 
 test('every bug on purpose has its line in the code', () => {

@@ -66,6 +66,8 @@ const idleMessagesMax = 3
 const divergedWrites = 40
 /** In this time, a log with a short age limit is compacted. */
 const compactionMs = 5_000
+/** This is long enough for a change of the leader, and shorter than the timeout of a chunk. */
+const slowChunkMs = 8_000
 
 export async function simulate(seed: number, options: WorldOptions = {}): Promise<Outcome> {
   const world = new World(seed, options)
@@ -89,6 +91,7 @@ export class World implements RpcWorld {
   /** Everything is healed and agreed: every removed peer knows it. */
   isSteady = false
   readonly #seed: number
+  chunkDelayMs = 0
   #healedMs = 0
   readonly #trace: ((line: string) => void) | undefined
   readonly #seen = new Map<string, number>()
@@ -140,6 +143,7 @@ export class World implements RpcWorld {
       this.clients.requireAnswered()
       if (this.plan.troubles.includes('roll_back')) await this.#serveDuringFault()
       else if (allowsDivergence(this.plan)) await this.#returnWithDivergedLog()
+      else if (this.plan.troubles.includes('transfer')) await this.#overtakeSnapshot()
       this.clients.requireTruth()
     } catch (error) {
       this.fail(error)
@@ -421,6 +425,30 @@ export class World implements RpcWorld {
     for (let count = 0; count < divergedWrites; count++) this.clients.write(leader)
     await this.#requireService(this.#members(leader).filter(peer => peer !== leader))
     await this.#until(this.now + compactionMs)
+    this.#heal()
+    await this.#settle()
+  }
+
+  /** While a snapshot is on its way to a member, a peer with a longer log becomes leader, and brings that member further by entries. */
+  async #overtakeSnapshot(): Promise<void> {
+    const leader = leaderOf(this.peers)
+    if (leader === undefined) return
+    const [behind, successor, ...others] = this.#members(leader).filter(peer => peer !== leader)
+    if (behind === undefined || successor === undefined) return
+    this.isSteady = false
+    this.count('snapshot overtaken')
+    leader.logLimits.entriesMax = 1
+    Object.assign(successor.logLimits, { entriesMax: 1e9, bytesMax: 1e9, ageMsMax: 1e9 })
+    this.network.shape((from, to) => from === behind.id || to === behind.id)
+    await this.#requireService([leader, successor, ...others])
+    await this.#until(this.now + electionMs)
+    this.chunkDelayMs = slowChunkMs
+    this.#heal()
+    await this.#until(this.now + dialMs + electionMs)
+    this.chunkDelayMs = 0
+    leader.poke(core => core.transfer(successor.id))
+    await this.#requireService([leader, successor, behind])
+    await this.#until(this.now + slowChunkMs)
     this.#heal()
     await this.#settle()
   }

@@ -133,8 +133,10 @@ export class SnapshotReceiver {
         if (stop.aborted) return
         if (isFault(error, 'storage_failed')) return this.#parts.onFatal(error)
         log.debug({ peer: source, reason: messageOf(error) }, 'state not received yet')
+        // The leader may have changed during the call. Asking a frozen former leader again would cost another timeout.
+        const offering = wanted() ?? source
         // The other peer has given up the transfer, or another peer offers a snapshot now.
-        if (isFault(error, 'refused') || this.#incoming?.from !== source) this.#incoming = undefined
+        if (isFault(error, 'refused') || this.#incoming?.from !== offering) this.#incoming = undefined
         await clock.sleep(pauseMs, { signal: stop }).catch(() => {})
         pauseMs = Math.min(2 * pauseMs, isFault(error, 'overloaded') ? busyPauseMs : longestPauseMs)
       }
