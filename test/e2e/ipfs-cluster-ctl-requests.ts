@@ -87,7 +87,9 @@ export async function playRequests(cluster: RunningCluster): Promise<ReadonlyMap
   ]) {
     await ask(`POST /pins/${a}?${option}`)
   }
-  // The other peers of ipfs-cluster apply a change later, and until then the pin looks pinned there.
+  // The other peers of ipfs-cluster apply a change later, and until then the pin looks pinned there. Several of the calls above leave
+  // equal pins, so only a last change that differs from all of them shows that a peer has caught up.
+  await ask(`POST /pins/${a}?name=last`)
   await until('all peers have the same pin', async () => new Set(await Promise.all(machines.map(machine => pinAt(machine, a)))).size === 1)
   await pinned(first, [a, b])
   await ask(`GET /pins?cids=${a},${b}`)
