@@ -1,3 +1,4 @@
+/** Finds the CID to which a path leads. */
 import { isFault, refused } from '../../src/errors.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import type { Cid, IpfsPath } from '../../src/types.ts'

@@ -1,3 +1,4 @@
+/** Builds the core of a peer, from the store upwards. The core keeps pins replicated, and reaches features only through `hooks.ts`. */
 import { isFault, messageOf } from '../../src/errors.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'

@@ -1,3 +1,4 @@
+/** Builds what changes the pinset: calls of clients, imports, and what the leader does at intervals. */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { IpfsPath } from '../../src/types.ts'
 import { nameOf } from '../health/name-lists.ts'

@@ -1,3 +1,4 @@
+/** Builds what this peer does with its Kubo: the pins that it should hold, its free space, and connections to other Kubos. */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { kuboHostAndPort } from '../../src/text/address.ts'
 import type { Cid, PeerId } from '../../src/types.ts'

@@ -32,7 +32,8 @@ export class TableViews {
 
   of<View>(table: Table<View>): View {
     const view = this.#views.get(table)
-    if (view === undefined) throw new Error(`the table ${table.name} is missing in the list of tables`)
+    if (view === undefined)
+      throw new Error(`the table ${table.name} is missing in the list of tables: add it in cluster/features/features.ts`)
     // The view was made by the cache of this very table.
     return view as View
   }

@@ -59,7 +59,9 @@ test('the page has each route, and no other', async () => {
   await app.close()
   // It belongs to every port that has users.
   routes.push('POST /token')
-  assert.deepEqual(sections.flatMap(({ routes }) => routes).toSorted(), routes.toSorted())
+  const described = sections.flatMap(({ routes }) => routes)
+  for (const route of routes) assert.ok(described.includes(route), `docs/reference/rest-api.md needs a heading "### \`${route}\`"`)
+  assert.deepEqual(described.toSorted(), routes.toSorted())
 })
 
 /** Every path to a value, without the names of pins and peers, and without lists and maps that are empty. */

@@ -161,7 +161,8 @@ async function methodsOf(port: number, path: string): Promise<readonly string[]>
 }
 
 function filled(path: string): string {
-  const known = (value: string | undefined) => value ?? assert.fail(`this test needs a value for ${path}`)
+  const known = (value: string | undefined) =>
+    value ?? assert.fail(`this test needs a value for ${path}: add it to "parameters" or "wildcards"`)
   // A rule for `cid` would keep it from being pinned for the next question.
   const values: typeof parameters = path.startsWith('/deny/') ? { cid: testCid(3) } : parameters
   return path.replace(/:(\w+)/g, (_, name) => known(values[name])).replace('*', () => known(wildcards[path]))

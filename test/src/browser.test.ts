@@ -10,7 +10,8 @@ import { clusterApiSuite } from '../support/cluster-api-suite.ts'
 import { openTestServer } from '../support/rest.ts'
 import { testCluster } from '../support/test-cluster.ts'
 
-const bytesMax = 32 << 10
+/** A declared call adds some 50 bytes. The limit is there to catch a library or server code that gets into the bundle. */
+const bytesMax = 33 << 10
 let seed = 100
 
 clusterApiSuite('the client for browsers', async () => {

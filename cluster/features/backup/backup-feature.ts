@@ -1,3 +1,4 @@
+/** Backup: saves and restores the agreed state beside the pins, and notices when backups stop. `cli/backup` copies the content. */
 import type { BackupApi } from '../../../src/api/backup.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
