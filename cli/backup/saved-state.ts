@@ -37,12 +37,12 @@ type Noun = SavedKind | 'row'
 const nouns: Readonly<Record<Noun, string>> = { token: 'token', deny_rule: 'deny rule', list: 'published pinset', name: 'name', row: 'row' }
 
 export interface Saved {
-  /** For the snapshot. `null` if the state could not be read. */
+  /** The state as the snapshot stores it. `null` if the state could not be read. */
   readonly document: Json | null
   readonly origins: readonly string[]
   readonly continues: readonly string[]
   readonly keys: Manifest['keys']
-  /** Such as "2 tokens, 1 name". */
+  /** The counts of the saved items, such as "2 tokens, 1 name". */
   readonly summary: string
   readonly notes: readonly string[]
   readonly isWhole: boolean
@@ -96,7 +96,7 @@ export async function reportBackup(
   { signal }: Abortable = {}
 ): Promise<string | undefined> {
   if (report.scope === 'limited') return undefined
-  // Everybody who may read sees it, and a path may contain a secret.
+  // Everybody who may read sees the reported target, and a path may contain a secret.
   const shown = /^s3:\/\/[\w.-]{1,63}(?=\/|$)/i.exec(target)?.[0] ?? (/^s3:/i.test(target) ? 's3://' : 'folder')
   try {
     await api.reportBackup({ ...report, target: shown, durationMs: Math.max(0, Math.round(Date.now() - startedAt)) }, { signal })
@@ -106,7 +106,7 @@ export async function reportBackup(
   }
 }
 
-/** For yargs. */
+/** The yargs options for restoring the state. */
 export const restoreStateOptions = {
   'without-keys': { type: 'boolean', describe: 'Give names and published pinsets new keys: for a rehearsal, or if the passphrase is lost' },
   'bring-back-removed': {
@@ -119,10 +119,10 @@ export interface OpenStateOptions extends PassphraseOptions {
   readonly withoutKeys?: boolean | undefined
   readonly bringBackRemoved?: boolean | undefined
   readonly prefix?: string | undefined
-  /** Only deny rules are restored. */
+  /** Whether only chosen CIDs are restored. Of the state, only the deny rules are restored then. */
   readonly isOneCid?: boolean | undefined
   readonly isTrial?: boolean | undefined
-  /** The latest first. */
+  /** The states of later snapshots, the latest first. */
   readonly later?: readonly LaterState[] | undefined
 }
 
@@ -131,7 +131,7 @@ export interface LaterState {
   readonly id: string
   /** `undefined` if it cannot be read. */
   readonly document: unknown
-  /** So one that it lacks was revoked. */
+  /** Whether that cluster had all tokens of the backup. If so, a token that this state lacks was revoked. */
   readonly hadAllTokens: boolean
 }
 
@@ -295,7 +295,7 @@ async function sendTokens(
     withdrawn.set(name, { status: isRotated ? 'conflict' : 'superseded', detail })
   }
   const only = (isWanted: (token: SavedToken) => boolean) => ({ ...emptied(state), tokens: state.tokens.filter(isWanted) })
-  // The trial tells which of them the cluster lacks.
+  // The trial tells which of the withdrawn tokens the cluster lacks.
   const tried =
     withdrawn.size === 0
       ? []

@@ -16,7 +16,7 @@ export interface AgreedBackups {
   readonly expected: { readonly withinMs: number | null; readonly since: number } | null
   readonly completeAt: BackupStatus['completeAt']
   readonly last: BackupStatus['last']
-  /** The oldest first. */
+  /** The restores into this cluster, the oldest first. */
   readonly restores: readonly Restore[]
   /** When a published pinset was last restored, and the least sequence number of lists from then on. */
   readonly lists: { readonly restoredAt: number; readonly sequence: number } | null
@@ -28,7 +28,7 @@ export interface Restore {
   readonly kind: SavedKind
   readonly prefix: string
   readonly until: number
-  /** It stands for the entries of too many prefixes, so an item may also never have been restored. */
+  /** Whether this entry stands for the entries of too many prefixes, so an item may also never have been restored. */
   readonly isMerged: boolean
 }
 

@@ -96,7 +96,7 @@ export class Ledger {
 
   /** Records that all items of `kind` in a saved state were offered to this cluster. */
   async complete(kind: SavedKind, { origins, prefix, takenAt }: Source, options: Abortable): Promise<void> {
-    // These belong to no prefix.
+    // Published pinsets and deny rules belong to no prefix.
     if (prefix !== '' && (kind === 'list' || kind === 'deny_rule')) return
     const added = { origins, kind, prefix, until: takenAt, isMerged: false }
     await this.change(row => ({ ...row, restores: withRestore(row.restores, added) }), options)
@@ -122,7 +122,10 @@ function firstRow(): AgreedBackups {
   return { revision: 0, origin: randomBytes(16).toString('hex'), expected: null, completeAt: null, last: null, restores: [], lists: null }
 }
 
-/** If there are too many, those of all prefixes become one. That errs on the side of leaving a token out, which the restore reports. */
+/**
+ * Adds a restore. If there are too many entries, those of all prefixes become one. That errs on the side of leaving a token out, which the
+ * restore reports.
+ */
 function withRestore(restores: readonly Restore[], added: Restore): readonly Restore[] {
   const isLike = (one: Restore, other: Restore) => one.kind === other.kind && one.origins[0] === other.origins[0]
   const joined = (all: readonly Restore[], into: Restore, isPart: (one: Restore) => boolean) => [

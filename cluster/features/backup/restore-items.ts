@@ -17,7 +17,7 @@ export const removed: Outcome = {
 const perhapsRemoved = conflict(
   'was left out, because too many prefixes were restored to know whether it was removed since: --bring-back-removed restores it'
 )
-/** Added to the time since the backup, in case the clock of the saved cluster was ahead. */
+/** This margin is added to the time since the backup, in case the clock of the saved cluster was ahead. */
 export const marginMs = 3_600_000
 /** A restore skips no further, so that numbers are left for later records. */
 const sequenceMax = Number.MAX_SAFE_INTEGER - 2 ** 32

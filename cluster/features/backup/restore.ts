@@ -52,10 +52,10 @@ interface Step extends Item {
 }
 
 const stepsAtOnce = 16
-/** For the block index, which a peer builds only when it is needed. */
+/** How long a restore waits for the block index, which a peer builds only when it is needed. */
 const indexWaitMs = 60_000
 
-/** One call. */
+/** One call that restores a page of a saved state. */
 export class Restoration {
   readonly #parts: RestoreParts
   readonly #call: RestoreCall
@@ -79,7 +79,7 @@ export class Restoration {
     if (!isTrial) await this.#raiseListSequence()
     const items: RestoredItem[] = []
     try {
-      // Names one by one: on etcd, those that claim an id or a domain conflict with each other.
+      // Names are restored one by one: on etcd, those that claim an id or a domain conflict with each other.
       for await (const some of batches(steps, this.#call.page.names.length > 0 ? 1 : stepsAtOnce)) {
         const settled = await Promise.allSettled(some.map(async ({ run, ...item }) => items.push({ ...item, ...(await run()) })))
         for (const one of settled) if (one.status === 'rejected') throw one.reason

@@ -47,7 +47,7 @@ export async function* saveState(
   }
 }
 
-/** It does not wait for anything, so all items are of one moment. */
+/** Reads the items without waiting for anything, so all items are of one moment. */
 function savedItems(pinset: SaveParts['pinset'], withKeys: boolean): Partial<SavedState> {
   // The tables of 0.3.0 have sections of their own in the format.
   const sections = new Map<Table, () => Partial<SavedState>>([

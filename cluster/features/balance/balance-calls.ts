@@ -61,7 +61,7 @@ export class BalanceCalls {
       signal?.throwIfAborted()
       const why = leveller.whyStays(pin)
       if (why !== null) unmoved[why]++
-      // Every `weight`th pin, because the first ones are all of one codec.
+      // The sample takes every `weight`th pin, because the first ones are all of one codec.
       if (why !== null || movable++ % weight !== 0 || sample.push(pin) <= sampleMax) continue
       sample = sample.filter((_, at) => at % 2 === 0)
       weight *= 2
@@ -154,7 +154,7 @@ export class BalanceCalls {
     return { disks, leftOut, rules: { candidates, movesSince, isFilling: this.#isFilling } }
   }
 
-  /** As lists show them, so that a plan makes no Kubo read a large pin. */
+  /** Gets the sizes of the sampled pins as lists show them, so that a plan makes no Kubo read a large pin. */
   async #sizesOf(sample: readonly Pin[], { signal }: Abortable): Promise<ReadonlyMap<Cid, number>> {
     const { view, clock } = this.#parts
     const sizes = new Map<Cid, number>()

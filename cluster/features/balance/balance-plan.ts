@@ -31,9 +31,9 @@ const reserveShare = 0.02
 
 interface Load {
   readonly disk: Disk
-  /** Without garbage, and with the moves that were chosen. */
+  /** The bytes in use, without garbage, and with the moves that were chosen. */
   usedBytes: number
-  /** What it may still take. */
+  /** The bytes that the disk may still take. */
   roomBytes: number
 }
 
@@ -55,7 +55,7 @@ export class Leveller {
       .map(disk => {
         const { peer, capacityBytes, garbageBytes } = disk
         const counted = disk.usedBytes + disk.movedBytes
-        // New pins, repairs and drains fill it too.
+        // New pins, repairs and drains fill the disk too.
         const freeBytes = Math.min(this.#byId.get(peer)?.freeBytes ?? 0, capacityBytes - counted - garbageBytes)
         return { disk, usedBytes: capacityBytes - freeBytes - garbageBytes, roomBytes: freeBytes - reserveShare * capacityBytes }
       })

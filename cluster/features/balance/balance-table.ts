@@ -11,7 +11,7 @@ export interface AgreedBalance {
   /** Counts the changes of the row. A change is applied only if it has the next number. */
   readonly revision: number
   readonly state: BalanceState
-  /** What it waits for, or why it ends early. Empty if neither. */
+  /** What the balance waits for, or why it ends early. Empty if neither. */
   readonly reason: string
   readonly startedAt: number
   readonly endedAt: number | null
@@ -22,7 +22,7 @@ export interface AgreedBalance {
   readonly cursor: Cid | null
   /** Whether this pass has moved a copy. Only then does another follow. */
   readonly hasMoved: boolean
-  /** Agreed before they begin, and not yet counted in `disks`. No other move is made. */
+  /** The open moves, which are agreed before they begin and are not yet counted in `disks`. No other move is made. */
   readonly moves: readonly Move[]
   readonly failed: number
   /** Failures since the last success. */
@@ -33,14 +33,14 @@ export interface AgreedBalance {
 export interface Disk {
   readonly peer: PeerId
   readonly capacityBytes: number
-  /** At the start, without `garbageBytes`. */
+  /** The bytes in use at the start, without `garbageBytes`. */
   readonly usedBytes: number
   /** What earlier balances had moved away, and Kubo still had at the start. */
   readonly garbageBytes: number
-  /** Both are negative for a disk that gives. */
+  /** `movedBytes` and `movedCopies` are negative for a disk that gives. */
   readonly movedBytes: number
   readonly movedCopies: number
-  /** Its garbage was collected after the end. */
+  /** Whether the disk's garbage was collected after the balance ended. */
   readonly isCollected: boolean
 }
 

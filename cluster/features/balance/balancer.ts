@@ -116,7 +116,7 @@ export class Balancer {
       } while (!limit.signal.aborted)
     } finally {
       limit.abort(new Error('the balance does not go on here'))
-      // The next step finds out from the pins what has become of them.
+      // The next step finds out from the pins what has become of the running moves.
       await Promise.allSettled([noting, ...[...step.running.values()].map(({ outcome }) => outcome)])
     }
   }
@@ -134,12 +134,12 @@ export class Balancer {
     return row.moves.length > this.#movesMax / 2 ? 0 : this.#chooseMoves(row, step)
   }
 
-  /** More than may fetch at once, so that the next ones are agreed when they can begin. */
+  /** The limit of open moves. It is more than may fetch at once, so that the next ones are agreed when they can begin. */
   get #movesMax(): number {
     return Math.min(movesMax, 4 * this.#settings.pinsAtOnce)
   }
 
-  /** Has it agreed what the balance waits for, or that it ends. */
+  /** Records in the agreed row what the balance waits for, or that it ends. */
   async #noteHindrance(signal: AbortSignal): Promise<void> {
     const noted = (row: AgreedBalance | null) => {
       if (row?.state !== 'running') return undefined
@@ -269,7 +269,7 @@ export class Balancer {
       const outcome = typeof begun === 'string' ? Promise.resolve(begun) : this.#finish(move, begun, row, step)
       const one = { outcome, hasEnded: false }
       const end = () => (one.hasEnded = true)
-      // Its error is thrown below.
+      // The error of a move is thrown below.
       outcome.then(end, end)
       running.set(move.cid, one)
       if (clock.monotonicMs() >= endMs) break
@@ -277,7 +277,7 @@ export class Balancer {
     await clock.sleep(Math.max(0, endMs - clock.monotonicMs()), { signal })
     const outcomes = new Map<Cid, Outcome>()
     for (const [cid, { outcome, hasEnded }] of running) if (hasEnded && running.delete(cid)) outcomes.set(cid, await outcome)
-    // Only those that are still in the row, because another leader may have counted them.
+    // Only moves that are still in the row are counted, because another leader may have counted the others.
     const counted = (now: AgreedBalance | null) => {
       if (now?.startedAt !== row.startedAt) return undefined
       const those = (outcome: Outcome) => now.moves.filter(({ cid }) => (outcomes.get(cid) ?? 'open') === outcome)
@@ -337,7 +337,7 @@ export class Balancer {
       if (!isLeader()) return 'open'
       const pin = await pinset.get(move.cid)
       if (pin === undefined || !hasBoth(pin, move)) return isMoved(pin, move) ? 'moved' : 'dropped'
-      // It needs both now: it has lost another holder, or an owner has asked for more or for these.
+      // The pin may need both holders now: it has lost another holder, or an owner has asked for more or for these.
       const needed = isPlacedByHand(pin) ? pin.replicationMax : Math.max(pin.replicationMin, Math.min(move.holders, pin.replicationMax))
       if (pin.allocations.length <= needed) return 'dropped'
       const isWhole = (await view.copy(move.to, pin, { signal })).status === 'pinned'
@@ -358,7 +358,9 @@ export class Balancer {
     }
   }
 
-  /** So that a garbage collection after the end of the balance frees the space. */
+  /**
+   * Waits for the old holders to remove the last moved copies, so that a garbage collection after the end of the balance frees the space.
+   */
   async #awaitRemovals({ latest, signal, cancelled }: Step): Promise<void> {
     const { pinset, view, clock } = this.#parts
     const endMs = clock.monotonicMs() + removalMs

@@ -12,7 +12,7 @@ import { balanceTable } from './balance-table.ts'
 export interface MarksParts {
   readonly store: Pick<Store, 'getMany' | 'write'>
   readonly capabilities: Pick<Capabilities, 'has'>
-  /** Before that, this peer does not know all members. */
+  /** Whether this peer is ready. Until then, it does not know all members. */
   readonly isReady: () => boolean
   readonly nowMs: () => number
 }
@@ -28,7 +28,7 @@ export class Marks {
     this.#parts = parts
   }
 
-  /** Unix milliseconds. */
+  /** When this peer first saw that all members write marks, in Unix milliseconds. */
   get since(): number | undefined {
     return this.#since
   }

@@ -63,7 +63,7 @@ export class ClusterSearch implements BlockSearch {
     const { rpc, index } = this.#parts
     indexProgress.serve(rpc, () => {
       index.lease()
-      // The lease has just made it needed.
+      // The lease has just made the index needed.
       return { status: index.status as NonNullable<typeof index.status>, lagMs: index.lagMs }
     })
     copiesPage.serve(rpc, async ({ cid, after }) => {

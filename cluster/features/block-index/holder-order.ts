@@ -69,7 +69,7 @@ export class HolderOrder {
     return this.#ordered(listed, id => (!isKuboUp(id) ? 2 : isComplete(id) ? 0 : 1))
   }
 
-  /** For a block of no known pin. */
+  /** Orders those of `peers` that are alive, for a block of no known pin. */
   among(peers: ReadonlySet<PeerId>): readonly Holder[] {
     const { members, isKuboUp } = this.#parts
     const listed = members().filter(({ id, isAlive }) => isAlive && peers.has(id))
@@ -110,10 +110,10 @@ export class HolderOrder {
     return survey
   }
 
-  /** By rank. Within a rank this peer is first, and the others take turns. */
+  /** Orders the members by rank. Within a rank this peer is first, and the others take turns. */
   #ordered(members: readonly KnownPeer[], rankOf: (peer: PeerId) => 0 | 1 | 2): readonly Holder[] {
     const { self } = this.#parts
-    // Not a counter itself: a client that alternates between two pins would always get the same holder of each.
+    // The counter is hashed: otherwise a client that alternates between two pins would always get the same holder of each.
     const turn = Math.imul(++this.#turn, 0x9e3779b1) >>> 16
     return [0, 1, 2]
       .flatMap(rank => {

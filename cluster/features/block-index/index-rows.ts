@@ -26,7 +26,7 @@ export type Label = 'wanted' | 'held'
 export interface Entry {
   /** `partial`: it is being added or removed. For the others, see `IndexStatus`. */
   readonly phase: Phase
-  /** Of its block rows. `mixed` while they are changed from one to the other. */
+  /** The label of the copy's block rows. `mixed` while they are changed from one to the other. */
   readonly label: Label | 'mixed'
   readonly mode: PinMode
 }
@@ -48,12 +48,15 @@ export interface BlockRow {
 
 /** Longer CIDs are neither indexed nor looked up. They contain their own block, and Kubo accepts no more than 128 bytes of that. */
 export const cidBytesMax = 256
-/** Long enough that nobody can make two roots with the same id. */
+/** An id is long enough that nobody can make two roots with the same id. */
 const idBytes = 16
 const notedMax = 100
 const countsKey = key('m/counts')
 const noValue = new Uint8Array()
-/** Not empty, because classic-level 3.0.0 leaks the allocation of each empty value (`DisposeSliceBuffer` in its binding.cc). */
+/**
+ * The value of a block row is not empty, because classic-level 3.0.0 leaks the allocation of each empty value (`DisposeSliceBuffer` in its
+ * binding.cc).
+ */
 const mark = Buffer.of(0)
 const dagPb = Uint8Array.of(0x70)
 
@@ -207,7 +210,7 @@ export class IndexRows {
     else if (this.partlyIndexed.size < notedMax) this.partlyIndexed.add(root)
   }
 
-  /** Not forced to the disk: a crash loses only the last batches, and each leaves the rows consistent. */
+  /** The batch is not forced to the disk: a crash loses only the last batches, and each leaves the rows consistent. */
   #write(root: Cid, { before, after }: Record<'before' | 'after', Entry | undefined>, ops: readonly WriteOp[]): Promise<void> {
     const row = key('p/', cidBytes(root))
     if (before) this.#counts[before.phase]--

@@ -41,7 +41,7 @@ export interface IndexerSettings {
 interface Copy {
   readonly mode: PinMode
   readonly label: Label
-  /** It may lack blocks: it is known to, or it is held, and so is neither scrubbed nor repaired. */
+  /** Whether the copy may lack blocks: it is known to, or it is held, and so is neither scrubbed nor repaired. */
   readonly mayBeDamaged: boolean
 }
 
@@ -123,7 +123,7 @@ export class Indexer {
     return this.#fresh.queue.size + this.#fresh.running + this.#long.running
   }
 
-  /** Why it makes no progress. Empty if it does. */
+  /** Why the indexer makes no progress. Empty if it does. */
   get error(): string {
     return this.#closedGaps < this.#gaps && this.#parts.isDiskFull() ? diskFull.message : this.#error
   }

@@ -63,7 +63,7 @@ const unknown = {
 export class Locator {
   readonly #parts: LocatorParts
   readonly #hits = new Recent<string, { readonly hit: Hit; readonly untilMs: number }>(rememberedMax)
-  /** These two are keyed by the state of the pinset too: a miss says nothing about a later pin. */
+  /** `#misses` and `#running` are keyed by the state of the pinset too: a miss says nothing about a later pin. */
   readonly #misses = new Recent<string, { readonly miss: Miss; readonly untilMs: number }>(rememberedMax)
   readonly #running = new Map<string, Promise<Hit | Miss>>()
 
@@ -188,7 +188,7 @@ function verdictOf(answer: Answer | null, lookup: Query & { readonly index: numb
   if (answer === null) return 'silent'
   const { finding, applied, lagMs } = answer
   if (lookup.question === 'stored' && finding === 'unsure') return 'silent'
-  // It has named a pin that this peer does not have: one of the two is about to apply a change.
+  // The member has named a pin that this peer does not have: one of the two is about to apply a change.
   if (finding !== null) return finding === 'unsure' ? 'behind' : 'soon'
   if (lookup.question === 'stored') return 'no'
   if (lagMs === null || lagMs > lagMsMax) return 'behind'

@@ -76,7 +76,7 @@ export class LookupQueues {
           const finding = response?.findings[at]
           resolve(response === null || finding === undefined ? null : { finding, applied: response.applied, lagMs: response.lagMs })
         }
-        // Those that have waited for a member that hangs would wait as long again.
+        // Lookups that have waited for a member that hangs would wait as long again.
         if (response === null) for (const { resolve } of queue.waiting.splice(0)) resolve(null)
         const misses = response?.findings.filter(finding => finding === null || finding === 'unsure').length ?? sent.length
         const callMs = misses === sent.length && peer !== rpc.self ? 1_000 / emptyCallsPerSecondMax : 0

@@ -23,7 +23,7 @@ export const lookupCidsMax = 100
 const finding = tuple({
   /** The pin that has the block. `null` if only Kubo was asked. */
   root: binaryCid.nullable(),
-  /** It has all that the block links to under the codec that was asked for. */
+  /** Whether the member has all that the block links to under the codec that was asked for. */
   isDag: z.boolean(),
   /** The copy is not known to lack blocks. */
   isWhole: z.boolean()
@@ -36,9 +36,9 @@ export const lookUp = endpoint('content/lookup', {
   response: tuple({
     /** Log index up to which the member had applied. */
     applied: z.number(),
-    /** Its index had all copies that were older than this. `null` if there is no such time. */
+    /** The member's index had all copies that were older than this. `null` if there is no such time. */
     lagMs: z.number().nullable(),
-    /** For each CID. `unsure`: the member could not find out. */
+    /** One finding for each CID. `unsure`: the member could not find out. */
     findings: z.array(z.union([z.null(), z.literal('unsure'), finding]))
   }),
   timeoutMs: 2_000
@@ -68,7 +68,7 @@ export function serveLookups({ rpc, index, pinset, records, blocks, isKuboUp, ap
     if (question === 'pinned' && index.status === null) index.lease()
     const state = { applied: applied(), lagMs: index.status?.failed === 0 ? index.lagMs : null }
     const findings: Result[] = []
-    // One at a time: Raft's writes use the same four threads.
+    // The CIDs are looked up one at a time: Raft's writes use the same four threads.
     for (const cid of cids) findings.push(question === 'copy' ? await copyOf(cid) : await inIndex(cid))
     return { ...state, findings: question === 'stored' ? await withStored(cids, findings, context) : findings }
   })

@@ -253,12 +253,12 @@ export class OwnPins implements Partial<ClusterApi> {
     return ownShortPage({ prefix, shortages: this.#parts.shortages, page: some => this.findPins(some), shown }, query)
   }
 
-  /** Hidden, because the counts cover the pins of all owners. */
+  /** The activity is hidden, because the counts cover the pins of all owners. */
   async activity(): ReturnType<ClusterApi['activity']> {
     return []
   }
 
-  /** Only events that tokens of this prefix have caused. */
+  /** Yields only events that tokens of this prefix have caused. */
   async *events(options?: Parameters<ClusterApi['events']>[0]): ReturnType<ClusterApi['events']> {
     for await (const event of this.#parts.api.events(options)) if (this.#isOwnEvent(event)) yield event
   }
@@ -366,7 +366,7 @@ function throwVisible(error: unknown): never {
   throw new ClusterError(error.fault, withoutAddress(error.message), { cause: error })
 }
 
-/** As if the CID were not pinned. */
+/** Returns the status as if the CID were not pinned. */
 function hidden({ cid, peers }: PinStatus, nowMs: number): PinStatus {
   const unpinned = { status: 'unpinned', timestamp: nowMs, error: '', attemptCount: 0, priorityPin: false, progress: null } as const
   return {

@@ -72,7 +72,7 @@ export class OwnShortages {
     this.#parts = parts
   }
 
-  /** `null` while it is not known. */
+  /** Returns the owner's count, or `null` while it is not known. */
   async of(prefix: string, { signal }: Abortable = {}): Promise<OwnCount | null> {
     const { tasks, clock } = this.#parts
     const owner = this.#owners.get(prefix) ?? { prefix }

@@ -85,7 +85,7 @@ export class Quotas implements QuotaHook {
   async #check(scope: TokenScope, additions: readonly Addition[], { signal }: Abortable): Promise<Omit<Permit, typeof Symbol.dispose>> {
     const { pinset, usage } = this.#parts
     const { prefix } = scope
-    // Read before the counts, which then include all pins up to it. A later one makes the entry a conflict.
+    // The last pin is read before the counts, which then include all pins up to it. A later one makes the entry a conflict.
     const quota = { prefix, lastPin: lastPinOf(pinset.tokens, prefix) }
     let use = await usage.of(prefix, { signal })
     if (scope.bytesMax !== null && use.unsized > 0) {

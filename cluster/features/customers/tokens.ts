@@ -53,7 +53,7 @@ export interface TokensParts {
 }
 
 const tokenBytes = 20
-/** Bounded because all tokens are held in memory. */
+/** The number of tokens is bounded because all tokens are held in memory. */
 export const tokensMax = 10_000
 const prefixMax = 100
 const validityMsMax = 100 * 366 * 86_400_000
@@ -66,7 +66,7 @@ const tokenUses = endpoint('token/uses', { request: z.int(), response: z.record(
 
 export class Tokens {
   readonly #parts: TokensParts
-  /** Unix milliseconds by name. */
+  /** When each token was last used, in Unix milliseconds, by the token's name. */
   readonly #lastUsed = new Map<string, number>()
 
   constructor(parts: TokensParts) {
@@ -105,7 +105,7 @@ export class Tokens {
     if (!isDone) throw refused(`there is a token ${name} already: "flotilla token rm ${name}" ends it, or choose another name`)
     this.#lastUsed.delete(name)
     emit('token made', `the token ${name} was made: it may ${may}${prefix === '' ? '' : ` under ${prefix}`}`, { author })
-    // The caller may use it at another peer at once.
+    // The caller may use the token at another peer at once.
     await this.#usesOfOthers(index, { signal })
     const overlaps = this.#overlaps()
     const listed = await this.#listed(token, overlaps)
@@ -122,7 +122,7 @@ export class Tokens {
     await this.#refresh(options)
     const tokens = [...this.#parts.pinset.tokens.byName.values()].sort((one, other) => (one.name < other.name ? -1 : 1))
     const overlaps = this.#overlaps()
-    // One by one: if prefixes must be counted first, a pin under a quota would wait behind a page of each.
+    // The tokens are listed one by one: if prefixes must be counted first, a pin under a quota would wait behind a page of each.
     return Array.fromAsync(tokens, token => this.#listed(token, overlaps))
   }
 

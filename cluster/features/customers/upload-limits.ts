@@ -12,7 +12,7 @@ import { refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Use } from './usage.ts'
 
-/** In quotas. Above 2, so that an upload which fits still works after two that were too large. */
+/** The capacity of a bucket, in quotas. It is above 2, so that an upload which fits still works after two that were too large. */
 export const unpinnedQuotasMax = 3
 /** The bucket loses one quota in this time, which is Kubo's default interval of garbage collection. */
 export const leakMs = 3_600_000
@@ -26,7 +26,7 @@ interface Bucket {
 
 export class UploadLimits {
   readonly #clock: Pick<Clock, 'monotonicMs'>
-  /** One for each prefix of a token that has uploaded here. */
+  /** There is one bucket for each prefix of a token that has uploaded here. */
   readonly #buckets = new Map<string, Bucket>()
 
   constructor({ clock }: { readonly clock: Pick<Clock, 'monotonicMs'> }) {

@@ -29,7 +29,7 @@ export class Totals {
   /** Number of pins by size class. Unlike a maximum, it stays right when pins are removed. */
   readonly #classes = new Map<number, number>()
 
-  /** At most a tenth above the size of the largest pin. */
+  /** An upper bound that is at most a tenth above the size of the largest pin. */
   get largestBytes(): number {
     return this.bytes === 0 ? 0 : Math.min(this.bytes, Math.ceil(2 ** (Math.max(...this.#classes.keys()) / classesPerDoubling)))
   }
@@ -55,7 +55,7 @@ export class Totals {
 
   static async *stored(store: Rows): AsyncIterable<{ readonly prefix: string; readonly totals: Totals; readonly isComplete: boolean }> {
     for await (const [row, value] of store.rows(prefixRange(totalsPrefix))) {
-      // As `write` has encoded it.
+      // The cast matches what `write` has encoded.
       const [isComplete, pins, bytes, unsized, unmeasured, classes] = decode(value) as [boolean, ...number[]] & { 5: [number, number][] }
       const totals = Object.assign(new Totals(), { pins, bytes, unsized, unmeasured })
       for (const [sizeClass, count] of classes) totals.#classes.set(sizeClass, count)

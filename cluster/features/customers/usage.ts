@@ -76,7 +76,7 @@ export class Usage {
   readonly #parts: UsageParts
   readonly #changedMax: number
   readonly #tallies = new Map<string, Tally>()
-  /** Of the prefixes in `#tallies`. */
+  /** The lengths of the prefixes in `#tallies`. */
   readonly #lengths = new Set<number>()
   readonly #changed = new Map<string, Item>()
   readonly #lock = new Mutexes<'entries'>()
@@ -117,7 +117,9 @@ export class Usage {
     tearDown: () => this.#settle({ isStamped: true })
   }
 
-  /** Includes every change that was applied before the call. @throws ClusterError `not_ready` as `Pinset.under` */
+  /**
+   * Returns what a prefix uses, including every change that was applied before the call. @throws ClusterError `not_ready` as `Pinset.under`
+   */
   async of(prefix: string, { signal }: Abortable = {}): Promise<Use> {
     const tally = this.#tallyOf(prefix)
     while (tally.isStale || tally.isDropped || tally.counting) {

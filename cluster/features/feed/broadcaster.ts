@@ -208,7 +208,7 @@ export class Broadcaster implements AsyncDisposable {
   }
 }
 
-/** Equal for cursors that need the same page. */
+/** Returns a key that is equal for cursors that need the same page. */
 function keyOf({ pins, copies, events, lists }: Cursor): string {
   return JSON.stringify([pins, [...copies], [...events], lists])
 }

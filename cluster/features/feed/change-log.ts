@@ -14,7 +14,7 @@ const compactionFactor = 1.125
 
 export class ChangeLog<Key, Value> {
   readonly #max: number
-  /** Ascending by position. Also has entries whose key has changed again since. */
+  /** The entries ascend by position. They include those whose key has changed again since. */
   #entries: Entry<Key, Value>[] = []
   #latest = new Map<Key, Entry<Key, Value>>()
   #from: number

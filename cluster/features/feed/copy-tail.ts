@@ -32,7 +32,7 @@ export class CopyTail {
     this.#parts = parts
   }
 
-  /** `undefined` until the member has sent all the changes that it remembers. */
+  /** The member's log of changes is `undefined` until the member has sent all the changes that it remembers. */
   get log(): ChangeLog<Cid, LocalStatus> | undefined {
     return this.#isLoaded ? this.#log : undefined
   }

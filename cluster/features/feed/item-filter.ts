@@ -5,7 +5,7 @@ import { forgottenReset, type Page } from './page-builder.ts'
 import { namesOf } from './pin-log.ts'
 
 export interface ItemFilter extends FeedFilter {
-  /** Only changes of the requests under it, and the copies of their pins. */
+  /** Selects only changes of the requests under this prefix, and the copies of their pins. */
   readonly prefix?: string | undefined
 }
 

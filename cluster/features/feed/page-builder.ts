@@ -24,7 +24,7 @@ export interface Page {
   readonly items: readonly Change[]
   readonly cursor: Cursor
   readonly missing: readonly MissingNews[]
-  /** For readers that select by name or owner. Absent from pages that cover no changes. */
+  /** The changed requests, for readers that select by name or owner. They are absent from pages that cover no changes. */
   readonly requests?: PageRequests
 }
 

@@ -85,7 +85,7 @@ function changedNames(before: Pin | undefined, after: Pin | undefined): Iterable
   return names.size === 0 && isMoved ? [null] : names
 }
 
-/** In all that its owner sees. */
+/** Whether two requests are equal in everything that their owner sees. */
 function isSameRequest(one: PinRequest, other: PinRequest): boolean {
   const entries = Object.entries(one.meta)
   return (

@@ -128,7 +128,7 @@ export class PinFinder {
     return keys && sortedCids(keys)
   }
 
-  /** `undefined` if the owner has too many. */
+  /** Returns the owner's keys of the name index, or `undefined` if the owner has too many. */
   async #ownKeys(prefix: string, criteria: Criteria, options: PageOptions): Promise<SortedKeys | undefined> {
     const { pinset, index } = this.#parts
     const { ownKeysMax } = this.#settings
@@ -284,7 +284,7 @@ export class PinFinder {
     return { pins: page.map(({ pin }) => pin), next: next ?? null }
   }
 
-  /** `null` if there are too many. */
+  /** Returns the CIDs at a position, or `null` if there are too many. */
   async #cidsAt(position: Position, criteria: Criteria): Promise<readonly Cid[] | null> {
     const start = keyPrefixOf(position)
     const range = { gte: start, lt: Buffer.concat([start, last]) }

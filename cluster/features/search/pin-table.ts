@@ -32,7 +32,7 @@ export interface PinTableParts {
   readonly view: Pick<CopiesView, 'readQuickly'>
   readonly shortPins: Pick<ShortageCounter, 'list'>
   readonly cidsLike: (pattern: CidPattern, after: Cid | null) => Promise<CidPage>
-  /** Each owner of a pin once. */
+  /** Lists each owner of a pin once. */
   readonly ownersOf: (pin: Pin) => readonly string[]
   /** All members, sorted by id. */
   readonly members: () => readonly KnownPeer[]
@@ -219,7 +219,7 @@ export class PinTable {
     }
   }
 
-  /** `undefined` if a peer has more such copies than it can list. */
+  /** Finds the matches among the exceptions that the peers list. Returns `undefined` if a peer has more such copies than it can list. */
   async #exceptions(wanted: ReadonlySet<Status>, criteria: Criteria, options: PageOptions & Show): Promise<Matches | undefined> {
     const { pinset, view } = this.#parts
     const { isByName, isReverse, indexKey, limit, signal } = options
@@ -248,7 +248,7 @@ export function hasStatus({ copies }: ShownPin, wanted: ReadonlySet<Status>, { p
   return false
 }
 
-/** Without `cid`, a pattern that all CIDs match. @throws ClusterError `invalid` */
+/** Parses the query's `cid`. Without one, it returns a pattern that all CIDs match. @throws ClusterError `invalid` */
 export function cidPatternOf({ cid }: PinQuery): CidPattern {
   const pattern = cid === undefined ? { start: '', end: '' } : tryCidPattern(cid)
   if (pattern === undefined) throw invalid('no CID begins like this: expected the beginning of one, such as bafybeig or QmYwAP')

@@ -190,7 +190,7 @@ class PackedText implements Text {
     this.#text = text
     pack(Buffer.from(text, 'latin1')).then(
       bytes => {
-        // Copied, because the result lies in a larger buffer.
+        // The bytes are copied, because the result lies in a larger buffer.
         this.#bytes = Uint8Array.from(bytes)
         this.#text = null
       },
@@ -250,7 +250,7 @@ export function linesWith({ text, offsets }: Text, needle: string): number[] {
 export function linesUnder({ names, capitals }: Block, prefix: string): readonly number[] {
   const asFolded = linesWith(names, lineStart + prefix)
   if (capitals === null) return asFolded
-  // Decompressed once.
+  // The text is decompressed once.
   const given = { text: capitals.text, offsets: capitals.offsets }
   const spellings = linesAt(given, asFolded)
   return [...asFolded.filter((_, at) => spellings[at] === ''), ...linesWith(given, lineStart + prefix)].sort((a, b) => a - b)

@@ -163,7 +163,7 @@ export class SearchIndex {
   async #build(): Promise<void> {
     const generation = this.#generation
     const lines = new Lines(this.#settings)
-    // Buffered until it is known which changes the snapshot includes.
+    // Changes are buffered until it is known which of them the snapshot includes.
     const early: PinChange[] = []
     this.#onBuildChanges = changes => void early.push(...changes)
     const slicer = new TimeSlicer()

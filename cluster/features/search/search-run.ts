@@ -17,14 +17,14 @@ export interface Nearest {
   /** If false, the order is by time, and the positions have no names. */
   readonly isByName: boolean
   readonly isReverse: boolean
-  /** Only pins at or after this position. */
+  /** Selects only pins at or after this position. */
   readonly from: Position | null
   readonly limit: number
 }
 
 type PositionOrder = (one: Position, other: Position) => number
 
-/** By name, pins without one come last in both directions. */
+/** In the order by name, pins without a name come last in both directions. */
 export function positionOrder({ isByName, isReverse }: Pick<Nearest, 'isByName' | 'isReverse'>): PositionOrder {
   const sign = isReverse ? -1 : 1
   return (one, other) => {
@@ -65,7 +65,7 @@ export class Needles {
     let found = prefix === undefined ? undefined : linesUnder(block, bytesOf(prefix))
     if (this.#name !== '' && found?.length !== 0) found = common(found, linesWith(block.names, this.#name))
     for (const needles of found?.length === 0 ? [] : this.#facts) {
-      // Decompressed once for all needles.
+      // The text is decompressed once for all needles.
       const { text, offsets } = block.facts
       const lines = needles.flatMap(needle => linesWith({ text, offsets }, needle))
       found = common(found, needles.length > 1 ? lines.sort((a, b) => a - b) : lines)
@@ -136,7 +136,7 @@ export class RunningSearch implements Search {
   readonly #needles: Needles
   readonly #isByName: boolean
   readonly #hitsMax: number
-  /** Only until the search is done. */
+  /** The collector of the nearest positions is kept only until the search is done. */
   #nearest: NearestPositions | null = null
 
   constructor(criteria: Criteria, { isByName, hitsMax }: { readonly isByName: boolean; readonly hitsMax: number }) {

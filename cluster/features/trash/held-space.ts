@@ -33,7 +33,7 @@ function heldSpace(pins: number, peers: readonly PeerHealth[], reportOf: ReportO
 }
 
 function heldNotes(peers: readonly PeerHealth[], reportOf: ReportOf): readonly string[] {
-  // Such a peer shows no pinned copies, and looks as if its disk could be wiped.
+  // A drained peer with held content shows no pinned copies, and looks as if its disk could be wiped.
   const drained = peers.flatMap(({ id, name, duty }) => {
     const copies = duty === 'drained' ? reportOf(id)?.held?.copies : undefined
     return copies ? `${name} is drained, but held content does not move: its Kubo still keeps that of ${removedPins(copies)}.` : []

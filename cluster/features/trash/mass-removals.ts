@@ -24,7 +24,7 @@ export interface MassRemovalsParts extends Pick<RemovalRatesParts, 'isTrashOff' 
   readonly pinset: Pick<Pinset, 'onChange' | 'onTrashChange' | 'onReplaced' | 'trash' | 'get' | 'count'>
   /** A problem has begun or ended. */
   readonly onChange: () => void
-  /** Where they are kept. */
+  /** The folder in which the mass removals are kept. */
   readonly folder: string
   readonly clock: Clock
   readonly log: Log
@@ -39,9 +39,11 @@ export const massRemovalsSection = reportSection('massRemovals', massRemovalRows
 
 type Row = z.infer<typeof massRemovalRows>[number]
 
-/** It covers its author's removals from `since` until one window after `last`, the time at which the threshold was last passed. */
+/**
+ * A mass removal covers its author's removals from `since` until one window after `last`, the time at which the threshold was last passed.
+ */
 interface MassRemoval extends Row {
-  /** Set once it is undone. It is kept, so that the report of a slower peer does not bring it back. */
+  /** When the mass removal was undone, if it was. It is kept, so that the report of a slower peer does not bring it back. */
   endedAt?: number
   /** When its requests are counted again, on the monotonic clock; absent if nothing has changed. */
   recountMs?: number | undefined
@@ -49,7 +51,7 @@ interface MassRemoval extends Row {
 
 /** A problem ends this long after the removals. One without rows in the trash ends after one window, because nothing else can end it. */
 export const massRemovalMs = 86_400_000
-/** Bounds reports. The smallest are dropped. */
+/** This limit bounds the size of reports. The smallest mass removals are dropped. */
 const massRemovalsMax = 20
 const tickMs = 1_000
 /** New pins may be the removed ones, from a backup. Recounting for them takes at most this share of the time. */
@@ -166,7 +168,7 @@ export class MassRemovals {
       const covered = trash.flatMap(({ before, after }) => (before === undefined && after && covers(one, after) ? [after] : []))
       const requests = covered.reduce((sum, { count }) => sum + count, 0)
       const held = covered.reduce((sum, { count, heldUntil }) => sum + (heldUntil === null ? 0 : count), 0)
-      // A new one has counted a part of these rows already. The recount corrects it.
+      // A new mass removal has counted a part of these rows already. The recount corrects it.
       one.requests = known.has(one) ? one.requests + requests : Math.max(one.requests, requests)
       one.held = known.has(one) ? one.held + held : Math.max(one.held, held)
       // While the trash changes, the recount waits: it would slow a large removal or restore down.

@@ -24,7 +24,7 @@ interface Group {
   author: Author
   readonly isInTrash: boolean
   count: number
-  /** Of the first and the last removal, in Unix milliseconds. */
+  /** The times of the first and the last removal, in Unix milliseconds. */
   since: number
   until: number
   /** The earliest time for its next event, on the monotonic clock. */

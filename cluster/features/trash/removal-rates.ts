@@ -23,7 +23,7 @@ export interface RemovalRatesParts {
 export interface Burst {
   /** `null` for all removals that skip the trash. */
   readonly by: string | null
-  /** Of the first and the last removal, in Unix milliseconds. */
+  /** The times of the first and the last removal, in Unix milliseconds. */
   readonly since: number
   readonly last: number
   readonly requests: number

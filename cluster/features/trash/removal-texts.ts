@@ -22,7 +22,7 @@ export interface MassRemovalSummary extends Omit<Selection, 'by'> {
   /** Tells the mass removals of one author apart. */
   readonly key: number
   readonly requests: number
-  /** Those among them whose content the Kubos keep. */
+  /** The number of these requests whose content the Kubos keep. */
   readonly held: number
 }
 
@@ -73,7 +73,10 @@ function restoreCommand({ by, since, until }: Selection): string {
   return `flotilla trash restore ${author} --since ${formatTime(since)}${until === undefined ? '' : ` --until ${formatTime(until)}`}`
 }
 
-/** Also escapes what would not arrive unchanged: the quotes around a command, control characters, and what a chat message defuses. */
+/**
+ * Quotes a word for the shell. It also escapes what would not arrive unchanged: the quotes around a command, control characters, and what a
+ * chat message defuses.
+ */
 function shellWord(text: string): string {
   if (/^[\w.,:/+-]+$/.test(text)) return text
   if (!/['"@<>\p{C}]/u.test(text)) return `'${text}'`

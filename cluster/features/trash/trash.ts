@@ -76,7 +76,7 @@ export class Trash {
     this.worker = { name: 'trash', intervalMs: settings.intervalMs, isDelayed: true, work: signal => this.upkeep({ signal }) }
   }
 
-  /** The latest removals first. @throws ClusterError `invalid` for a cursor that is none */
+  /** Lists the trash, the latest removals first. @throws ClusterError `invalid` for a cursor that is none */
   async *list({
     cursor,
     limit = Number.POSITIVE_INFINITY,
@@ -250,7 +250,7 @@ export class Trash {
     if (pinset.trashCounts.rows > 0) capabilities.require('trash', 'the trash can be changed')
   }
 
-  /** The latest removals first; within a row, by the ids of the requests. */
+  /** Yields the selected requests, the latest removals first; within a row, by the ids of the requests. */
   async *#select(filter: TrashFilter & Scoped & Abortable, from?: Uint8Array): AsyncIterable<Selection> {
     const { scope, signal, namePrefix = '', removedBy } = filter
     const entries = filter.entries && new Set(filter.entries)
