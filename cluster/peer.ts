@@ -22,9 +22,9 @@ export interface Peer extends ClusterApi, AsyncDisposable {
   readonly clusterId: string
   /** Authorization, for the servers. Calls on this object itself are unrestricted. */
   readonly access: Access
-  /** For the gateway. */
+  /** The calls that the gateway uses. */
   readonly content: ContentApi
-  /** For the IPFS proxy. */
+  /** The calls that the IPFS proxy uses. */
   readonly failover: FailoverApi
   /** How many pins this peer has requested from its Kubo, and how many requests failed. */
   pinRequests(): PinRequests

@@ -17,7 +17,7 @@ import type { Hooks } from './hooks.ts'
 export interface LaterParts {
   /** The network and the tracker are built before consensus. */
   readonly consensus: Pick<Consensus, 'members' | 'removedAt' | 'readBarrier'>
-  /** Consensus asks it whether a peer may join; it proposes invitations to consensus. */
+  /** Consensus asks `Invitations` whether a peer may join, and `Invitations` proposes its changes to consensus. */
   readonly invitations: Pick<Invitations, 'admit' | 'objection'>
   /** The tracker reallocates a pin if its Kubo is full, and a removal reallocates all pins of a peer. `Pins` needs both. */
   readonly pins: Pick<Pins, 'giveAway' | 'relocate'>

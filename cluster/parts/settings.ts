@@ -61,7 +61,7 @@ export interface PeerSettings {
   readonly proxyKubo: KuboSettings['api'] | null
   /** Multiaddress of the Kubo gateway that this peer proxies. `null` if there is none. */
   readonly gateway: string | null
-  /** Its gateway serves only pinned content. */
+  /** Whether the gateway of this peer serves only pinned content. */
   readonly isPinnedOnly: boolean
   readonly tracker: TrackerSettings
   readonly pins: PinsSettings

@@ -6,7 +6,7 @@ import type { Core } from './core.ts'
 import type { Feature } from './feature.ts'
 import type { Hooks } from './hooks.ts'
 
-/** Peers that start together have elected a leader by then. */
+/** Peers that start together have elected a leader within this time. */
 const catchUpMs = 5_000
 
 export function attachFeatures(core: Core, features: readonly Feature[], hooks: Hooks): void {

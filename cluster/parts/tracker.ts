@@ -67,7 +67,7 @@ export function buildTracker(
           return isTaken
         },
         emit,
-        // Otherwise the others would show the last pins as unfinished until the next report.
+        // An idle tracker triggers a report, or other peers would show its last pins as unfinished until the next one.
         onIdle: onChange,
         onKuboChange: onChange,
         clock,

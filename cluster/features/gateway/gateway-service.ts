@@ -54,11 +54,11 @@ export class GatewayService {
     return this.#parts.carrier.serve(service, (stream, { signal }) => this.#join(stream, signal))
   }
 
-  /** As `ContentApi.connect`. */
+  /** See `ContentApi.connect`. */
   async connect(holder: PeerId, options: OpenOptions = {}): Promise<Duplex> {
     try {
       const stream = await this.#parts.carrier.open(holder, service, options)
-      // As for a socket of an HTTP client: when Kubo closes an idle connection, it must leave the pool.
+      // The stream acts like the socket of an HTTP client: when Kubo closes an idle connection, the stream must leave the pool.
       stream.allowHalfOpen = false
       return stream
     } catch (error) {

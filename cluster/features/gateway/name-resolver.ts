@@ -128,7 +128,7 @@ export class NameResolver {
   }
 }
 
-/** Created once, because it is needed for each lookup. */
+/** This abort reason is created only once, because every lookup needs it. */
 const lookupOver = new Error('the lookup is over')
 
 class Pool {

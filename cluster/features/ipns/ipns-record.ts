@@ -35,15 +35,15 @@ export interface IpnsRecord extends Pick<RecordData, 'sequence' | 'validUntil'> 
 export interface SignedRecord {
   readonly bytes: Uint8Array
   readonly sequence: number
-  /** Unix milliseconds of cluster time, both. */
+  /** `signedAt` and `validUntil` are Unix milliseconds of cluster time. */
   readonly signedAt: number
   readonly validUntil: number
 }
 
 export interface RecordOptions {
-  /** Default: {@link recordTtlMs}. It is cut to the lifetime. */
+  /** The TTL defaults to {@link recordTtlMs}, and is capped at the lifetime. */
   readonly ttlMs?: number | undefined
-  /** Of this record only; renewals have the default, {@link nameValidMs}. */
+  /** The lifetime applies to this record only; renewals have the default, {@link nameValidMs}. */
   readonly lifetimeMs?: number | undefined
   /** Whether the record also has the fields that Kubo before 0.22 needs. Default: true. */
   readonly isV1Compatible?: boolean | undefined
@@ -102,7 +102,7 @@ export function verifiedRecord(ipns: string, bytes: Uint8Array): RecordData {
   return dataOf(data)
 }
 
-/** What a record says that is known to be authentic, and its form. */
+/** Reads the data and the form of a record that is known to be authentic. */
 export function ownRecord(bytes: Uint8Array): RecordData & { readonly isV1Compatible: boolean } {
   const { data, isV1Compatible } = partsOf(bytes)
   return { ...dataOf(data), isV1Compatible }
@@ -120,7 +120,7 @@ function encodeRecord(key: SigningKey, record: RecordData, { isV1Compatible }: {
   if (!Number.isSafeInteger(record.sequence))
     throw refused(`the sequence number of ${key.ipnsName} is above 2^53, so the cluster cannot go on from it`)
   const Value = Buffer.from(record.value)
-  // Both in nanoseconds, as in Go.
+  // The validity and the TTL are both written in nanoseconds, as in Go.
   const Validity = Buffer.from(new Date(record.validUntil).toISOString().replace('Z', '000000Z'))
   const TTL = BigInt(Math.round(record.ttlMs)) * 1_000_000n
   const data = encode({ Value, Validity, ValidityType: 0, Sequence: record.sequence, TTL })
@@ -149,7 +149,7 @@ interface Parts {
   readonly isV1Compatible: boolean
 }
 
-/** The other fields only repeat what is in the signed data. */
+/** Extracts the signed data, the signature and the key of a record. Its other fields only repeat what is in the signed data. */
 function partsOf(bytes: Uint8Array): Parts {
   if (bytes.length > recordBytesMax) throw new Error('the signed record is too long')
   const fields = decodeFields(bytes)

@@ -19,9 +19,9 @@ export type KeyFormat = 'protobuf' | 'pem'
 export const seedBytes = 32
 /** A key of RSA with 8,192 bits has 4.7 kB. */
 export const secretBytesMax = 5_000
-/** By the number that libp2p gives them. */
+/** The key types, indexed by the number that libp2p gives them. */
 const types = ['rsa', 'ed25519', 'secp256k1', 'ecdsa'] as const
-/** Kubo refuses other sizes. */
+/** Kubo refuses RSA keys of other sizes. */
 const rsaBits = { least: 2_048, most: 8_192 }
 /** The DER that comes before the raw bytes of a key. */
 const der = {
@@ -33,14 +33,14 @@ const der = {
 const secp256k1Order = 0xfffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141n
 /** CID of version 1, libp2p-key. */
 const cidPrefix = Uint8Array.of(1, 0x72)
-/** After that: an identity hash of 36 bytes, and the protobuf of an Ed25519 key of 32 bytes. */
+/** An Ed25519 name begins with `cidPrefix`, then the headers of a 36-byte identity hash and of the protobuf of a 32-byte key. */
 const ed25519NamePrefix = Buffer.from('0172002408011220', 'hex')
 const inlineBytesMax = 42
 
 export class SigningKey {
   readonly #key: KeyObject
   readonly type: KeyType
-  /** Raw for Ed25519 and secp256k1, SPKI for RSA. */
+  /** The public key is raw for Ed25519 and secp256k1, and SPKI for RSA. */
   readonly publicKey: Uint8Array
   readonly ipnsName: string
 
@@ -102,7 +102,7 @@ export class SigningKey {
   }
 }
 
-/** @param publicKey of Ed25519 */
+/** @param publicKey a raw Ed25519 public key */
 export function isSignedBy(publicKey: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean {
   return publicKey.length === 32 && signature.length === 64 && isValid('ed25519', publicKey, { bytes, signature })
 }
@@ -199,7 +199,10 @@ function ipnsNameOf(publicKey: Uint8Array): string {
   return base36.encode(Buffer.concat([cidPrefix, Uint8Array.of(code, digest.length), digest]))
 }
 
-/** In DER, and with the lower of the two values of S that are valid: js-libp2p refuses the other, which OpenSSL writes half of the time. */
+/**
+ * Encodes a signature in DER, with the lower of the two valid values of S: js-libp2p refuses the other, which OpenSSL writes half of the
+ * time.
+ */
 function withLowS(signature: Uint8Array): Uint8Array {
   const [r, s] = [numberOf(signature.subarray(0, 32)), numberOf(signature.subarray(32))]
   const integers = [r, s > secp256k1Order / 2n ? secp256k1Order - s : s].flatMap(number => {

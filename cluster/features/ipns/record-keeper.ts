@@ -42,7 +42,7 @@ export interface RecordKeeperParts extends Pick<RecordLookupParts, 'rpc' | 'kubo
 }
 
 export interface RecordKeeperSettings {
-  /** Between two puts of a record. DHT servers forget it after 48 hours. */
+  /** The time between two puts of a record. DHT servers forget it after 48 hours. */
   readonly putMs: number
 }
 
@@ -55,7 +55,7 @@ interface Entry {
   record: KeptRecord
   /** The place of this peer among the keepers; -1 if it is none. */
   rank: number
-  /** Of the monotonic clock, both. 0: it has not been done yet. */
+  /** `putAtMs` and `renewAfterMs` are times of the monotonic clock. 0 means that the put or the renewal has not been done yet. */
   putAtMs: number
   renewAfterMs: number
   putting: Limit | undefined
@@ -65,15 +65,20 @@ interface Entry {
 }
 
 const puttersMax = 2
-/** A put into the public DHT takes tens of seconds. New records have as many more, so they do not wait for routine work. */
+/**
+ * The most concurrent routine puts. A put into the public DHT takes tens of seconds, so new records have as many slots again, and do not
+ * wait for routine work.
+ */
 const routinePutsMax = 8
 const newMs = 60_000
 /** Time for a Kubo that has just started to find the DHT. */
 const bootstrapMs = 120_000
-/** Doubles with each failure. A finding is reported from the second on, because a record takes a moment to spread. */
+/**
+ * The retry delay doubles with each failure. A finding is reported from the second failure on, because a record takes a moment to spread.
+ */
 const retryMs = 15_000
 const retryMsMax = 30 * 60_000
-/** A record is renewed after this share of its lifetime, and is a problem after that one. */
+/** A record is renewed after the share `renewedAt` of its lifetime, and is reported as a problem after the share `expiringAt`. */
 const renewedAt = 1 / 7
 const expiringAt = 3 / 4
 /** How soon a change of the members or of the leader is noticed. */
@@ -125,7 +130,7 @@ export class RecordKeeper {
     this.#passSoon()
   }
 
-  /** `undefined` if nothing is known to be wrong. */
+  /** The findings for this peer's report; `undefined` if nothing is known to be wrong. */
   get reportSection(): Findings | undefined {
     return this.#section
   }
@@ -185,7 +190,8 @@ export class RecordKeeper {
       if (inMs > 0) waitMs = Math.min(waitMs, inMs)
       return inMs <= 0
     }
-    // In the order in which they became due, so that records whose renewal fails, or that expire at once, hold up no others.
+    // Records are renewed in the order in which they became due, so that those whose renewal fails, or that expire at once, hold up no
+    // others.
     let first: { readonly entry: Entry; readonly inMs: number } | undefined
     const puts: Entry[] = []
     for (const entry of this.#entries.values()) {
@@ -318,7 +324,7 @@ function timeAt({ signedAt, validUntil }: SignedRecord, share: number): number {
   return signedAt + (validUntil - signedAt) * share
 }
 
-/** The same order on every peer. A member that comes or goes does not change that of the others. */
+/** Ranks the members for a name, in the same order on every peer. A member that comes or goes does not reorder the others. */
 function ranked(ipns: string, peers: readonly PeerId[]): readonly PeerId[] {
   const number = numberOf(ipns)
   // A hash for each pair would block for a second, with thousands of names on a hundred peers.

@@ -23,9 +23,9 @@ export interface RecordLookupParts {
 /** `missing`: Kubo has found no valid record. `unrouted`: it is not meant to find any. `unknown`: it has not answered in time. */
 export type Sighting = { readonly kind: 'found'; readonly bytes: Uint8Array } | { readonly kind: 'missing' | 'unrouted' | 'unknown' }
 
-/** A search of the public DHT can take most of this. */
+/** A search of the public DHT can take most of this timeout. */
 const searchMs = 60_000
-/** What a deploy can afford. */
+/** The timeout of a quick lookup is as long as a deploy can afford to wait. */
 const glanceMs = 2_000
 /** Kubos that search for a name which moves in. */
 const searchersMax = 3

@@ -17,7 +17,7 @@ import type { Edit } from '../../pins/request-edits.ts'
 import { type AgreedName, type AgreedVersion, type NameView, versionKey } from './name-table.ts'
 
 const dayMs = 86_400_000
-/** Leaves room for renewals below 2^53. */
+/** This limit on sequence numbers leaves room for renewals below 2^53. */
 const sequenceMax = 2 ** 52
 
 export function newName(label: string, created: Pick<AgreedName, 'createdAt' | 'createdBy'>): AgreedName {
@@ -75,7 +75,7 @@ export function withSettings(
 ): AgreedName {
   const dropped = (edit.withoutDomains ?? []).map(parseDomain)
   const added = [...new Set((edit.domains ?? []).map(parseDomain))].filter(domain => !name.domains.includes(domain))
-  // Checked first, so that a customer does not learn which domains others have.
+  // The permission is checked first, so that a customer does not learn which domains others have.
   if (added.length + dropped.length > 0 && !isAdministrator)
     throw new ClusterError({ code: 'unauthorized', isKnown: true }, `only an administrator can change the domains of ${name.label}`)
   for (const domain of dropped)

@@ -20,11 +20,11 @@ import { type RowWrite, rowKey, type Table, type TableDraft, type TableRow } fro
 export interface AgreedName extends Omit<Name, 'versions' | 'validUntil'> {
   /** What `new SigningKey` takes. `null` for a tracked name. */
   readonly key: Secret<Uint8Array> | null
-  /** The newest first. */
+  /** The kept versions, newest first. */
   readonly versions: readonly AgreedVersion[]
   /** The number of the newest version that there ever was. */
   readonly lastNumber: number
-  /** Leads to the current version. `null` without one, and for a tracked name. */
+  /** The record points to the current version. It is `null` if there is no such version, and for a tracked name. */
   readonly record: SignedRecord | null
   /** Log index of its last change. */
   readonly revision: number
@@ -47,7 +47,7 @@ export interface NameView {
   byId(id: string): AgreedName | undefined
   /** @param domain in lower case and Punycode, without a port or a trailing dot */
   byDomain(domain: string): AgreedName | undefined
-  /** In no order. */
+  /** Returns the names in no particular order. */
   all(): Iterable<AgreedName>
   anyByLabel(label: string): AgreedName | undefined
   anyById(id: string): AgreedName | undefined
@@ -270,7 +270,7 @@ function nameOf(label: string, fields: unknown): AgreedName {
   return {
     label,
     id: identity?.[0] ?? null,
-    // Copied, because a view would keep the whole log entry or page in memory.
+    // The bytes are copied, because a view would keep the whole log entry or page in memory.
     key: identity && new Secret(new Uint8Array(identity[1])),
     tracking: tracking && { source: tracking[0] as IpfsPath, bytesMax: tracking[1] },
     domains,

@@ -74,7 +74,7 @@ export interface NamesParts {
   readonly resolve: (path: IpfsPath, options: Abortable) => Promise<Cid>
   /** The name of a member whose Kubo has a key with this label. */
   readonly memberWithKey: (label: string, options: Abortable) => Promise<string | undefined>
-  /** Of the records that the network has for a key. Without `isThorough` it is quick, and never throws. */
+  /** Finds the highest sequence number among the network's records for a key. Without `isThorough` it is quick, and never throws. */
   readonly highestSequence: (id: string, options: { readonly isThorough: boolean } & Abortable) => Promise<number | undefined>
   /** Cluster time, in whole Unix milliseconds. */
   readonly nowMs: () => number
@@ -88,7 +88,7 @@ export type SavedName = Omit<AgreedName, 'record' | 'revision'>
 export interface RestoredName {
   /** `raised`: the name existed, and only its sequence number has grown. `served`: it had the saved version, but no current one. */
   readonly result: 'created' | 'raised' | 'served' | 'kept'
-  /** They belong to other names now. */
+  /** The saved domains that were left out, because they belong to other names now. */
   readonly leftOutDomains: readonly string[]
 }
 
@@ -123,7 +123,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const all = [...this.#parts.pinset.table(nameTable).rows.values()]
     const own = all.filter(({ label, removedAt }) => label.startsWith(scope?.prefix ?? '') && (withRemoved || removedAt === null))
     for (const { label } of own.sort((one, other) => (one.label < other.label ? -1 : 1))) {
-      // Read again, so that the versions are not older than their pins.
+      // The name is read again, so that its versions are not older than their pins.
       const name = this.#parts.pinset.table(nameTable).anyByLabel(label)
       if (name && (withRemoved || name.removedAt === null)) yield await this.#shown(name, { scope })
     }
@@ -190,7 +190,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       if (content.path !== '') await resolve(pathOfVersion(content) as IpfsPath, { signal }) // it begins with /ipfs/
       switched = await this.#switch(label, { ...content, request, above: await highest }, call)
     } finally {
-      // Without the signal, which may be the cause. If this fails too, the request expires.
+      // The unpin does not get the signal, whose abort may have caused the failure. If the unpin fails too, the request expires.
       if (switched === undefined) await pins.unpin(content.cid, { request, isRollback: true, scope, author }).catch(() => {})
     }
     const { before, after } = switched
@@ -224,7 +224,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   async changeName(given: string, call: NameEdit & NameCall): Promise<Name> {
     const label = await this.#enter(given, call)
     const { before, after } = await this.#change(label, call, present => {
-      // Its versions are pinned outside any quota.
+      // The versions of a tracked name are pinned outside any quota.
       if (present?.tracking && !isAdministrator(call)) throw unauthorized(`only an administrator can change the tracked name ${label}`)
       const name = pruned(this.#withSettings(existing(label, present), call))
       return { name: name.ttlMs === present?.ttlMs ? name : this.#signed(name, {}) }
@@ -342,7 +342,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       this.#requireSameKey(label, id, {})
       const sequence = (present?.sequence ?? -1) > (saved.sequence ?? -1) ? (present?.sequence ?? null) : saved.sequence
       const wanted = currentVersion(saved)
-      // An earlier restore lacked its content.
+      // The name has the saved version but no current one if an earlier restore lacked the content.
       if (present?.current === null && present.versions.some(({ number, cid }) => number === wanted?.number && cid === wanted.cid)) {
         restored = { result: 'served', leftOutDomains: [] }
         return this.#serving({ ...present, current: saved.current, sequence })
@@ -484,7 +484,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     throw new ClusterError({ code: 'conflict' }, `the name ${label} was changed by others ${attemptsMax} times while this change was tried`)
   }
 
-  /** With a new record, if the name has a key and a version. */
+  /** Returns the name with a new record, if it has a key and a version. */
   #signed(
     name: AgreedName,
     { above, sequence: given, lifetimeMs, isV1Compatible }: { above?: number | undefined; sequence?: number | undefined } & RecordOptions
@@ -498,7 +498,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     return { ...name, sequence, record: signName(new SigningKey(name.key.reveal()), { ...data, lifetimeMs, isV1Compatible }) }
   }
 
-  /** A Kubo that still has the key may have counted on. Never rejects. */
+  /** Looks up the name's highest sequence number in the network: a Kubo that still has the key may have raised it. Never rejects. */
   async #highestOf(name: AgreedName | undefined, { signal }: Abortable): Promise<number | undefined> {
     return name?.id ? this.#parts.highestSequence(name.id, { isThorough: false, signal }).catch(() => undefined) : undefined
   }
@@ -546,7 +546,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     return changed
   }
 
-  /** A key cannot be taken back, so a token does not get those under the longer prefix of another. */
+  /** A key cannot be taken back, so a token does not get the keys of names under another token's longer prefix. */
   #requireKeyRight(label: string, call: NameCall, verb: string): void {
     const { scope } = call
     const isOwner = scope !== undefined && (this.#parts.owners.prefixOf(label) ?? scope.prefix).length <= scope.prefix.length
@@ -577,7 +577,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     throw refused(`the Kubo of ${member} has a key called ${label}: ${ways}`)
   }
 
-  /** Lists its fields one by one, so that the key cannot be among them. */
+  /** Copies the fields of the name one by one, so that the key cannot be among them. */
   async #shown(name: AgreedName, { scope }: Scoped): Promise<Name> {
     const { pinset, owners } = this.#parts
     const { label, id, domains, keep, current, sequence, ttlMs, replicationMin, replicationMax, tracking, createdAt, removedAt } = name

@@ -12,7 +12,7 @@ interface OwnNamesParts {
 
 export class OwnNames {
   readonly #parts: OwnNamesParts
-  /** A change replaces the whole row. */
+  /** Views can be cached by the identity of the row, because a change replaces the whole row. */
   readonly #views = new WeakMap<AgreedName, OwnName | undefined>()
 
   constructor(parts: OwnNamesParts) {
@@ -28,7 +28,7 @@ export class OwnNames {
 
   #rowOf(text: string): AgreedName | undefined {
     const names = this.#parts.names()
-    // Never a label, or anybody who may create names could take over a domain.
+    // A text with a dot is never looked up as a label, or anybody who may create names could take over a domain.
     if (text.includes('.')) return names.byDomain(text.toLowerCase())
     const id = tryIpnsName(text)
     if (id !== undefined) return names.byId(id)

@@ -45,7 +45,7 @@ interface Entry extends Tracking {
 
 /** Kubo answers from its cache until the TTL of a record ends, so most polls cost no lookup. */
 const pollMs = 60_000
-/** With many names, the interval is this much for each. */
+/** With many names, the poll interval is this time multiplied by their number. */
 const pollMsPerName = 1_000
 /** After a failure the pause is a quarter of the time for which polls have failed, up to this. */
 const retryMsMax = 3_600_000
@@ -72,7 +72,7 @@ export class TrackedNames {
     work: async () => this.#work()
   }
   readonly #parts: TrackedNamesParts
-  /** By label. Empty unless this peer leads. */
+  /** The tracked names by label. The map is empty unless this peer leads. */
   readonly #entries = new Map<string, Entry>()
   #report: NamesBehind | undefined
 
@@ -80,7 +80,7 @@ export class TrackedNames {
     this.#parts = parts
   }
 
-  /** `undefined` unless a name is behind its source. */
+  /** The section for this peer's report; `undefined` unless a name is behind its source. */
   get reportSection(): NamesBehind | undefined {
     return this.#report
   }
@@ -148,11 +148,11 @@ export class TrackedNames {
     }
     if (entry.tooLarge === cid) requireWithinLimit(Number.POSITIVE_INFINITY)
     entry.tooLarge = undefined
-    // The newest version, not the current one, so that a rollback holds until the source changes.
+    // The source is compared with the newest version, not the current one, so that a rollback holds until the source changes.
     const newest = names().byLabel(label)?.versions[0]
     if (newest !== undefined && versionsOf(newest.cid).includes(cid)) return
     requireWithinLimit(await this.#statedBytes(cid, { signal }))
-    // The same on every peer, so that a new leader takes over the request of one that has died, and can end its fetch.
+    // The staging id is the same on every peer, so that a new leader takes over the request of one that has died, and can end its fetch.
     const staging = hash('sha256', label).slice(0, 16)
     for await (const { copies } of addVersion(label, cid, { source, staging, signal })) {
       requireWithinLimit(copies?.bytes ?? 0)
@@ -170,7 +170,7 @@ export class TrackedNames {
     }
   }
 
-  /** 0 for content that states no size. */
+  /** The size that the content states; 0 if it states none. */
   async #statedBytes(cid: Cid, { signal }: Abortable): Promise<number> {
     using limit = new Limit([signal], { ms: rootMs })
     return await this.#parts.kubo.sizeOf(cid, limit).catch(() => {
@@ -201,7 +201,7 @@ export class TrackedNames {
   }
 }
 
-/** Of the fetches that still run, and report no bytes. */
+/** Estimates the bytes of the largest fetch among those that still run and report no bytes. */
 function estimatedBytes(progress: PinProgress | null): number {
   const running = progress?.copies?.filter(({ status }) => status === 'pinning') ?? []
   const nodes = Math.max(0, ...running.map(({ progress }) => (progress?.bytes === null ? progress.nodes : 0)))

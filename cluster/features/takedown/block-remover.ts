@@ -19,9 +19,9 @@ export interface BlockRemoverParts {
 
 /** While a slice lasts, the tracker starts no pins. */
 export interface Slice extends Disposable {
-  /** Its time is used up. That is never so before its first removal. */
+  /** Whether the time of the slice is used up. That is never so before its first removal. */
   readonly isOver: boolean
-  /** The pause that pins should get after it. */
+  /** The pause that pins should get after the slice. */
   readonly restMs: number
   /**
    * @param mfsRoot a root of MFS that is known not to contain the block
@@ -45,7 +45,9 @@ const timedOut = 'Kubo did not remove a block in time'
 export class BlockRemover {
   readonly #parts: BlockRemoverParts
   #limitMs = firstLimitMs
-  /** From a timeout until Kubo answers a removal: no slice begins before this time of the monotonic clock, whichever worker asks. */
+  /**
+   * No slice begins before this time of the monotonic clock, whichever worker asks. It is set from a timeout until Kubo answers a removal.
+   */
   #nextTryMs: number | undefined
 
   constructor(parts: BlockRemoverParts) {
@@ -132,7 +134,7 @@ export function partlyIndexed({ status }: Pick<LocalIndex, 'status'>): number {
   return status === null ? 0 : status.failed + status.damaged
 }
 
-/** Continues a sentence about these copies with their CIDs, and the way on. One in the trash is never repaired. */
+/** Continues a sentence about the partly indexed copies with their CIDs, and with advice. A copy in the trash is never repaired. */
 export function mendingOf(index: Pick<LocalIndex, 'status' | 'partlyIndexed'>): string {
   const named = index.partlyIndexed.length === 0 ? '' : ` (${namesOf(index.partlyIndexed, partlyIndexed(index))})`
   return `${named}: add their content to a Kubo again, or remove them with "flotilla pin rm CID" and "flotilla trash empty CID"`

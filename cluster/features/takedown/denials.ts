@@ -44,7 +44,7 @@ export class Denials implements DenialHook {
     if (refusal !== undefined) throw refusal
   }
 
-  /** Called with the rule of each refusal: an upload has left its blocks in Kubo. Must neither throw nor wait. */
+  /** Calls `listener` with the rule of each refusal: an upload has left its blocks in Kubo. The listener must neither throw nor wait. */
   onRefused(listener: (rule: DenyRule) => void): Disposable {
     this.#listeners.add(listener)
     return { [Symbol.dispose]: () => this.#listeners.delete(listener) }

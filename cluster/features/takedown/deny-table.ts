@@ -7,7 +7,7 @@ import { keyText } from '../../state/keys.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { mapCache, type Table } from '../../state/table.ts'
 
-/** By {@link blockKey}. */
+/** The deny rules by {@link blockKey}. */
 export type DenyRules = ReadonlyMap<string, DenyRule>
 
 /** Sets the rule of a multihash, or removes it. */

@@ -50,9 +50,9 @@ interface Leftover {
 
 /** Blocks that no manual pin had when they were searched. */
 interface Plan {
-  /** By `blockKey`. */
+  /** The blocks to remove, by `blockKey`. */
   readonly blocks: Map<string, Leftover>
-  /** On the monotonic clock. Then the search is too old. */
+  /** After this time of the monotonic clock, the search is too old. */
   readonly untilMs: number
   /** The root of MFS that was searched last. */
   mfsRoot: Cid | undefined
@@ -125,7 +125,7 @@ export class Leftovers {
     return false
   }
 
-  /** One slice. @returns the pause after it */
+  /** Removes blocks for one slice. @returns the pause after it */
   async #work(signal: AbortSignal): Promise<number | undefined> {
     const { clock } = this.#parts
     const restLeftMs = () => Math.max(0, this.#restsUntilMs - clock.monotonicMs())
@@ -147,7 +147,7 @@ export class Leftovers {
     }
   }
 
-  /** `undefined` if nothing is left. */
+  /** Plans the next removals. @returns `undefined` if no block is left */
   async #newPlan(options: Abortable): Promise<Plan | undefined> {
     const { store, keepers, saved, clock } = this.#parts
     const startMs = clock.monotonicMs()
@@ -160,7 +160,7 @@ export class Leftovers {
     }
     if (blocks.size === 0) return undefined
     await saved.putBack(options)
-    // A garbage collection may have taken them.
+    // A garbage collection may have removed some of the blocks already.
     for (const [block, leftover] of blocks)
       if (!this.#isDenied(leftover) || !(await this.#parts.blocks.has(leftover.cid, options))) await this.#drop(blocks, [block])
     const searchedManual = new Recent<Cid, true>(100_000)

@@ -52,7 +52,7 @@ const recheckMs = { removed: 3_600_000, kept: 60_000 }
 const confirmMs = 10_000
 /** A pending rule is checked again after a tenth of the time for which it has been pending, within these limits. */
 const pendingMs = { min: 200, max: 30_000 }
-/** With many rules the upper limit is this much for each, because one damaged pin can keep them all pending. */
+/** With many rules, the upper limit of `pendingMs` is this time per rule, because one damaged pin can keep them all pending. */
 const pendingMsPerRule = 50
 /** While there are rules, the worker looks this often whether Kubo was away. */
 const lookMs = 10_000
@@ -73,7 +73,7 @@ export class Purger {
     work: signal => this.#work(signal)
   }
   readonly #parts: PurgerParts
-  /** By `blockKey`. A rule without an entry has not been checked. */
+  /** The progress of each rule, by `blockKey`. A rule without an entry has not been checked. */
   readonly #progress = new Map<string, Progress>()
   /** Keys of the rules that are checked before all others. */
   readonly #urgent = new Set<string>()
@@ -87,7 +87,7 @@ export class Purger {
     this.#parts = parts
   }
 
-  /** `undefined` without rules. */
+  /** The section for this peer's report; `undefined` if there are no rules. */
   get reportSection(): TakedownProgress | undefined {
     return this.#report
   }
@@ -215,7 +215,7 @@ export class Purger {
     return keptBy.length > 0
   }
 
-  /** Much cheaper than a new search. */
+  /** Checks whether the known keepers still keep the block, which is much cheaper than a new search. */
   async #isStillKept(rule: DenyRule, { keptBy, mfsCids, isSpared }: Progress, options: Abortable): Promise<boolean> {
     const { blocks, keepers, takedown } = this.#parts
     const isPinned = async (root: Cid) =>

@@ -113,7 +113,7 @@ export class Rules {
     const rules = cid === undefined ? [...pinset.table(denyTable).values()] : [denyRuleOf(pinset, cid) ?? []].flat()
     rules.sort((one, other) => other.createdAt - one.createdAt || (one.cid < other.cid ? -1 : 1))
     const peers = members()
-    // Each page would wait for them again.
+    // Members that do not answer are skipped, because each page would wait for them again.
     const silent = new Set(peers.filter(({ id, isAlive }) => !isAlive && id !== rpc.self).map(({ id }) => id))
     for await (const page of batches(rules, pageMax)) {
       const request = { multihashes: page.map(rule => multihashOf(rule.cid)), isFresh: rules.length <= freshMax }
@@ -151,7 +151,9 @@ export class Rules {
     }
   }
 
-  /** `undefined` if the copy is only waiting for its removal, or is that of a direct pin of another block. */
+  /**
+   * Describes the pin of a copy. Returns `undefined` if the copy only waits for its removal, or is that of a direct pin of another block.
+   */
   async #described(cid: Cid, block: Cid): Promise<ContainingPin | undefined> {
     const { pinset, owners } = this.#parts
     const pin = await pinset.get(cid)

@@ -20,7 +20,7 @@ const blockBytesMax = 8 << 20
 
 export class SavedBlock {
   readonly #blocks: Pick<Blocks, 'get' | 'import'>
-  /** The CID, then the block. Not a row of the store, whose files would keep denied content until a compaction. */
+  /** The file holds the CID, then the block. The store is not used, because its files would keep denied content until a compaction. */
   readonly #file: string
 
   constructor(blocks: Pick<Blocks, 'get' | 'import'>, file: string) {
@@ -61,7 +61,7 @@ export class SavedBlock {
   }
 }
 
-/** `undefined` if a crash has cut the CID. */
+/** Splits the saved file into CID and block. @returns `undefined` if a crash has cut the CID */
 function blockIn(bytes: Uint8Array): readonly [Cid, Uint8Array] | undefined {
   try {
     const [cid, block] = CID.decodeFirst(bytes)

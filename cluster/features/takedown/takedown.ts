@@ -32,7 +32,7 @@ export class Takedown {
   readonly #pins: PinTakedown
   readonly #stuck: StuckPins
   readonly #leftovers: Leftovers
-  /** Held while there are rules. */
+  /** The subscriptions of `#watch` are held while there are rules. */
   #watching: Disposable | undefined
 
   constructor(parts: TakedownParts) {

@@ -44,7 +44,7 @@ export interface HashedPin extends ListedPin {
 
 /** Bitswap's limit is 2 MiB. A typical shard has about 20 kB. */
 export const blockBytesMax = 1 << 20
-/** With one more bit, the root would pass the limit. */
+/** A shard index has at most this many bits: with one more, the root would exceed `blockBytesMax`. */
 const bitsMax = 14
 /** A shard has about this many pins at most, before the list gets more shards. */
 const shardPinsMax = 256

@@ -59,7 +59,7 @@ export class ListPinner {
     await this.#write(new Set([...(await this.#read()), root]))
   }
 
-  /** The expected root is agreed by now, or never will be. */
+  /** Call it once the expected root is agreed, or never will be. */
   settle(): void {
     this.#next = null
   }

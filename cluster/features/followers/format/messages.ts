@@ -74,7 +74,7 @@ export interface Copies {
 }
 
 export const keyBytes = 6
-/** More would not fit into one message between peers. */
+/** A report with more pins would not fit into one message between peers. */
 export const reportPinsMax = 2_500_000
 export const reportBytesMax = (reportPinsMax + 10_000) * keyBytes
 export const replyBytesMax = 32 << 20

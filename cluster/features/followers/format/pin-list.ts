@@ -12,7 +12,7 @@ import { blockBytesMax, decodeRoot, decodeShard, type HashedPin, keyOf, type Lis
 export type ReadBlock = (cid: Cid, options: { readonly bytesMax: number } & Abortable) => Promise<Uint8Array>
 
 interface Shard extends ShardLink {
-  /** Ascending. */
+  /** The keys of the shard's pins, in ascending order. */
   readonly keys: Float64Array
   readonly sizes: Float64Array
 }

@@ -149,7 +149,7 @@ export class Round {
       used += size
       takenBytes += size
     }
-    // Rarest first, until `bytesMax` is reached.
+    // The rarest pins are taken first, until `bytesMax` is reached.
     for (const large of this.#large.toReversed())
       for (const at of large ?? []) {
         const size = this.#size(at)

@@ -38,7 +38,7 @@ interface Entry {
 
 /** Copy counts are cached for this time, or for ten times as long as counting took. */
 const cacheMs = 3_000
-/** The same if no follower has reported since: one that stays silent stops counting. */
+/** This time replaces `cacheMs` if no follower has reported since. Counts still expire, because a silent follower stops counting. */
 const idleCacheMs = 60_000
 /** The longest wait for new counts, because Kubo may be slow to provide the list. */
 const countTimeoutMs = 3_000

@@ -61,7 +61,7 @@ export class Challenges {
         blocks.push(block)
         expected.push({ key: list.keyAt(at), proof })
       } catch {
-        // The cluster itself cannot read it now, which is not the follower's fault.
+        // The cluster itself cannot read the block now, which is not the follower's fault.
         signal?.throwIfAborted()
       }
     }

@@ -20,7 +20,7 @@ export interface CopyCounts {
   readonly announced: Uint8Array
 }
 
-/** A follower can claim any space. So it counts up to this, or up to twice what the follower has proven to hold. */
+/** A follower can claim any space, so its claim counts only up to this many bytes, or up to twice what it has proven to hold. */
 const newcomerBytes = 100e9
 const countMax = 255
 

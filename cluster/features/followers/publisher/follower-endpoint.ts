@@ -71,7 +71,7 @@ export class FollowerEndpoint {
     const { followers, challenges, clock } = this.#parts
     const { ipns, follower: id, number, kuboId, space, headroom, answer } = report
     const before = followers.get(ipns, id)
-    // A replayed report.
+    // A report whose number has not increased is a replay.
     if (before !== undefined && number <= before.number) return { wantsHeld: false, follower: before }
     const held = heldOf(report, before)
     if (held === undefined) return { wantsHeld: true, follower: before }

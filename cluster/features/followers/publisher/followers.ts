@@ -24,7 +24,7 @@ export interface Follower {
   readonly joinedAt: number
   /** When it last passed a challenge; 0: never. */
   readonly provenAt: number
-  /** When it last failed one. */
+  /** When it last failed a challenge. */
   readonly failedAt: number
 }
 
@@ -96,7 +96,7 @@ export class Followers {
       return this.learn(follower)
     }
     this.#bytes = bytes
-    // Move it to the end of the map, because it is the newest.
+    // The entry moves to the end of the map, because it is the newest.
     this.#entries.delete(name)
     this.#entries.set(name, { follower, change: ++this.#change })
     return true
@@ -144,7 +144,7 @@ export function isReliable({ provenAt, failedAt, joinedAt, reportedAt }: Followe
   return provenAt > failedAt || (failedAt === 0 && reportedAt - joinedAt < 86_400_000)
 }
 
-/** Its last report stays in the table, so that no older one can be replayed. */
+/** Whether a follower has left. Its last report stays in the table, so that no older one can be replayed. */
 function hasLeft({ space, complete, fetching }: Follower): boolean {
   return space === 0 && complete.length === 0 && fetching.length === 0
 }

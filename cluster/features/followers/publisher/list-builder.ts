@@ -53,7 +53,7 @@ export interface BuiltList {
 export interface BuildOptions extends Abortable {
   /** Pins that may differ from the current list; `null`: all. */
   readonly changed: ReadonlySet<Cid> | null
-  /** Called only if all pins are read. */
+  /** This callback is called only if all pins are read. */
   readonly onProgress?: ((progress: { readonly done: number; readonly pins: number }) => void) | undefined
 }
 

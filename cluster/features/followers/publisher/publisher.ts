@@ -121,7 +121,7 @@ export class Publisher {
   readonly #parts: PublisherParts
   readonly #settings: PublisherSettings
   readonly #states = new Map<string, BuildState>()
-  /** What the keeper of records last heard of. */
+  /** The publications as they were when the record keeper was last notified. */
   #kept: Publications | undefined
 
   constructor(parts: PublisherParts, settings: PublisherSettings) {
@@ -273,7 +273,7 @@ export class Publisher {
     state.changed = new Set()
     if (changed === null) state.fullBuildMs = startedMs + fullBuildMs
     const built = await this.#build(publication, { changed, onProgress: progress => (state.progress = progress), signal })
-    // Those that were not tried now come first next time.
+    // The waiting pins that were not tried in this build come first in the next.
     state.waiting = changed === null ? built.waiting : new Set([...waiting, ...built.waiting])
     state.retryMs = startedMs + retryMs
     // The record of the same list may have been renewed during the build.

@@ -37,7 +37,7 @@ export interface AcceptedList {
 
 const pinPrefix = 'q/'
 const listPrefix = 'r/'
-/** Separate rows, so that version 0.2.0 can still open the folder: it refuses a pin row with more fields. */
+/** Successors have separate rows, so that version 0.2.0 can still open the folder: it refuses a pin row with more fields. */
 const successorPrefix = 'p/successor/'
 /** The row of the private key that identifies this follower to publishers. */
 const keyRow = key(listPrefix)
@@ -50,7 +50,7 @@ const listShape = z.tuple([z.int().min(0).max(255), z.instanceof(Uint8Array)])
 
 export class ChosenPins {
   readonly #store: Store
-  /** By slot, then by the key of the pin in its list. */
+  /** The chosen pins by the slot of their list, then by their key in that list. */
   readonly #pins = new Map<number, Map<number, ChosenPin>>()
   readonly #lists = new Map<string, AcceptedList>()
   /** The slots of the lists whose pins may be fetched now. */

@@ -68,7 +68,7 @@ export class DagDiff {
     this.#new.level = this.#new.nextLevel.splice(0).filter(cid => !this.#old.seen.has(cid))
   }
 
-  /** The old side first: it is local, and its sizes may show that the DAGs are unrelated before much is fetched. */
+  /** The old side is read first: it is local, and its sizes may show that the DAGs are unrelated before much is fetched. */
   get #unfinished(): Side | undefined {
     return [this.#old, this.#new].find(({ level, measured }) => level.length + measured.length > 0)
   }

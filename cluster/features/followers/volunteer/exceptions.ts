@@ -23,7 +23,7 @@ export class Exceptions {
   readonly #cids = new Map<string, readonly Cid[]>()
   readonly #substrings: string[] = []
   #list: PinList | undefined
-  /** By the CID of the shard, so that only the changed shards of a new list are read. */
+  /** Matches are cached by the CID of the shard, so that only the changed shards of a new list are read. */
   #shards: ReadonlyMap<Cid, ShardMatches> = new Map()
   /** 1 at the position of each excepted pin. */
   #flags = new Uint8Array()
@@ -73,7 +73,10 @@ export class Exceptions {
     return true
   }
 
-  /** Empty before the first {@link match}. @param isWanted whether the follower still wants a pin, which can only be for another list */
+  /**
+   * The status of each exception; the result is empty before the first {@link match}.
+   * @param isWanted whether the follower still wants a pin, which can only be for another list
+   */
   status(isWanted: (cid: Cid) => boolean): readonly ExceptionStatus[] {
     const list = this.#list
     if (list === undefined) return []

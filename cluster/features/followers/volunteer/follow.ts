@@ -81,7 +81,7 @@ export interface Delisted extends Amount {
 }
 
 export interface ExceptionStatus {
-  /** As in {@link Follow.except}. */
+  /** The exception as it is written in {@link Follow.except}. */
   readonly text: string
   /** Pins of the list that it matches. */
   readonly pins: number

@@ -32,7 +32,7 @@ const pollMs = 60_000
 const eagerPollMs = 15_000
 /** A pin that is incomplete after this time, and for which Kubo finds no more blocks, is left to other followers. */
 const givenUpMs = 86_400_000
-/** Failed attempts that are needed as well. An attempt also fails if Kubo is stopped. */
+/** A pin is given up only if this many attempts have failed as well. An attempt also fails if Kubo is stopped. */
 const givenUpAttempts = 3
 /** The share of its space that a follower fills in one round, because others decide at the same time. */
 const roundShare = 0.1
@@ -65,9 +65,9 @@ export class FollowedList {
   #headroomBytes: number | undefined
   /** Copy counts by position, for the list with this root. */
   #counts: { readonly root: Cid; readonly copies: Uint8Array } | undefined
-  /** As of the last poll. */
+  /** These fields of the status date from the last poll. */
   #summary: Pick<FollowStatus, 'notHeld' | 'delisted' | 'exceptions'> = {}
-  /** Needs a pass over the whole list, so it is recomputed only when one of its inputs has changed. */
+  /** Counting the pins that are not held needs a pass over the whole list, so it is repeated only when an input has changed. */
   #notHeld: { readonly inputs: readonly unknown[]; readonly counts: NotHeld } | undefined
   /** Delisted pins that stay until the user agrees. */
   #unconfirmed = 0
@@ -134,7 +134,7 @@ export class FollowedList {
     const isActive = !follow().isPaused && isWithin(follow().hours, new Date(clock.wallMs()))
     await this.#activate(isActive)
     await subscription.restore({ signal })
-    // Before the call, because an exception must not wait for an unreachable publisher.
+    // Exceptions are applied before the call, because they must not wait for an unreachable publisher.
     await this.#applyExceptions({ signal })
     await this.#refreshComplete()
     const isDue = isActive && clock.monotonicMs() >= this.#decideMs
@@ -254,7 +254,7 @@ export class FollowedList {
       // An unreachable Kubo says nothing about its pins.
       if (status !== 'cluster_error' && (status === 'pinned') !== pin.isComplete) changed.set(key, !pin.isComplete)
     }
-    // Some may have been changed or dropped meanwhile.
+    // Some pins may have been changed or dropped while their status was read.
     const present = [...changed].flatMap(([key, isComplete]) => {
       const pin = this.#pins.get(key)
       // A pin that was lost has as much time to arrive as a new one.
@@ -318,7 +318,7 @@ export class FollowedList {
     const { follow, chosen } = this.#parts
     if (!this.#exceptions.isOf(follow().except)) this.#exceptions = new Exceptions(follow().except)
     const [exceptions, list] = [this.#exceptions, this.#list]
-    // These need no list, and may have left it.
+    // Pins that are excepted by CID can be dropped without the list, and may have left it.
     await this.drop(exceptions.cids.flatMap(cid => chosen.pinOf(this.slot, cid) ?? []))
     if (list === undefined || !(await exceptions.match(list, { block: this.#block, signal }))) return
     await this.drop([...this.#pins].flatMap(([key, pin]) => (exceptions.has(list.positionOf(key)) ? [pin] : [])))

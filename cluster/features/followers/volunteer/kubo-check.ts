@@ -13,7 +13,7 @@ export interface KuboCheckParts {
 const retryMs = 5_000
 
 export class KuboCheck {
-  /** Repeated, because Kubo may be upgraded while the follower runs. */
+  /** The check is repeated, because Kubo may be upgraded while the follower runs. */
   readonly worker: Worker = { name: 'kubo check', intervalMs: 60_000, work: signal => this.#check(signal) }
   readonly #parts: KuboCheckParts
   readonly #hasLogin: boolean

@@ -14,7 +14,7 @@ export class Sources implements AsyncDisposable {
   readonly #swarm: Swarm
   /** Peer ids that each list needs now. */
   readonly #needed = new Map<string, ReadonlySet<string>>()
-  /** Kubo may have peerings that no list needs, also from an earlier process. */
+  /** While this is false, Kubo may have peerings that no list needs, also from an earlier process. */
   #isTidy = false
 
   constructor({ swarm }: { readonly swarm: Swarm }) {
@@ -27,13 +27,13 @@ export class Sources implements AsyncDisposable {
     if (nodes.length === 0) return
     this.#needed.set(list, new Set(nodes.map(([id]) => id)))
     this.#isTidy = false
-    // Kubo forgets them when it restarts, so they are compared each time.
+    // Kubo forgets its peerings when it restarts, so they are compared with the needed ones on each call.
     await this.#peer({ signal }).catch(() => {})
     await Promise.all(nodes.map(([, nodeAddresses]) => this.#swarm.connect(nodeAddresses, { signal }).catch(() => {})))
     signal?.throwIfAborted()
   }
 
-  /** Nothing of the list is on its way. */
+  /** Removes the peerings that only this list needs. Call it when nothing of the list is being fetched. */
   async release(list: string, { signal }: Abortable): Promise<void> {
     if (this.#needed.delete(list)) this.#isTidy = false
     await this.#tidy({ signal })

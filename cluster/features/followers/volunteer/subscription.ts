@@ -184,7 +184,7 @@ export class Subscription {
     return this.#number
   }
 
-  /** Cached, because sorting a million keys takes a second. */
+  /** The held pins are cached, because sorting a million keys takes a second. */
   #held(): HeldPins {
     const { changes } = this.#parts.chosen
     const pins = this.#parts.chosen.of(this.#accepted.slot)

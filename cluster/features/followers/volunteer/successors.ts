@@ -96,7 +96,7 @@ export class Successors {
     const { oldKey, newKey, candidate, diff } = running
     const position = list.positionOf(newKey)
     for (const endMs = clock.monotonicMs() + sliceMs; clock.monotonicMs() < endMs; ) {
-      // Read at each step, because pins may be dropped meanwhile.
+      // Both pins are read again at each step, because they may be dropped meanwhile.
       const [old, chosen] = [this.#parts.pins().get(oldKey), this.#parts.pins().get(newKey)]
       if (old === undefined || old.goneAt === null || position < 0 || isRefused(position)) return this.#end(running)
       const { removedBytes, addedBytes } = diff.difference

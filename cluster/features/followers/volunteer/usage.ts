@@ -9,7 +9,7 @@ export type Pins = ReadonlyMap<number, ChosenPin>
 export interface Usage {
   readonly complete: Amount
   readonly missing: Amount
-  /** Of both. */
+  /** Bytes of the complete and the missing pins together. */
   readonly bytes: number
 }
 
@@ -43,11 +43,11 @@ function ownBytes(pin: ChosenPin, pins: Pins): number {
 }
 
 export interface Expiry {
-  /** To be unpinned now. */
+  /** The delisted pins that are to be unpinned now. */
   readonly due: readonly ChosenPin[]
-  /** The others. */
+  /** The delisted pins that stay for now. */
   readonly delisted: Delisted
-  /** How many of those stay until the user agrees. */
+  /** How many delisted pins stay until the user agrees. */
   readonly unconfirmed: number
 }
 
