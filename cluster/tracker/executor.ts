@@ -18,7 +18,7 @@ import { abortGraceMs, PinBatches, type PinBatchesParts } from './pin-batches.ts
 import type { Prefetcher } from './prefetch/prefetcher.ts'
 import type { Queue } from './queue.ts'
 import { type CopyRecord, eitherName, isManualPin, isName, type Records } from './records.ts'
-import { repair } from './scrubber.ts'
+import { repair } from './repair.ts'
 import type { Wanted } from './tracker-api.ts'
 
 /** One run of an operation. It changes the operation only by reporting events to the scheduler. */

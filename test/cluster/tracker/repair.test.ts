@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { repair } from '../../../cluster/tracker/scrubber.ts'
+import { repair } from '../../../cluster/tracker/repair.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Cid, FetchProgress } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
