@@ -5,6 +5,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { KuboRPCClient } from 'kubo-rpc-client'
+import { missingSettings } from '../../src/kubo/recommended-settings.ts'
 import { variablesFor } from './program-variables.ts'
 
 const run = promisify(execFile)
@@ -15,7 +16,7 @@ interface KuboPorts {
   readonly swarm: number
 }
 
-/** Makes the repository if it does not exist, and sets its ports. */
+/** Makes the repository if it does not exist, and sets its ports and the recommended settings. */
 export async function prepareKubo(binary: string, folder: string, { rpc, gateway, swarm }: KuboPorts): Promise<void> {
   await mkdir(folder, { recursive: true, mode: 0o700 })
   const file = join(folder, 'config')
@@ -30,18 +31,25 @@ export async function prepareKubo(binary: string, folder: string, { rpc, gateway
   }
   config.Bootstrap = [] as never
   config.AutoConf = { ...config.AutoConf, Enabled: false }
-  config.Discovery = { MDNS: { Enabled: false } }
-  config.Swarm = { ...config.Swarm, DisableNatPortMap: true }
   // Replaces the value "auto", which Kubo would look up at a public service.
   config.DNS = { ...config.DNS, Resolvers: {} }
   config.Routing = { ...config.Routing, Type: 'none', DelegatedRouters: [] }
   config.Ipns = { ...config.Ipns, DelegatedPublishers: [] }
-  // Kubo's 1 MiB limits a copy to 1 MiB for each round trip. A value that the user has set stays.
-  const bitswap: Record<string, unknown> = { ...(config.Internal?.Bitswap as object | undefined) }
-  bitswap.MaxOutstandingBytesPerPeer ??= 8 * 2 ** 20
-  config.Internal = { ...config.Internal, Bitswap: bitswap }
+  for (const { key, value } of missingSettings(config)) setSetting(config, key, value)
   if (isNew) config.Datastore = { ...config.Datastore, StorageMax: '100GB' }
   await writeFile(file, `${JSON.stringify(config, null, 2)}\n`, { mode: 0o600 })
+}
+
+/** Sets a key such as `Datastore.HashOnRead` in a configuration of Kubo, and adds the sections that are missing. */
+export function setSetting(config: object, key: string, value: unknown): void {
+  const [name = '', ...rest] = key.split('.')
+  if (rest.length === 0) {
+    Reflect.set(config, name, value)
+    return
+  }
+  const section: object = Reflect.get(config, name) ?? {}
+  Reflect.set(config, name, section)
+  setSetting(section, rest.join('.'), value)
 }
 
 /** A client for the RPC API at a port of this machine. It ignores the trailer `X-Stream-Error`, so callers must check what it returns. */

@@ -81,7 +81,7 @@ export class Kubo {
       configure: config => {
         // So small that the disks of the peers differ by enough for a balance.
         const collecting = { StorageMax: name.startsWith('kubo') ? '200MB' : '1GB', StorageGCWatermark: 1, GCPeriod: '20s' }
-        config.Datastore = { ...config.Datastore, ...collecting, HashOnRead: true }
+        config.Datastore = { ...config.Datastore, ...collecting }
         config.Gateway = { ...config.Gateway, NoDNSLink: true }
       }
     })

@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { ensureKubo } from '../../cli/up/kubo-binary.ts'
-import { kuboIsUp, prepareKubo } from '../../cli/up/local-kubo.ts'
+import { kuboIsUp, prepareKubo, setSetting } from '../../cli/up/local-kubo.ts'
+import { recommendedSettings } from '../../src/kubo/recommended-settings.ts'
 import { killOnExit } from './kill-on-exit.ts'
 import { freePorts } from './ports.ts'
 import { until } from './until.ts'
@@ -17,12 +18,17 @@ export interface KuboOptions {
   readonly within?: string | undefined
   /** A stopped Kubo whose repository is copied, with its identity, blocks and pins. */
   readonly like?: Pick<TestKubo, 'folder'> | undefined
-  /** Changes the configuration before the start. */
+  /** Changes the configuration before the start. It has the recommended settings, which {@link useDefaultSettings} removes. */
   readonly configure?: ((config: KuboConfig) => void) | undefined
   /** `Authorization` header, for a Kubo with `API.Authorizations`. */
   readonly authorization?: string | undefined
   /** Options of `ipfs daemon`. */
   readonly flags?: readonly string[] | undefined
+}
+
+/** For `configure`: Kubo gets its own defaults in place of the recommended settings, except those that keep it off the local network. */
+export function useDefaultSettings(config: KuboConfig): void {
+  for (const { key, kind } of recommendedSettings) if (kind !== 'network') setSetting(config, key, undefined)
 }
 
 let program: Promise<string> | undefined
