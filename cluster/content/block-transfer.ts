@@ -6,6 +6,7 @@ import {
   type FoundBlock,
   type KuboOfPeer,
   type MissingBlock,
+  missingKinds,
   type ReadBlocksOptions,
   type SizedBlock,
   type WantedBlock,
@@ -103,7 +104,7 @@ export class BlockTransfer {
     try {
       for await (const item of this.#parts.kubos.ask(member.id, { action: 'find', cids, ahead: 0 }, { signal })) {
         if ('links' in item) yield item
-        else if ('kind' in item && item.kind !== 'damaged') yield item
+        else if ('kind' in item && item.kind !== 'damaged') yield item.kind === 'unreachable' ? obstacleAt(member, item) : item
         else
           yield {
             cid: item.cid,
@@ -181,11 +182,15 @@ export class BlockTransfer {
       const isAsked = failure === undefined && cids.length > 0
       for await (const block of isAsked ? kubos.ask(member.id, { action: 'read', cids, ahead }, { signal }) : []) {
         const search = left.get(block.cid)
+        if ('kind' in block) {
+          isAheadWelcome = false
+          search?.obstacles.push(obstacleAt(member, block))
+        }
         if (!('bytes' in block) || (search === undefined && !isAheadWelcome)) continue
         // Verified here, so that another copy is tried if this one has rotted.
         const flaw = this.#refusalOf(block.cid) ?? (isUnverified ? undefined : flawOf(block))
         if (flaw !== undefined) isAheadWelcome = false
-        if (flaw?.kind === 'damaged') search?.obstacles.push({ kind: 'damaged', reason: `the copy of ${nameOf(member)} is damaged` })
+        if (flaw?.kind === 'damaged') search?.obstacles.push(obstacleAt(member, flaw))
         else if (left.delete(block.cid) || flaw === undefined) yield flaw ?? block
       }
     } catch (error) {
@@ -245,9 +250,13 @@ export class BlockTransfer {
   }
 }
 
+function obstacleAt(member: KnownPeer, { cid, kind, reason }: MissingBlock): MissingBlock {
+  return { cid, kind, reason: kind === 'damaged' ? `the copy of ${nameOf(member)} is damaged` : `at ${nameOf(member)}, ${reason}` }
+}
+
 function verdictOf(cid: Cid, obstacles: Search['obstacles']): MissingBlock {
-  if (obstacles.length === 0) return { cid, kind: 'absent', reason: 'no peer has it' }
-  const kind = obstacles.some(({ kind }) => kind === 'unreachable') ? 'unreachable' : 'damaged'
+  const kind = missingKinds.findLast(kind => obstacles.some(obstacle => obstacle.kind === kind))
+  if (kind === undefined) return { cid, kind: 'absent', reason: 'no peer has it' }
   const reasons = obstacles.slice(0, 3).map(({ reason }) => reason)
   return { cid, kind, reason: reasons.join('; ') }
 }

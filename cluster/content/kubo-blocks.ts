@@ -15,11 +15,12 @@ import { unjoined } from '../../src/runtime/unjoined.ts'
 import { Watchdog } from '../../src/runtime/watchdog.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { BlockBatches } from '../kubo/block-batches.ts'
+import type { FaultyBlock } from '../kubo/block-faults.ts'
 import type { Carrier } from '../net/carrier.ts'
 
 export interface KuboBlocksParts {
   readonly self: PeerId
-  readonly kubo: Pick<BlockBatches, 'read' | 'sizes' | 'write'>
+  readonly kubo: Pick<BlockBatches, 'readEach' | 'sizes' | 'write'>
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   readonly tasks: Pick<Tasks, 'run'>
   readonly clock: Pick<Clock, 'every'>
@@ -68,6 +69,7 @@ export class KuboBlocks {
 
   /**
    * `read` yields the blocks that the Kubo has, not verified. `find` yields what they are: intact with their links, or not usable.
+   * Both yield a `MissingBlock` for a block that the Kubo may have but does not give, and nothing for one that it lacks.
    * @throws ClusterError if the member or its Kubo fails; `timeout` if they are silent. The time that the caller takes does not count
    */
   async *ask(
@@ -92,7 +94,10 @@ export class KuboBlocks {
     const { kubo } = this.#parts
     if (action === 'write') return await kubo.write(blocks, { signal })
     if (isSizeOnly) return yield* kubo.sizes(cids, { signal })
-    for await (const block of kubo.read(cids, { ahead, signal })) yield action === 'read' ? block : examine(block)
+    for await (const item of kubo.readEach(cids, { ahead, expectsAbsence: action === 'find', signal })) {
+      if ('bytes' in item) yield action === 'read' ? item : examine(item)
+      else if (item.fault !== 'absent') yield noteOf(item)
+    }
   }
 
   async *#remote(peer: PeerId, sent: readonly (BlockRequest | Block)[], signal: AbortSignal): AsyncGenerator<Item> {
@@ -120,6 +125,12 @@ export class KuboBlocks {
       () => {}
     )
   }
+}
+
+function noteOf({ cid, fault, message }: FaultyBlock): MissingBlock {
+  if (fault === 'corrupt') return { cid, kind: 'damaged', reason: 'its bytes do not match its hash' }
+  if (fault === 'oversized') return { cid, kind: 'unsupported', reason: 'it is too large for a CAR, which takes blocks below 8 MiB' }
+  return { cid, kind: 'unreachable', reason: fault === 'blocked' ? "it is on Kubo's own denylist" : `Kubo cannot read it: ${message}` }
 }
 
 /** Writes with backpressure, and ends this direction. */

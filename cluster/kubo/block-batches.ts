@@ -6,73 +6,75 @@
  */
 import { hash } from 'node:crypto'
 import { encode } from 'cborg'
+import { z } from 'zod'
 import { carHeader, cborLink, readCar } from '../../src/blocks/car.ts'
-import { blockCidOf, rawCid, withCodec } from '../../src/blocks/cids.ts'
+import { blockCid, blockCidOf, partsOf, rawCid, withCodec } from '../../src/blocks/cids.ts'
 import { sectionBytesMax, sectionHead } from '../../src/blocks/sections.ts'
 import type { Block, SizedBlock } from '../../src/blocks/types.ts'
 import { isFault } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import { blockBuffer } from '../../src/runtime/chunks.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { cidBytes, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
-import { isAbsent } from './local-blocks.ts'
-import { badResponse, KuboError, type Transport } from './transport.ts'
+import { blockFaultOf, type FaultyBlock, faultyBlock } from './block-faults.ts'
+import { badResponse, type Transport } from './transport.ts'
 
 /** Calls of `block/get` at a time. So few blocks are not worth a list. */
 const getsMax = 8
 const answerBytesMax = 1 << 20
 /** What a block with SHA-256 adds to a list. */
 const linkBytes = 41
+const blake3 = 0x1e
+const refLine = z.object({ Ref: z.string() })
+
+interface ReadOptions extends Abortable {
+  /** Up to this many readable blocks below the wanted ones are welcome too. */
+  readonly ahead?: number
+}
+
+interface ReadEachOptions extends ReadOptions {
+  /** If an export passes over most of the blocks, they count as `absent`. Otherwise each of them costs a call that asks for the reason. */
+  readonly expectsAbsence?: boolean
+}
 
 export class BlockBatches {
-  readonly #transport: Pick<Transport, 'bytes' | 'chunks'>
+  readonly #transport: Pick<Transport, 'bytes' | 'chunks' | 'stream'>
+  readonly #mayCrash: (options: Abortable) => Promise<boolean>
 
-  constructor(transport: Pick<Transport, 'bytes' | 'chunks'>) {
+  /** @param mayCrash whether a panic in `dag/export` would end this Kubo */
+  constructor(transport: Pick<Transport, 'bytes' | 'chunks' | 'stream'>, mayCrash: (options: Abortable) => Promise<boolean>) {
     this.#transport = transport
+    this.#mayCrash = mayCrash
+  }
+
+  /** Like {@link readEach}, but only the blocks that Kubo gives. */
+  async *read(cids: readonly Cid[], options: ReadOptions): AsyncGenerator<Block, void, undefined> {
+    for await (const item of this.readEach(cids, { ...options, expectsAbsence: true })) if ('bytes' in item) yield item
   }
 
   /**
-   * Those of the blocks that Kubo has, not verified, and up to `ahead` below them. The caller sets the time limit, and may `recycle` the bytes.
+   * For each block its bytes, not verified, or why Kubo does not give them. The caller sets the time limit, and may `recycle` the bytes.
    * @param cids in version 1
-   * @throws ClusterError unless Kubo has said of each block whether it has it
+   * @throws ClusterError if Kubo as a whole fails
    */
-  async *read(
-    cids: readonly Cid[],
-    { ahead = 0, signal }: { readonly ahead?: number } & Abortable
-  ): AsyncGenerator<Block, void, undefined> {
-    // The same bytes may be wanted under several codecs.
-    const left = Map.groupBy(cids, rawCid)
-    const take = ({ cid, bytes }: Block): readonly Block[] => {
-      const raw = rawCid(cid)
-      const names = left.get(raw) ?? []
-      left.delete(raw)
-      return names.map((cid, at) => ({ cid, bytes: at === 0 ? bytes : Buffer.from(bytes) }))
-    }
+  async *readEach(cids: readonly Cid[], options: ReadEachOptions): AsyncGenerator<Block | FaultyBlock, void, undefined> {
+    const { ahead = 0, signal } = options
+    if (ahead === 0 || !(await this.#mayCrash({ signal }))) return yield* this.#read(cids, options)
+    // An export that follows links could meet any block, so this Kubo is first asked which blocks lie below.
+    const below = await this.#below(cids, ahead, signal)
+    for await (const item of this.#read([...cids, ...below], { ...options, ahead: 0 }))
+      if ('bytes' in item || !below.has(item.cid)) yield item
+  }
+
+  /** Like {@link readEach} for one block. It stores no list. */
+  async get(cid: Cid, { signal }: Abortable): Promise<Block | FaultyBlock> {
     try {
-      let extra = 0
-      // This export ends at the first missing block. It reads each block once, and one with `local-only` three times.
-      const listed = ahead > 0 ? cids : [...left.keys()]
-      for await (const block of ahead > 0 || left.size > getsMax ? this.#export(listed, 'offline=true', signal) : []) {
-        const wanted = take(block)
-        if (wanted.length > 0) yield* wanted
-        else if (extra++ < ahead) yield block
-        else break
-      }
+      const bytes = await this.#transport.bytes(`block/get?arg=${rawCid(cid)}&offline=true`, { bytesMax: sectionBytesMax, signal })
+      return unlessOversized({ cid, bytes })
     } catch (error) {
-      if (!isRefusal(error)) throw error
+      return faultyBlock(cid, error)
     }
-    if (left.size > getsMax) {
-      try {
-        // `local-only` passes over missing blocks. It must see no links, because it follows every path to a shared block.
-        for await (const block of this.#export([...left.keys()], 'offline=true&local-only=true', signal)) yield* take(block)
-        return
-      } catch (error) {
-        // Kubo is too old for `local-only`, its disk is full, or a collection has taken the list.
-        if (!isRefusal(error)) throw error
-      }
-    }
-    for await (const some of batches([...left.keys()], getsMax))
-      for (const block of await Promise.all(some.map(cid => this.#get(cid, signal)))) if (block !== undefined) yield* take(block)
   }
 
   /** Those of the blocks that Kubo can read, of any size. It stores no list, so asking again and again leaves no garbage. */
@@ -111,6 +113,61 @@ export class BlockBatches {
     return Number(bytes) - linkBytes * cids.length
   }
 
+  async *#read(
+    cids: readonly Cid[],
+    { ahead = 0, expectsAbsence = false, signal }: ReadEachOptions
+  ): AsyncGenerator<Block | FaultyBlock, void, undefined> {
+    const left = new Unanswered(cids)
+    const unexportable = left.rawCids().filter(cid => !isExportable(cid))
+    for await (const item of this.#getEach(unexportable, signal)) yield* left.take(item)
+    try {
+      let extra = 0
+      // This export ends at the first missing block. It reads each block once, and one with `local-only` three times.
+      const listed = ahead > 0 ? cids.filter(isExportable) : left.rawCids()
+      for await (const block of left.size > (ahead > 0 ? 0 : getsMax) ? this.#export(listed, 'offline=true', signal) : []) {
+        const wanted = left.take(block)
+        if (wanted.length > 0) yield* wanted
+        else if (extra++ < ahead) yield block
+        else break
+      }
+    } catch (error) {
+      if (!isRefusal(error)) throw error
+    }
+    if (left.size > getsMax) {
+      try {
+        // `local-only` passes over missing and unreadable blocks alike. It must see no links, because it follows every path to a shared block.
+        for await (const block of this.#export(left.rawCids(), 'offline=true&local-only=true', signal)) yield* left.take(block)
+        if (expectsAbsence && left.size > cids.length / 2)
+          for (const cid of left.rawCids()) yield* left.take({ cid, fault: 'absent', message: '' })
+      } catch (error) {
+        // Kubo is too old for `local-only`, its disk is full, a collection has taken the list, or a block is oversized.
+        if (!isRefusal(error)) throw error
+      }
+    }
+    for await (const item of this.#getEach(left.rawCids(), signal)) yield* left.take(item)
+  }
+
+  async *#getEach(cids: readonly Cid[], signal: AbortSignal | undefined): AsyncGenerator<Block | FaultyBlock, void, undefined> {
+    for await (const some of batches(cids, getsMax)) yield* await Promise.all(some.map(cid => this.get(cid, { signal })))
+  }
+
+  /** Up to `count` blocks below these, each after one that links to it, as far as Kubo can read and export them. */
+  async #below(cids: readonly Cid[], count: number, signal: AbortSignal | undefined): Promise<ReadonlySet<Cid>> {
+    const [wanted, below] = [new Set(cids), new Set<Cid>()]
+    try {
+      const path = `refs?arg=${await this.#putList(cids, signal)}&recursive=true&unique=true&offline=true`
+      for await (const { Ref } of this.#transport.stream(path, refLine, { signal })) {
+        const link = tryCid(Ref)
+        if (link === undefined || !isExportable(link) || below.size === count) break
+        const cid = blockCid(link)
+        if (!wanted.has(cid)) below.add(cid)
+      }
+    } catch (error) {
+      if (!isRefusal(error)) throw error
+    }
+    return below
+  }
+
   async #putList(cids: readonly Cid[], signal: AbortSignal | undefined): Promise<Cid> {
     const bytes = encode(cids.map(cborLink))
     await this.#transport.bytes('block/put?mhtype=sha2-256&offline=true', { file: [bytes], bytesMax: answerBytesMax, signal })
@@ -135,19 +192,50 @@ export class BlockBatches {
       return { cid, size: Number(size) }
     } catch (error) {
       // A block that is missing or unreadable must not hide the others.
-      if (error instanceof KuboError && error.hasCommandFailed) return undefined
+      if (blockFaultOf(error) !== undefined) return undefined
       throw error
     }
+  }
+}
+
+/** The blocks of a call that have no answer yet, by their raw CIDs: the same bytes may be wanted under several codecs. */
+class Unanswered {
+  readonly #names: Map<Cid, Cid[]>
+
+  constructor(cids: readonly Cid[]) {
+    this.#names = Map.groupBy(cids, rawCid)
   }
 
-  async #get(cid: Cid, signal: AbortSignal | undefined): Promise<Block | undefined> {
-    try {
-      return { cid, bytes: await this.#transport.bytes(`block/get?arg=${cid}&offline=true`, { bytesMax: sectionBytesMax, signal }) }
-    } catch (error) {
-      if (isAbsent(error)) return undefined
-      throw error
-    }
+  get size(): number {
+    return this.#names.size
   }
+
+  rawCids(): readonly Cid[] {
+    return [...this.#names.keys()]
+  }
+
+  /** @returns the answer under each CID by which the block is still wanted */
+  take(item: Block | FaultyBlock): readonly (Block | FaultyBlock)[] {
+    const raw = rawCid(item.cid)
+    const names = this.#names.get(raw) ?? []
+    this.#names.delete(raw)
+    if ('fault' in item) return names.map(cid => ({ ...item, cid }))
+    return names.map((cid, at) => unlessOversized({ cid, bytes: at === 0 ? item.bytes : Buffer.from(item.bytes) }))
+  }
+}
+
+/** A section of a CAR holds the CID too. The text of a CID is longer than its bytes, so few CIDs have to be decoded. */
+function unlessOversized(block: Block): Block | FaultyBlock {
+  const { cid, bytes } = block
+  const spareBytes = sectionBytesMax - bytes.length
+  return cid.length <= spareBytes || cidBytes(cid).length <= spareBytes ? block : { cid, fault: 'oversized', message: '' }
+}
+
+/** `dag/export` panics at a digest that is longer than the default of its hash function. */
+function isExportable(cid: Cid): boolean {
+  if (cid.startsWith('bafkrei')) return true
+  const { hash, digest } = partsOf(cid)
+  return digest.length <= (hash === blake3 ? 32 : 64)
 }
 
 /** Kubo runs, but this way of asking has failed. */

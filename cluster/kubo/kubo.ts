@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { isEmptyBlock } from '../../src/blocks/verify.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
+import { isAtLeast, recommendedKubo } from '../../src/kubo/versions.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, Collected, FetchProgress, IpfsPath, KuboIdentity, Multiaddr, PinMode, RepositorySize } from '../../src/types.ts'
@@ -114,7 +115,7 @@ export class Kubo implements AsyncDisposable {
     this.#transport = new Transport(settings)
     this.bitswap = new Bitswap(this.#transport)
     this.blocks = new Blocks(this.#transport)
-    this.batches = new BlockBatches(this.#transport)
+    this.batches = new BlockBatches(this.#transport, options => this.#mayCrash(options))
     this.localBlocks = new LocalBlocks(this.#transport)
     this.names = new Names(this.#transport)
     this.swarm = new Swarm(this.#transport)
@@ -364,6 +365,11 @@ export class Kubo implements AsyncDisposable {
     for await (const { Type, Responses } of this.#transport.stream(path, schemas.routingEvent, { signal }))
       if (Type === providerEvent) for (const { ID } of Responses ?? []) ids.add(ID)
     return ids.size
+  }
+
+  /** Whether Kubo may have the crashes that {@link recommendedKubo} has fixed. */
+  async #mayCrash({ signal }: Abortable): Promise<boolean> {
+    return isAtLeast(await this.version({ maxAgeMs: 10_000, signal }), recommendedKubo) !== true
   }
 
   /** Connects Kubo to a node that has the content of a pin. */

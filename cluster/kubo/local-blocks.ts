@@ -7,6 +7,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import { parseCid, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
+import { blockFaultOf, type FaultyBlock, faultyBlock } from './block-faults.ts'
 import { KuboError, type Transport } from './transport.ts'
 
 interface WalkOptions extends Abortable {
@@ -22,8 +23,6 @@ const schemas = {
   stat: z.object({ Hash: cidText }),
   entries: z.object({ Entries: z.array(z.object({ Name: z.string(), Hash: cidText })).nullish() })
 }
-/** Kubo lacks the block, or would never store one with such a hash. */
-const absence = /could not find \w+$|insecure hash|digest too (small|large)|hashes must be at/
 /** Subgraphs that a walk remembers, so that it does not enter a shared one again and again. */
 const visitedMax = 100_000
 
@@ -46,6 +45,15 @@ export class LocalBlocks {
     } catch (error) {
       if (isAbsent(error)) return null
       throw error
+    }
+  }
+
+  /** The bytes of a block, or why Kubo does not give it. @throws ClusterError if Kubo as a whole fails */
+  async stat(cid: Cid, options: Abortable = {}): Promise<{ readonly cid: Cid; readonly size: number } | FaultyBlock> {
+    try {
+      return { cid, size: (await this.#transport.json(`block/stat?arg=${cid}&offline=true`, schemas.block, options)).Size }
+    } catch (error) {
+      return faultyBlock(cid, error)
     }
   }
 
@@ -140,5 +148,5 @@ export function linksIn(node: unknown): readonly Cid[] {
 }
 
 export function isAbsent(error: unknown): boolean {
-  return error instanceof KuboError && error.hasCommandFailed && absence.test(error.message)
+  return blockFaultOf(error) === 'absent'
 }

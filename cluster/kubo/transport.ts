@@ -321,6 +321,12 @@ export function badResponse(message: string): ClusterError {
   return new ClusterError({ code: 'kubo_error', status: 200, kuboCode: 0 }, message)
 }
 
+export class ResponseTooLong extends ClusterError {
+  constructor(bytesMax: number) {
+    super({ code: 'kubo_error', status: 200, kuboCode: 0 }, `Kubo sent more than ${bytesMax} bytes`)
+  }
+}
+
 class Stalled extends Error {}
 
 /** Whether a call was aborted because it made no progress for its `idleMs`. */
@@ -337,7 +343,7 @@ async function readAtMost(bytesMax: number, body: AsyncIterable<Buffer>): Promis
   let length = 0
   for await (const chunk of body) {
     length += chunk.length
-    if (length > bytesMax) throw badResponse(`Kubo sent more than ${bytesMax} bytes`)
+    if (length > bytesMax) throw new ResponseTooLong(bytesMax)
     chunks.push(chunk)
   }
   return Buffer.concat(chunks)

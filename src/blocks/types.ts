@@ -30,8 +30,9 @@ export const missingKinds = ['absent', 'damaged', 'unreachable', 'unsupported', 
 export interface MissingBlock {
   readonly cid: Cid
   /**
-   * `absent`: everybody who was asked said no. `unreachable`: somebody who may have it did not answer. `damaged`: only bytes with another
-   * hash were found. `denied`: it was taken down. `unsupported`: its hash function or codec is unknown, or it cannot be decoded.
+   * `absent`: everybody who was asked said no. `unreachable`: somebody who may have it did not answer, or cannot read it now. `damaged`:
+   * only bytes with another hash were found. `denied`: it was taken down. `unsupported`: its hash function or codec is unknown, it cannot
+   * be decoded, or it is too large.
    */
   readonly kind: (typeof missingKinds)[number]
   /** A short sentence for people. */

@@ -4,6 +4,8 @@
 export const oldestKubo = '0.26.0'
 /** From this version on `pin/ls` with a CID gives the name of the pin. Older ones give names only in the list of all pins. */
 export const oldestCompleteKubo = '0.38.0'
+/** Older versions can crash in `dag/export`, at a block that anybody may pin, and in `routing/findprovs`, by a data race. */
+export const recommendedKubo = '0.43.1'
 
 /**
  * Whether `version` is `least` or later. A suffix such as `-rc1` is ignored.

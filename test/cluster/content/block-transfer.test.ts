@@ -29,7 +29,7 @@ function open(holders: readonly PeerId[]) {
   }
   const [kubos] = [a, b, c].map(self => {
     const kubo = {
-      async *read(cids: readonly Cid[], { ahead = 0, signal }: { ahead?: number; signal?: AbortSignal | undefined }) {
+      async *readEach(cids: readonly Cid[], { ahead = 0, signal }: { ahead?: number; signal?: AbortSignal | undefined }) {
         state.asked.push(self)
         const wanted = holders.includes(self) ? cids.map(cid => ({ cid, root: cid })) : []
         let sent = 0

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { BlockBatches } from '../../../cluster/kubo/block-batches.ts'
-import { KuboError } from '../../../cluster/kubo/transport.ts'
+import { KuboError, type Transport } from '../../../cluster/kubo/transport.ts'
 import { carHeader } from '../../../src/blocks/car.ts'
 import { linksOf } from '../../../src/blocks/links.ts'
 import { sectionHead } from '../../../src/blocks/sections.ts'
@@ -10,12 +10,17 @@ import { blockOf, Dags } from '../../support/dags.ts'
 
 const failure = (Message: string) => new KuboError(500, JSON.stringify({ Message }))
 
+function batchesOf(transport: Partial<Transport>): BlockBatches {
+  const unexpected = (path: string) => assert.fail(path)
+  return new BlockBatches({ bytes: unexpected, chunks: unexpected, stream: unexpected, ...transport }, async () => false)
+}
+
 for (const fault of ['a full disk', 'a collection that takes the list', 'an export that fails'])
   test(`after ${fault}, blocks are read one by one, and offline`, async () => {
     const dags = new Dags()
     const cids = Array.from({ length: 20 }, () => dags.leaf())
     dags.blocks.delete(cids[5] as Cid)
-    const kubo = new BlockBatches({
+    const kubo = batchesOf({
       async bytes(path) {
         assert.match(path, /offline=true/)
         if (path.startsWith('block/put')) return fault === 'a full disk' ? Promise.reject(failure('no space left on device')) : Buffer.of()
@@ -36,8 +41,9 @@ test('the slower export is asked only for what follows a missing block, also if 
   const cids = Array.from({ length: 20 }, () => dags.leaf())
   const exports: [blocks: number, isLocalOnly: boolean][] = []
   let list = blockOf(Buffer.of())
-  const kubo = new BlockBatches({
-    async bytes(_, { file = [] }) {
+  const kubo = batchesOf({
+    async bytes(_, { file }) {
+      if (file === undefined) throw failure('ipld: could not find node')
       list = blockOf(Buffer.concat(file), 0x71)
       return Buffer.of()
     },
@@ -59,7 +65,9 @@ test('the slower export is asked only for what follows a missing block, also if 
   assert.deepEqual(exports.flat(), [20, false, 15, true])
 })
 
-test('a block that Kubo cannot read is an error, and does not pass as absent', async () => {
-  const kubo = new BlockBatches({ bytes: () => Promise.reject(failure('input/output error')), async *chunks() {} })
-  await assert.rejects(Array.fromAsync(kubo.read([new Dags().leaf()], {})), /input\/output error/)
+test('a block that Kubo cannot read does not pass as absent, and a refused login is not blamed on a block', async () => {
+  const cid = new Dags().leaf()
+  const read = (error: Error) => Array.fromAsync(batchesOf({ bytes: () => Promise.reject(error) }).readEach([cid], {}))
+  assert.deepEqual(await read(failure('input/output error')), [{ cid, fault: 'unreadable', message: 'input/output error' }])
+  await assert.rejects(read(new KuboError(403, 'Kubo RPC Access Denied')), /Access Denied/)
 })
