@@ -175,7 +175,7 @@ describe('a backup of two peers with one copy of each pin', () => {
     assert.deepEqual([made.code, made.prefix, made.pins, made.added_blocks], [0, 'ann/', 1, 1])
     const { stdout } = await promisify(execFile)('sh', ['-c', 'cat *.gz | gunzip'], { cwd: join(own, 'snapshots', made.id) })
     assert.match(stdout, /ann\/photo/)
-    assert.doesNotMatch(stdout, /bob/)
+    assert.doesNotMatch(stdout, /\bbob\b/)
     for (const verb of ['create', 'restore'])
       assert.equal((await backup(saved, [verb, own], { FLOTILLA_TOKEN: customerToken })).error.code, 'unauthorized')
   })

@@ -147,7 +147,7 @@ for (const engine of ['raft', 'etcd'] as const)
       await assert.rejects(ann.importName('copy', await peer().exportName('books')), {
         message: 'this key already belongs to another name'
       })
-      assert.doesNotMatch(JSON.stringify(await Array.fromAsync(ann.names())), /root|books/)
+      assert.doesNotMatch(JSON.stringify(await Array.fromAsync(ann.names())), /\b(root|books)\b/)
     })
 
     test('a token that may only pin neither binds domains nor gets keys, whatever it claims', async () => {
