@@ -176,6 +176,13 @@ export const measureCopies = endpoint('copies/sizes', {
   timeoutMs: 5_000
 })
 
+/** Those of the pins of which the peer has an intact copy by its records, holder or not. 0.3.0 does not serve it. */
+export const listRecorded = endpoint('copies/recorded', {
+  request: z.array(tuple({ cid: binaryCid, mode })).max(queryPinsMax),
+  response: z.array(binaryCid).max(queryPinsMax),
+  timeoutMs: 5_000
+})
+
 /** Those of the CIDs that are manual pins in the peer's Kubo. */
 export const listManual = endpoint('copies/manual', {
   request: z.array(binaryCid).max(queryPinsMax),

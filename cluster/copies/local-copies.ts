@@ -1,10 +1,10 @@
 /** Serves the copies of this peer to the view of every peer, including its own. */
 import type { Clock } from '../../src/runtime/clock.ts'
-import type { Cid } from '../../src/types.ts'
+import type { Cid, PinMode } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { isLost, type Records } from '../tracker/records.ts'
+import { type CopyRecord, isLost, type Records } from '../tracker/records.ts'
 import type { LocalStatus, Tracker } from '../tracker/tracker-api.ts'
 import { fingerprint, notStarted, plainCopy } from './copy.ts'
 import {
@@ -14,6 +14,7 @@ import {
   type ExceptionsQuery,
   listExceptions,
   listManual,
+  listRecorded,
   measureCopies
 } from './endpoints.ts'
 import type { Sizes } from './sizes.ts'
@@ -87,6 +88,11 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
     return cids.filter((_, at) => records[at]?.isPinned && !records[at].isOurs)
   })
 
+  listRecorded.serve(rpc, async pins => {
+    const records = await Promise.all(pins.map(({ cid }) => parts.records.get(cid)))
+    return pins.filter(({ mode }, at) => isIntact(records[at], mode)).map(({ cid }) => cid)
+  })
+
   measureCopies.serve(rpc, pins => parts.sizes.measured(pins))
 
   function operations({ statuses }: ExceptionsQuery) {
@@ -114,7 +120,7 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
 
   async function withLack(entry: Exception): Promise<Exception> {
     const [pin, record] = await Promise.all([wanted(entry.cid), parts.records.get(entry.cid)])
-    if (pin === null || (record?.isPinned && !record.isDamaged && (record.mode === 'recursive' || pin.mode === 'direct'))) return entry
+    if (pin === null || isIntact(record, pin.mode)) return entry
     return { ...entry, lack: record && isLost(record) ? 'lost' : 'missing' }
   }
 
@@ -124,4 +130,8 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
     const sizes = new Map((await parts.sizes.of(held)).map((size, at) => [held[at]?.cid, size]))
     return entries.map(entry => ({ ...entry, size: sizes.get(entry.cid) ?? null }))
   }
+}
+
+function isIntact(record: CopyRecord | undefined, mode: PinMode): boolean {
+  return record?.isPinned === true && !record.isDamaged && (record.mode === 'recursive' || mode === 'direct')
 }

@@ -6,36 +6,29 @@
  * few are missing only those are looked up. Otherwise the whole pinset is scanned, slowly.
  */
 
+import { isDeepStrictEqual } from 'node:util'
 import { ClusterError } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin, Shortage, ShortageFilter, ShortageKind } from '../../src/types.ts'
+import type { Report } from '../health/report.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { type CidPage, PinTally, pinsOf, type Scan, scanPage, sortedAfter } from './cid-pages.ts'
+import type { Arrivals } from './arrivals.ts'
+import { type CidPage, pinsOf, type Scan, scanPage, sortedAfter } from './cid-pages.ts'
+import { type CopyCountParts, type CopyHolder, countCopies, kindOf, membersKeyOf } from './copy-counts.ts'
 import { listShortage, queryPinsMax } from './endpoints.ts'
-import { type CopiesView, exceptionalCids, type PeerCopies, type Snapshot } from './view.ts'
+import { ShortageTally } from './shortage-tally.ts'
+import { type CopiesView, exceptionalCids, type Snapshot } from './view.ts'
 
-/** A member, as far as its copies are concerned. */
-export interface CopyHolder {
-  readonly id: PeerId
-  /** The id of its Kubo if that is known, otherwise its own. Members that share a Kubo have one copy. */
-  readonly kubo: string
-  /** It or its Kubo does not answer, or its records have not been reconciled with that Kubo. */
-  readonly isSilent: boolean
-  /** By its last report, it has pins that are queued, running, failed or lost. */
-  readonly isBusy: boolean
-}
-
-export interface ShortageCounterParts {
+export interface ShortageCounterParts extends CopyCountParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
-  readonly pinset: Pick<Pinset, 'get' | 'list' | 'count'>
-  readonly view: Pick<CopiesView, 'snapshot'>
+  readonly pinset: Pick<Pinset, 'get' | 'list' | 'count' | 'index'>
+  readonly view: Pick<CopiesView, 'snapshot' | 'recorded'>
+  readonly arrivals: Pick<Arrivals, 'of' | 'isDue' | 'sequence' | 'commit'>
   readonly members: () => readonly CopyHolder[]
-  /** Whether `peer`, which is silent, cannot have a copy. */
-  readonly wasWithout: (peer: PeerId, cid: Cid) => boolean
   /** Some pins have fewer holders than their minimum, whatever the Kubos have. */
   readonly isAnyUnplaced: () => boolean
   /** Lists the pins for which this peer has found no holders. `undefined` if it does not lead. */
@@ -43,6 +36,8 @@ export interface ShortageCounterParts {
   /** What the leader has counted: `null` while it is counting, `undefined` if there is no leader that counts. */
   readonly ofLeader: () => Shortage | null | undefined
   readonly leader: () => PeerId | null
+  /** Called when the number of lost or never arrived pins has changed. */
+  readonly onChange: () => void
   readonly clock: Clock
 }
 
@@ -55,11 +50,11 @@ const sliceMax = 200
 const restFactor = 2
 
 interface Count {
-  /** The members at the start. The count is invalid as soon as one of them comes or goes. */
-  readonly membersKey: string
+  /** The members at the start. The count is invalid as soon as one of them comes or goes. `null` once it is. */
+  readonly membersKey: string | null
   readonly atMs: number
   readonly pins: number
-  readonly tallies: Readonly<Record<ShortageKind, PinTally>>
+  readonly tally: ShortageTally
 }
 
 export class ShortageCounter {
@@ -81,9 +76,13 @@ export class ShortageCounter {
   get own(): Shortage | null {
     const count = this.#validCount()
     if (count === null) return null
-    const { short, unreachable, arriving } = count.tallies
     const ageMs = Math.round(this.#parts.clock.monotonicMs() - count.atMs)
-    return { pins: count.pins, short: short.count, unreachable: unreachable.count, arriving: arriving.count, ageMs }
+    return { pins: count.pins, ...count.tally.figures, ageMs }
+  }
+
+  /** For the report. It outlasts a change of the members until the next count has ended, so that its problem does not come and go. */
+  get withoutCopy(): Report['withoutCopy'] {
+    return this.#last?.tally.withoutCopy
   }
 
   /** The figures of the cluster. `null` while they are being counted. */
@@ -116,7 +115,9 @@ export class ShortageCounter {
     const startMs = clock.monotonicMs()
     if (ofLeader() !== undefined) this.#last = null
     else if (this.#validCount() === null || startMs >= rest.untilMs) {
-      this.#last = await this.#count({ signal: stop })
+      const before = this.withoutCopy
+      this.#last = (await this.#count({ signal: stop })) ?? (this.#last && { ...this.#last, membersKey: null })
+      if (!isDeepStrictEqual(before, this.withoutCopy)) this.#parts.onChange()
       rest.untilMs = startMs + (1 + restFactor) * (clock.monotonicMs() - startMs)
     }
   }
@@ -136,33 +137,33 @@ export class ShortageCounter {
     let snapshot: Snapshot | undefined
     const select: Scan['select'] = async pins => {
       snapshot ??= await this.#snapshot(members, options)
-      const classify = this.#classifier(members, await snapshot.about(pins))
-      return pins.filter(pin => (kind === 'short' ? classify(pin) !== null : classify(pin) === kind))
+      const counts = await countCopies(this.#parts, { members, peers: await snapshot.about(pins) }, pins, options)
+      return counts.filter(count => (kind === 'short' ? kindOf(count) !== null : kindOf(count) === kind)).map(({ pin }) => pin)
     }
-    return this.#validCount()?.tallies[kind].page(after, { pinset, select }) ?? scanPage(after, { pinset, select })
+    return this.#validCount()?.tally.byKind[kind].page(after, { pinset, select }) ?? scanPage(after, { pinset, select })
   }
 
   /** @returns `null` if the members have changed meanwhile */
   async #count(options: Abortable): Promise<Count | null> {
-    const { pinset, isAnyUnplaced, clock } = this.#parts
+    const { rpc, pinset, arrivals, leader, isAnyUnplaced, clock } = this.#parts
     const members = this.#parts.members()
-    const tally = () => new PinTally({ keptMax: this.#keptMax, isSorted: true })
-    const tallies = { short: tally(), unreachable: tally(), arriving: tally() }
-    const count = { membersKey: membersKeyOf(members), atMs: clock.monotonicMs(), pins: pinset.count, tallies }
+    const tally = new ShortageTally(this.#keptMax)
+    const count = { membersKey: membersKeyOf(members), atMs: clock.monotonicMs(), pins: pinset.count, tally }
+    const makesCheckpoint = leader() === rpc.self && arrivals.isDue
+    const checkpoint = { sequence: arrivals.sequence + 1, index: pinset.index, startedAt: clock.wallMs(), pending: tally.pending }
     const needsScan = members.some(({ isSilent }) => isSilent) || isAnyUnplaced()
-    if (!needsScan && !members.some(({ isBusy }) => isBusy)) return count
+    if (!needsScan && !makesCheckpoint && !members.some(({ isBusy }) => isBusy)) return count
     const snapshot = await this.#snapshot(members, options)
     const areAllListed = !needsScan && snapshot.peers.every(({ isComplete, error }) => isComplete && error === '')
     const pins = areAllListed ? pinsOf(pinset, sortedAfter(exceptionalCids(snapshot.peers), null)) : this.#scan(options)
     for await (const batch of batches(pins, queryPinsMax)) {
       if (membersKeyOf(this.#parts.members()) !== count.membersKey) return null
-      const classify = this.#classifier(members, await snapshot.about(batch))
-      for (const pin of batch) {
-        const kind = classify(pin)
-        if (kind !== null) tallies.short.add(pin.cid)
-        if (kind !== null && kind !== 'short') tallies[kind].add(pin.cid)
-      }
+      const peers = await snapshot.about(batch)
+      for (const copies of await countCopies(this.#parts, { members, peers }, batch, options)) tally.add(copies)
     }
+    // A member has no exception for a pin that it has not applied.
+    if (areAllListed) checkpoint.index = Math.min(checkpoint.index, ...snapshot.peers.map(({ applied }) => applied))
+    if (makesCheckpoint) await arrivals.commit(checkpoint, options)
     return count
   }
 
@@ -182,53 +183,4 @@ export class ShortageCounter {
       startMs = clock.monotonicMs()
     }
   }
-
-  #classifier(members: readonly CopyHolder[], peers: readonly PeerCopies[]): (pin: Pin) => ShortageKind | null {
-    const countOf = copyCounter(members, peers, this.#parts.wasWithout)
-    return pin => kindOf(countOf(pin))
-  }
-}
-
-/** The copies of one pin, in Kubos. */
-export interface CopyCount {
-  readonly intact: number
-  readonly wanted: number
-  /** A holder that has no intact copy now has had one, or may have one. */
-  readonly wasHeld: boolean
-}
-
-export function copyCounter(
-  members: readonly CopyHolder[],
-  peers: readonly PeerCopies[],
-  wasWithout: ShortageCounterParts['wasWithout']
-): (pin: Pin) => CopyCount {
-  const kubos = new Map(members.map(({ id, kubo }) => [id, kubo]))
-  const everyPeer = [...kubos.keys()]
-  const byPeer = new Map(peers.map(copies => [copies.peer, copies]))
-  return pin => {
-    const { cid, type, allocations, replicationMin } = pin
-    // A meta-pin only refers to other pins and has no content.
-    if (type === 'meta-pin') return { intact: 0, wanted: 0, wasHeld: false }
-    const expected: string[] = []
-    const intact: string[] = []
-    let wasHeld = false
-    for (const id of allocations.length === 0 ? everyPeer : allocations) {
-      const kubo = kubos.get(id) ?? id
-      if (!expected.includes(kubo)) expected.push(kubo)
-      const copies = byPeer.get(id)
-      const lack = copies ? copies.lackOf(pin) : 'unknown'
-      if (lack === null && !intact.includes(kubo)) intact.push(kubo)
-      wasHeld ||= lack === 'lost' || (lack === 'unknown' && kubos.has(id) && !wasWithout(id, cid))
-    }
-    return { intact: intact.length, wanted: Math.max(allocations.length === 0 ? 1 : replicationMin, expected.length), wasHeld }
-  }
-}
-
-/** `arriving`: no holder has had the pin yet. `unreachable`: no copy can be reached. `short`: some can. `null`: there are enough. */
-export function kindOf({ intact, wanted, wasHeld }: CopyCount): ShortageKind | null {
-  return intact >= wanted ? null : intact > 0 ? 'short' : wasHeld ? 'unreachable' : 'arriving'
-}
-
-export function membersKeyOf(members: readonly CopyHolder[]): string {
-  return members.map(({ id, kubo, isSilent }) => `${id} ${kubo} ${isSilent}`).join()
 }

@@ -19,7 +19,8 @@ import {
   type Exceptions,
   type ExceptionsQuery,
   listExceptions,
-  listManual
+  listManual,
+  listRecorded
 } from './endpoints.ts'
 import type { KnownPeer } from './enough-copies.ts'
 
@@ -62,6 +63,12 @@ export class CopiesView {
   /** Those of `cids` that are manual pins on `peer`. @throws ClusterError if it does not answer */
   manual(peer: PeerId, cids: readonly Cid[], { signal }: Abortable = {}): Promise<readonly Cid[]> {
     return listManual.call(this.#rpc, peer, [...cids], { signal })
+  }
+
+  /** Those of `pins` of which `peer` has an intact copy by its records, as a holder or not. `undefined` if it does not answer. */
+  async recorded(peer: PeerId, pins: readonly Pin[], { signal }: Abortable = {}): Promise<ReadonlySet<Cid> | undefined> {
+    const cids = await listRecorded.callOr(this.#rpc, peer, pins, { signal, fallback: () => undefined })
+    return cids && new Set(cids)
   }
 
   /** The exceptions of one peer. @throws only the reason of `signal` */
@@ -120,7 +127,8 @@ export class PeerCopies {
   readonly isComplete: boolean
   /** Why the peer or its Kubo does not answer. Empty if both do. */
   readonly error: string
-  readonly #applied: number
+  /** The log index up to which the peer had applied. Infinite if it has not answered. */
+  readonly applied: number
   readonly #clock: Clock
   readonly #receivedMs: number
 
@@ -132,7 +140,7 @@ export class PeerCopies {
     this.isKnown = known !== undefined
     this.isComplete = known?.isComplete ?? false
     this.error = typeof answer === 'string' ? answer : answer.kuboError
-    this.#applied = known?.applied ?? Number.POSITIVE_INFINITY
+    this.applied = known?.applied ?? Number.POSITIVE_INFINITY
     this.#clock = clock
     this.#receivedMs = clock.monotonicMs()
   }
@@ -143,14 +151,14 @@ export class PeerCopies {
 
   /** Whether the peer had applied the log up to `index` when it answered. */
   hasApplied(index: number): boolean {
-    return this.isKnown && this.#applied >= index
+    return this.isKnown && this.applied >= index
   }
 
   /** A copy that is simply pinned has the timestamp of the pin, as in ipfs-cluster. */
   statusOf({ cid, version, timestamp }: Pin): Copy {
     const exception = this.exceptions.get(cid)
     if (exception !== undefined) return exception.status
-    if (version > this.#applied) return plainCopy('pin_queued', this.#clock.wallMs())
+    if (version > this.applied) return plainCopy('pin_queued', this.#clock.wallMs())
     if (this.error !== '' || !this.isComplete) return plainCopy('cluster_error', this.#clock.wallMs(), this.error)
     return plainCopy('pinned', timestamp)
   }
@@ -158,7 +166,7 @@ export class PeerCopies {
   /** `null` if the peer has an intact copy. Needs a query with the detail `lack`. */
   lackOf({ cid, version }: Pin): Exception['lack'] | 'unknown' {
     if (this.error !== '' || !this.isComplete) return 'unknown'
-    return this.exceptions.get(cid)?.lack ?? (version <= this.#applied ? null : 'missing')
+    return this.exceptions.get(cid)?.lack ?? (version <= this.applied ? null : 'missing')
   }
 }
 

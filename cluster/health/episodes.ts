@@ -18,7 +18,7 @@ export interface Membership {
     readonly id: PeerId
     readonly name: string
     readonly isConnected: boolean
-    readonly report?: Pick<Report, 'problems' | 'notices'> | undefined
+    readonly report?: Pick<Report, 'problems' | 'notices' | 'arrivals'> | undefined
   }[]
 }
 

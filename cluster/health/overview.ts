@@ -4,6 +4,7 @@ import type { ClusterMember, ConsensusStatus } from '../consensus/consensus.ts'
 import { etcdNotes } from './etcd-problems.ts'
 import type { HealthView } from './feature-health.ts'
 import { undialableNotes } from './findability-problems.ts'
+import { neverArrivedNotes } from './pin-problems.ts'
 import type { DetectedProblem } from './problem.ts'
 import { type Observed, problemsOf } from './problems.ts'
 import type { Report } from './report.ts'
@@ -15,6 +16,7 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
   const { consensus, peers, answering, reportOf } = view
   const problems = problemsOf(observed, view)
   const notes = [
+    ...neverArrivedNotes(view),
     ...etcdNotes(answering, reportOf),
     ...undialableNotes(answering, reportOf),
     ...features.flatMap(feature => feature.notes?.(view) ?? [])

@@ -13,6 +13,7 @@ import { unfindableKubo } from './findability-problems.ts'
 import { blockedKubo, failingKubo, isReported, refusedScrub, unconnectedKubos, unfitKubo, unreadablePins } from './kubo-problems.ts'
 import type { LastReport } from './monitor.ts'
 import { namedPeersMax, namesOf, removedPins } from './name-lists.ts'
+import { failedPins, lostEverywhere } from './pin-problems.ts'
 import { type DetectedProblem, detected, detectedIn, lowerFirst, ofPeer, type PeerCheck, type ReportOf, upperFirst } from './problem.ts'
 import type { Report } from './report.ts'
 
@@ -60,7 +61,7 @@ function coreProblems(observed: Observed, view: HealthView): readonly DetectedPr
   const { consensus, peers, answering, reportOf, leaderReport: leader, checkEach } = view
   return [
     ...differingStates(peers, observed),
-    ...pinsNowhere(peers, reportOf),
+    ...lostEverywhere(view),
     ...unavailable(consensus, observed),
     ...(consensus.problems ?? []).map(text => detectedIn('log-entry-skipped', { about: text, urgency: 'act' }, text)),
     ...(consensus.limitation === undefined ? [] : [detectedIn('etcd-full', { urgency: 'act' }, consensus.limitation)]),
@@ -70,7 +71,8 @@ function coreProblems(observed: Observed, view: HealthView): readonly DetectedPr
     ...checkEach(answering, failingKubo),
     ...checkEach(answering, blockedKubo),
     ...checkEach(answering, unreadablePins),
-    ...checkEach(peers, failedPins),
+    ...failedPins(view),
+    ...checkEach(answering, (peer, report) => (isReported(reasons.full, report) ? fullKubo(peer, report) : [])),
     ...observed.lagging,
     ...connectivityProblems(peers, reportOf),
     ...checkEach(answering, lostPins),
@@ -120,23 +122,6 @@ function differingStates(peers: Peers, { self, differs }: Observed): DetectedPro
     const what = `${name} has a different state from ${own} at index ${index}, although both have applied the same changes`
     return detected(code, ofPeer(id, 'act', { index }), what, remedy)
   })
-}
-
-/** Pins that once had a complete copy, and now have none. Each holder reports those that its own Kubo has lost. */
-function pinsNowhere(peers: Peers, reportOf: ReportOf): DetectedProblem[] {
-  const present = peers.filter(({ id, role }) => role !== 'unreachable' && reportOf(id)?.lost?.nowhere !== undefined)
-  const reported = present.flatMap(({ id }) => reportOf(id)?.lost?.nowhere ?? [])
-  const named = [...new Set(reported.flatMap(({ named }) => named))]
-  // Several holders may count one pin, but it is in the share of only one.
-  const shares = reported.reduce((sum, { share = 0 }) => sum + share, 0)
-  const count = Math.max(shares, named.length, ...reported.map(({ count }) => count))
-  if (named.length === 0) return []
-  const silent = peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '').map(({ name }) => name)
-  const where = silent.length === 0 ? 'no peer' : `no peer that answers (${silent.join(', ')} may have ${count === 1 ? 'it' : 'them'})`
-  const what = `${count} ${count === 1 ? 'pin is' : 'pins are'} complete on ${where}: ${namesOf(named, count)}`
-  const advice =
-    'Kubos have lost blocks or their repositories: start a Kubo that still has the content. Until then, keep the old repositories and do not collect garbage'
-  return [detected('pins-lost-everywhere', { urgency: 'act', peers: present.map(({ id }) => id), figures: { pins: count } }, what, advice)]
 }
 
 /** Why this peer, or the whole cluster, does not work. */
@@ -205,18 +190,6 @@ function repinningOf(peer: PeerId, { dutyOf, awayMs }: Observed, restoring: Repo
   }
   const figures = { pins_copied: moved, pins_incomplete: running }
   return { urgency: 'mending', figures, advice: [`${what} now: ${moved} so far, ${running} of them are not complete yet`] }
-}
-
-/** Pins that Kubo could not fetch, and whether it is full. Also for unreachable peers, as of their last report. */
-const failedPins: PeerCheck = ({ id, name, failed, role }, report) => {
-  const problems: DetectedProblem[] = []
-  if (failed > 0) {
-    const what = `${name}: ${failed} ${failed === 1 ? 'pin' : 'pins'} failed and will be tried again`
-    const advice = ['"flotilla status --filter error" says which and why', '"flotilla pin recover <cid>" retries now']
-    problems.push(detected('pins-failed', ofPeer(id, 'mending', { pins: failed }), what, ...advice))
-  }
-  if (role !== 'unreachable' && isReported(reasons.full, report)) problems.push(fullKubo({ id, name }, report))
-  return problems
 }
 
 function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, { kuboDiskBytes: diskBytes, held }: Report): DetectedProblem {

@@ -19,6 +19,9 @@ const transfer = z.object({
   leftMs: z.number().optional()
 })
 
+/** A number of pins, and the first few. */
+const somePins = z.object({ count: z.number(), named: z.array(z.string()) })
+
 const shape = z.object({
   name: z.string(),
   version: z.string(),
@@ -124,7 +127,7 @@ const shape = z.object({
       /** A repair, a drain or a balance may give out more pins, also if none is moving now. */
       hasMore: z.boolean().optional(),
       /** Pins that should get new holders, but that no other peer can take: their number, and the first few. */
-      stuck: z.object({ count: z.number(), named: z.array(z.string()) }).optional()
+      stuck: somePins.optional()
     })
     .optional(),
   /** With etcd consensus: the probe result of each endpoint (`EtcdMember`). A later version may add kinds of faults. */
@@ -136,7 +139,7 @@ const shape = z.object({
   /** The first CIDs that it should hold and its Kubo does not have. */
   missing: z.array(z.string()).optional(),
   /** From the leader only: pins with fewer holders than their minimum. Their number, and the first few. */
-  short: z.object({ count: z.number(), named: z.array(z.string()) }).optional(),
+  short: somePins.optional(),
   /** The ids of the problems that it sees, each with its start time in Unix milliseconds. */
   problems: z.array(z.tuple([z.string(), z.number()])).optional(),
   /** From peers that send notifications (`notices.ts`): what has been sent, and why the last delivery failed. */
@@ -151,9 +154,21 @@ const shape = z.object({
     .optional(),
   /** From the leader only: how many pins have too few copies. `null` while it is counting. */
   shortage: z
-    .object({ ageMs: z.number(), pins: z.number(), short: z.number(), unreachable: z.number(), arriving: z.number() })
+    .object({
+      ageMs: z.number(),
+      pins: z.number(),
+      short: z.number(),
+      unreachable: z.number(),
+      arriving: z.number(),
+      lost: z.number().optional(),
+      neverArrived: z.number().optional()
+    })
     .nullable()
     .optional(),
+  /** From the peer that counts: the pins that no member has. `failures`: how many failed pins of each member are among them. */
+  withoutCopy: z.object({ lost: somePins, neverArrived: somePins, failures: z.record(z.string(), z.number()) }).optional(),
+  /** The number of its checkpoint (`copies/arrivals.ts`). */
+  arrivals: z.number().optional(),
   /** Log index up to which it has applied. */
   applied: z.number(),
   /** Hash of its state at that index. Empty in reports of older versions. */

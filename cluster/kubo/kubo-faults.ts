@@ -6,6 +6,9 @@
 /** Begins the error of a pin that this peer has stopped because it does not fit on the disk. */
 export const diskFullPrefix = 'the disk of its Kubo has '
 
+/** Ends the error of a fetch for which no block has arrived in time. */
+export const notProvided = 'no reachable node seems to have the content'
+
 const writeErrors = /(no space left on device|disk quota exceeded|read-only file system|\b(write|sync) \S+ input\/output error)$/
 
 /** Whether `API.Authorizations` has refused a call. */

@@ -16,6 +16,7 @@ import type { Cid, Collected, FetchProgress, IpfsPath, KuboIdentity, Multiaddr, 
 import { Bitswap } from './bitswap.ts'
 import { BlockBatches } from './block-batches.ts'
 import { Blocks } from './blocks.ts'
+import { notProvided } from './kubo-faults.ts'
 import { Names } from './kubo-names.ts'
 import { type KuboPin, type NamedPin, nameInKubo, unreadablePrefix } from './kubo-pin.ts'
 import { LocalBlocks, linksIn } from './local-blocks.ts'
@@ -493,7 +494,7 @@ export class Kubo implements AsyncDisposable {
       if (await isDone?.()) return
     }
     const seconds = Math.round(pinTimeoutMs / 1_000)
-    throw new ClusterError({ code: 'timeout' }, `no block arrived for ${seconds} s: no reachable node seems to have the content`)
+    throw new ClusterError({ code: 'timeout' }, `no block arrived for ${seconds} s: ${notProvided}`)
   }
 
   async #countPins(pins: number, signal: AbortSignal | undefined, call: Promise<unknown>): Promise<void> {

@@ -1,9 +1,13 @@
 /** Builds the health reports between peers, and what operators see of them: the overview, alerts and notifications. */
 import { statfs } from 'node:fs/promises'
 import type { NoticeReceiver } from '../../src/api/notice.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
+import { Arrivals } from '../copies/arrivals.ts'
+import type { CopyHolder } from '../copies/copy-counts.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
-import { type CopyHolder, ShortageCounter } from '../copies/shortage.ts'
+import { giveUpCopiesOf } from '../copies/given-up.ts'
+import { ShortageCounter } from '../copies/shortage.ts'
 import { Agreement } from '../health/agreement.ts'
 import { DiskSpace } from '../health/disk-space.ts'
 import { Episodes, emitAlerts, type Membership } from '../health/episodes.ts'
@@ -32,7 +36,25 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
     const { bsize, blocks, bavail } = await statfs(settings.dataFolder)
     return { freeBytes: bavail * bsize, bytes: blocks * bsize }
   })
+  const membership: Membership = {
+    leader: () => status().leader,
+    others: () =>
+      consensus.members
+        .filter(({ id }) => id !== self)
+        .map(({ id, name }) => ({ id, name: name || id, isConnected: network.isConnected(id), report: monitor.of(id)?.report }))
+  }
+  const scheduleReport = () => reporter.schedule()
+  const arrivals = new Arrivals({
+    rpc: network,
+    pinset,
+    store: lower.store,
+    others: membership.others,
+    readBarrier: options => consensus.readBarrier(options),
+    onCheckpoint: scheduleReport,
+    clock
+  })
   const holders = {
+    arrivals,
     members: () => {
       const own = {
         kuboError: tracker.kuboError || informer.identity.error,
@@ -56,6 +78,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
     pinset,
     view,
     ...holders,
+    onChange: scheduleReport,
     isAnyUnplaced: () => upkeep.upkeep.short.count > 0,
     listUnplaced(kind, after) {
       if (!isLeader()) return undefined
@@ -69,13 +92,6 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
     },
     clock
   })
-  const membership: Membership = {
-    leader: () => status().leader,
-    others: () =>
-      consensus.members
-        .filter(({ id }) => id !== self)
-        .map(({ id, name }) => ({ id, name: name || id, isConnected: network.isConnected(id), report: monitor.of(id)?.report }))
-  }
   const episodes: Episodes = new Episodes({ ...membership, detect: () => problems(observed()), clock })
   episodes.subscribe(emitAlerts({ isLeader, emit, clock }))
   const notices: Notices | undefined =
@@ -94,7 +110,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
     })
   const sections = () => features.parts.sections
   const report = (): Report =>
-    withSections(ownReport(lower, sources, { disk, episodes, notices, shortPins }), sections(), section => section.read())
+    withSections(ownReport(lower, sources, { disk, episodes, notices, arrivals, shortPins }), sections(), section => section.read())
   const onReport = (peer: PeerId, received: Report) => {
     monitor.receive(peer, received)
     agreement.compare(peer, received)
@@ -127,6 +143,9 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
   return {
     disk,
     holders,
+    arrivals,
+    giveUpCopiesOf: (peer: PeerId, options: Abortable) =>
+      giveUpCopiesOf(peer, { ...holders, pinset, view, mayHave: (gone, pin) => missing.mayHave(gone, pin) }, options),
     shortPins,
     reporter,
     episodes,

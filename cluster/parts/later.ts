@@ -8,6 +8,7 @@ import type { FeatureHealth } from '../health/feature-health.ts'
 import type { SectionSource } from '../health/report-section.ts'
 import type { ReportSender } from '../health/report-sender.ts'
 import type { Invitations } from '../peers/invitations.ts'
+import type { PeerRemovalParts } from '../peers/removal.ts'
 import type { Roster } from '../peers/roster.ts'
 import type { Pins } from '../pins/pins.ts'
 import type { MemberKubos } from '../tracker/overdue/supplier.ts'
@@ -25,6 +26,8 @@ export interface LaterParts {
   readonly roster: Pick<Roster, 'peers' | 'candidates'>
   /** Many parts schedule a report, and the report has a section of each. */
   readonly reporter: Pick<ReportSender, 'schedule'>
+  /** A forced removal counts copies, and the count needs the roster. */
+  readonly giveUpCopiesOf: PeerRemovalParts['giveUpCopiesOf']
   /** The tracker streams blocks from the members, which are known only after consensus. */
   readonly memberBlocks: MemberBlocks
   readonly memberKubos: MemberKubos

@@ -1,4 +1,6 @@
 /** Builds the core's fields of the report that this peer sends to the others. Fields that do not apply are left out. */
+
+import type { Arrivals } from '../copies/arrivals.ts'
 import type { ShortageCounter } from '../copies/shortage.ts'
 import type { DiskSpace } from '../health/disk-space.ts'
 import type { Episodes } from '../health/episodes.ts'
@@ -23,6 +25,7 @@ interface HealthSources {
   readonly disk: DiskSpace
   readonly episodes: Episodes
   readonly notices: Notices | undefined
+  readonly arrivals: Arrivals
   readonly shortPins: ShortageCounter
 }
 
@@ -35,7 +38,7 @@ export function ownReport(
     upkeep: { upkeep, repinner },
     strayError
   }: ReportSources,
-  { disk, episodes, notices, shortPins }: HealthSources
+  { disk, episodes, notices, arrivals, shortPins }: HealthSources
 ): Report {
   const { tracker, informer, kuboSetup, findability, proxyKubo, missing } = ipfs
   const etcdMembers = agreed.consensus.etcdMembers?.()
@@ -64,6 +67,8 @@ export function ownReport(
     ...(problems.length > 0 && { problems }),
     ...(notices && { notices: notices.reportSection }),
     ...(counted !== undefined && { shortage: counted }),
+    ...(shortPins.withoutCopy && { withoutCopy: shortPins.withoutCopy }),
+    arrivals: arrivals.sequence,
     counts: { pinning, queued, failed, unpinning, pinned },
     ...(fetching && { fetching }),
     ...(held && { held }),

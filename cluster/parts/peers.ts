@@ -79,6 +79,7 @@ export function buildPeers(lower: LowerLayers, { neighbours, onLeft }: { neighbo
       const others = () => members().filter(id => id !== peer && !gone.has(id) && (options.copies !== 'minimum' || roster.isAlive(id)))
       return lastCopiesOf(peer, { pinset, verifier, others, mayHave: (gone, pin) => missing.mayHave(gone, pin) }, options)
     },
+    giveUpCopiesOf: (peer, options) => later.parts.giveUpCopiesOf(peer, options),
     isConnected,
     onLeavingChange: () => later.parts.reporter.schedule(),
     exclude: (peer, options) => invitations.exclude(peer, options),

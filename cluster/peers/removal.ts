@@ -26,6 +26,8 @@ export interface PeerRemovalParts {
   readonly pinset: PinSearchParts['pinset']
   /** The pins that would be lost with a peer. */
   readonly lastCopies: (peer: PeerId, options: LastCopiesOptions) => Promise<LastCopies>
+  /** The pins that no other member has, for a forced removal. */
+  readonly giveUpCopiesOf: (peer: PeerId, options: Abortable) => Promise<Pick<LastCopies, 'count' | 'named'>>
   readonly isConnected: (peer: PeerId) => boolean
   /** Commits that a peer stays out until it is invited again. */
   readonly exclude: (peer: PeerId, options: Abortable) => Promise<void>
@@ -105,11 +107,13 @@ export class PeerRemoval {
     using _marked = this.#mark(peer)
     if (!force) await this.#awaitCopies(peer, { signal })
     if (!force) await this.#requireHeldCopies(peer, { signal })
+    const givenUp = force ? await this.#parts.giveUpCopiesOf(peer, { signal }) : undefined
     await this.#vacate(peer, { signal })
     await beforeRemoval?.()
     await consensus.removeMember(peer, { signal })
     const how = force ? 'by force' : 'after its pins had gone to others'
     emit('member removed', `${name} was taken out of the cluster, ${how}`, { author })
+    if (givenUp?.count) emit('pins given up', describeGivenUp(peer, givenUp), { author })
   }
 
   #mark(peer: PeerId): Disposable {
@@ -186,6 +190,11 @@ function refuseFor(peer: PeerId, { count, named, isKnown }: LastCopies, copies: 
           `have. Or remove the peer anyway, and leave its Kubo running until then: ${byForce(peer)}`
       : `it does not answer, and may have the only copy of ${pins}. Start it, and remove it then. If it is lost for good: ${byForce(peer)}`
   )
+}
+
+/** `flotilla peers rm` finds this event by the id of the peer. */
+function describeGivenUp(peer: PeerId, { count, named }: Pick<LastCopies, 'count' | 'named'>): string {
+  return `without ${peer}, no member that answers has a copy of ${count} ${count === 1 ? 'pin' : 'pins'}: ${namesOf(named, count)}`
 }
 
 /** How to force the removal. Names both ways, because clients of ipfs-cluster have no command for it. */

@@ -9,7 +9,7 @@ import { deadline } from '../../src/runtime/lifetime.ts'
 import { formatSize } from '../../src/text/size.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import { diskFullPrefix } from '../kubo/kubo-faults.ts'
+import { diskFullPrefix, notProvided } from '../kubo/kubo-faults.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import type { Attempt } from './executor.ts'
 import { isRunning, type Operation } from './operation.ts'
@@ -255,7 +255,7 @@ export class FetchMonitor {
       idleMs = nowMs - state.progressMs
     }
     if (longest === undefined || idleMs < timeSliceMsOf(longest.operation().attempts)) return false
-    const reason = `no block arrived for ${Math.round(idleMs / 1_000)} s, and other pins wait: no reachable node seems to have the content`
+    const reason = `no block arrived for ${Math.round(idleMs / 1_000)} s, and other pins wait: ${notProvided}`
     longest.abort(new ClusterError({ code: 'timeout' }, reason))
     return true
   }

@@ -1,8 +1,9 @@
-/** Kubos that are replaced one after the other, each before the last one has its pins again: real daemons and Kubos. */
+/** Pins that lose their last copy, with real daemons and Kubos. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
+import { start } from '../support/command.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
@@ -54,7 +55,7 @@ test('a pin that no peer has whole any more is named at once, and before that th
     30_000
   )
   console.log(`named after ${Math.round(performance.now() - backMs)} ms:\n${message}`)
-  assert.ok(message.startsWith(`1 pin is complete on no peer: ${cid}.`))
+  assert.ok(message.startsWith(`1 pin is lost, and complete on no peer: ${cid}.`))
   assert.deepEqual(await world.holders(cid), [])
 
   // What is left of it may be all there is, so no Kubo that has a part collects anything.
@@ -86,4 +87,47 @@ test('a pin that no peer has whole any more is named at once, and before that th
   assert.equal(await folderAt(world, 2), cid)
   await until('three copies', async () => (await world.holders(cid)).length === 3, 60_000)
   await until('nothing is wrong', async () => (await problems()) === '', 30_000)
+})
+
+test('a pin that is lost with its peer is named, and one that never arrived raises no alarm', { timeout: 240_000 }, async () => {
+  await using world = await KuboWorld.open({ peers: 3, variables: { CLUSTER_IPFSHTTP_PINTIMEOUT: '3s' } })
+  const gone = await world.idOf(2)
+  const lost = await folderAt(world, 2)
+  const dead = parseCid('bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy')
+  for (const cid of [lost, dead]) await world.peer(0).client.pin(cid, { replicationMin: 1, replicationMax: 1, userAllocations: [gone] })
+  const run = (...words: string[]) => start([...words, '--host', world.peer(0).rest])
+  const allReport = (codes: readonly string[], short: number) =>
+    until(
+      `the problems are only [${codes}]`,
+      async () => {
+        for (const { client } of world.daemons.slice(0, 2)) {
+          const [{ problemDetails = [], notes = [] }, shortage] = [await client.overview(), await client.shortage()]
+          const isNoted = notes.some(note => note.startsWith('1 pin has never arrived') && note.includes(dead))
+          if (!isNoted || shortage?.short !== short || problemDetails.map(({ code }) => code).join() !== codes.join()) return false
+        }
+        return true
+      },
+      90_000
+    )
+  await allReport([], 1)
+  assert.match((await run('status')).out, /^1 pin has never arrived, because nobody has provided the content/m)
+
+  await world.kill(2)
+  await world.kubo(2).kill()
+  await until(
+    'the others can agree',
+    () =>
+      world
+        .peer(0)
+        .client.setDuty(gone, 'cordoned')
+        .then(
+          () => true,
+          () => false
+        ),
+    60_000
+  )
+  const removal = await run('peers', 'rm', '--force', gone)
+  assert.match(removal.err, new RegExp(`^Given up: .* 1 pin: ${lost}\n.*backup restore TARGET --lost`))
+  await allReport(['pins-lost-everywhere'], 2)
+  assert.match((await run('health')).out, new RegExp(`^1 pin is lost, and complete on no peer: ${lost}\\. Restore it with`))
 })

@@ -252,7 +252,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'lists-an-unapplied-pin-as-pinned',
     file: 'copies/view',
-    line: 'version > this.#applied',
+    line: 'version > this.applied',
     wrong: 'false'
   },
   {

@@ -5,6 +5,7 @@ import type { KnownPeer } from '../../cluster/copies/enough-copies.ts'
 import { serveLocalCopies } from '../../cluster/copies/local-copies.ts'
 import { PinStatuses } from '../../cluster/copies/status.ts'
 import { CopiesView } from '../../cluster/copies/view.ts'
+import { holds } from '../../cluster/placement/allocator.ts'
 import type { CopyRecord } from '../../cluster/tracker/records.ts'
 import type { LocalStatus } from '../../cluster/tracker/tracker-api.ts'
 import { ClusterError } from '../../src/errors.ts'
@@ -32,6 +33,9 @@ export function copy(status: LocalStatus['status'], error = ''): LocalStatus {
 /** For waits whose holders no other member can replace. */
 export const noFailover = { hasJustChanged: () => false, replace: async () => false }
 
+/** A peer that knows nothing of the past of any pin. */
+export const noArrivals = { of: () => 'unknown' as const, isDue: false, sequence: 0, commit: async () => {} }
+
 export class CopiesWorld {
   readonly clock = new ManualClock()
   readonly network = new MemoryNetwork()
@@ -52,6 +56,7 @@ export class CopiesWorld {
     const unused = () => ({ [Symbol.dispose]() {} })
     this.pinset = {
       trash: { held: async () => [] },
+      index: 5,
       trashCounts: { rows: 0, held: 0 },
       get: async (cid: Cid) => this.pins.get(cid),
       async *list({ after }: { readonly after?: Cid | undefined } = {}) {
@@ -153,7 +158,12 @@ export class CopiesPeer {
         return peer.kuboError
       }
     }
-    const records = { get: async (cid: Cid) => (this.records.has(cid) ? this.records.get(cid) : intact) }
+    const recordOf = async (cid: Cid) => {
+      if (this.records.has(cid)) return this.records.get(cid)
+      const pin = world.pins.get(cid)
+      return pin && !holds(self, pin) ? undefined : intact
+    }
+    const records = { get: recordOf }
     const sizesOf = async (pins: readonly unknown[]) => pins.map(() => this.size)
     const sizes = { of: sizesOf, measured: sizesOf }
     serveLocalCopies({ rpc, pinset, tracker, records, sizes, applied: () => this.applied, clock })

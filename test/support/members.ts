@@ -119,6 +119,7 @@ export class Members implements AsyncDisposable {
       { replicationMin: 1, replicationMax: 1 }
     )
     const removal: PeerRemoval = new PeerRemoval({
+      giveUpCopiesOf: async () => ({ count: 0, named: [] }),
       emit: () => {},
       self: id,
       consensus: {

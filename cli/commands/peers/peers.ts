@@ -6,9 +6,9 @@ import { formatInvitation, reachable } from '../../../src/api/json/invitation-li
 import { invitationJson } from '../../../src/api/json/invitations.ts'
 import { peerInfoJson } from '../../../src/api/json/peers.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { invalid, isFault } from '../../../src/errors.ts'
+import { ClusterError, invalid, isFault } from '../../../src/errors.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'
-import type { ListedInvitation, MadeInvitation } from '../../../src/types.ts'
+import type { ListedInvitation, MadeInvitation, PeerId } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
 import { configFileOf, loadConfig, peerFolder } from '../../config/file.ts'
 import { connect } from '../../connection.ts'
@@ -48,9 +48,26 @@ const removeCommand = command({
       ),
   async handler({ peer, force, ...options }) {
     await using client = connect(options)
-    await client.removePeer(await memberNamed(client, peer), { force })
+    const id = await memberNamed(client, peer)
+    await client.removePeer(id, { force })
+    if (force) await noteGivenUp(client, id)
   }
 })
+
+/** The removal answers without a body, as in ipfs-cluster, so the pins that it has given up are read from its event. */
+async function noteGivenUp(client: FlotillaClient, peer: PeerId): Promise<void> {
+  const listing = '"flotilla status --shortage unreachable" lists'
+  try {
+    const events = await Array.fromAsync(client.events({ limit: 200 }))
+    const event = events.findLast(({ text }) => text.startsWith(`without ${peer}, `))
+    if (event === undefined) return
+    noteLine(`Given up: ${event.text}`)
+    noteLine(`${listing} them, and "flotilla backup restore TARGET --lost" brings them back.`)
+  } catch (error) {
+    if (!(error instanceof ClusterError)) throw error
+    noteLine(`The peer is removed. ${listing} the pins that were lost with it, if any.`)
+  }
+}
 
 const addCommand = command({
   command: 'add',

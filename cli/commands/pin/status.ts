@@ -147,12 +147,13 @@ async function shortageOf(client: FlotillaClient): Promise<Shortage | null> {
 
 /** Says that nothing is wrong only if the count of copies proves it. */
 export function describeHealth(overview: Pick<Overview, 'pins' | 'copies' | 'problems'>, shortage: Shortage | null): readonly string[] {
-  const { short = 0, unreachable = 0, arriving = 0 } = shortage ?? {}
+  const { short = 0, unreachable = 0, arriving = 0, neverArrived = 0 } = shortage ?? {}
   const line = (kind: ShortageKind, pins: number, what: string) =>
     pins === 0 ? [] : [`${counted(pins, 'pin')} ${pins === 1 ? 'has' : 'have'} ${what}: flotilla status --shortage ${kind}`]
   const lacking = [
     ...line('unreachable', unreachable, 'no copy that can be reached'),
-    ...line('arriving', arriving, 'no copy yet'),
+    ...line('arriving', neverArrived, 'never arrived, because nobody has provided the content'),
+    ...line('arriving', arriving - neverArrived, 'no copy yet'),
     ...line('short', short > unreachable + arriving ? short : 0, 'fewer copies than asked for')
   ]
   if (overview.problems.length > 0)

@@ -56,7 +56,7 @@ export function buildBlockIndex(core: Core): BlockIndexFeature {
   const queues = new LookupQueues({ rpc, tasks, clock })
   const holders = new HolderOrder({ self, members, reportOf, isKuboUp, records, queues, clock })
   // Only a count that began after the member had left says something about its pins. One that was given to new holders, which cannot fetch
-  // it, counts as arriving.
+  // it, may count as arriving.
   const isDispensable = (peer: PeerId) => {
     const count = health.shortPins.current
     return count !== null && count.unreachable + count.arriving === 0 && count.ageMs + absenceMarginMs < absences.of(peer)

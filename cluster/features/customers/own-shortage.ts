@@ -9,21 +9,20 @@ import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../../src/runtime/mutexes.ts'
-import type { Cid, PeerId, Pin, Shortage, ShortageKind } from '../../../src/types.ts'
+import type { Cid, Pin, Shortage, ShortageKind } from '../../../src/types.ts'
 import { pinsOf } from '../../copies/cid-pages.ts'
-import { type CopyCount, type CopyHolder, copyCounter, kindOf, membersKeyOf } from '../../copies/shortage.ts'
+import { type CopyCount, type CopyCountParts, type CopyHolder, countCopies, kindOf, membersKeyOf } from '../../copies/copy-counts.ts'
+import { queryPinsMax } from '../../copies/endpoints.ts'
 import { type CopiesView, exceptionalCids, type PeerCopies, type Snapshot } from '../../copies/view.ts'
 import { holds } from '../../placement/allocator.ts'
 import type { Pinset } from '../../state/pinset.ts'
 
-export interface OwnShortagesParts {
+export interface OwnShortagesParts extends CopyCountParts {
   readonly pinset: Pick<Pinset, 'get' | 'find' | 'index'>
   /** The number of an owner's pins. Cheap after the first call. */
   readonly pinsUnder: (prefix: string) => Promise<number>
-  readonly view: Pick<CopiesView, 'snapshot'>
+  readonly view: Pick<CopiesView, 'snapshot' | 'recorded'>
   readonly members: () => readonly CopyHolder[]
-  /** Whether `peer`, which is silent, cannot have a copy. */
-  readonly wasWithout: (peer: PeerId, cid: Cid) => boolean
   /** Whether a leader has reported that every pin has its minimum of holders. */
   readonly areAllPlaced: () => boolean
   readonly tasks: Pick<Tasks, 'run' | 'runToEnd'>
@@ -102,9 +101,9 @@ export class OwnShortages {
   /** Those of `cids`, at most a thousand, that are of this kind for the owner now. */
   async select(prefix: string, kind: ShortageKind, cids: readonly Cid[], options: Abortable): Promise<ReadonlySet<Cid>> {
     const pins = await Array.fromAsync(pinsOf(this.#parts.pinset, cids))
-    const countOf = await this.#counterFor(pins, options)
+    const counts = await this.#countsOf(pins, options)
     const isWanted = (found: ShortageKind | null) => (kind === 'short' ? found !== null : found === kind)
-    return new Set(pins.filter(pin => isWanted(ownKindOf(pin, prefix, countOf(pin)))).map(({ cid }) => cid))
+    return new Set(counts.filter(count => isWanted(ownKindOf(count.pin, prefix, count))).map(({ pin }) => pin.cid))
   }
 
   #valid({ last }: Owner): Owner['last'] {
@@ -152,7 +151,7 @@ export class OwnShortages {
 
   /** Adds the exceptions of all members to the tallies. @returns `false` if they do not prove that all other pins have their copies */
   async #round(tallies: ReadonlyMap<string, Tally>, signal: AbortSignal): Promise<boolean> {
-    const { pinset, members, wasWithout, clock } = this.#parts
+    const { pinset, members, clock } = this.#parts
     const holders = members()
     const { index } = pinset
     for (let attempt = 1; ; attempt++) {
@@ -164,13 +163,14 @@ export class OwnShortages {
         await clock.sleep(roundMs, { signal })
         continue
       }
-      const countOf = counterOf(holders, peers, wasWithout)
       const lengths = [...new Set(tallies.keys().map(prefix => prefix.length))]
-      for await (const pin of pinsOf(pinset, exceptionalCids(peers))) {
-        const count = countOf(pin)
-        if (kindOf(count) === null) continue
-        const prefixes = new Set(requestsOf(pin).flatMap(({ name }) => lengths.map(length => name.slice(0, length))))
-        for (const prefix of prefixes) tallies.get(prefix)?.add(pin, count)
+      for await (const pins of batches(pinsOf(pinset, exceptionalCids(peers)), queryPinsMax)) {
+        for (const count of await this.#countCopies(holders, peers, pins, { signal })) {
+          const { pin } = count
+          if (kindOf(count) === null) continue
+          const prefixes = new Set(requestsOf(pin).flatMap(({ name }) => lengths.map(length => name.slice(0, length))))
+          for (const prefix of prefixes) tallies.get(prefix)?.add(pin, count)
+        }
       }
       return true
     }
@@ -185,9 +185,9 @@ export class OwnShortages {
     for await (const pins of batches(pinset.find({ namePrefix: prefix }), sliceMax)) {
       if (membersKeyOf(members()) !== tally.membersKey) return undefined
       const count = async () => {
-        const countOf = await this.#counterFor(pins, { signal })
+        const counts = await this.#countsOf(pins, { signal })
         tally.counts.pins += pins.length
-        for (const pin of pins) tally.add(pin, countOf(pin))
+        for (const copies of counts) tally.add(copies.pin, copies)
       }
       await this.#inTurn(count, { pauseMsMin: 0, signal })
     }
@@ -213,13 +213,25 @@ export class OwnShortages {
     }
   }
 
-  async #counterFor(pins: readonly Pin[], options: Abortable): Promise<(pin: Pin) => OwnCopies> {
-    const { members, wasWithout, clock } = this.#parts
+  async #countsOf(pins: readonly Pin[], options: Abortable): Promise<readonly OwnCopies[]> {
+    const { members, clock } = this.#parts
     const holders = members()
     const shared = this.#shared
     const isFresh = shared?.membersKey === membersKeyOf(holders) && clock.monotonicMs() < shared.untilMs
     const snapshot = isFresh ? shared.snapshot : await this.#snapshot(holders, options)
-    return counterOf(holders, await snapshot.about(pins), wasWithout)
+    return this.#countCopies(holders, await snapshot.about(pins), pins, options)
+  }
+
+  async #countCopies(
+    members: readonly CopyHolder[],
+    peers: readonly PeerCopies[],
+    pins: readonly Pin[],
+    options: Abortable
+  ): Promise<readonly OwnCopies[]> {
+    const counts = await countCopies(this.#parts, { members, peers }, pins, options)
+    const hasFailed = (pin: Pin) =>
+      peers.some(({ peer, exceptions }) => holds(peer, pin) && exceptions.get(pin.cid)?.status.status === 'pin_error')
+    return counts.map(count => ({ ...count, hasFailed: hasFailed(count.pin) }))
   }
 
   /** Asks the members. The answer serves scans for a second, or longer if it was slow. */
@@ -238,13 +250,6 @@ export class OwnShortages {
 
 interface OwnCopies extends CopyCount {
   readonly hasFailed: boolean
-}
-
-function counterOf(holders: readonly CopyHolder[], peers: readonly PeerCopies[], wasWithout: OwnShortagesParts['wasWithout']) {
-  const countOf = copyCounter(holders, peers, wasWithout)
-  const hasFailed = (pin: Pin) =>
-    peers.some(({ peer, exceptions }) => holds(peer, pin) && exceptions.get(pin.cid)?.status.status === 'pin_error')
-  return (pin: Pin): OwnCopies => ({ ...countOf(pin), hasFailed: hasFailed(pin) })
 }
 
 /** Copies that only other owners have asked for do not count: missing them is not this owner's problem, and would reveal the others. */

@@ -7,12 +7,16 @@ import { describeFields } from '../descriptions.ts'
 import { converted, field, object, optional } from './fields.ts'
 import { count, nullable } from './values.ts'
 
-const countsJson = object<Record<Exclude<keyof Shortage, 'failed'>, number | null> & Pick<Shortage, 'failed'>>({
+type OptionalCount = 'lost' | 'neverArrived' | 'failed'
+
+const countsJson = object<Record<Exclude<keyof Shortage, OptionalCount>, number | null> & Pick<Shortage, OptionalCount>>({
   ageMs: field('age_ms', nullable(count)),
   pins: field('pins', nullable(count)),
   short: field('short', nullable(count)),
   unreachable: field('unreachable', nullable(count)),
   arriving: field('arriving', nullable(count)),
+  lost: optional('lost', count),
+  neverArrived: optional('never_arrived', count),
   failed: optional('failed', count)
 })
 
@@ -28,6 +32,8 @@ describeFields(shortageJson, {
   short: 'pins with fewer copies than asked for',
   unreachable: 'of these: pins that had a copy, or may have one, and none can be reached',
   arriving: 'of these: new pins that no peer has had yet',
+  lost: 'of the unreachable ones: pins that once were complete, and that all their holders now lack; absent if none is known',
+  never_arrived: 'of the arriving ones: pins whose content the holders have looked for in vain; absent if none is known',
   failed: 'only for a token with a prefix, for which all counts are of its own pins: those of the short ones with a copy in `pin_error`'
 })
 

@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CidPage } from '../../../cluster/copies/cid-pages.ts'
-import { type CopyHolder, ShortageCounter } from '../../../cluster/copies/shortage.ts'
+import type { CopyHolder } from '../../../cluster/copies/copy-counts.ts'
+import { ShortageCounter } from '../../../cluster/copies/shortage.ts'
 import { holds } from '../../../cluster/placement/allocator.ts'
 import { runWorker } from '../../../src/runtime/worker.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import { type Cid, type PeerId, type Pin, type Shortage, type ShortageKind, shortageKinds } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
-import { CopiesWorld, intact } from '../../support/copies-world.ts'
+import { CopiesWorld, intact, noArrivals } from '../../support/copies-world.ts'
 import { until } from '../../support/until.ts'
 
 const ids = ['peer-a', 'peer-b', 'peer-c'] as [PeerId, PeerId, PeerId]
@@ -36,6 +37,8 @@ class World extends CopiesWorld implements AsyncDisposable {
       rpc: this.peer(id).rpc,
       leader: () => a,
       members: () => ids.map((id): CopyHolder => ({ id, kubo: this.kuboOf(id), isSilent: this.silent.has(id), isBusy: true })),
+      arrivals: noArrivals,
+      onChange: () => {},
       wasWithout: () => false,
       isAnyUnplaced: () => false
     })

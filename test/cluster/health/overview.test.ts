@@ -101,7 +101,7 @@ test('Kubos that have lost pins are named until they are full again, and first t
     }
   })
   assert.equal(problems.length, 4)
-  assert.match(problems[0] ?? '', /^5 pins are complete on no peer: x, y, z, \.\.\.\. /)
+  assert.match(problems[0] ?? '', /^5 pins are lost, and complete on no peer: x, y, z, \.\.\.\. /)
   assert.match(problems[1] ?? '', /^peer-a: its Kubo has lost 1 pin, wholly or in part, and is fetching it again/)
   const lostShare = (share: number) => report({ lost: { count: 5, nowhere: { count: 5, share, named: ['x'] } } })
   assert.match(overviewOf({ reports: { [b]: lostShare(5), [c]: lostShare(3) } }).problems[0] ?? '', /^8 pins /)

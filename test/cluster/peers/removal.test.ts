@@ -111,6 +111,7 @@ function voters({ connected, all = ['a', 'b', 'c'] }: { connected: readonly stri
   const members = all.map(id => ({ id: id as PeerId, isVoter: true, name: id, addresses: [] }))
   const reach = new Reach({ self: 'a' as PeerId, isConnected: peer => connected.includes(peer) }, () => members)
   const removal = new PeerRemoval({
+    giveUpCopiesOf: async () => ({ count: 0, named: [] }),
     emit: () => {},
     self: 'a' as PeerId,
     consensus: {

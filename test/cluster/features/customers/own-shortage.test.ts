@@ -6,7 +6,7 @@ import { type PinRequest, requestsOf, withRequests } from '../../../../src/pin-r
 import { Tasks } from '../../../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../../../src/types.ts'
 import { inline } from '../../../support/cids.ts'
-import { CopiesWorld, copy, intact } from '../../../support/copies-world.ts'
+import { CopiesWorld, copy, intact, noArrivals } from '../../../support/copies-world.ts'
 
 const ids = ['peer-a', 'peer-b', 'peer-c'] as [PeerId, PeerId, PeerId]
 const [a, b, c] = ids
@@ -37,6 +37,7 @@ class World extends CopiesWorld implements AsyncDisposable {
       pinsUnder: async prefix => this.#byOwner.get(prefix)?.length ?? 0,
       view: this.peer(a).view,
       members: () => ids.map(id => ({ id, kubo: id, isSilent: this.silent.has(id), isBusy: false })),
+      arrivals: noArrivals,
       wasWithout: () => false,
       areAllPlaced: () => this.areAllPlaced,
       tasks: this.#tasks,

@@ -1,0 +1,204 @@
+/**
+ * Remembers which pins have ever been complete, so that a lost pin is not taken for a new one once its holders are gone.
+ *
+ * Nearly all pins arrive, so only the exceptions are kept. The leader's count of copies yields a checkpoint: every pin up to a log index has
+ * arrived, except those listed. Every peer copies and stores it. None of this is in the log.
+ */
+import { decode, encode } from 'cborg'
+import { z } from 'zod'
+import { ClusterError } from '../../src/errors.ts'
+import { batches } from '../../src/runtime/batches.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Pause, Worker } from '../../src/runtime/worker.ts'
+import type { Cid, PeerId, Pin } from '../../src/types.ts'
+import type { Report } from '../health/report.ts'
+import { binaryCid, type Decoded, empty, endpoint, pairs, tuple } from '../net/endpoint.ts'
+import type { Rpc } from '../net/rpc.ts'
+import type { PinChange } from '../state/draft.ts'
+import { key } from '../state/keys.ts'
+import type { Pinset } from '../state/pinset.ts'
+import type { Store } from '../state/store.ts'
+import { queryPinsMax } from './endpoints.ts'
+
+/** `never`: its holders have looked for the content in vain, and no member had it. `unknown`: there is no evidence either way. */
+export type Arrival = 'arrived' | 'never' | 'unknown'
+
+export interface ArrivalsParts {
+  readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
+  readonly pinset: Pick<Pinset, 'index' | 'onChange'>
+  readonly store: Pick<Store, 'get' | 'write'>
+  /** The other members, with their last reports. */
+  readonly others: () => readonly {
+    readonly id: PeerId
+    readonly isConnected: boolean
+    readonly report?: Pick<Report, 'arrivals'> | undefined
+  }[]
+  readonly readBarrier: (options: Abortable) => Promise<void>
+  /** Called when this peer has made a checkpoint, so that its report tells the others. */
+  readonly onCheckpoint: () => void
+  readonly clock: Clock
+}
+
+/** While more pins have no copy, as during a large import, the previous checkpoint stays. This many fit into one message. */
+export const pendingMax = 200_000
+const intervalMs = 1_000
+/** The pause after a checkpoint is made or stored, for each CID in it. This limits the traffic and the writes to about 10 kB a second. */
+const restMsPerCid = 5
+const storeKey = key('p/arrivals')
+
+const checkpointShape = tuple({
+  /** Of two checkpoints, the one with the higher number is newer. */
+  sequence: z.number(),
+  /** It covers the pins whose version is at most this log index. */
+  index: z.number(),
+  /** When its count began, in Unix milliseconds. */
+  startedAt: z.number(),
+  /** The pins that are not known to have arrived. */
+  pending: pairs(binaryCid, z.enum(['never', 'unknown']), pendingMax)
+})
+export type Checkpoint = Decoded<typeof checkpointShape>
+
+const storedShape = tuple({ checkpoint: checkpointShape, changed: pairs(binaryCid, z.number()), overflowIndex: z.number() })
+
+const readCheckpoint = endpoint('copies/arrivals', { request: empty, response: checkpointShape, timeoutMs: 30_000 })
+const markArrived = endpoint('copies/arrived', { request: z.array(binaryCid).max(queryPinsMax), response: empty, timeoutMs: 5_000 })
+
+export class Arrivals {
+  readonly #parts: ArrivalsParts
+  readonly #changedMax: number
+  #checkpoint: Checkpoint = { sequence: 0, index: 0, startedAt: 0, pending: new Map() }
+  /** Pins that have arrived, but have changed since the checkpoint, with the log index of their last change. */
+  #changed = new Map<Cid, number>()
+  /** The last change that did not fit into `#changed`. Up to it, the time of its request tells an old pin from a new one. */
+  #overflowIndex = 0
+  #isDirty = false
+  #restUntilMs = 0
+
+  constructor(parts: ArrivalsParts, { changedMax = 50_000 }: { readonly changedMax?: number } = {}) {
+    this.#parts = parts
+    this.#changedMax = changedMax
+  }
+
+  /** Call it before consensus applies any change. */
+  async start(): Promise<Disposable> {
+    const { rpc, pinset, store } = this.#parts
+    const value = await store.get(storeKey)
+    if (value !== undefined) {
+      const stored = storedShape.parse(decode(value))
+      this.#checkpoint = stored.checkpoint
+      this.#changed = new Map(stored.changed)
+      this.#overflowIndex = stored.overflowIndex
+    }
+    readCheckpoint.serve(rpc, () => this.#checkpoint)
+    markArrived.serve(rpc, cids => {
+      // A count that is running may have passed these pins, so its checkpoint must not end their marks.
+      for (const cid of cids) this.#mark(cid, pinset.index + 1)
+      return null
+    })
+    return pinset.onChange(changes => {
+      for (const change of changes) this.#onChange(change)
+    })
+  }
+
+  /** The number of this peer's checkpoint, for its report. */
+  get sequence(): number {
+    return this.#checkpoint.sequence
+  }
+
+  of({ cid, version, timestamp }: Pin): Arrival {
+    const { index, startedAt, pending } = this.#checkpoint
+    if (this.#changed.has(cid)) return 'arrived'
+    const isCovered = version <= index || (version <= this.#overflowIndex && timestamp < startedAt)
+    return pending.get(cid) ?? (isCovered ? 'arrived' : 'unknown')
+  }
+
+  /** Has all members that answer treat these pins as arrived. */
+  async assumeArrived(cids: readonly Cid[], { signal }: Abortable): Promise<void> {
+    const { rpc, others } = this.#parts
+    const peers = [rpc.self, ...others().flatMap(({ id, isConnected }) => (isConnected ? [id] : []))]
+    for await (const batch of batches(cids, queryPinsMax))
+      await Promise.all(peers.map(peer => markArrived.callOr(rpc, peer, [...batch], { signal, fallback: () => undefined })))
+  }
+
+  /** Whether the leader's next count should make a checkpoint. A member of 0.3.0 cannot say which copies it has kept as a former holder. */
+  get isDue(): boolean {
+    const { pinset, others, clock } = this.#parts
+    const { index, pending } = this.#checkpoint
+    if (clock.monotonicMs() < this.#restUntilMs || this.#peerAhead() !== undefined) return false
+    if (others().some(({ report }) => report !== undefined && report.arrivals === undefined)) return false
+    return pinset.index !== index || pending.size > 0
+  }
+
+  /** @param checkpoint its `sequence` is one more than this peer's was when the count began */
+  async commit(checkpoint: Checkpoint, options: Abortable): Promise<void> {
+    const { pinset, clock, onCheckpoint } = this.#parts
+    // A member that lags can hold the index of a count below that of the last one.
+    const isBehind = checkpoint.index < Math.min(this.#checkpoint.index, pinset.index)
+    if (isBehind || checkpoint.pending.size > pendingMax || isSame(checkpoint, this.#checkpoint)) return
+    this.#restUntilMs = clock.monotonicMs() + checkpoint.pending.size * restMsPerCid
+    await this.#adopt(checkpoint, options)
+    onCheckpoint()
+  }
+
+  readonly copyWorker: Worker = { name: 'copy of arrivals', intervalMs, work: signal => this.#copyNewest({ signal }) }
+
+  readonly storeWorker: Worker = {
+    name: 'stored arrivals',
+    intervalMs,
+    work: () => this.#save(),
+    tearDown: async () => void (await this.#save())
+  }
+
+  #onChange({ cid, before, after, index }: PinChange): void {
+    // After a forced recovery or a restore of etcd, indexes are used again.
+    if (index <= this.#checkpoint.index) this.#checkpoint = { ...this.#checkpoint, index: index - 1 }
+    if (before === undefined) return
+    const needsMoreContent = before.mode === 'direct' && after?.mode === 'recursive'
+    if (after === undefined || needsMoreContent) this.#isDirty = this.#changed.delete(cid) || this.#isDirty
+    else if (this.of(before) === 'arrived') this.#mark(cid, index)
+  }
+
+  #mark(cid: Cid, index: number): void {
+    if (this.#changed.size < this.#changedMax || this.#changed.has(cid)) this.#changed.set(cid, index)
+    else this.#overflowIndex = index
+    this.#isDirty = true
+  }
+
+  #peerAhead(): PeerId | undefined {
+    return this.#parts.others().find(({ isConnected, report }) => isConnected && (report?.arrivals ?? 0) > this.sequence)?.id
+  }
+
+  async #copyNewest({ signal }: Abortable): Promise<void> {
+    const peer = this.#peerAhead()
+    const checkpoint = peer && (await readCheckpoint.callOr(this.#parts.rpc, peer, null, { signal, fallback: () => undefined }))
+    if (checkpoint) await this.#adopt(checkpoint, { signal })
+  }
+
+  async #adopt(checkpoint: Checkpoint, options: Abortable): Promise<void> {
+    try {
+      // A count may miss a pin that moves meanwhile. After the barrier, such a pin has a version that the checkpoint does not cover.
+      await this.#parts.readBarrier(options)
+    } catch (error) {
+      if (error instanceof ClusterError) return
+      throw error
+    }
+    if (checkpoint.sequence <= this.sequence) return
+    this.#checkpoint = checkpoint
+    for (const [cid, index] of this.#changed) if (index <= checkpoint.index) this.#changed.delete(cid)
+    this.#isDirty = true
+  }
+
+  async #save(): Promise<Pause | undefined> {
+    if (!this.#isDirty) return undefined
+    this.#isDirty = false
+    const stored = { checkpoint: this.#checkpoint, changed: this.#changed, overflowIndex: this.#overflowIndex }
+    await this.#parts.store.write([{ type: 'put', key: storeKey, value: encode(z.encode(storedShape, stored)) }], { sync: false })
+    return intervalMs + (stored.checkpoint.pending.size + stored.changed.size) * restMsPerCid
+  }
+}
+
+function isSame(one: Checkpoint, other: Checkpoint): boolean {
+  if (one.index !== other.index || one.pending.size !== other.pending.size) return false
+  return one.pending.entries().every(([cid, arrival]) => other.pending.get(cid) === arrival)
+}

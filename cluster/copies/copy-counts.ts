@@ -1,0 +1,138 @@
+/** Counts the copies of pins from the exceptions of their holders, and says of a pin without a copy whether it is lost or has never arrived. */
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Cid, PeerId, Pin, ShortageKind } from '../../src/types.ts'
+import { notProvided } from '../kubo/kubo-faults.ts'
+import { cancelledError } from '../tracker/records.ts'
+import type { Arrival, Arrivals } from './arrivals.ts'
+import type { CopiesView, PeerCopies } from './view.ts'
+
+/** A member, as far as its copies are concerned. */
+export interface CopyHolder {
+  readonly id: PeerId
+  /** The id of its Kubo if that is known, otherwise its own. Members that share a Kubo have one copy. */
+  readonly kubo: string
+  /** It or its Kubo does not answer, or its records have not been reconciled with that Kubo. */
+  readonly isSilent: boolean
+  /** By its last report, it has pins that are queued, running, failed or lost. */
+  readonly isBusy: boolean
+}
+
+export interface CopyCountParts {
+  readonly pinset: { get(cid: Cid): Promise<Pin | undefined> }
+  readonly view: Pick<CopiesView, 'recorded'>
+  readonly arrivals: Pick<Arrivals, 'of'>
+  /** Whether `peer`, which is silent, cannot have a copy. */
+  readonly wasWithout: (peer: PeerId, cid: Cid) => boolean
+}
+
+/** The copies of one pin, in Kubos. */
+export interface CopyCount {
+  readonly pin: Pin
+  /** The copies of its holders. */
+  readonly intact: number
+  readonly wanted: number
+  readonly arrival: Arrival
+  /** No holder has a copy, but the pin is moving, and a former holder still has one. */
+  readonly isMoving: boolean
+  /** A member that may have a copy has not answered. */
+  readonly isUncertain: boolean
+  /** The holders that have found nobody to fetch it from, or were told to stop looking. */
+  readonly notFoundBy: readonly PeerId[]
+}
+
+interface Holders {
+  readonly members: readonly CopyHolder[]
+  /** The answers of the members that are not silent, with the detail `lack`. */
+  readonly peers: readonly PeerCopies[]
+}
+
+/** @param pins at most `queryPinsMax` @returns their counts, in the same order */
+export async function countCopies(parts: CopyCountParts, holders: Holders, pins: readonly Pin[], options: Abortable): Promise<CopyCount[]> {
+  const counts = pins.map(counterOfHolders(parts, holders))
+  const searched = new Set(counts.filter(needsSearch).map(({ pin }) => pin))
+  if (searched.size === 0) return counts
+  const { absent, haveAllAnswered } = await searchMembers(parts, holders.members, [...searched], options)
+  const silent = holders.members.filter(({ isSilent }) => isSilent)
+  const conclude = async (count: CopyCount): Promise<CopyCount> => {
+    const { pin, arrival } = count
+    if (!searched.has(pin)) return count
+    if (!absent.has(pin)) return { ...count, arrival: 'arrived', isMoving: true }
+    // A pin that was removed during the search has no copy either.
+    if ((await parts.pinset.get(pin.cid)) === undefined) return { ...count, wanted: 0 }
+    if (arrival === 'arrived') return { ...count, isUncertain: !haveAllAnswered }
+    return haveAllAnswered && silent.every(({ id }) => parts.wasWithout(id, pin.cid)) ? { ...count, arrival: 'never' } : count
+  }
+  return Promise.all(counts.map(conclude))
+}
+
+/** `arriving`: no peer has had the pin yet. `unreachable`: no copy can be reached. `short`: some can. `null`: there are enough. */
+export function kindOf({ intact, wanted, arrival, isMoving, isUncertain }: CopyCount): ShortageKind | null {
+  if (intact >= wanted) return null
+  if (intact > 0 || isMoving) return 'short'
+  return arrival === 'arrived' || isUncertain ? 'unreachable' : 'arriving'
+}
+
+/** Whether the pin once was complete, and neither a holder nor another member that answers has it now. */
+export function isLostEverywhere(count: CopyCount): boolean {
+  return kindOf(count) === 'unreachable' && !count.isUncertain
+}
+
+export function membersKeyOf(members: readonly CopyHolder[]): string {
+  return members.map(({ id, kubo, isSilent }) => `${id} ${kubo} ${isSilent}`).join()
+}
+
+function counterOfHolders({ arrivals, wasWithout }: CopyCountParts, { members, peers }: Holders): (pin: Pin) => CopyCount {
+  const kubos = new Map(members.map(({ id, kubo }) => [id, kubo]))
+  const everyPeer = [...kubos.keys()]
+  const byPeer = new Map(peers.map(copies => [copies.peer, copies]))
+  return pin => {
+    const { cid, type, allocations, replicationMin } = pin
+    // A meta-pin only refers to other pins and has no content.
+    if (type === 'meta-pin') return { pin, intact: 0, wanted: 0, arrival: 'arrived', isMoving: false, isUncertain: false, notFoundBy: [] }
+    const expected: string[] = []
+    const intact: string[] = []
+    const notFoundBy: PeerId[] = []
+    let arrival = arrivals.of(pin)
+    let isUncertain = false
+    for (const id of allocations.length === 0 ? everyPeer : allocations) {
+      const kubo = kubos.get(id) ?? id
+      if (!expected.includes(kubo)) expected.push(kubo)
+      const copies = byPeer.get(id)
+      const lack = copies ? copies.lackOf(pin) : 'unknown'
+      if (lack === null && !intact.includes(kubo)) intact.push(kubo)
+      if (lack === null || lack === 'lost') arrival = 'arrived'
+      if (lack === 'missing' && isNotFound(copies?.exceptions.get(cid)?.status.error)) notFoundBy.push(id)
+      isUncertain ||= lack === 'unknown' && kubos.has(id) && !wasWithout(id, cid)
+    }
+    const wanted = Math.max(allocations.length === 0 ? 1 : replicationMin, expected.length)
+    return { pin, intact: intact.length, wanted, arrival, isMoving: false, isUncertain: isUncertain && arrival !== 'never', notFoundBy }
+  }
+}
+
+function isNotFound(error = ''): boolean {
+  return error === cancelledError || error.includes(notProvided)
+}
+
+/** The members that are no holders are asked only before a pin is called lost, or is first said to have never arrived. */
+function needsSearch({ intact, wanted, arrival, isUncertain, notFoundBy }: CopyCount): boolean {
+  if (intact > 0 || wanted === 0 || isUncertain) return false
+  return arrival === 'arrived' || (arrival === 'unknown' && notFoundBy.length > 0)
+}
+
+/** Asks all members twice, because a copy that moves can leave one member after the other has answered. */
+async function searchMembers(
+  { view }: CopyCountParts,
+  members: readonly CopyHolder[],
+  pins: readonly Pin[],
+  options: Abortable
+): Promise<{ readonly absent: ReadonlySet<Pin>; readonly haveAllAnswered: boolean }> {
+  const answering = members.filter(({ isSilent }) => !isSilent)
+  let absent = pins
+  let haveAllAnswered = true
+  for (let round = 0; round < 2 && absent.length > 0 && haveAllAnswered; round++) {
+    const answers = await Promise.all(answering.map(({ id }) => view.recorded(id, absent, options)))
+    haveAllAnswered = !answers.includes(undefined)
+    absent = absent.filter(({ cid }) => !answers.some(found => found?.has(cid)))
+  }
+  return { absent: new Set(absent), haveAllAnswered }
+}

@@ -1,0 +1,52 @@
+/** What one count of copies has found. */
+import type { Cid, PeerId, Shortage, ShortageKind } from '../../src/types.ts'
+import type { Report } from '../health/report.ts'
+import { type Arrival, pendingMax } from './arrivals.ts'
+import { PinTally } from './cid-pages.ts'
+import { type CopyCount, isLostEverywhere, kindOf } from './copy-counts.ts'
+
+export class ShortageTally {
+  readonly byKind: Readonly<Record<ShortageKind, PinTally>>
+  /** The pins that are not known to have arrived. One more than `pendingMax` means that there are too many. */
+  readonly pending = new Map<Cid, Exclude<Arrival, 'arrived'>>()
+  readonly #lost = new PinTally()
+  readonly #neverArrived = new PinTally()
+  readonly #notFound = new Map<PeerId, number>()
+
+  /** @param keptMax CIDs of each kind that are listed without a scan */
+  constructor(keptMax: number | undefined) {
+    const tally = () => new PinTally({ keptMax, isSorted: true })
+    this.byKind = { short: tally(), unreachable: tally(), arriving: tally() }
+  }
+
+  get figures(): Omit<Shortage, 'pins' | 'ageMs'> {
+    const { short, unreachable, arriving } = this.byKind
+    return {
+      short: short.count,
+      unreachable: unreachable.count,
+      arriving: arriving.count,
+      ...(this.#lost.count > 0 && { lost: this.#lost.count }),
+      ...(this.#neverArrived.count > 0 && { neverArrived: this.#neverArrived.count })
+    }
+  }
+
+  /** `undefined` if no pin is lost or has never arrived. */
+  get withoutCopy(): Report['withoutCopy'] {
+    if (this.#lost.count + this.#neverArrived.count === 0) return undefined
+    return { lost: this.#lost.summary, neverArrived: this.#neverArrived.summary, failures: Object.fromEntries(this.#notFound) }
+  }
+
+  add(count: CopyCount): void {
+    const { pin, arrival, notFoundBy } = count
+    const kind = kindOf(count)
+    if (kind === null) return
+    this.byKind.short.add(pin.cid)
+    if (kind === 'short') return
+    this.byKind[kind].add(pin.cid)
+    if (arrival !== 'arrived' && this.pending.size <= pendingMax) this.pending.set(pin.cid, arrival)
+    if (isLostEverywhere(count)) this.#lost.add(pin.cid)
+    else if (arrival === 'never') this.#neverArrived.add(pin.cid)
+    else return
+    for (const peer of notFoundBy) this.#notFound.set(peer, (this.#notFound.get(peer) ?? 0) + 1)
+  }
+}

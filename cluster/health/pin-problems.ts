@@ -1,0 +1,59 @@
+/** Tells apart pins that are lost, pins that have never arrived, and other failed pins. Only those that never arrived are no problem. */
+import type { HealthView } from './feature-health.ts'
+import { namesOf } from './name-lists.ts'
+import { type DetectedProblem, detected, ofPeer } from './problem.ts'
+import type { Report } from './report.ts'
+
+/**
+ * Pins that once had a complete copy, and now have none. Each holder reports at once those that its own Kubo has lost. The leader's count
+ * takes longer, but also finds those whose holders are gone.
+ */
+export function lostEverywhere(view: HealthView): readonly DetectedProblem[] {
+  const { peers, answering, reportOf } = view
+  const holders = answering.filter(({ id }) => reportOf(id)?.lost?.nowhere !== undefined).map(({ id }) => id)
+  const ofHolders = holders.flatMap(id => reportOf(id)?.lost?.nowhere ?? [])
+  const reported = [...ofHolders, withoutCopyOf(view)?.lost ?? { count: 0, named: [] }]
+  const named = [...new Set(reported.flatMap(({ named }) => named))]
+  if (named.length === 0) return []
+  // Several holders may count one pin, but it is in the share of only one.
+  const shares = ofHolders.reduce((sum, { share = 0 }) => sum + share, 0)
+  const count = Math.max(shares, named.length, ...reported.map(({ count }) => count))
+  const them = count === 1 ? 'it' : 'them'
+  const silent = peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '').map(({ name }) => name)
+  const state =
+    silent.length === 0 ? 'lost, and complete on no peer' : `complete on no peer that answers (${silent.join(', ')} may have ${them})`
+  const what = `${count} ${count === 1 ? 'pin is' : 'pins are'} ${state}: ${namesOf(named, count)}`
+  const advice = [
+    `Restore ${them} with "flotilla backup restore TARGET --lost", or start a Kubo that still has the content`,
+    `Until then, keep the old repositories and do not collect garbage`,
+    `To list ${them}, run "flotilla status --shortage unreachable"`
+  ]
+  return [detected('pins-lost-everywhere', { urgency: 'act', peers: holders, figures: { pins: count } }, what, ...advice)]
+}
+
+/** Pins that a Kubo could not fetch, except those that no member has. For an unreachable peer, as of its last report. */
+export function failedPins(view: HealthView): readonly DetectedProblem[] {
+  const explained = withoutCopyOf(view)?.failures ?? {}
+  return view.peers.flatMap(({ id, name, failed }) => {
+    const pins = failed - (explained[id] ?? 0)
+    if (pins <= 0) return []
+    const what = `${name}: ${pins} ${pins === 1 ? 'pin' : 'pins'} failed and will be tried again`
+    const advice = ['"flotilla status --filter error" says which and why', '"flotilla pin recover <cid>" retries now']
+    return detected('pins-failed', ofPeer(id, 'mending', { pins }), what, ...advice)
+  })
+}
+
+/** Any customer can pin a CID that nobody provides. As a problem it would never end, and would hide the next failure. */
+export function neverArrivedNotes(view: HealthView): readonly string[] {
+  const { count = 0, named = [] } = withoutCopyOf(view)?.neverArrived ?? {}
+  if (count === 0) return []
+  const [pins, their, them] = count === 1 ? ['pin has', 'its', 'it'] : ['pins have', 'their', 'them']
+  return [
+    `${count} ${pins} never arrived, because nobody has provided ${their} content (${namesOf(named, count)}): "flotilla status --shortage arriving" lists ${them}.`
+  ]
+}
+
+/** The leader counts. Without one, each peer does. */
+function withoutCopyOf({ self, leaderReport, reportOf }: HealthView): Report['withoutCopy'] {
+  return reportOf(self)?.withoutCopy ?? leaderReport?.withoutCopy
+}

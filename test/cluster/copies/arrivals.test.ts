@@ -1,0 +1,192 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Arrivals, type ArrivalsParts } from '../../../cluster/copies/arrivals.ts'
+import { countCopies, isLostEverywhere, kindOf } from '../../../cluster/copies/copy-counts.ts'
+import { giveUpCopiesOf } from '../../../cluster/copies/given-up.ts'
+import { ShortageCounter } from '../../../cluster/copies/shortage.ts'
+import { notProvided } from '../../../cluster/kubo/kubo-faults.ts'
+import type { Cid, PeerId, Pin } from '../../../src/types.ts'
+import { inline } from '../../support/cids.ts'
+import { CopiesWorld, copy, intact } from '../../support/copies-world.ts'
+import { MemoryNetwork } from '../../support/memory-rpc.ts'
+import { MemoryDisk } from '../../support/memory-store.ts'
+
+const ids = ['peer-a', 'peer-b', 'peer-c'] as [PeerId, PeerId, PeerId]
+const [a, b, c] = ids
+const [one, two, three] = [inline('one'), inline('two'), inline('three')]
+const { signal } = new AbortController()
+
+/** Three peers, whose workers the test runs step by step. */
+class World extends CopiesWorld {
+  readonly silent = new Set<PeerId>()
+  readonly older = new Set<PeerId>()
+  readonly #arrivals = new Map<PeerId, Arrivals>()
+  readonly #stores = new Map(ids.map(id => [id, new MemoryDisk().open({ isOver: false })]))
+  #listeners: Parameters<ArrivalsParts['pinset']['onChange']>[0][] = []
+
+  /** Starts all peers, or restarts them. */
+  async start(settings = {}): Promise<this> {
+    for (const arrivals of this.#arrivals.values()) await arrivals.storeWorker.tearDown?.()
+    this.#listeners = []
+    const network = new MemoryNetwork()
+    const pinset = Object.assign(Object.create(this.pinset), { onChange: (listener: never) => this.#listeners.push(listener) })
+    const memberOf = (id: PeerId) => ({
+      id,
+      isConnected: !this.silent.has(id),
+      report: this.older.has(id) ? {} : { arrivals: this.arrivals(id).sequence }
+    })
+    for (const [self, store] of this.#stores) {
+      const rpc = network.open(self)
+      rpc.setMembers(this.members)
+      const others = () => ids.filter(id => id !== self).map(memberOf)
+      const parts = { rpc, pinset, store, others, readBarrier: async () => {}, onCheckpoint: () => {}, clock: this.clock }
+      this.#arrivals.set(self, new Arrivals(parts, settings))
+      await this.arrivals(self).start()
+    }
+    return this
+  }
+
+  arrivals(id: PeerId): Arrivals {
+    return this.#arrivals.get(id) ?? assert.fail()
+  }
+
+  /** Applies a change on all peers. `null` removes the pin. */
+  change(cid: Cid, fields: Partial<Pin> | null): void {
+    const index = ++this.pinset.index
+    const before = this.pins.get(cid)
+    this.pins.delete(cid)
+    const after = fields ? this.add(cid, { timestamp: this.clock.wallMs(), ...before, ...fields, version: index }) : undefined
+    for (const id of ids) this.peer(id).applied = index
+    for (const listener of this.#listeners) listener([{ cid, before, after, index } as never])
+  }
+
+  /** Makes `holder` the only holder, which finds nobody to fetch the pin from. */
+  failAt(holder: PeerId, cid: Cid, error = notProvided): void {
+    this.change(cid, { allocations: [holder] })
+    this.peer(holder).lack(cid)
+    this.peer(holder).operations.set(cid, copy('pin_error', error))
+  }
+
+  partsOf(self: PeerId) {
+    const members = () => ids.map(id => ({ id, kubo: id, isSilent: this.silent.has(id), isBusy: true }))
+    return { ...this.peer(self).parts, members, arrivals: this.arrivals(self), wasWithout: () => false, mayHave: () => true }
+  }
+
+  /** The leader counts once, and the others copy its checkpoint. */
+  async count(leader = a) {
+    await this.clock.advance(1_000)
+    const counter = new ShortageCounter({
+      ...this.partsOf(leader),
+      rpc: this.peer(leader).rpc,
+      leader: () => leader,
+      isAnyUnplaced: () => false,
+      listUnplaced: () => undefined,
+      ofLeader: () => undefined,
+      onChange: () => {}
+    })
+    await counter.worker.work(signal, { untilMs: 0 })
+    for (const id of ids) if (!this.silent.has(id)) await this.arrivals(id).copyWorker.work(signal)
+    const { lost, neverArrived } = counter.withoutCopy ?? {}
+    return { lost: lost?.named.toSorted() ?? [], never: neverArrived?.named ?? [] }
+  }
+}
+
+const nothing = { lost: [], never: [] }
+
+test('a lost pin and one that never arrived stay apart when their holder is replaced, all peers restart and another one leads', async () => {
+  const world = await new World(ids).start()
+  world.change(one, { allocations: [c] })
+  world.failAt(c, two)
+  assert.deepEqual(await world.count(), { lost: [], never: [two] })
+  world.silent.add(c)
+  for (const cid of [one, two]) world.failAt(a, cid)
+  for (const leader of [b, a, b]) {
+    await world.start()
+    assert.deepEqual(await world.count(leader), { lost: [one], never: [two] })
+  }
+
+  world.peer(a).operations.clear()
+  assert.deepEqual(await world.count(), nothing)
+  world.failAt(b, two)
+  assert.deepEqual(await world.count(), { lost: [two], never: [] }, 'it has arrived in between')
+})
+
+test('a pin that moves is not lost while its former holder has it, or does not say', async () => {
+  const world = await new World(ids).start()
+  world.change(one, { allocations: [c] })
+  await world.count()
+  world.failAt(a, one)
+  world.peer(c).records.set(one, intact)
+  const verdict = async () => {
+    const parts = world.partsOf(a)
+    const { peers } = await parts.view.snapshot(ids, { detail: 'lack' })
+    const counts = await countCopies(parts, { members: parts.members(), peers }, [...world.pins.values()], {})
+    return counts.flatMap(count => [kindOf(count), isLostEverywhere(count)])
+  }
+  assert.deepEqual(await verdict(), ['short', false])
+  world.peer(c).records.set(one, { ...intact, isDamaged: true })
+  assert.deepEqual(await verdict(), ['unreachable', true])
+  world.peer(c).unknownCalls = /recorded/
+  assert.deepEqual(await verdict(), ['unreachable', false])
+})
+
+test('a failure is not blamed on the content if the disk is full, another member has it, or a member is silent', async () => {
+  const world = await new World(ids).start()
+  world.failAt(a, one, 'no space left on device')
+  world.failAt(a, two)
+  world.peer(b).records.set(two, intact)
+  world.failAt(a, three)
+  world.silent.add(c)
+  assert.deepEqual(await world.count(), nothing)
+  world.silent.clear()
+  assert.deepEqual(await world.count(), { lost: [], never: [three] })
+})
+
+test('a pin has not arrived if its holder had not applied it, if it was removed in between, or if only its root had', async () => {
+  const world = await new World(ids).start()
+  world.change(one, { allocations: [a] })
+  world.change(two, { allocations: [a], mode: 'direct' })
+  world.change(three, { allocations: [b] })
+  world.peer(b).applied--
+  await world.count()
+  const states = () => [one, two, three].map(cid => world.arrivals(c).of(world.pins.get(cid) ?? assert.fail()))
+  world.change(one, { name: 'renamed' })
+  assert.deepEqual(states(), ['arrived', 'arrived', 'unknown'])
+  world.change(one, null)
+  world.change(one, {})
+  world.change(two, { mode: 'recursive' })
+  assert.deepEqual(states(), ['unknown', 'unknown', 'unknown'])
+})
+
+test('no loss is forgotten if more pins move than are remembered one by one', async () => {
+  const world = await new World(ids).start({ changedMax: 1 })
+  for (const cid of [one, two]) world.change(cid, { allocations: [c] })
+  await world.count()
+  for (const cid of [one, three, two]) world.failAt(a, cid)
+  assert.deepEqual(await world.count(), { lost: [one, two].toSorted(), never: [three] })
+})
+
+test('a forced removal gives up the pins that only the peer had or may just have got, and not those that never arrived', async () => {
+  const world = await new World(ids).start()
+  world.change(one, { allocations: [c] })
+  world.change(inline('shared'), { allocations: [b, c] })
+  world.failAt(c, two)
+  await world.count()
+  world.change(three, { allocations: [c] })
+  world.silent.add(c)
+  assert.deepEqual(await giveUpCopiesOf(c, world.partsOf(b), {}), { count: 2, named: [one, three] })
+  for (const cid of [one, two, three]) world.failAt(a, cid)
+  assert.deepEqual(await world.count(), { lost: [one, three].toSorted(), never: [two] })
+})
+
+test('there is no checkpoint while a member of 0.3.0 runs, and no new one while nothing changes', async () => {
+  const world = await new World(ids).start()
+  world.failAt(a, one)
+  world.older.add(c)
+  await world.count()
+  assert.equal(world.arrivals(a).sequence, 0)
+  world.older.clear()
+  await world.count()
+  await world.count()
+  assert.equal(world.arrivals(b).sequence, 1)
+})
