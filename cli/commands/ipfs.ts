@@ -1,7 +1,8 @@
 /** `flotilla ipfs gc`: runs garbage collection in the Kubos. */
 
 import { collectedJson } from '../../src/api/json/repositories.ts'
-import type { PeerId } from '../../src/types.ts'
+import { refused } from '../../src/errors.ts'
+import type { PeerId, Problem } from '../../src/types.ts'
 import { command, group } from '../command.ts'
 import { connect } from '../connection.ts'
 import { counted, Failed, ProgressLine, printJson, printLine } from '../output.ts'
@@ -12,10 +13,12 @@ const collectCommand = command({
   builder: parser =>
     parser
       .option('local', { type: 'boolean', default: false, describe: 'Only in the Kubo of the contacted peer' })
+      .option('force', { type: 'boolean', default: false, describe: 'Collect even if that deletes the content of a recent mass removal' })
       .epilogue('With --json it prints a line for each removed block. If a peer fails, the others continue, and the exit code is 1.'),
-  async handler({ local, ...options }) {
+  async handler({ local, force, ...options }) {
     await using client = connect(options)
-    const { peers, answeredBy } = await client.overview()
+    const { peers, answeredBy, problemDetails = [] } = await client.overview()
+    if (!force) requireNoMassRemoval(problemDetails)
     const names = new Map(peers.map(({ id, name }) => [id, name]))
     const asked = peers.filter(({ id }) => !local || id === answeredBy)
     const removed = new Map<PeerId, number>(asked.map(({ id }) => [id, 0]))
@@ -47,3 +50,13 @@ const collectCommand = command({
 })
 
 export const ipfsCommand = group('ipfs', [collectCommand])
+
+/** A nightly collection would make a mistaken removal permanent before anyone has read the alert. Held content is safe from it. */
+function requireNoMassRemoval(problems: readonly Problem[]): void {
+  const removals = problems.filter(({ code }) => code === 'mass-removal')
+  const unheld = removals.reduce((sum, { figures: { requests = 0, held = 0 } }) => sum + requests - held, 0)
+  if (unheld <= 0) return
+  throw refused(
+    `this would delete the content of a mass removal of ${counted(unheld, 'pin request')}: "flotilla health" says how to undo it. If it was intended, add --force`
+  )
+}

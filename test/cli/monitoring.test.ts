@@ -8,7 +8,8 @@ import { clusterWithGarbage, garbage } from '../support/garbage.ts'
 import { changeOverview } from '../support/overrides.ts'
 import { peerIds } from '../support/peer-ids.ts'
 import { openTestServer } from '../support/rest.ts'
-import { testCluster } from '../support/test-cluster.ts'
+import { answering, testCluster } from '../support/test-cluster.ts'
+import { until } from '../support/until.ts'
 
 const documents = (text: string) =>
   text
@@ -43,6 +44,27 @@ test('a garbage collection counts what each peer removes, and fails if one of th
   assert.equal(code, 1)
   assert.deepEqual(documents(out)[0], { peer: peerIds[0], cid: garbage, error: '' })
 })
+
+for (const [content, unpinDelayMs, expected] of [
+  ['is refused without --force', 0, [1, 0]],
+  ['runs if the content is held', 3_600_000, [0, 0]]
+] as const)
+  test(`after a mass removal, a garbage collection ${content}`, async () => {
+    const cluster = await testCluster({
+      settings: { massRemovalThreshold: 3, unpinDelayMs },
+      prepare: kubo => kubo.faults.set('repo/gc', answering())
+    })
+    const cids = [1, 2, 3, 4, 5, 6].map(testCid)
+    for (const cid of cids) await cluster.pin(cid)
+    await cluster.settled()
+    await using server = await openTestServer(cluster)
+    const run = runner(server.url)
+    for (const cid of cids) await cluster.unpin(cid, { author: { name: 'cleanup', address: '' } })
+    await until('the problem', async () => (await cluster.overview()).problemDetails?.some(({ code }) => code === 'mass-removal'))
+    const plain = await run('ipfs', 'gc')
+    assert.deepEqual([plain.code, (await run('ipfs', 'gc', '--force')).code], expected)
+    assert.match(plain.err, unpinDelayMs === 0 ? /mass removal of \d pin requests: .* add --force/ : /^$/)
+  })
 
 test('metrics are listed by name, and those of a silent peer are alerts', async () => {
   const cluster = await testCluster({ peers: 3 })
