@@ -1,13 +1,24 @@
-/** Polls Kubo for its version, and for settings that can keep the cluster from working. The result goes into this peer's report. */
+/** Polls Kubo for its version, and for settings that harm the cluster or need advice. The result goes into this peer's report. */
+
+import { missingSettings, settingOf } from '../../src/kubo/recommended-settings.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
-import type { Kubo } from '../kubo/kubo.ts'
+import { isLocalOnly } from '../../src/text/address.ts'
+import type { Kubo, KuboSettings } from '../kubo/kubo.ts'
 import type { Report } from './report.ts'
 
 export interface KuboSetupParts {
-  readonly kubo: Pick<Kubo, 'version' | 'swarm'>
+  readonly kubo: Pick<Kubo, 'version' | 'swarm' | 'config'>
   readonly onChange: () => void
 }
 
+interface KuboSetupSettings extends Pick<KuboSettings, 'api' | 'authorization'> {
+  readonly intervalMs: number
+}
+
+type Section = NonNullable<Report['kuboSetup']>
+
+/** Kubo's default for `Swarm.ConnMgr.HighWater`. */
+const defaultHighWater = 96
 const retryMs = 2_000
 /** Address filters that are named in a report. */
 const namedMax = 3
@@ -15,9 +26,12 @@ const namedMax = 3
 export class KuboSetup {
   readonly worker: Worker
   readonly #parts: KuboSetupParts
+  readonly #settings: KuboSetupSettings
   #section: Report['kuboSetup']
 
-  constructor(parts: KuboSetupParts, { intervalMs }: { readonly intervalMs: number }) {
+  constructor(parts: KuboSetupParts, settings: KuboSetupSettings) {
+    const { intervalMs } = settings
+    this.#settings = settings
     this.#parts = parts
     this.worker = { name: 'kubo setup', intervalMs, work: signal => this.#poll(signal) }
   }
@@ -40,11 +54,34 @@ export class KuboSetup {
     const { kubo } = this.#parts
     const version = await kubo.version({ signal })
     const filters = await kubo.swarm.addressFilters({ signal })
-    const disabled = await kubo.swarm.disabledBitswapSettings({ signal })
+    const config = await kubo.config({ signal })
     return {
       version,
       ...(filters.length > 0 && { addressFilters: { count: filters.length, named: filters.slice(0, namedMax) } }),
-      ...(disabled.length > 0 && { disabledBitswap: [...disabled] })
+      ...(config && findingsIn(config, this.#settings))
     }
   }
+}
+
+/** The configuration itself stays out of the report, because that of a datastore can have secrets. */
+function findingsIn(config: object, settings: KuboSetupSettings): Partial<Section> {
+  const disabledBitswap = ['Bitswap.Libp2pEnabled', 'Bitswap.ServerEnabled'].filter(key => settingOf(config, key) === false)
+  const missing = missingSettings(config).flatMap(({ key, kind }) => (kind === 'network' ? [] : key))
+  const highWater = settingOf(config, 'Swarm.ConnMgr.HighWater') ?? defaultHighWater
+  return {
+    ...(disabledBitswap.length > 0 && { disabledBitswap }),
+    ...(missing.length > 0 && { missingSettings: missing }),
+    ...(settingOf(config, 'Datastore.StorageMax') === '10GB' && { hasDefaultStorageMax: true }),
+    ...(settingOf(config, 'Swarm.ConnMgr.Type') !== 'none' && typeof highWater === 'number' && { highWater }),
+    ...(isRpcExposed(config, settings) && { isRpcExposed: true })
+  }
+}
+
+/**
+ * Kubo hides `API.Authorizations`, but it has none if it answers a peer that sends no secret. A Kubo in another container than its peer
+ * has to listen on their network, so only one that the peer calls locally counts.
+ */
+function isRpcExposed(config: object, { api, authorization }: KuboSetupSettings): boolean {
+  if (authorization || !isLocalOnly(api)) return false
+  return [settingOf(config, 'Addresses.API')].flat().some(address => typeof address === 'string' && !isLocalOnly(address))
 }

@@ -20,3 +20,10 @@ export function nameOf(members: readonly { readonly id: PeerId; readonly name: s
 export function removedPins(count: number): string {
   return `${count} removed ${count === 1 ? 'pin' : 'pins'}`
 }
+
+/** The names of the first few peers, then the number of the others. */
+export function peerNames(peers: readonly { readonly name: string }[]): string {
+  const names = peers.map(({ name }) => name).sort()
+  const more = names.length - namedPeersMax
+  return `${names.slice(0, namedPeersMax).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
+}

@@ -4,6 +4,7 @@ import type { ClusterMember, ConsensusStatus } from '../consensus/consensus.ts'
 import { etcdNotes } from './etcd-problems.ts'
 import type { HealthView } from './feature-health.ts'
 import { undialableNotes } from './findability-problems.ts'
+import { kuboNotes } from './kubo-advice.ts'
 import { neverArrivedNotes } from './pin-problems.ts'
 import type { DetectedProblem } from './problem.ts'
 import { type Observed, problemsOf } from './problems.ts'
@@ -19,6 +20,7 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
     ...neverArrivedNotes(view),
     ...etcdNotes(answering, reportOf),
     ...undialableNotes(answering, reportOf),
+    ...kuboNotes(view),
     ...features.flatMap(feature => feature.notes?.(view) ?? [])
   ]
   const moves = restoringOf(observed, consensus)?.moves

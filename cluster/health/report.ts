@@ -51,7 +51,14 @@ const shape = z.object({
       /** Entries of `Swarm.AddrFilters`: their number, and the first few. */
       addressFilters: z.object({ count: z.number(), named: z.array(z.string()) }).optional(),
       /** Settings that keep it from sending blocks. */
-      disabledBitswap: z.array(z.string()).optional()
+      disabledBitswap: z.array(z.string()).optional(),
+      /** The keys of the recommended settings that it lacks. */
+      missingSettings: z.array(z.string()).optional(),
+      hasDefaultStorageMax: z.boolean().optional(),
+      /** It closes connections above this number (`Swarm.ConnMgr.HighWater`). */
+      highWater: z.number().optional(),
+      /** Its RPC API has no login, and listens on a network although its peer does not need that. */
+      isRpcExposed: z.boolean().optional()
     })
     .optional(),
   /** What has kept readers outside the cluster from its Kubo's content for an hour (`findability.ts`). Absent if nothing is known to. */

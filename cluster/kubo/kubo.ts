@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { isEmptyBlock } from '../../src/blocks/verify.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
+import { settingOf } from '../../src/kubo/recommended-settings.ts'
 import { isAtLeast, recommendedKubo } from '../../src/kubo/versions.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { parseCid } from '../../src/text/codec.ts'
@@ -74,7 +75,7 @@ const schemas = {
   diagSys: z.object({ diskinfo: z.object({ free_space: z.number(), total_space: z.number() }).nullish() }),
   resolve: z.object({ Path: z.string() }),
   id: z.object({ ID: z.string(), Addresses: z.array(z.string()).nullish(), AgentVersion: z.string().nullish() }),
-  addresses: z.object({ Value: z.union([z.string(), z.array(z.string())]).nullish() }),
+  config: z.looseObject({ Datastore: z.looseObject({}) }),
   keys: z.object({ Keys: z.array(z.object({ Name: z.string() })).nullish() }),
   version: z.object({ Version: z.string() })
 }
@@ -413,12 +414,15 @@ export class Kubo implements AsyncDisposable {
     return value
   }
 
+  /** Kubo's configuration file, whose changes apply only after a restart. `null` if Kubo does not reveal it. */
+  config(options: Abortable = {}): Promise<object | null> {
+    return this.#transport.jsonIfAllowed('config/show', schemas.config, options)
+  }
+
   /** The multiaddresses on which Kubo's gateway listens, as they are configured. `null` if Kubo does not reveal them. */
   async gatewayAddresses({ signal }: Abortable = {}): Promise<readonly string[] | null> {
-    const setting = await this.#transport.jsonIfAllowed('config?arg=Addresses.Gateway', schemas.addresses, {
-      signal: deadline(3_000, signal)
-    })
-    return setting && [setting.Value ?? []].flat().filter(address => address !== '')
+    const config = await this.config({ signal: deadline(3_000, signal) })
+    return config && [settingOf(config, 'Addresses.Gateway')].flat().flatMap(address => (typeof address === 'string' && address) || [])
   }
 
   async space({ signal }: Abortable = {}): Promise<{ readonly repoBytes: number; readonly maxBytes: number }> {

@@ -1,4 +1,4 @@
-/** Kubo's connections to other nodes: dialling, peerings, and the settings that can keep blocks from flowing. */
+/** Kubo's connections to other nodes: dialling, peerings, and address filters. */
 import { z } from 'zod'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Transport } from './transport.ts'
@@ -6,7 +6,6 @@ import type { Transport } from './transport.ts'
 const connectionList = z.object({ Peers: z.array(z.object({ Addr: z.string(), Peer: z.string() })).nullish() })
 const peeringList = z.object({ Peers: z.array(z.object({ ID: z.string(), Addrs: z.array(z.string()).nullish() })).nullish() })
 const stringList = z.object({ Strings: z.array(z.string()).nullish() })
-const configSection = z.object({ Value: z.record(z.string(), z.unknown()).nullish() })
 const anything = z.unknown()
 
 const callMs = 5_000
@@ -72,12 +71,6 @@ export class Swarm {
   /** Networks that Kubo neither dials nor accepts connections from (`Swarm.AddrFilters`). Empty also if it refuses the command. */
   async addressFilters(options: Abortable = {}): Promise<readonly string[]> {
     return (await this.#transport.jsonIfAllowed('swarm/filters', stringList, options))?.Strings ?? []
-  }
-
-  /** The settings that are `false`, and keep Kubo from sending blocks to others. Empty also if it refuses the command. */
-  async disabledBitswapSettings(options: Abortable = {}): Promise<readonly string[]> {
-    const settings = (await this.#transport.jsonIfAllowed('config?arg=Bitswap', configSection, options))?.Value
-    return ['Libp2pEnabled', 'ServerEnabled'].filter(key => settings?.[key] === false).map(key => `Bitswap.${key}`)
   }
 
   /** All peerings, also those of Kubo's configuration: peer ids, with their addresses. */

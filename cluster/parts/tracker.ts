@@ -82,7 +82,7 @@ export function buildTracker(
   // The informer and the tracker need each other: one knows Kubo's free space, the other how much of it running pins will take.
   const intervalMs = settings.informerIntervalMs
   const informer: Informer = new Informer({ kubo, reservedBytes: () => tracker.missingBytes, clock, log, onChange }, { intervalMs })
-  const kuboSetup = new KuboSetup({ kubo, onChange }, { intervalMs })
+  const kuboSetup = new KuboSetup({ kubo, onChange }, { ...settings.kubo, intervalMs })
   const pinned = () => tracker.counts().pinned
   const findability = new Findability({ kubo, pinned, clock, onChange }, { hasGateway: settings.gateway !== null })
   const otherKubo = settings.proxyKubo === null ? undefined : opened.use(new Kubo({ ...settings.kubo, api: settings.proxyKubo }))

@@ -66,15 +66,14 @@ data:
     ipfs repo migrate
     # Nine tenths of the volume "ipfs" below. Kubo's default is 10 GB.
     ipfs config Datastore.StorageMax 450GiB
-    # Otherwise Kubo does not notice a block whose bytes have changed on the disk.
+    # The recommended settings, which production.md explains.
     ipfs config --json Datastore.HashOnRead true
-    # Large files reach distant Kubos sooner than with the default of 1 MiB.
     ipfs config --json Internal.Bitswap.MaxOutstandingBytesPerPeer 8388608
+    ipfs config --json Discovery.MDNS.Enabled false
+    ipfs config --json Swarm.DisableNatPortMap true
     # Pods have private addresses, which the profile "server" would block.
     ipfs config --json Swarm.AddrFilters '[]'
     ipfs config --json Addresses.NoAnnounce '[]'
-    ipfs config --json Discovery.MDNS.Enabled false
-    ipfs config --json Swarm.DisableNatPortMap true
     ipfs config Addresses.API /ip4/127.0.0.1/tcp/5001
 ---
 apiVersion: apps/v1

@@ -1,5 +1,10 @@
 # The image of Kubo runs this before each start: see docker-compose.yml.
 # "ipfs config" refuses the repository of an earlier version.
 ipfs repo migrate
-# Large files can reach distant Kubos sooner than with the default of 1 MiB.
+# Kubo's default limit is soon reached. A limit that you have set stays.
+[ "$(ipfs config Datastore.StorageMax)" != 10GB ] || ipfs config Datastore.StorageMax 100GB
+# The recommended settings, which production.md explains.
+ipfs config --json Datastore.HashOnRead true
 ipfs config --json Internal.Bitswap.MaxOutstandingBytesPerPeer 8388608
+ipfs config --json Discovery.MDNS.Enabled false
+ipfs config --json Swarm.DisableNatPortMap true

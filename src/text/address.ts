@@ -32,6 +32,11 @@ export function isLoopback(multiaddr: string): boolean {
   return /^\/(ip4\/127\.|ip6\/::1\/)/.test(multiaddr)
 }
 
+/** Whether only programs on the same machine can reach a server that listens at this address. */
+export function isLocalOnly(multiaddr: string): boolean {
+  return isLoopback(multiaddr) || /^\/(unix|dns[46]?\/localhost)\//.test(multiaddr)
+}
+
 /** The address as a URL without a path, for people and for HTTP clients. */
 export function urlOf(address: SocketAddress): string {
   if ('path' in address) return `unix:${address.path}`

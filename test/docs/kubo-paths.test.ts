@@ -34,8 +34,7 @@ test('the documented AllowedPaths allow every call to Kubo in the source', () =>
   const allowed = documentedPaths()
   assert.deepEqual(
     calledPaths().filter(path => !allowed.some(prefix => path.startsWith(prefix))),
-    // Optional: the page advises against allowing it.
-    ['/api/v0/config']
+    []
   )
 })
 

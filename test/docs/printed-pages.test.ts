@@ -8,6 +8,7 @@ import { partsOf, testCluster } from '../support/test-cluster.ts'
 import { alertRules } from './alert-rules.ts'
 import { commandsPage } from './commands-page.ts'
 import { grafanaBoard } from './grafana-board.ts'
+import { withSettingCommands, withSettingsTable } from './kubo-settings.ts'
 import { metricsPage } from './metrics-page.ts'
 import { restApiPage } from './rest-api-page.ts'
 
@@ -26,12 +27,20 @@ for (const [name, print] of [
   })
 }
 
-test('the tables of rest-api.md are as the code prints them (WRITE_PAGES=1 writes them)', () => {
-  const path = resolve(folder, 'rest-api.md')
-  const page = restApiPage(readFileSync(path, 'utf8'))
-  if (process.env.WRITE_PAGES === '1') writeFileSync(path, page)
-  assert.equal(readFileSync(path, 'utf8'), page)
-})
+for (const [name, update] of [
+  ['rest-api.md', restApiPage],
+  ['../production.md', withSettingsTable],
+  ['../production/ipfs.service', withSettingCommands],
+  ['../production/kubernetes.yaml', withSettingCommands],
+  ['../production/kubo-settings.sh', withSettingCommands]
+] as const) {
+  test(`the printed parts of ${name} are as the code prints them (WRITE_PAGES=1 writes them)`, () => {
+    const path = resolve(folder, name)
+    const page = update(readFileSync(path, 'utf8'))
+    if (process.env.WRITE_PAGES === '1') writeFileSync(path, page)
+    assert.equal(readFileSync(path, 'utf8'), page)
+  })
+}
 
 test('every metric that a peer serves is on the page', async () => {
   const metrics = new Metrics({ ...partsOf(await testCluster()), pinRequests: () => ({ asked: 0, failed: 0 }) })

@@ -8,6 +8,7 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { parseAllDocuments } from 'yaml'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
+import { recommendedSettings, settingOf } from '../../src/kubo/recommended-settings.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import { DaemonProcess } from '../support/daemon-process.ts'
 import { kuboProgram } from '../support/kubo.ts'
@@ -59,10 +60,15 @@ async function copy(client: FlotillaClient, from: Shell, to: readonly Shell[], p
     await until('a block by Bitswap', async () => (await kubo(`ipfs cat --timeout=5s ${unpinned} || true`)) === cid, 100_000)
 }
 
+async function assertRecommended(kubo: Shell): Promise<void> {
+  const config: unknown = JSON.parse(await kubo('ipfs config show'))
+  for (const { key, value } of recommendedSettings) assert.equal(settingOf(config, key), value, key)
+}
+
 /** What systemd runs for the unit, but in the folder of the test. */
 function unitScript() {
   const unit = production('ipfs.service').replaceAll('\\\n', ' ').replaceAll('$$', '$')
-  const values = (key: string) => [...unit.matchAll(new RegExp(`^${key}=(.*)$`, 'gm'))].map(([, value = '']) => value)
+  const values = (key: string) => [...unit.matchAll(new RegExp(`^${key}=-?(.*)$`, 'gm'))].map(([, value = '']) => value)
   const variables = values('Environment').filter(variable => !variable.startsWith('IPFS_PATH='))
   return [...variables.map(variable => `export ${variable}`), ...values('ExecStartPre'), `exec ${values('ExecStart')}`].join('\n')
 }
@@ -81,7 +87,8 @@ function manifestScript(profile?: string) {
 }
 
 for (const [file, scripts, maxBytes] of [
-  ['ipfs.service', () => [unitScript(), unitScript(), unitScript()], 450e9],
+  // The third repository is older than the unit.
+  ['ipfs.service', () => [unitScript(), unitScript(), `ipfs init; ipfs config Datastore.StorageMax 450GB\n${unitScript()}`], 450e9],
   // The manifest of 0.2.0 made its volumes with the profile "server".
   ['kubernetes.yaml', () => [manifestScript(), manifestScript(), manifestScript('server')], 450 * 2 ** 30]
 ] as const)
@@ -93,7 +100,7 @@ for (const [file, scripts, maxBytes] of [
     const client = await startPeers(machines, '10.7.0.1', stack)
     await copy(client, kubos[2] as Shell, kubos)
     for (const kubo of kubos) assert.equal(JSON.parse(await kubo('ipfs repo stat --size-only --enc=json')).StorageMax, maxBytes)
-    for (const kubo of kubos) assert.equal(await kubo('ipfs config Internal.Bitswap.MaxOutstandingBytesPerPeer'), '8388608')
+    for (const kubo of kubos) await assertRecommended(kubo)
     const { problemDetails } = await client.overview()
     // "Nearly full" depends on the disk of the machine that runs the test.
     assert.deepEqual(
@@ -101,6 +108,22 @@ for (const [file, scripts, maxBytes] of [
       []
     )
   })
+
+test('health advises on a default Kubo with an open RPC port, but not on one with the script for Docker Compose', options, async () => {
+  await using world = await Machines.open()
+  await using stack = new AsyncDisposableStack()
+  const machines = [1, 2].map(number => world.add(`10.7.0.${number}/24`))
+  const scripts = [production('kubo-settings.sh'), 'ipfs config Addresses.API /ip4/0.0.0.0/tcp/5001']
+  const kubos = await Promise.all(
+    scripts.map((script, at) => startKubo(machines[at] as Machine, `ipfs init\n${script}\nexec ipfs daemon`, stack))
+  )
+  await assertRecommended(kubos[0] as Shell)
+  const client = await startPeers(machines, '10.7.0.1', stack)
+  const notes = async () => (await client.overview()).notes?.join('\n') ?? ''
+  await until('advice', async () => (await notes()).includes('HashOnRead'), 30_000)
+  for (const key of ['Addresses.API', 'HashOnRead', 'MaxOutstandingBytesPerPeer', 'StorageMax'])
+    assert.match(await notes(), new RegExp(`^Advice for the Kubo of machine-1: .*${key}`, 'm'))
+})
 
 test('health names the settings of Kubos that keep copies from arriving', options, async () => {
   await using world = await Machines.open()

@@ -26,7 +26,7 @@ export const commands: Readonly<Record<string, Command>> = {
   id: (kubo, { emit }) =>
     emit({ ID: kubo.id, Addresses: [`${kubo.swarm.addressOf(kubo.id)}/p2p/${kubo.id}`], AgentVersion: `kubo/${kubo.version}` }),
   version: (kubo, { emit }) => emit({ Version: kubo.version }),
-  config: (_, { query, emit }) => emit({ Key: query.get('arg'), Value: {} }),
+  'config/show': (_, { emit }) => emit({ Bitswap: {}, Datastore: {} }),
   'repo/stat': (kubo, { emit }) => emit({ RepoSize: kubo.repoBytes, StorageMax: kubo.storageMaxBytes, NumObjects: 0 }),
   'diag/sys'(kubo, { emit }) {
     const freeBytes = kubo.isDiskFull ? 0 : kubo.diskBytes
