@@ -1,6 +1,6 @@
 /** The links of a block, for every codec that Kubo can pin. An unknown codec is an error: "no links" would pass half a DAG as whole. */
 import { decode as decodeDagPb } from '@ipld/dag-pb'
-import { decode as decodeCbor, Tokenizer, Type } from 'cborg'
+import { decode as decodeCbor } from 'cborg'
 import { invalid, messageOf, tryParse } from '../errors.ts'
 import { parseCid } from '../text/codec.ts'
 import type { Cid } from '../types.ts'
@@ -9,6 +9,9 @@ import type { Block, FoundBlock, MissingBlock } from './types.ts'
 import { flawOf } from './verify.ts'
 
 const gitCodec = 0x78
+const cborMajor = { bytes: 2, text: 3, tag: 6 } as const
+/** Other texts are matched too, so that nothing inside them is. One without an end matches at once, which keeps the search linear. */
+const jsonLinkOrText = /\{\s*"(?:\\?\/|\\u002[fF])"\s*:\s*("[^"\\]*(?:\\.[^"\\]*)*")\s*(?:,\s*)?\}|"[^"\\]*(?:\\.[^"\\]*)*"?/gs
 const none = () => []
 const decoders = new Map<number, (bytes: Uint8Array) => readonly Cid[]>([
   [rawCodec, none],
@@ -46,27 +49,50 @@ export function linksOf({ cid, bytes }: Block): readonly Cid[] {
   }
 }
 
-/** By tokens, so that no depth of nesting overflows the stack, and as leniently as Kubo, which pins blocks that are not canonical. */
+/**
+ * Reads only the heads of the items (RFC 8949, 3), so that no depth of nesting overflows the stack. It is as lenient as any supported Kubo,
+ * which pins blocks that are not canonical, and ignores a tag on anything but bytes.
+ */
 function cborLinks(bytes: Uint8Array): readonly Cid[] {
-  const tokens = new Tokenizer(bytes, { allowIndefinite: true, allowUndefined: true, allowBigInt: true })
   const links: Cid[] = []
-  while (!tokens.done()) {
-    const { type, value } = tokens.next()
-    if (type.name !== Type.tag.name || value !== 42) continue
-    const link: unknown = tokens.next().value
-    if (!(link instanceof Uint8Array) || link[0] !== 0) throw new Error('a link is malformed')
-    links.push(blockCidOf(link.subarray(1)))
+  for (let at = 0, isLink = false; at < bytes.length; ) {
+    const { major, argument, start, end } = cborItemAt(bytes, at)
+    at = end
+    if (isLink && major === cborMajor.bytes) {
+      const link = argument === undefined ? cborChunksAt(bytes, start) : bytes.subarray(start, end)
+      if (link[0] !== 0) throw new Error('a link is malformed')
+      links.push(blockCidOf(link.subarray(1)))
+    }
+    isLink = major === cborMajor.tag && argument === 42
   }
   return links
 }
 
-/** A link is a map whose only key is "/", with a text. */
+/** Bytes or a text lie from `start` to `end`, where the next head follows. An item of indefinite length has no `argument`. */
+function cborItemAt(bytes: Uint8Array, at: number): { major: number; argument: number | undefined; start: number; end: number } {
+  const first = bytes[at] ?? 0
+  const [major, info] = [first >> 5, first & 31]
+  if (info === 31) return { major, argument: undefined, start: at + 1, end: at + 1 }
+  const start = at + 1 + (info < 24 ? 0 : 2 ** (info - 24))
+  const argument = info < 24 ? info : bytes.subarray(at + 1, start).reduce((sum, byte) => 256 * sum + byte, 0)
+  const end = major === cborMajor.bytes || major === cborMajor.text ? start + argument : start
+  if (info > 27 || end > bytes.length) throw new Error('an item is malformed')
+  return { major, argument, start, end }
+}
+
+/** Joins the chunks of bytes of indefinite length. */
+function cborChunksAt(bytes: Uint8Array, at: number): Uint8Array {
+  const chunks: Uint8Array[] = []
+  for (let item = cborItemAt(bytes, at); item.major === cborMajor.bytes; item = cborItemAt(bytes, item.end))
+    if (item.end > item.start) chunks.push(bytes.subarray(item.start, item.end))
+  return Buffer.concat(chunks)
+}
+
+/** A link is a map whose only key is "/", with a text. Kubo pins what `JSON.parse` refuses, such as a trailing comma, so the rest is skipped. */
 function jsonLinks(bytes: Uint8Array): readonly Cid[] {
   const links: Cid[] = []
-  JSON.parse(Buffer.from(bytes).toString(), (_key, value) => {
-    if (typeof value?.['/'] === 'string' && Object.keys(value).length === 1) links.push(blockCid(parseCid(value['/'])))
-    return value
-  })
+  for (const [, link] of Buffer.from(bytes).toString().matchAll(jsonLinkOrText))
+    if (link !== undefined) links.push(blockCid(parseCid(JSON.parse(link))))
   return links
 }
 

@@ -11,7 +11,7 @@ import type { Block } from '../../../src/blocks/types.ts'
 import { flawOf } from '../../../src/blocks/verify.ts'
 import { decodeBlocks, encodeBlocks } from '../../../src/client/block-stream.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
-import { multihashOf, otherVersionOf } from '../../../src/text/codec.ts'
+import { cidBytes, multihashOf, otherVersionOf } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { blockOf } from '../../support/dags.ts'
 import fc from '../../support/fast-check.ts'
@@ -100,4 +100,10 @@ test('a stream of blocks carries notes and a late error, and does not pass if it
     throw new ClusterError({ code: 'timeout' }, 'too late')
   }
   await assert.rejects(decoded(await bytesOf(failing())), error => isFault(error, 'timeout') && error.message === 'too late')
+})
+
+test('dag-cbor that only older Kubos pin has its links: NaN, and an array and a link of indefinite length', () => {
+  const { cid } = blockOf(Buffer.of(1))
+  const block = blockOf(Buffer.concat([Buffer.from('9ff97e00d82a5f41005824', 'hex'), cidBytes(cid), Buffer.of(0xff, 0xff)]), 0x71)
+  assert.deepEqual(examine(block), { cid: block.cid, links: [cid] })
 })
