@@ -8,7 +8,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { isEmptyBlock } from '../../src/blocks/verify.ts'
-import { ClusterError, isFault } from '../../src/errors.ts'
+import { ClusterError, isFault, refused } from '../../src/errors.ts'
 import { settingOf } from '../../src/kubo/recommended-settings.ts'
 import { isAtLeast, recommendedKubo } from '../../src/kubo/versions.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
@@ -362,6 +362,7 @@ export class Kubo implements AsyncDisposable {
 
   /** How many nodes announce a CID, at most {@link providersMax}. May take long, because it asks the routing system. */
   async providers(cid: Cid, { signal }: Abortable = {}): Promise<number> {
+    if (await this.#mayCrash({ signal })) throw refused(`a search for providers can crash a Kubo before ${recommendedKubo}`)
     const path = `routing/findprovs?arg=${cid}&num-providers=${providersMax}`
     const ids = new Set<string>()
     for await (const { Type, Responses } of this.#transport.stream(path, schemas.routingEvent, { signal }))

@@ -288,7 +288,7 @@ export class FetchMonitor {
     const { cid, providersAfterMs } = operation()
     report({ type: 'learned', facts: { providersAfterMs: Math.max(2 * providersAfterMs, idleMs) } })
     this.#lookups++
-    // This fails in a Kubo without a routing system, which finds content only on connected nodes.
+    // This fails in an older Kubo, and in one without a routing system, which finds content only on connected nodes.
     const providers = await this.#parts.kubo.providers(cid, { signal: deadline(lookupTimeoutMs, signal) }).catch(() => undefined)
     this.#lookups--
     if (providers !== undefined) report({ type: 'learned', facts: { providers } })

@@ -245,7 +245,7 @@ class IpfsProxy implements OpenServer {
     // A token may use these commands for names of the cluster, although it may not pass them to Kubo.
     const named = path === undefined ? undefined : this.#nameCall(head, path, caller)
     if (named !== undefined) return this.#run(named, client)
-    return (caller && checkToken(caller, head, path)) ?? this.#route(head, client)
+    return (caller && this.#checkToken(caller, head, path)) ?? this.#route(head, client)
   }
 
   #decideForMember(head: RequestHead): Decision {
@@ -256,13 +256,18 @@ class IpfsProxy implements OpenServer {
     const caller = this.#callerOf(head, address)
     if (caller instanceof ClusterError) return refuse(403, caller.message)
     const client = { path, ports: { proxy: null, kubo: null }, caller, address, relay }
-    return (caller && checkToken(caller, head, path)) ?? this.#route(head, client)
+    return (caller && this.#checkToken(caller, head, path)) ?? this.#route(head, client)
   }
 
   /** @returns `undefined` if the request has no token */
   #callerOf({ headers }: RequestHead, address: string): Caller | ClusterError | undefined {
     const token = tokenIn(headerOf(headers, 'authorization'))
     return token === undefined ? undefined : this.#tokens.holder(token, address, 'proxy')
+  }
+
+  #checkToken(caller: Caller, head: RequestHead, path: string | undefined): Decision | undefined {
+    const refusal = tokenRefusal(caller, head, path, this.#profile.version)
+    return refusal === undefined ? undefined : refuse(403, refusal)
   }
 
   #runnerFor({ caller, relay }: Client): CommandRunner {
@@ -389,11 +394,6 @@ class IpfsProxy implements OpenServer {
       `${command} would pin on one node only: this proxy does not know how to replicate it, and is set to refuse such commands`
     )
   }
-}
-
-function checkToken(caller: Caller, head: RequestHead, path: string | undefined): Decision | undefined {
-  const refusal = tokenRefusal(caller, head, path)
-  return refusal === undefined ? undefined : refuse(403, refusal)
 }
 
 /** Whether Kubo takes the arguments of this command as paths to content that it only reads. */

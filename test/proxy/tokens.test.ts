@@ -18,6 +18,7 @@ import { peerIds } from '../support/peer-ids.ts'
 import { TestService } from '../support/pinning.ts'
 import { openTestServer } from '../support/rest.ts'
 import { answering, type TestCluster, testCluster } from '../support/test-cluster.ts'
+import { until } from '../support/until.ts'
 
 const [cid, other, third] = [testCid(1), testCid(2), testCid(3)]
 const secret = 'known to b alone'
@@ -284,8 +285,8 @@ suite('the IPFS proxy', () => {
   const head = (name: string, query = '') => ({
     ...{ method: 'POST', target: `/api/v0/${name}${query}`, headers: [], text: '', hasUnknownExpectation: false }
   })
-  const refusal = (may: (typeof rights)[number], prefix: string, name: string, query = '') =>
-    tokenRefusal({ author: { name: 'x', address: '' }, may, prefix }, head(name, query) as never, `/api/v0/${name}`)
+  const refusal = (may: (typeof rights)[number], prefix: string, name: string, query = '', kubo = '0.43.1') =>
+    tokenRefusal({ author: { name: 'x', address: '' }, may, prefix }, head(name, query) as never, `/api/v0/${name}`, kubo)
 
   test('a command of the table asks for the right that it names, and those about all pins are not for a token with a prefix', () => {
     for (const may of rights)
@@ -335,6 +336,20 @@ suite('the IPFS proxy', () => {
       ['dag/export', 'arg=x&local-only=true']
     ] as const
     for (const [name, query] of calls) assert.equal(refusal('pin', 'a/', name, `?${query}`), undefined, query)
+  })
+
+  test('a customer can neither store an oversized block, nor export from a Kubo that may crash by it', async () => {
+    for (const name of ['block/put', 'dag/put', 'dag/import']) {
+      assert.match(refusal('pin', 'a/', name, '?allow-big-block') ?? '', /the option allow-big-block/)
+      assert.equal(refusal('pin', 'a/', name, '?allow-big-block=false') ?? refusal('pin', '', name, '?allow-big-block=true'), undefined)
+    }
+    assert.equal(refusal('read', '', 'dag/export', '?arg=x', '0.40.1'), undefined)
+    const { cluster, a } = await opened()
+    await using kubo = await ScriptedKubo.start({ version: says({ Version: '0.40.1' }), 'dag/export': says({}) })
+    await using proxy = await openTestIpfsProxy(cluster, kubo)
+    const exported = () => call(proxy, `dag/export?arg=${cid}`, { headers: sent(a) })
+    await until('the proxy knows the version', async () => (await exported()).status === 403)
+    assert.match((await exported()).text, /can crash a Kubo before 0.43.1/)
   })
 
   test('no odd call pins or unpins in Kubo alone, with or without a token', async () => {

@@ -4,6 +4,7 @@
  */
 import type { Caller } from '../../../src/api/cluster-api.ts'
 import { allows } from '../../../src/api/rights.ts'
+import { isAtLeast, recommendedKubo } from '../../../src/kubo/versions.ts'
 import { flagOf } from '../commands/call.ts'
 import { commandIn } from '../commands/read-call.ts'
 import { table } from '../commands/table.ts'
@@ -55,12 +56,14 @@ export const readable: Readonly<Record<string, readonly string[]>> = {
 /**
  * Why a token may not make this request.
  * @param path decoded; `undefined` if it cannot be decoded
+ * @param kuboVersion `null` if it is not known
  * @returns `undefined` if it may
  */
 export function tokenRefusal(
   { author, may, prefix }: Pick<Caller, 'author' | 'may' | 'prefix'>,
   head: RequestHead,
-  path: string | undefined
+  path: string | undefined,
+  kuboVersion: string | null
 ) {
   if (may === 'administer') return undefined
   const refused = `the token ${author.name} does not allow`
@@ -73,7 +76,19 @@ export function tokenRefusal(
     if (command.arguments !== 'files') return undefined
   } else if (!Object.hasOwn(readable, name)) return `${refused} ${name}`
   const option = unlistedOption(known?.name ?? name, head.target)
-  return option === undefined ? undefined : `${refused} the option ${option}`
+  if (option !== undefined) return `${refused} the option ${option}`
+  const harm = prefix === '' ? undefined : harmToOthers(name, head.target, kuboVersion)
+  return harm && `${refused} ${harm}`
+}
+
+/** The part of a customer's request that could harm the other customers, with the reason. */
+function harmToOthers(name: string, target: string, kuboVersion: string | null): string | undefined {
+  if (name === 'dag/export' && isAtLeast(kuboVersion, recommendedKubo) === false)
+    return `dag/export, which can crash a Kubo before ${recommendedKubo}: ask the operator to upgrade it, or ask a gateway for ?format=car`
+  const bigBlockFlags = readQuery(splitTarget(target).query).get('allow-big-block') ?? []
+  if (bigBlockFlags.some(value => flagOf(value) !== false))
+    return 'the option allow-big-block, because other nodes cannot fetch such a block: add the data as a file'
+  return undefined
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
- * What the proxy must know of its Kubo while that is down: whom it admits, and how it makes CIDs. It is read at intervals and kept in a file,
- * because after a reboot the peer may come up without its Kubo. It has no secrets.
+ * What the proxy must know of its Kubo while that is down: its version, whom it admits, and how it makes CIDs. It is read at intervals and
+ * kept in a file, because after a reboot the peer may come up without its Kubo. It has no secrets.
  */
 import { writeFile } from 'node:fs/promises'
 import { z } from 'zod'
@@ -26,7 +26,14 @@ interface KuboProfileSettings {
   readonly file: string | undefined
 }
 
-const profile = z.object({ node: z.string(), isOpenToAll: z.boolean(), allowed: z.array(z.string()), imports: importSettings.nullable() })
+const profile = z.object({
+  node: z.string(),
+  isOpenToAll: z.boolean(),
+  allowed: z.array(z.string()),
+  imports: importSettings.nullable(),
+  version: z.string().nullish()
+})
+const versionAnswer = z.object({ Version: z.string() })
 type Profile = z.infer<typeof profile>
 
 const intervalMs = 15_000
@@ -48,6 +55,11 @@ export class KuboProfile {
   /** `null` if Kubo has never revealed them. */
   get imports(): ImportSettings | null {
     return this.#profile?.imports ?? null
+  }
+
+  /** `null` if Kubo has never revealed it. */
+  get version(): string | null {
+    return this.#profile?.version ?? null
   }
 
   /** Whether Kubo is known to allow this peer's own secret the command. */
@@ -75,7 +87,11 @@ export class KuboProfile {
       const { isOpenToAll } = gate
       const allowed: string[] = []
       for (const command of relayedCommands) if (isOpenToAll || (await gate.allowsPeer(command, signal))) allowed.push(command)
-      this.#profile = { node: this.#settings.node, isOpenToAll, allowed, imports: await readImportSettings(upstream, signal) }
+      const answer = await upstream
+        .json('version', { signal })
+        .catch(error => (isFault(error, 'kubo_error') ? null : Promise.reject(error)))
+      const version = versionAnswer.safeParse(answer).data?.Version
+      this.#profile = { node: this.#settings.node, isOpenToAll, allowed, imports: await readImportSettings(upstream, signal), version }
     } catch (error) {
       if (isFault(error, 'kubo_unreachable')) return retryMs
       throw error
