@@ -40,12 +40,12 @@ export const pastTimeFormats =
 
 /**
  * Parses a time in the past, or a duration before now.
- * @param edge whether a date means its first or its last moment
+ * @param edge whether a date, or a whole second as the commands print it, means its first or its last millisecond
  * @throws ClusterError `invalid`
  */
 export function parsePastTime(option: string, text: string, edge: 'start' | 'end'): number {
   const ms = momentOrDay(text, edge)
-  if (ms !== undefined) return ms
+  if (ms !== undefined) return edge === 'end' && !/:\d\d\.\d/.test(text) ? ms + 999 : ms
   if (/^\s*[\d.]+ ?[a-zµ]/i.test(text)) return Date.now() - parseDurationOption(text, 'past')
   throw invalid(`${option} takes a time like 2026-05-11T10:17:41Z, a date like 2026-05-11, or a duration like 2h or 3d, not "${text}"`)
 }
@@ -99,7 +99,7 @@ export function parseSize(option: string, text: string): number {
   return bytes
 }
 
-const written = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(:\d\d(?:\.\d+)?)? ?(UTC|Z|[+-]\d\d:\d\d)?)?$/i
+const written = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(:\d\d(?:\.\d+)?)? ?(UTC|Z|[+-]\d\d:?\d\d)?)?$/i
 
 /**
  * Parses RFC 3339, times as the commands print them, and dates. Without a time zone, that of this machine is used.
@@ -115,7 +115,9 @@ function momentOrDay(text: string, edge: 'start' | 'end'): number | undefined {
   if (minutes !== undefined) {
     const time = `${date}T${minutes}${seconds}`
     if (parseTime(`${time}Z`) === undefined) return undefined
-    return zone === undefined ? Date.parse(time) : (parseTime(`${time}${zone.toUpperCase().replace('UTC', 'Z')}`) ?? undefined)
+    if (zone === undefined) return Date.parse(time)
+    const offset = /^[+-]/.test(zone) ? `${zone.slice(0, 3)}:${zone.slice(-2)}` : 'Z'
+    return parseTime(`${time}${offset}`) ?? undefined
   }
   const day = new Date(`${date}T00:00:00`)
   if (edge === 'end') {

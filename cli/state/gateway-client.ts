@@ -35,6 +35,8 @@ interface GatewayRequest extends Abortable {
 }
 
 const accepted = { car: 'application/vnd.ipld.car; version=1; order=dfs; dups=n', raw: 'application/vnd.ipld.raw' }
+/** In a pasted address, these choose the form or a part of the content. */
+const contentParameter = /^(format|dag-scope|entity-bytes|car-(version|order|dups)|filename|download)=/
 const progressBytes = 16 << 10
 const redirectsMax = 5
 const firstWaitMs = 250
@@ -71,7 +73,12 @@ export class GatewayClient implements AsyncDisposable {
     this.name = url.origin
     // People paste the address of their content, which ends in /ipfs/CID or a path below it.
     const prefix = url.pathname.replace(/\/+$/, '').replace(/\/ipfs(\/(Qm\w{44}|b[a-z2-7]{50,})(\/.*)?)?$/, '')
-    this.#url = new URL(`${url.origin}${prefix}/ipfs/${url.search}`)
+    // The rest of the query stays as it is spelled, because it may be signed.
+    const query = url.search
+      .slice(1)
+      .split('&')
+      .filter(parameter => !contentParameter.test(parameter))
+    this.#url = new URL(`${url.origin}${prefix}/ipfs/?${query.join('&')}`)
     this.#authorization = login === ':' ? undefined : authorizationOf(`basic:${login}`)
     this.#options = options
     this.#clock = options.clock ?? ownClock

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, suite, test } from 'node:test'
 import { parseExpiry, parsePastTime, parseSize, parseValidity } from '../../cli/option-values.ts'
+import { momentOf } from '../../cli/output.ts'
 import { ClusterError } from '../../src/errors.ts'
 
 const refusal = (sentence: RegExp) => (error: unknown) =>
@@ -21,7 +22,7 @@ suite('in a time zone whose clocks change', () => {
     // The day has 23 hours.
     assert.deepEqual(parseExpiry('--expire-in', '2917-03-28'), { expireAt: Date.parse('2917-03-28T21:59:59Z') })
     assert.equal(parsePastTime('--after', '2027-03-28', 'start'), Date.parse('2027-03-27T23:00:00Z'))
-    assert.equal(parsePastTime('--before', ' 2027-03-28 ', 'end'), Date.parse('2027-03-28T21:59:59Z'))
+    assert.equal(parsePastTime('--before', ' 2027-03-28 ', 'end'), Date.parse('2027-03-28T21:59:59.999Z'))
   })
 
   test('a time has its own zone, and that of the machine if it names none', () => {
@@ -86,4 +87,11 @@ test('a time that cannot be meant is refused', () => {
   ] as const
   for (const [text, sentence] of wrong) assert.throws(() => parseExpiry('--expire-in', text), refusal(sentence), text)
   assert.throws(() => parsePastTime('--after', 'noon', 'start'), refusal(/^--after takes a time like .* not "noon"$/))
+})
+
+test('a printed time includes its whole second as an upper limit, and a zone needs no colon', () => {
+  const ms = Date.parse('2026-05-11T10:17:41.250Z')
+  for (const text of [momentOf(ms), '2026-05-11 10:17:41 +0000', '2026-05-11T08:47:41-0130'])
+    assert.deepEqual([parsePastTime('--since', text, 'start'), parsePastTime('--at', text, 'end')], [ms - 250, ms + 749], text)
+  assert.equal(parsePastTime('--at', '2026-05-11T10:17:41.000Z', 'end'), ms - 250)
 })

@@ -71,7 +71,7 @@ export async function selectionOf({
     owner,
     removedBy,
     since: since === undefined ? undefined : parsePastTime('--since', since, 'start'),
-    until: until === undefined ? undefined : endOfSecond(parsePastTime('--until', until, 'end'), until)
+    until: until === undefined ? undefined : parsePastTime('--until', until, 'end')
   }
   if ((filter.since ?? -Infinity) > (filter.until ?? Infinity)) throw invalid(`--since ${since} is later than --until ${until}`)
   const input = await inputItems<Listed>(cids, { parseArgument: text => ({ cid: typedCid(text) }), parseList })
@@ -106,9 +106,4 @@ async function* parseList(bytes: AsyncIterable<Uint8Array>): AsyncIterable<Liste
   } catch (error) {
     throw isFault(error, 'invalid') ? invalid(`${error.message} (of the trash, take "flotilla trash ls --json")`, error) : error
   }
-}
-
-/** `trash ls` prints whole seconds, and a removal that it shows at the given time is meant too. */
-function endOfSecond(ms: number, typed: string): number {
-  return ms % 1_000 === 0 && !/:\d\d\.\d/.test(typed) ? ms + 999 : ms
 }

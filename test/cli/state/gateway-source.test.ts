@@ -165,3 +165,11 @@ test('a redirect to another host without TLS is not followed', async () => {
   assert.match(String(await world.rescue(target.dags.leaf())), /it redirects to http:\/\/localhost:\d+: name that gateway/)
   assert.deepEqual(target.asked, [])
 })
+
+test('a pasted address loses the parameters that choose a format, and keeps the others', async () => {
+  await using world = await open()
+  const cid = world.dags.leaf()
+  for (const query of ['format=car', 'dag-scope=block&key=a%20b&format=car'])
+    await Array.fromAsync(walk([{ cid }], { sources: [world.sourceAt(`${world.url}/ipfs/${cid}?${query}`)], sink: new MemorySink() }))
+  assert.deepEqual(world.asked, [`/ipfs/${cid}?format=raw`, `/ipfs/${cid}?key=a%20b&format=raw`])
+})
