@@ -1,7 +1,9 @@
 /** The pins of a snapshot: the lines of an export, of which a prefix selects some requests. */
 import { pinFromJson } from '../../src/api/json/pins.ts'
 import { linesOf } from '../../src/pin-files/lines.ts'
+import type { PinRequest } from '../../src/pin-requests.ts'
 import { ownRequests, requestsOf, storedForm, withRequests } from '../../src/pin-requests.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 
 /** A pin that was not saved or not restored. */
@@ -25,5 +27,17 @@ export async function* pinsUnder(pins: AsyncIterable<Pin>, prefix: string): Asyn
     const all = requestsOf(pin)
     const own = ownRequests(all, prefix)
     if (own.length > 0) yield own.length === all.length ? pin : withRequests(pin, own)
+  }
+}
+
+/** The pins, in which each request whose expiry has passed has none. */
+export async function* withoutPastExpiry(pins: AsyncIterable<Pin>, clock: Pick<Clock, 'wallMs'>): AsyncGenerator<Pin> {
+  const isPast = ({ expireAt }: PinRequest) => expireAt !== undefined && expireAt <= clock.wallMs()
+  const permanent = ({ expireAt: _, ...request }: PinRequest) => request
+  for await (const given of pins) {
+    const pin = storedForm(given)
+    const requests = requestsOf(pin)
+    const renewed = requests.map(request => (isPast(request) ? permanent(request) : request))
+    yield requests.some(isPast) ? withRequests(pin, renewed) : given
   }
 }

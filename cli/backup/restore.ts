@@ -10,16 +10,17 @@ import { walk } from '../../src/blocks/walk.ts'
 import { isFault, refused } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { Cid, Pin } from '../../src/types.ts'
+import { type Cid, type Pin, type PinsPage, pageLimitMax } from '../../src/types.ts'
 import { type Filled, fillCluster, hasExpired, isWholeAndPinned, lacking } from '../state/fill.ts'
 import { isSameCluster } from './choose-snapshot.ts'
 import type { Meter } from './meter.ts'
-import { type LeftOut, pinsOfLines, pinsUnder } from './pins.ts'
+import { type LeftOut, pinsOfLines, pinsUnder, withoutPastExpiry } from './pins.ts'
 import type { Snapshot } from './repository/catalog.ts'
 import { unpackLinks } from './repository/index-file.ts'
 import type { Repository } from './repository/repository.ts'
 import type { StoredBlocks } from './repository/stored-blocks.ts'
 import { ignoring } from './repository/target.ts'
+import { measureRestore, type RestoreSize, requireSpace } from './restore-size.ts'
 import { type LaterState, type OpenStateOptions, openState, type StateOutcome } from './saved-state.ts'
 
 type Cluster = Parameters<typeof fillCluster>[0] & Pick<ClusterApi, 'importPins' | 'restoreState' | 'denyRules'>
@@ -32,7 +33,11 @@ export interface RestoreOptions extends Omit<OpenStateOptions, 'isOneCid' | 'lat
   /** Empty for all pins. */
   readonly cids: readonly Cid[]
   readonly pinsIncomplete?: boolean | undefined
+  /** Requests whose expiry has passed come back without one. */
+  readonly withExpired?: boolean | undefined
   readonly meter: Meter
+  /** Called before anything is changed. */
+  readonly onSize?: ((size: RestoreSize) => void) | undefined
   readonly onUnrestored: (pin: Unrestored) => void
   readonly onState: (outcome: StateOutcome) => void
 }
@@ -58,14 +63,17 @@ export async function restoreSnapshot(
   const later = await laterStates(repository, snapshot)
   const state = await openState(await stateOf(repository, snapshot), { ...options, isOneCid: cids.length > 0, later })
   await using blocks = await repository.openBlocks()
-  const all = () => pinsUnder(pinsOfLines(repository.readPart(snapshot, 'pins')), prefix)
+  const saved = () => pinsUnder(pinsOfLines(repository.readPart(snapshot, 'pins')), prefix)
+  const all = options.withExpired ? () => withoutPastExpiry(saved(), clock) : saved
   const selected = cids.length === 0 ? all : await withCids(all, { cids, blocks })
-  let count = 0
-  for await (const _ of selected()) if (++count % 10_000 === 0) onProgress(`reading the pins: ${count}`)
-  if (count === 0 && prefix !== '') {
+  const sizeParts = { cluster, blocks, clock, onProgress, signal }
+  const size = await measureRestore(selected(), sizeParts)
+  if (size.pins === 0 && prefix !== '') {
     const advice = 'if the pins were removed before it, choose an earlier one with --at or --snapshot'
     throw refused(`no pin of the snapshot ${snapshot.id} has a name that begins with ${prefix}: ${advice}`)
   }
+  options.onSize?.(size)
+  await requireSpace(selected(), size, sizeParts)
 
   const { denied, ...before } = await state.restoreBefore(cluster, { signal })
   onState(before)
@@ -100,7 +108,7 @@ export async function restoreSnapshot(
           signal
         })
   let [lacksPins, hasFailed] = [false, false]
-  meter.start(count)
+  meter.start(size.pins)
   using _progress = clock.every(progressMs, () => onProgress(meter.describe()))
   for await (const { root, outcome, reason } of shardsFirst(selected(), { fill, blocks })) {
     meter.end(root.cid)
@@ -111,6 +119,43 @@ export async function restoreSnapshot(
   }
   onState(await state.restoreAfter(cluster, { isRestored, lacksPins, hasFailed, signal }))
   return restored
+}
+
+/**
+ * Restores the content of the pins that have no reachable copy, and changes no pin and no other state. It needs no snapshot, because the
+ * index finds a block whichever run has saved it.
+ */
+export async function restoreLost(
+  cluster: Cluster & Pick<ClusterApi, 'findPins'>,
+  repository: Repository,
+  { isTrial, meter, onSize, onUnrestored }: Pick<RestoreOptions, 'isTrial' | 'meter' | 'onSize' | 'onUnrestored'>
+): Promise<Restored> {
+  const { signal, clock, onProgress } = repository.options
+  await using blocks = await repository.openBlocks()
+  const size = await measureRestore(lostPins(cluster, { signal }), { cluster, blocks, clock, onProgress, signal })
+  onSize?.(size)
+  const lost = lostPins(cluster, { signal })
+  const pin = async () => {}
+  const outcomes = isTrial
+    ? tryFill(await trialSink(cluster, blocks, { denied: [], signal }), lost, { pin, nowMs: clock.wallMs(), signal })
+    : fillCluster(cluster, lost, { sources: [blocks.source], pin, onBlock: block => meter.add(block, { signal }), clock, signal })
+  let pins = 0
+  meter.start(size.pins)
+  using _progress = clock.every(progressMs, () => onProgress(meter.describe()))
+  for await (const { root, outcome, reason } of outcomes) {
+    meter.end(root.cid)
+    if (outcome === 'pinned') pins++
+    else onUnrestored({ cid: root.cid, name: root.name, kind: outcome, reason })
+  }
+  return { pins, added: 0 }
+}
+
+async function* lostPins(cluster: Pick<ClusterApi, 'findPins'>, { signal }: Abortable): AsyncIterable<Pin> {
+  for (let cursor: string | null | undefined; cursor !== null; ) {
+    const page: PinsPage = await cluster.findPins({ shortage: 'unreachable', limit: pageLimitMax, cursor, signal })
+    yield* page.pins
+    cursor = page.next
+  }
 }
 
 async function stateOf(repository: Repository, snapshot: Snapshot): Promise<unknown> {

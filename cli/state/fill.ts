@@ -76,6 +76,8 @@ const stallMs = 4_000
 const failingStallsMax = 3
 const stallsMax = 8
 
+const holdersDown = 'start one and its Kubo, or give up a lost peer with "flotilla peers rm --force"'
+
 const ownClock = {
   sleep: (ms: number, options?: Abortable) => setTimeout(ms, undefined, options),
   monotonicMs: () => performance.now(),
@@ -140,6 +142,16 @@ export function hasExpired(pin: Pin, nowMs: number): boolean {
   return requestsOf(pin).every(({ expireAt }) => expireAt !== undefined && expireAt <= nowMs)
 }
 
+/** Whether the peer and its Kubo answer. */
+export function isRunning({ role, kuboError }: PeerHealth): boolean {
+  return role !== 'unreachable' && kuboError === ''
+}
+
+/** Whether the peer is meant to get new pins. */
+export function isInService({ duty = 'full' }: PeerHealth): boolean {
+  return duty === 'full'
+}
+
 class Filler {
   readonly #cluster: Cluster
   readonly #options: FillOptions & { readonly clock: NonNullable<FillOptions['clock']>; readonly signal: AbortSignal }
@@ -198,8 +210,8 @@ class Filler {
   /** Chooses the peer of each job: a holder; for a new pin, a member that has the root already, or its former holder, or any by free space. */
   async #place(jobs: readonly Job[]): Promise<void> {
     const { peers } = await this.#cluster.overview({ signal: this.#options.signal })
-    const running = peers.filter(({ id, role, kuboError }) => role !== 'unreachable' && kuboError === '' && !this.#failed.has(id))
-    const inService = running.filter(({ duty = 'full' }) => duty === 'full')
+    const running = peers.filter(peer => isRunning(peer) && !this.#failed.has(peer.id))
+    const inService = running.filter(isInService)
     const fresh = jobs.filter(({ wasAgreed }) => !wasAgreed)
     const begun = await this.#kubosWithRoots(fresh, inService)
     // Free space is unknown in the first seconds of a peer.
@@ -210,7 +222,7 @@ class Filler {
       if (wasAgreed) {
         const holders = running.filter(({ id }) => copies.has(id))
         job.peer = (holders.find(({ id }) => copies.get(id)?.status === 'pinned') ?? holders[0])?.id
-        if (job.peer === undefined) end(job, 'failed', `none of its holders can take the content${failures && `: ${failures}`}`)
+        if (job.peer === undefined) end(job, 'failed', `none of its holders can take the content: ${failures || holdersDown}`)
         continue
       }
       const former = withSpace.filter(({ id }) => root.allocations.includes(id))

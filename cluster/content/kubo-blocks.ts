@@ -17,10 +17,12 @@ import type { Cid, PeerId } from '../../src/types.ts'
 import type { BlockBatches } from '../kubo/block-batches.ts'
 import type { FaultyBlock } from '../kubo/block-faults.ts'
 import type { Carrier } from '../net/carrier.ts'
+import type { DiskReserve } from './disk-reserve.ts'
 
 export interface KuboBlocksParts {
   readonly self: PeerId
   readonly kubo: Pick<BlockBatches, 'readEach' | 'sizes' | 'write'>
+  readonly reserve: Pick<DiskReserve, 'admit'>
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   readonly tasks: Pick<Tasks, 'run'>
   readonly clock: Pick<Clock, 'every'>
@@ -92,7 +94,10 @@ export class KuboBlocks {
 
   async *#local({ action, cids, ahead, isSizeOnly }: BlockRequest, blocks: readonly Block[], signal: AbortSignal): AsyncGenerator<Item> {
     const { kubo } = this.#parts
-    if (action === 'write') return await kubo.write(blocks, { signal })
+    if (action === 'write') {
+      using _space = await this.#parts.reserve.admit(blocks, { signal })
+      return await kubo.write(blocks, { signal })
+    }
     if (isSizeOnly) return yield* kubo.sizes(cids, { signal })
     for await (const item of kubo.readEach(cids, { ahead, expectsAbsence: action === 'find', signal })) {
       if ('bytes' in item) yield action === 'read' ? item : examine(item)

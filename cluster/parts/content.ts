@@ -2,6 +2,7 @@
 
 import { recycle } from '../../src/runtime/chunks.ts'
 import { BlockTransfer } from '../content/block-transfer.ts'
+import { DiskReserve } from '../content/disk-reserve.ts'
 import { KuboBlocks } from '../content/kubo-blocks.ts'
 import { type OtherMember, ProxyService } from '../content/proxy-service.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
@@ -12,7 +13,8 @@ export type ContentParts = ReturnType<typeof buildContent>
 
 export function buildContent(lower: LowerLayers, { roster }: PeersParts) {
   const { self, pinset, network, agreed, ipfs, clock, opened, tasks, features } = lower
-  const kubos = new KuboBlocks({ self, kubo: ipfs.kubo.batches, carrier: network.carrier, tasks, clock })
+  const reserve = new DiskReserve({ kubo: ipfs.kubo, reserveBytes: () => ipfs.informer.watchSpace()?.reserveBytes ?? 0 })
+  const kubos = new KuboBlocks({ self, kubo: ipfs.kubo.batches, reserve, carrier: network.carrier, tasks, clock })
   opened.use(kubos.start())
   const blocks = new BlockTransfer({
     self,

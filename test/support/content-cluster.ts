@@ -27,16 +27,18 @@ export class ContentCluster {
   /** Pins that a Kubo has begun without their content. */
   readonly searched: Cid[] = []
   state: SavedState = emptied({ origins: ['cluster'], takenAt: 0, prefix: '' })
+  /** Of each Kubo. */
+  freeBytes = 1e9
   refusesRules = false
   /** Called before these calls. It may throw. */
   before: (call: Call, peer?: PeerId) => void = () => {}
 
   readonly api: Pick<
     ClusterApi,
-    Call | 'overview' | 'saveState' | 'exportState' | 'allocation' | 'findBlocks' | 'cancel' | 'recover' | 'denyRules'
+    Call | 'overview' | 'saveState' | 'exportState' | 'allocation' | 'findBlocks' | 'cancel' | 'recover' | 'denyRules' | 'findPins'
   > = {
     overview: async () => {
-      const peers = this.peers.map(id => ({ id, name: id, role: 'follower', kuboError: '', freeBytes: 1e9 }))
+      const peers = this.peers.map(id => ({ id, name: id, role: 'follower', kuboError: '', freeBytes: this.freeBytes }))
       return { clusterId: 'cluster', peers } as unknown as Overview // the rest is not read
     },
     saveState: ({ prefix = '' } = {}) => streamOf(savedPages(stateUnder(this.state, prefix))),
@@ -54,6 +56,12 @@ export class ContentCluster {
       index: 1,
       pins: streamOf([...this.pins.values()].sort((one, other) => Buffer.compare(cidBytes(one.cid), cidBytes(other.cid))))
     }),
+    findPins: async ({ shortage, cursor = '' } = {}) => {
+      const isListed = ({ cid }: Pin) => shortage === 'unreachable' && !this.isPinned(cid) && cid > cursor
+      const lost = [...this.pins.values()].filter(isListed).sort((one, other) => (one.cid < other.cid ? -1 : 1))
+      const pins = lost.slice(0, 2).map(pin => ({ ...pin, size: null, copies: new Map() }))
+      return { pins, total: lost.length, isTotalExact: true, next: pins[1]?.cid ?? null }
+    },
     allocation: async cid => this.pins.get(cid) ?? Promise.reject(new ClusterError({ code: 'not_pinned', cid }, 'not pinned')),
     importPins: (pins, { isTrial = false } = {}) => this.#import(pins, isTrial),
     statuses: ({ cids = [] } = {}) => {

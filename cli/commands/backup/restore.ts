@@ -2,6 +2,7 @@
 import { ClusterError, invalid } from '../../../src/errors.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import type { Restored, Unrestored } from '../../backup/restore.ts'
+import type { RestoreSize } from '../../backup/restore-size.ts'
 import { restoreStateOptions, type StateOutcome } from '../../backup/saved-state.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
@@ -9,6 +10,9 @@ import { parsePastTime } from '../../option-values.ts'
 import { counted, Failed, incompleteExitCode, momentOf, noteLine, printJson, printLines, sizeOf } from '../../output.ts'
 import { openRepository } from './repository.ts'
 import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
+
+/** The options that choose a snapshot, or what is taken from it. */
+const snapshotOptions = ['cid', 'prefix', 'at', 'snapshot', 'expired', 'pin-incomplete', 'bring-back-removed'] as const
 
 export const restoreCommand = command({
   command: 'restore <target>',
@@ -21,6 +25,8 @@ export const restoreCommand = command({
         nargs: 1,
         describe: 'Only this pin, from the latest snapshot that has it; can be repeated'
       })
+      .option('lost', { type: 'boolean', describe: 'Only the content of the pins that have no reachable copy, from any snapshot' })
+      .option('expired', { type: 'boolean', describe: 'Also restore pins whose expiry has passed; they come back without one' })
       .option('at', { type: 'string', nargs: 1, describe: 'The latest snapshot up to this time, date or age, such as 2026-05-11 or 3d' })
       .option('snapshot', { type: 'string', nargs: 1, describe: 'The snapshot with this id [default: the latest]' })
       .option('dry-run', {
@@ -40,6 +46,8 @@ export const restoreCommand = command({
   async handler(options) {
     const { target, json, prefix = '', snapshot: id, dryRun: isTrial, pinIncomplete: pinsIncomplete } = options
     if (id !== undefined && options.at !== undefined) throw invalid('--at and --snapshot exclude each other: give one of them')
+    const excluded = options.lost ? snapshotOptions.find(name => options[name]) : undefined
+    if (excluded) throw invalid(`--lost and --${excluded} exclude each other: --lost restores only content, for pins that the cluster has`)
     const at = options.at === undefined ? undefined : parsePastTime('--at', options.at, 'end')
     const cids = (options.cid ?? []).map(parseCid)
     await using client = connect(options)
@@ -48,7 +56,7 @@ export const restoreCommand = command({
         { code: 'unauthorized', isKnown: true },
         'a restore needs a token that may administer: ask the operator of the cluster'
       )
-    const [{ chooseSnapshot }, { restoreSnapshot }, { Meter }] = await Promise.all([
+    const [{ chooseSnapshot }, { restoreLost, restoreSnapshot }, { Meter }] = await Promise.all([
       import('../../backup/choose-snapshot.ts'),
       import('../../backup/restore.ts'),
       import('../../backup/meter.ts')
@@ -61,8 +69,10 @@ export const restoreCommand = command({
       if (json) lines.forEach(noteLine)
       else printLines(lines)
     }
-    const snapshot = await toItsEnd(signal, () => chooseSnapshot(repository, { ...options, id, at, prefix, cids }, note => say([note])))
-    say([`Snapshot ${snapshot.id} of ${momentOf(snapshot.time)}, with ${counted(snapshot.pins, 'pin')}.`])
+    const snapshot = options.lost
+      ? undefined
+      : await toItsEnd(signal, () => chooseSnapshot(repository, { ...options, id, at, prefix, cids }, note => say([note])))
+    if (snapshot) say([`Snapshot ${snapshot.id} of ${momentOf(snapshot.time)}, with ${counted(snapshot.pins, 'pin')}.`])
     const meter = new Meter(clock, { bytesPerSecond: options.limitRate })
     const leftOut = new LeftOutPins<Unrestored['kind']>(progress, 'not restored')
     const states: StateOutcome[] = []
@@ -70,15 +80,31 @@ export const restoreCommand = command({
       states.push(outcome)
       say(outcome.lines)
     }
-    const asked = { ...options, prefix, cids, isTrial, pinsIncomplete, meter, onUnrestored: leftOut.add, onState }
-    const restored = await toItsEnd(signal, () => restoreSnapshot(client, repository, snapshot, asked))
+    let size: RestoreSize | undefined
+    const onSize = (measured: RestoreSize) => say([describeSize((size = measured))])
+    const asked = {
+      ...options,
+      withExpired: options.expired,
+      onSize,
+      prefix,
+      cids,
+      isTrial,
+      pinsIncomplete,
+      meter,
+      onUnrestored: leftOut.add,
+      onState
+    }
+    const restored = await toItsEnd(signal, () =>
+      snapshot ? restoreSnapshot(client, repository, snapshot, asked) : restoreLost(client, repository, asked)
+    )
     const missing = leftOut.count('incomplete') + leftOut.count('failed')
-    const isComplete = missing === 0 && states.every(({ isWhole }) => isWhole)
+    const lacksNamedPin = cids.length > 0 && leftOut.count('expired') > 0
+    const isComplete = missing === 0 && !lacksNamedPin && states.every(({ isWhole }) => isWhole)
     progress.clear()
-    if (!json) printLines([...summaryOf(restored, { leftOut, sent: meter, isTrial, pinsIncomplete })])
+    if (!json) printLines([...summaryOf(restored, { leftOut, sent: meter, isTrial, pinsIncomplete, isLost: !snapshot })])
     else
       printJson({
-        snapshot: snapshot.id,
+        snapshot: snapshot?.id ?? null,
         is_complete: isComplete,
         is_dry_run: isTrial,
         restored_pins: restored.pins,
@@ -86,6 +112,9 @@ export const restoreCommand = command({
         missing_pins: missing,
         expired_pins: leftOut.count('expired'),
         denied_pins: leftOut.count('denied'),
+        content_blocks: size?.blocks ?? 0,
+        content_bytes: size?.bytes ?? 0,
+        free_bytes: size?.freeBytes ?? null,
         sent_blocks: meter.blocks,
         sent_bytes: meter.bytes,
         unrestored: leftOut.listed,
@@ -95,22 +124,28 @@ export const restoreCommand = command({
   }
 })
 
+function describeSize({ pins, blocks, bytes, freeBytes }: RestoreSize): string {
+  const free = freeBytes === null ? 'The free space of the Kubos is not known' : `The Kubos have ${sizeOf(freeBytes)} free`
+  return `One copy of ${counted(pins, 'pin')} takes ${sizeOf(bytes)}, in ${counted(blocks, 'block')}. ${free}.`
+}
+
 interface Circumstances {
   readonly leftOut: LeftOutPins<Unrestored['kind']>
   readonly sent: { readonly blocks: number; readonly bytes: number }
   readonly isTrial: boolean
   readonly pinsIncomplete: boolean
+  readonly isLost: boolean
 }
 
-function* summaryOf({ pins, added }: Restored, { leftOut, sent, isTrial, pinsIncomplete }: Circumstances): Iterable<string> {
+function* summaryOf({ pins, added }: Restored, { leftOut, sent, isTrial, pinsIncomplete, isLost }: Circumstances): Iterable<string> {
   const counts = `${counted(pins, 'pin')}; ${added} new to the cluster`
   yield isTrial ? `Would restore ${counts}. Nothing was changed.` : `Whole and pinned in a Kubo: ${counts}.`
   if (!isTrial) yield `Sent ${counted(sent.blocks, 'block')}, ${sizeOf(sent.bytes)}. "flotilla status" shows how far the other copies are.`
   const way = pinsIncomplete ? 'They are pinned, so the Kubos search the network' : 'Try an earlier snapshot, or --pin-incomplete'
   const sentences = {
-    expired: 'Left out, because expired: %.',
+    expired: 'Left out, because expired: %. --expired restores such pins.',
     denied: 'Left out, because taken down: %.',
-    incomplete: `NOT restored, because blocks are missing or damaged: %. ${way}.`,
+    incomplete: `NOT restored, because blocks are missing or damaged: %. ${isLost ? 'Try another backup, or add the content again' : way}.`,
     failed: 'NOT restored, because no Kubo has pinned them: %. Solve the problem, and run this again.'
   }
   for (const kind of ['expired', 'denied', 'incomplete', 'failed'] as const)

@@ -5,7 +5,7 @@ import { type Choice, chooseSnapshot } from '../../../cli/backup/choose-snapshot
 import { createSnapshot, type Unsaved } from '../../../cli/backup/create.ts'
 import { Meter } from '../../../cli/backup/meter.ts'
 import { Repository } from '../../../cli/backup/repository/repository.ts'
-import { type RestoreOptions, restoreSnapshot, type Unrestored } from '../../../cli/backup/restore.ts'
+import { type RestoreOptions, restoreLost, restoreSnapshot, type Unrestored } from '../../../cli/backup/restore.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { Secret } from '../../../src/secret.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
@@ -63,7 +63,7 @@ class World implements Disposable {
     return (await chooseSnapshot(repository, { prefix: '', cids: [], ...choice }, () => {})).id
   }
 
-  async restore(options: Partial<RestoreOptions & Choice> = {}) {
+  async restore(options: Partial<RestoreOptions & Choice & { isLost: boolean }> = {}) {
     await using repository = await this.#open(this.target, 'restore')
     const unrestored: Unrestored[] = []
     const asked = {
@@ -74,7 +74,9 @@ class World implements Disposable {
       onUnrestored: (pin: Unrestored) => unrestored.push(pin),
       ...options
     }
-    const { pins } = await restoreSnapshot(this.fresh.api, repository, await chooseSnapshot(repository, asked, () => {}), asked)
+    const { pins } = options.isLost
+      ? await restoreLost(this.fresh.api, repository, asked)
+      : await restoreSnapshot(this.fresh.api, repository, await chooseSnapshot(repository, asked, () => {}), asked)
     return { pins, unrestored: unrestored.map(({ cid, kind }) => [cid, kind]) }
   }
 
@@ -276,6 +278,61 @@ test('an expired pin is named and sends nothing, unless the cluster has renewed 
   world.fresh.add({ ...examplePin, cid: renewed, allocations: [a] })
   assert.deepEqual(await world.restore(), { pins: 1, unrestored: [[expired, 'expired']] })
   assert.deepEqual(world.fresh.written, [renewed])
+})
+
+test('on request an expired pin comes back without an expiry, and a later expiry stays', async () => {
+  using world = new World()
+  const [soon, late] = [world.clock.wallMs() + dayMs / 2, world.clock.wallMs() + 9 * dayMs]
+  const cids = [soon, late].map(expireAt => world.pin(world.content.leaf(`${expireAt}`), { expireAt, name: 'kept', metadata: { k: 'v' } }))
+  await world.create()
+  assert.deepEqual(await world.restore({ withExpired: true }), { pins: 2, unrestored: [] })
+  const [first, second] = cids.map(cid => world.fresh.pins.get(cid))
+  assert.deepEqual([first?.expireAt, first?.name, first?.metadata, second?.expireAt], [null, 'kept', { k: 'v' }, late])
+})
+
+test('the size comes before the first write, counts a shared block once, and is what one empty Kubo is sent', async () => {
+  using world = new World()
+  const { content, fresh } = world
+  const shared = world.pin(content.tree('shared'), { mode: 'direct', maxDepth: 0 })
+  for (const name of ['one', 'two']) world.pin(content.node([shared, content.leaf(name)]))
+  world.pin(content.leaf('expired'), { expireAt: world.clock.wallMs() + 1 })
+  await world.create()
+  fresh.peers.pop()
+  const [meter, sizes] = [new Meter(world.clock), [] as unknown[]]
+  for (const isTrial of [true, false]) await world.restore({ isTrial, meter, onSize: size => sizes.push([size, fresh.written.length]) })
+  const expected = [{ pins: 4, blocks: 13, bytes: meter.bytes, freeBytes: 1e9 }, 0]
+  assert.deepEqual(sizes, [expected, expected])
+})
+
+test('a restore that cannot fit changes nothing, but blocks that a Kubo has need no space', async () => {
+  using world = new World()
+  world.trees(10)
+  await world.create()
+  const { fresh, content } = world
+  fresh.freeBytes = 1_000
+  fresh.before = call => assert.equal(call, 'statuses')
+  for (const isTrial of [true, false]) await assert.rejects(world.restore({ isTrial }), /does not fit .* nothing was restored/)
+  fresh.before = () => {}
+  for (const [cid, bytes] of [...content.blocks].slice(3)) fresh.blocks.of(b).set(cid, bytes)
+  assert.deepEqual(await world.restore(), { pins: 10, unrestored: [] })
+})
+
+test('lost pins get their content from whichever snapshot has it, and nothing else is restored', async () => {
+  using world = new World()
+  const { fresh, saved, content } = world
+  const early = world.trees(2)
+  await world.create()
+  const [_removed, ...late] = world.trees(3)
+  for (const cid of early) saved.pins.delete(cid)
+  await world.create()
+  const unsaved = content.leaf('unsaved')
+  for (const cid of [...early, ...late, unsaved]) fresh.add({ ...examplePin, cid, allocations: [b] })
+  fresh.before = call => assert.ok(call !== 'importPins' && call !== 'restoreState')
+  for (const isTrial of [true, false]) {
+    assert.deepEqual(await world.restore({ isLost: true, isTrial }), { pins: 4, unrestored: [[unsaved, 'incomplete']] })
+    assert.equal(fresh.written.length, isTrial ? 0 : 4 * 9)
+  }
+  assert.ok([...early, ...late].every(cid => fresh.isPinned(cid)))
 })
 
 test('an earlier snapshot does not bring back what a later one has denied', async () => {

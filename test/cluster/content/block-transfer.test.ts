@@ -3,7 +3,9 @@ import assert from 'node:assert/strict'
 import { type Duplex, duplexPair } from 'node:stream'
 import { test } from 'node:test'
 import { BlockTransfer, silentMs, transfersMax } from '../../../cluster/content/block-transfer.ts'
+import { DiskReserve } from '../../../cluster/content/disk-reserve.ts'
 import { KuboBlocks } from '../../../cluster/content/kubo-blocks.ts'
+import type { BlockFault } from '../../../cluster/kubo/block-faults.ts'
 import type { Accept } from '../../../cluster/net/carrier.ts'
 import type { CarrierStream } from '../../../cluster/net/carrier-stream.ts'
 import { ClusterSink, clusterSource } from '../../../src/blocks/cluster-ends.ts'
@@ -12,7 +14,7 @@ import { walk } from '../../../src/blocks/walk.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import { aborted, Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
-import { Dags, MemorySink } from '../../support/dags.ts'
+import { blockOf, Dags, MemorySink } from '../../support/dags.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 
 const [a, b, c] = ['a', 'b', 'c'] as PeerId[] as [PeerId, PeerId, PeerId]
@@ -22,6 +24,9 @@ function open(holders: readonly PeerId[]) {
   const tasks = new Tasks((_name, error) => assert.fail(String(error)))
   const state = {
     asked: [] as PeerId[],
+    diskBytes: null as number | null,
+    /** Of the Kubo of b. */
+    faults: new Map<Cid, BlockFault>(),
     down: new Set<PeerId>(),
     denied: new Set<Cid>(),
     /** Runs in a holder before each block that it sends. */
@@ -35,7 +40,8 @@ function open(holders: readonly PeerId[]) {
         let sent = 0
         for await (const block of dags.read(wanted, { ahead })) {
           await state.before(self, sent++, signal as AbortSignal)
-          yield block
+          const fault = self === b ? state.faults.get(block.cid) : undefined
+          yield fault ? { cid: block.cid, fault, message: 'input/output error' } : block
         }
       },
       async *sizes() {},
@@ -53,7 +59,8 @@ function open(holders: readonly PeerId[]) {
         return near
       }
     }
-    const blocks = new KuboBlocks({ self, kubo, carrier, tasks, clock })
+    const reserve = new DiskReserve({ kubo: { diskSpace: async () => state.diskBytes }, reserveBytes: () => 10_000 })
+    const blocks = new KuboBlocks({ self, kubo, reserve, carrier, tasks, clock })
     blocks.start()
     return blocks
   })
@@ -111,6 +118,34 @@ test('a block is absent only if every member says so', async () => {
   assert.deepEqual(await world.read([cid]), ['absent: no peer has it'])
   world.state.down.add(c)
   assert.deepEqual(await world.read([cid]), ['unreachable: peer c may have it, but cannot be asked: it is down'])
+})
+
+test('a block that a Kubo does not give is asked of the next holder, or fails alone with its reason', async () => {
+  const reasons = new Map<BlockFault, string>([
+    ['corrupt', 'damaged: the copy of peer b is damaged'],
+    ['unreadable', 'unreachable: at peer b, Kubo cannot read it: input/output error'],
+    ['blocked', "unreachable: at peer b, it is on Kubo's own denylist"],
+    ['oversized', 'unsupported: at peer b, it is too large for a CAR, which takes blocks below 8 MiB'],
+    ['absent', 'absent: no peer has it']
+  ])
+  for (const holders of [[b], [b, c]]) {
+    await using world = open(holders)
+    for (const fault of reasons.keys()) world.state.faults.set(world.dags.leaf(), fault)
+    const [bad, good] = [[...world.state.faults.keys()], world.dags.leaf()]
+    assert.deepEqual(await world.read([...bad, good]), [good, ...(holders.includes(c) ? bad : reasons.values())])
+  }
+})
+
+test('a write that would use the reserve of the disk is refused, also if only two together would', async () => {
+  await using world = open([])
+  const write = (peer: PeerId, count: number) => {
+    const blocks = Array.from({ length: count }, (_, at) => blockOf(Buffer.of(at)))
+    return world.transfer.write(blocks, { peer })
+  }
+  world.state.diskBytes = 10_000 + 3 * 4_096
+  await assert.rejects(write(b, 4), /peer b: the disk of its Kubo has only .* left/)
+  const [first, second] = await Promise.allSettled([write(a, 2), write(a, 2)])
+  assert.deepEqual([first.status, second.status, await write(a, 3)], ['fulfilled', 'rejected', []])
 })
 
 test('reading ahead ends at a denied block', async () => {
