@@ -14,6 +14,9 @@ export interface SourceNotes extends PinFileNotes {
   /** Pins that have expired by the clock of this machine; `expiredFirst` has up to three of them. */
   readonly expired: number
   readonly expiredFirst: readonly Cid[]
+  /** Pins that will expire later, and up to three of them. */
+  readonly expiring: number
+  readonly expiringFirst: readonly Cid[]
 }
 
 export interface ImportSource extends AsyncDisposable {
@@ -46,18 +49,20 @@ async function readThrough(stored: StoredInput, name: string): Promise<SourceNot
   using line = new ProgressLine()
   const notes = freshNotes()
   const expiredFirst: Cid[] = []
-  let [pins, expired] = [0, 0]
+  const expiringFirst: Cid[] = []
+  let [pins, expired, expiring] = [0, 0, 0]
   const { chunks, bytesRead } = stored.read()
   try {
     for await (const { cid, expireAt } of pinsInFile(chunks, notes)) {
       if (expireAt !== null && expireAt <= Date.now() && ++expired <= 3) expiredFirst.push(cid)
+      if (expireAt !== null && expireAt > Date.now() && ++expiring <= 3) expiringFirst.push(cid)
       if (++pins % 10_000 === 0) line.show(`${Math.floor((100 * bytesRead()) / stored.bytes)}%, ${counted(pins, 'pin')} read`)
     }
   } catch (error) {
     if (!(error instanceof ClusterError)) throw error
     throw new ClusterError(error.fault, `${name}: ${error.message}; nothing was imported`, { cause: error })
   }
-  return { ...notes, pins, expired, expiredFirst }
+  return { ...notes, pins, expired, expiredFirst, expiring, expiringFirst }
 }
 
 function freshNotes(): PinFileNotes {

@@ -166,6 +166,11 @@ function printWarnings(notes: SourceNotes): void {
   if (unusedColumns.length > 0) noteLine(`columns that were ignored: ${unusedColumns.join(', ')}`)
   if (indirect > 0) noteLine(`${counted(indirect, 'indirect pin')} left out: other pins of the list contain them`)
   if (expired > 0) noteLine(`${counted(expired, 'pin')} left out, because they have expired: ${some(expiredFirst, expired)}`)
+  // With Raft, ipfs-cluster can give a pin the expiry of the one before it, and its owner does not know.
+  if (notes.expiring > 0) {
+    const which = `${counted(notes.expiring, 'pin')} with an expiry: ${some(notes.expiringFirst, notes.expiring)}`
+    noteLine(`the input has ${which}. If that is not intended, run "flotilla pin edit --permanent CID"`)
+  }
 }
 
 /** The progress of an import into an empty folder, for a dry run. */

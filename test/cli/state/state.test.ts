@@ -221,7 +221,8 @@ test('a backup of last month, read into a cluster that runs, ends no pin and bri
 
   const { code, out, err } = await run('state', 'import', '--file', file)
   const named = `${over.slice(0, 3).join(', ')} and 1 more`
-  assert.deepEqual([code, err], [0, `4 pins left out, because they have expired: ${named}\n`])
+  const expiring = `the input has 2 pins with an expiry: ${backup.map(({ cid }) => cid).join(', ')}. If that is not intended, run "flotilla pin edit --permanent CID"`
+  assert.deepEqual([code, err], [0, `4 pins left out, because they have expired: ${named}\n${expiring}\n`])
   assert.match(out, /^2 pins: 0 added, /)
   assert.ok(out.endsWith(`; 4 had expired: left out (${named})\n`), out)
   assert.deepEqual([await end(renewed), await end(lasting)], [late, null])
