@@ -5,6 +5,8 @@ ipfs repo migrate
 [ "$(ipfs config Datastore.StorageMax)" != 10GB ] || ipfs config Datastore.StorageMax 100GB
 # The recommended settings, which production.md explains.
 ipfs config --json Datastore.HashOnRead true
+ipfs config --json Datastore.BlockKeyCacheSize 0
+ipfs config --json Datastore.WriteThrough true
 ipfs config --json Internal.Bitswap.MaxOutstandingBytesPerPeer 8388608
 ipfs config --json Discovery.MDNS.Enabled false
 ipfs config --json Swarm.DisableNatPortMap true

@@ -7,6 +7,8 @@ export interface RecommendedSetting {
   /** The key as `ipfs config` takes it. */
   readonly key: string
   readonly value: boolean | number
+  /** Kubo has this value if the key is unset. */
+  readonly isDefault?: true
   /** What the value achieves, as the end of a sentence that begins with "so that". */
   readonly purpose: string
   /**
@@ -20,6 +22,8 @@ export interface RecommendedSetting {
 
 export const recommendedSettings: readonly RecommendedSetting[] = [
   { key: 'Datastore.HashOnRead', value: true, kind: 'safety', purpose: 'Kubo serves no corrupt block' },
+  { key: 'Datastore.BlockKeyCacheSize', value: 0, kind: 'safety', purpose: 'no cache keeps a corrupt block from being replaced' },
+  { key: 'Datastore.WriteThrough', value: true, isDefault: true, kind: 'safety', purpose: 'a corrupt block can be overwritten' },
   {
     key: 'Internal.Bitswap.MaxOutstandingBytesPerPeer',
     value: 8 * 2 ** 20,
@@ -32,9 +36,10 @@ export const recommendedSettings: readonly RecommendedSetting[] = [
 
 /** The recommended settings that a configuration of Kubo lacks. */
 export function missingSettings(config: unknown): readonly RecommendedSetting[] {
-  return recommendedSettings.filter(({ key, value, kind }) => {
+  return recommendedSettings.filter(({ key, value, kind, isDefault }) => {
     const present = settingOf(config, key)
-    return kind === 'tuning' ? present === undefined : present !== value
+    if (present === undefined) return !isDefault
+    return kind !== 'tuning' && present !== value
   })
 }
 

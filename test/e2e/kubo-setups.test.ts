@@ -121,7 +121,7 @@ test('health advises on a default Kubo with an open RPC port, but not on one wit
   const client = await startPeers(machines, '10.7.0.1', stack)
   const notes = async () => (await client.overview()).notes?.join('\n') ?? ''
   await until('advice', async () => (await notes()).includes('HashOnRead'), 30_000)
-  for (const key of ['Addresses.API', 'HashOnRead', 'MaxOutstandingBytesPerPeer', 'StorageMax'])
+  for (const key of ['Addresses.API', 'HashOnRead', 'BlockKeyCacheSize', 'MaxOutstandingBytesPerPeer', 'StorageMax'])
     assert.match(await notes(), new RegExp(`^Advice for the Kubo of machine-1: .*${key}`, 'm'))
 })
 

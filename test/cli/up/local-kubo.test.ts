@@ -24,7 +24,10 @@ test('Kubo may have 8 MiB under way to each node, unless its user has set anothe
 test('an existing repository gets the recommended settings, and keeps its others', async t => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-local-kubo-'))
   t.after(() => rm(folder, { recursive: true }))
-  await writeFile(join(folder, 'config'), JSON.stringify({ Datastore: { StorageMax: '3TB', HashOnRead: false }, Internal: null }))
+  await writeFile(
+    join(folder, 'config'),
+    JSON.stringify({ Datastore: { StorageMax: '3TB', HashOnRead: false, WriteThrough: false }, Internal: null })
+  )
   await prepareKubo('not run for an existing repository', folder, { rpc: 1, gateway: 2, swarm: 3 })
   const config = JSON.parse(await readFile(join(folder, 'config'), 'utf8'))
   assert.deepEqual([config.Datastore.StorageMax, config.Datastore.HashOnRead], ['3TB', true])

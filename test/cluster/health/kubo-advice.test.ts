@@ -42,6 +42,7 @@ test('health advises on settings and an older version in one line each, and exit
 test('an exposed RPC port and low limits get advice, but what the operator may have chosen gets none', async () => {
   const chosen = {
     'Internal.Bitswap.MaxOutstandingBytesPerPeer': 500_000,
+    'Datastore.WriteThrough': null,
     'Swarm.DisableNatPortMap': false,
     'Swarm.ConnMgr': { Type: 'none', HighWater: 1 },
     'Addresses.API': ['/ip6/::1/tcp/5001', '/unix/run/kubo.sock']
