@@ -28,6 +28,8 @@ export interface Peer extends ClusterApi, AsyncDisposable {
   readonly failover: FailoverApi
   /** How many pins this peer has requested from its Kubo, and how many requests failed. */
   pinRequests(): PinRequests
+  /** How many corrupt or missing blocks this peer has replaced in its Kubo. */
+  repairedBlocks(): number
   /** Number of removals in the trash. */
   trashSize(): number
   /** Announces to other peers and to clients which ports of this peer are open. */
@@ -82,6 +84,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
     peerId: self,
     clusterId: consensus.status().clusterId,
     trashSize: () => core.pinset.trashCounts.rows,
+    repairedBlocks: () => core.ipfs.kubo.replacer.replaced,
     pinRequests: () => core.ipfs.kubo.pinRequests,
     offer: services => core.peers.offer(services),
     serveHttp: accept => core.network.serveSockets('/libp2p-http', accept, { isOpen: true }),

@@ -39,7 +39,7 @@ interface Servers extends AsyncDisposable {
   readonly services: PeerServices
 }
 
-interface ServersParts extends Pick<RestParts, 'serveHttp'>, Pick<MetricsParts, 'pinRequests' | 'trashSize'> {
+interface ServersParts extends Pick<RestParts, 'serveHttp'>, Pick<MetricsParts, 'pinRequests' | 'repairedBlocks' | 'trashSize'> {
   readonly api: ClusterApi
   readonly access: Access
   readonly content: ContentApi
@@ -49,12 +49,14 @@ interface ServersParts extends Pick<RestParts, 'serveHttp'>, Pick<MetricsParts, 
 
 /** @throws ClusterError `cannot_start` if one cannot listen. Nothing is left open then. */
 export async function openServers(
-  { api, access, content, failover, log, serveHttp, pinRequests, trashSize }: ServersParts,
+  { api, access, content, failover, log, serveHttp, pinRequests, repairedBlocks, trashSize }: ServersParts,
   settings: ServersSettings
 ): Promise<Servers> {
   await using opened = new AsyncDisposableStack()
   // prom-client is loaded only if the metrics are served.
-  const metrics = settings.metrics ? new (await import('./metrics/metrics.ts')).Metrics({ api, pinRequests, trashSize }) : undefined
+  const metrics = settings.metrics
+    ? new (await import('./metrics/metrics.ts')).Metrics({ api, pinRequests, repairedBlocks, trashSize })
+    : undefined
   const served = { api, access, content, log, metrics }
   const metricsServer: OpenServer | null = opened.use(
     settings.metrics && metrics ? await openMetricsServer({ metrics, log }, settings.metrics) : null

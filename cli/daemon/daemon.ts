@@ -203,6 +203,7 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
         failover: peer.failover,
         log,
         trashSize: () => peer.trashSize(),
+        repairedBlocks: () => peer.repairedBlocks(),
         pinRequests: () => peer.pinRequests(),
         serveHttp: servesMembersPort(config) ? accept => peer.serveHttp(accept) : undefined
       },

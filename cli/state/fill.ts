@@ -283,9 +283,14 @@ class Filler {
     const noted = (error: unknown): never => {
       throw (failure = error)
     }
-    try {
+    const run = async () => {
       await work({ look: (wanted, options) => sink.look(wanted, options).catch(noted), put: block => sink.put(block).catch(noted) })
       await sink.flush({ signal }).catch(noted)
+    }
+    try {
+      await run()
+      // The walk has taken each block that it sent for stored.
+      if (sink.hasUnreplaced) await run()
     } catch (error) {
       signal.throwIfAborted()
       if (error !== failure || !(error instanceof ClusterError) || ['unauthorized', 'older_peers'].includes(error.code)) throw error

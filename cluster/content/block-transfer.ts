@@ -1,4 +1,5 @@
 /** `readBlocks`, `findBlocks` and `writeBlocks` of `ClusterApi`: which members are asked, and what deny rules forbid. */
+
 import { blockCid, inlineBytes } from '../../src/blocks/cids.ts'
 import {
   aheadMax,
@@ -16,6 +17,7 @@ import { flawOf } from '../../src/blocks/verify.ts'
 import { ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import { holds } from '../placement/allocator.ts'
@@ -27,6 +29,8 @@ export interface BlockTransferParts {
   readonly kubos: Pick<KuboBlocks, 'ask'>
   readonly pinset: Pick<Pinset, 'get'>
   readonly isDenied: (cid: Cid) => boolean
+  /** Tells a member of blocks that it has not given intact. It knows best whether it should have them. */
+  readonly reportDamage: (peer: PeerId, blocks: readonly WantedBlock[]) => void
   readonly members: () => readonly KnownPeer[]
   /** @throws ClusterError `not_ready` while this peer cannot know the deny rules */
   readonly requireState: () => void
@@ -35,13 +39,14 @@ export interface BlockTransferParts {
 
 /** For blocks that are to go into this peer's Kubo. */
 export interface ReadOrder {
-  /** This peer's Kubo is not asked, and the blocks are not verified: the caller's walk does that, and Kubo again. */
+  /** This peer's Kubo is not asked. */
   readonly onlyOthers?: boolean
   readonly first?: PeerId | undefined
 }
 
 /** A block that is still wanted. */
 interface Search {
+  readonly root: Cid
   /** The members that were not asked yet, in order. */
   readonly members: KnownPeer[]
   /** Why members that were asked did not give it, apart from not having it. */
@@ -59,6 +64,8 @@ const probedMax = 5
 export class BlockTransfer {
   readonly #parts: BlockTransferParts
   readonly #silentSinceMs = new Map<PeerId, number>()
+  /** Who has sent the latest unverified blocks. */
+  readonly #senders = new Recent<Cid, PeerId>(20 * wantedMax)
   #running = 0
   #turn = 0
 
@@ -77,15 +84,14 @@ export class BlockTransfer {
     for (const [cid, root] of new Map(wanted.map(({ cid, root }) => [blockCid(cid), root]))) {
       const refusal = this.#refusalOf(cid)
       if (refusal) yield refusal
-      else left.set(cid, { members: [...(orders.get(root) ?? [])], obstacles: [] })
+      else left.set(cid, { root, members: this.#senderFirst(cid, orders.get(root) ?? []), obstacles: [] })
     }
     /** Members that have failed in this call. */
     const failures = new Map<PeerId, string>()
     while (left.size > 0) {
       for (const [member, searches] of Map.groupBy(left, ([, { members }]) => members.shift())) {
         const cids = searches.map(([cid]) => cid).filter(cid => left.has(cid))
-        if (member !== undefined)
-          yield* this.#readFrom(member, cids, { left, failures, ahead, isUnverified: isUnverified || !!order.onlyOthers, signal })
+        if (member !== undefined) yield* this.#readFrom(member, cids, { left, failures, ahead, isUnverified, signal })
         else for (const [cid, { obstacles }] of searches) if (left.delete(cid)) yield verdictOf(cid, obstacles)
       }
     }
@@ -104,13 +110,7 @@ export class BlockTransfer {
     try {
       for await (const item of this.#parts.kubos.ask(member.id, { action: 'find', cids, ahead: 0 }, { signal })) {
         if ('links' in item) yield item
-        else if ('kind' in item && item.kind !== 'damaged') yield item.kind === 'unreachable' ? obstacleAt(member, item) : item
-        else
-          yield {
-            cid: item.cid,
-            kind: 'damaged',
-            reason: `the Kubo of ${nameOf(member)} has it damaged: remove it there by "ipfs block rm"`
-          }
+        else if ('kind' in item) yield noteAt(member, item)
       }
     } catch (error) {
       throw named(error, member)
@@ -124,7 +124,8 @@ export class BlockTransfer {
     const refusals = given.map(({ cid }) => this.#refusalOf(blockCid(cid)))
     const blocks = given.filter((_, at) => refusals[at] === undefined)
     try {
-      await Array.fromAsync(this.#parts.kubos.ask(member.id, { action: 'write', cids: [], ahead: 0 }, { blocks, signal }))
+      for await (const item of this.#parts.kubos.ask(member.id, { action: 'write', cids: [], ahead: 0 }, { blocks, signal }))
+        if ('kind' in item) refusals.push(noteAt(member, item))
     } catch (error) {
       throw named(error, member)
     }
@@ -142,11 +143,24 @@ export class BlockTransfer {
     yield* this.#parts.kubos.ask(peer, { action: 'find', cids, ahead: 0, isSizeOnly: true }, { signal })
   }
 
-  /** Those of the blocks that one member has intact, and that are not denied. @param cids in version 1 */
-  async *readAt(peer: PeerId, cids: readonly Cid[], { signal }: Abortable): AsyncIterable<Block> {
+  /** Those of the blocks that one member has intact, and that are not denied. @param cids in version 1, each in one of `roots` */
+  async *readAt(
+    peer: PeerId,
+    cids: readonly Cid[],
+    { roots, signal }: { readonly roots: readonly Cid[] } & Abortable
+  ): AsyncIterable<Block> {
+    const { kubos, reportDamage } = this.#parts
     using _permit = this.#admit(cids.length)
-    for await (const block of this.#parts.kubos.ask(peer, { action: 'read', cids, ahead: 0 }, { signal }))
-      if ('bytes' in block && (this.#refusalOf(block.cid) ?? flawOf(block)) === undefined) yield block
+    for await (const block of kubos.ask(peer, { action: 'read', cids, ahead: 0 }, { signal })) {
+      const { cid } = block
+      const flaw = 'bytes' in block ? (this.#refusalOf(cid) ?? flawOf(block)) : block
+      if ('bytes' in block && flaw === undefined) yield block
+      else if (flaw && 'kind' in flaw && flaw.kind === 'damaged')
+        reportDamage(
+          peer,
+          roots.map(root => ({ cid, root }))
+        )
+    }
   }
 
   /** The nearest of a few likely members that have the block, if that is distant. */
@@ -189,6 +203,7 @@ export class BlockTransfer {
         if (!('bytes' in block) || (search === undefined && !isAheadWelcome)) continue
         // Verified here, so that another copy is tried if this one has rotted.
         const flaw = this.#refusalOf(block.cid) ?? (isUnverified ? undefined : flawOf(block))
+        if (isUnverified) this.#senders.set(block.cid, member.id)
         if (flaw !== undefined) isAheadWelcome = false
         if (flaw?.kind === 'damaged') search?.obstacles.push(obstacleAt(member, flaw))
         else if (left.delete(block.cid) || flaw === undefined) yield flaw ?? block
@@ -199,9 +214,23 @@ export class BlockTransfer {
       failure = messageOf(error)
       failures.set(member.id, failure)
     }
-    if (failure === undefined) return
+    if (failure === undefined) return this.#reportUnanswered(member, cids, left)
     const reason = `${nameOf(member)} may have it, but cannot be asked: ${failure}`
     for (const cid of cids) left.get(cid)?.obstacles.push({ kind: 'unreachable', reason })
+  }
+
+  #reportUnanswered({ id }: KnownPeer, cids: readonly Cid[], left: ReadonlyMap<Cid, Search>): void {
+    const blocks = cids.flatMap(cid => {
+      const root = left.get(cid)?.root
+      return root === undefined ? [] : { cid, root }
+    })
+    this.#parts.reportDamage(id, blocks)
+  }
+
+  /** A client asks again for a block that it has found damaged. If another member answered then, the damage would go unreported. */
+  #senderFirst(cid: Cid, members: readonly KnownPeer[]): KnownPeer[] {
+    const sender = this.#senders.get(cid)
+    return members.toSorted((a, b) => Number(b.id === sender) - Number(a.id === sender))
   }
 
   /** For each root the members: its holders first, among equals this peer first, and the others in turn. */
@@ -248,6 +277,12 @@ export class BlockTransfer {
     this.#running++
     return { [Symbol.dispose]: () => void this.#running-- }
   }
+}
+
+/** What `find` or `write` has said about a block, with the name of the member if the cause lies there. */
+function noteAt(member: KnownPeer, note: MissingBlock): MissingBlock {
+  if (note.kind === 'damaged') return { ...note, reason: `the Kubo of ${nameOf(member)} has it damaged: ${note.reason}` }
+  return note.kind === 'unreachable' ? { ...note, ...obstacleAt(member, note) } : note
 }
 
 function obstacleAt(member: KnownPeer, { cid, kind, reason }: MissingBlock): MissingBlock {

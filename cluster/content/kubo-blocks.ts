@@ -1,4 +1,5 @@
 /** The blocks in the Kubo of any member: this peer's directly, another's over the carrier, so that content shares no queue with consensus. */
+
 import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import { blockFindingJson } from '../../src/api/json/blocks.ts'
@@ -11,18 +12,22 @@ import { ClusterError, invalid } from '../../src/errors.ts'
 import { blockBuffer, recycle } from '../../src/runtime/chunks.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit, type Tasks } from '../../src/runtime/lifetime.ts'
+import { Recent } from '../../src/runtime/recent.ts'
 import { unjoined } from '../../src/runtime/unjoined.ts'
 import { Watchdog } from '../../src/runtime/watchdog.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { BlockBatches } from '../kubo/block-batches.ts'
 import type { FaultyBlock } from '../kubo/block-faults.ts'
+import type { BlockReplacer } from '../kubo/block-replacer.ts'
 import type { Carrier } from '../net/carrier.ts'
 import type { DiskReserve } from './disk-reserve.ts'
 
 export interface KuboBlocksParts {
   readonly self: PeerId
-  readonly kubo: Pick<BlockBatches, 'readEach' | 'sizes' | 'write'>
   readonly reserve: Pick<DiskReserve, 'admit'>
+  readonly kubo: Pick<BlockBatches, 'readEach' | 'statEach' | 'write'>
+  readonly replacer: Pick<BlockReplacer, 'replace' | 'obstacle'>
+  readonly isDenied: (cid: Cid) => boolean
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   readonly tasks: Pick<Tasks, 'run'>
   readonly clock: Pick<Clock, 'every'>
@@ -58,6 +63,8 @@ export const silenceMs = { read: 25_000, find: 25_000, write: 240_000 } as const
 
 export class KuboBlocks {
   readonly #parts: KuboBlocksParts
+  /** Bad blocks that `find` has called replaceable. An import would leave them as they are. */
+  readonly #toReplace = new Recent<Cid, true>(100_000)
 
   constructor(parts: KuboBlocksParts) {
     this.#parts = parts
@@ -72,6 +79,7 @@ export class KuboBlocks {
   /**
    * `read` yields the blocks that the Kubo has, not verified. `find` yields what they are: intact with their links, or not usable.
    * Both yield a `MissingBlock` for a block that the Kubo may have but does not give, and nothing for one that it lacks.
+   * `write` overwrites the bad blocks that `find` has met, and yields those that are still bad.
    * @throws ClusterError if the member or its Kubo fails; `timeout` if they are silent. The time that the caller takes does not count
    */
   async *ask(
@@ -94,15 +102,45 @@ export class KuboBlocks {
 
   async *#local({ action, cids, ahead, isSizeOnly }: BlockRequest, blocks: readonly Block[], signal: AbortSignal): AsyncGenerator<Item> {
     const { kubo } = this.#parts
-    if (action === 'write') {
-      using _space = await this.#parts.reserve.admit(blocks, { signal })
-      return await kubo.write(blocks, { signal })
-    }
-    if (isSizeOnly) return yield* kubo.sizes(cids, { signal })
-    for await (const item of kubo.readEach(cids, { ahead, expectsAbsence: action === 'find', signal })) {
-      if ('bytes' in item) yield action === 'read' ? item : examine(item)
+    if (action === 'write') return yield* this.#write(blocks, signal)
+    if (isSizeOnly) return yield* this.#sizes(cids, signal)
+    if (action === 'find') return yield* this.#find(cids, signal)
+    for await (const item of kubo.readEach(cids, { ahead, signal })) {
+      if ('bytes' in item) yield item
       else if (item.fault !== 'absent') yield noteOf(item)
     }
+  }
+
+  /** A corrupt block is named too, so that the other member tries to read it, and reports the damage with its pin. */
+  async *#sizes(cids: readonly Cid[], signal: AbortSignal): AsyncGenerator<Note> {
+    for await (const item of this.#parts.kubo.statEach(cids, { signal })) {
+      if (!('fault' in item)) yield item
+      else if (item.fault === 'corrupt') yield noteOf(item)
+    }
+  }
+
+  async *#find(cids: readonly Cid[], signal: AbortSignal): AsyncGenerator<Note> {
+    const { kubo, replacer } = this.#parts
+    const bad: MissingBlock[] = []
+    for await (const item of kubo.readEach(cids, { expectsAbsence: true, signal })) {
+      if ('fault' in item && item.fault === 'absent') continue
+      const note = 'bytes' in item ? examine(item) : noteOf(item)
+      if ('kind' in note && (note.kind === 'damaged' || ('fault' in item && item.fault === 'unreadable'))) bad.push(note)
+      else yield note
+    }
+    const obstacle = bad.length === 0 ? undefined : await replacer.obstacle({ signal })
+    for (const note of bad) {
+      if (obstacle === undefined) this.#toReplace.set(note.cid, true)
+      yield obstacle === undefined ? { ...note, isReplaceable: true } : { ...note, reason: `${note.reason}, and ${obstacle}` }
+    }
+  }
+
+  async *#write(blocks: readonly Block[], signal: AbortSignal): AsyncGenerator<Note> {
+    const { kubo, reserve, replacer, isDenied } = this.#parts
+    using _space = await reserve.admit(blocks, { signal })
+    const { bad = [], fresh = [] } = Object.groupBy(blocks, ({ cid }) => (this.#toReplace.get(cid) ? 'bad' : 'fresh'))
+    if (fresh.length > 0) await kubo.write(fresh, { signal })
+    for (const [cid, reason] of await replacer.replace(bad, { isDenied, signal })) yield { cid, kind: 'damaged', reason }
   }
 
   async *#remote(peer: PeerId, sent: readonly (BlockRequest | Block)[], signal: AbortSignal): AsyncGenerator<Item> {

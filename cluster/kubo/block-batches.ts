@@ -17,7 +17,7 @@ import { blockBuffer } from '../../src/runtime/chunks.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { cidBytes, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
-import { blockFaultOf, type FaultyBlock, faultyBlock } from './block-faults.ts'
+import { type FaultyBlock, faultyBlock } from './block-faults.ts'
 import { badResponse, type Transport } from './transport.ts'
 
 /** Calls of `block/get` at a time. So few blocks are not worth a list. */
@@ -79,8 +79,12 @@ export class BlockBatches {
 
   /** Those of the blocks that Kubo can read, of any size. It stores no list, so asking again and again leaves no garbage. */
   async *sizes(cids: readonly Cid[], { signal }: Abortable): AsyncGenerator<SizedBlock, void, undefined> {
-    for await (const some of batches(cids, getsMax))
-      for (const block of await Promise.all(some.map(cid => this.#stat(cid, signal)))) if (block !== undefined) yield block
+    for await (const block of this.statEach(cids, { signal })) if (!('fault' in block)) yield block
+  }
+
+  /** Like {@link sizes}, but also says why Kubo does not give the others. */
+  async *statEach(cids: readonly Cid[], { signal }: Abortable): AsyncGenerator<SizedBlock | FaultyBlock, void, undefined> {
+    for await (const some of batches(cids, getsMax)) yield* await Promise.all(some.map(cid => this.#stat(cid, signal)))
   }
 
   /** Kubo verifies the blocks. It keeps a damaged block that it has already, and pins nothing. */
@@ -102,6 +106,12 @@ export class BlockBatches {
     // Kubo reports a failure as one of the lines.
     const [, error] = /"Err":"((?:[^"\\]|\\.)+)"/.exec(Buffer.from(answer).toString()) ?? []
     if (error !== undefined) throw badResponse(error)
+  }
+
+  /** Has Kubo look for each block in its own store, and then for each again. It does not matter which it finds. */
+  async lookUpTwice(cids: readonly Cid[], { signal }: Abortable): Promise<void> {
+    const list = await this.#putList(cids, signal)
+    await this.#transport.bytes(`refs?arg=${list}&arg=${list}&offline=true`, { bytesMax: answerBytesMax, signal })
   }
 
   /** About the bytes of these blocks, without their children. @param cids in version 1 @throws ClusterError, also if one is missing */
@@ -137,7 +147,7 @@ export class BlockBatches {
       try {
         // `local-only` passes over missing and unreadable blocks alike. It must see no links, because it follows every path to a shared block.
         for await (const block of this.#export(left.rawCids(), 'offline=true&local-only=true', signal)) yield* left.take(block)
-        if (expectsAbsence && left.size > cids.length / 2)
+        if (expectsAbsence && left.size > cids.length / 2 && (await this.#isFirstAbsent(left.rawCids(), signal)))
           for (const cid of left.rawCids()) yield* left.take({ cid, fault: 'absent', message: '' })
       } catch (error) {
         // Kubo is too old for `local-only`, its disk is full, a collection has taken the list, or a block is oversized.
@@ -145,6 +155,12 @@ export class BlockBatches {
       }
     }
     for await (const item of this.#getEach(left.rawCids(), signal)) yield* left.take(item)
+  }
+
+  /** One sample tells new content from a copy in which most blocks are corrupt. */
+  async #isFirstAbsent(cids: readonly Cid[], signal: AbortSignal | undefined): Promise<boolean> {
+    const [first] = await Array.fromAsync(this.#getEach(cids.slice(0, 1), signal))
+    return first !== undefined && 'fault' in first && first.fault === 'absent'
   }
 
   async *#getEach(cids: readonly Cid[], signal: AbortSignal | undefined): AsyncGenerator<Block | FaultyBlock, void, undefined> {
@@ -184,7 +200,7 @@ export class BlockBatches {
     if (!hasList) throw badResponse('a garbage collection has taken the list of blocks')
   }
 
-  async #stat(cid: Cid, signal: AbortSignal | undefined): Promise<SizedBlock | undefined> {
+  async #stat(cid: Cid, signal: AbortSignal | undefined): Promise<SizedBlock | FaultyBlock> {
     try {
       const answer = await this.#transport.bytes(`block/stat?arg=${rawCid(cid)}&offline=true`, { bytesMax: answerBytesMax, signal })
       const [, size] = /"Size":(\d+)/.exec(Buffer.from(answer).toString()) ?? []
@@ -192,8 +208,7 @@ export class BlockBatches {
       return { cid, size: Number(size) }
     } catch (error) {
       // A block that is missing or unreadable must not hide the others.
-      if (blockFaultOf(error) !== undefined) return undefined
-      throw error
+      return faultyBlock(cid, error)
     }
   }
 }

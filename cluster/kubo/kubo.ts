@@ -16,6 +16,7 @@ import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, Collected, FetchProgress, IpfsPath, KuboIdentity, Multiaddr, PinMode, RepositorySize } from '../../src/types.ts'
 import { Bitswap } from './bitswap.ts'
 import { BlockBatches } from './block-batches.ts'
+import { BlockReplacer } from './block-replacer.ts'
 import { Blocks } from './blocks.ts'
 import { notProvided } from './kubo-faults.ts'
 import { Names } from './kubo-names.ts'
@@ -101,6 +102,7 @@ export class Kubo implements AsyncDisposable {
   readonly blocks: Blocks
   readonly batches: BlockBatches
   readonly localBlocks: LocalBlocks
+  readonly replacer: BlockReplacer = new BlockReplacer(this)
   readonly names: Names
   readonly swarm: Swarm
   readonly providing: Providing

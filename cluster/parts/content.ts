@@ -1,7 +1,9 @@
 /** Builds what carries content between members: batches of blocks, and the calls that one IPFS proxy hands to another. */
 
 import { recycle } from '../../src/runtime/chunks.ts'
+import type { Cid } from '../../src/types.ts'
 import { BlockTransfer } from '../content/block-transfer.ts'
+import { DamageReports } from '../content/damage-reports.ts'
 import { DiskReserve } from '../content/disk-reserve.ts'
 import { KuboBlocks } from '../content/kubo-blocks.ts'
 import { type OtherMember, ProxyService } from '../content/proxy-service.ts'
@@ -14,7 +16,21 @@ export type ContentParts = ReturnType<typeof buildContent>
 export function buildContent(lower: LowerLayers, { roster }: PeersParts) {
   const { self, pinset, network, agreed, ipfs, clock, opened, tasks, features } = lower
   const reserve = new DiskReserve({ kubo: ipfs.kubo, reserveBytes: () => ipfs.informer.watchSpace()?.reserveBytes ?? 0 })
-  const kubos = new KuboBlocks({ self, kubo: ipfs.kubo.batches, reserve, carrier: network.carrier, tasks, clock })
+  const { batches, replacer } = ipfs.kubo
+  const isDenied = (cid: Cid) => features.parts.hooks.denials.isDenied(cid)
+  const reports = new DamageReports({
+    rpc: network,
+    async seemsWhole(root) {
+      const record = await ipfs.records.get(root)
+      return record?.isPinned === true && !record.isDamaged && record.version > 0
+    },
+    isIntact: (block, options) => replacer.isIntact(block, options),
+    check: async cid => (await ipfs.tracker.recover({ cid })) > 0 || (await ipfs.records.get(cid))?.isDamaged === true,
+    tasks,
+    clock
+  })
+  reports.start()
+  const kubos = new KuboBlocks({ self, kubo: batches, reserve, replacer, isDenied, carrier: network.carrier, tasks, clock })
   opened.use(kubos.start())
   const blocks = new BlockTransfer({
     self,
@@ -22,16 +38,17 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts) {
     pinset,
     members: () => roster.peers,
     requireState: agreed.requireState,
-    isDenied: cid => features.parts.hooks.denials.isDenied(cid),
+    isDenied,
+    reportDamage: (peer, suspected) => reports.send(peer, suspected),
     clock
   })
   const memberBlocks: MemberBlocks = {
-    readBlocks: (wanted, options) =>
-      blocks.read(wanted, { ahead: options.ahead, first: options.first, signal: options.signal, onlyOthers: true }),
+    readBlocks: (wanted, options) => blocks.read(wanted, { ...options, onlyOthers: true }),
     findBlocks: (cids, options) => blocks.find(cids, options),
     async writeBlocks(written, options) {
-      await blocks.write(written, options)
+      const refusals = await blocks.write(written, options)
       for (const { bytes } of written) recycle(bytes)
+      return refusals
     },
     farHolder: (block, options) => blocks.farHolder(block, options)
   }

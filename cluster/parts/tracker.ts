@@ -79,6 +79,13 @@ export function buildTracker(
   const subscriptions = opened.use(new DisposableStack())
   subscriptions.use(desired.start(tracker))
   subscriptions.use(pinset.onChange(onChange))
+  subscriptions.use(
+    kubo.replacer.onReplaced(cids => {
+      const blocks = cids.length === 1 ? `the bad block ${cids[0]} was` : `${cids.length} bad blocks were`
+      const total = `${kubo.replacer.replaced} since the peer started`
+      emit('blocks repaired', `${blocks} replaced in the Kubo of ${settings.name} (${total}): if this goes on, check its disk`)
+    })
+  )
   // The informer and the tracker need each other: one knows Kubo's free space, the other how much of it running pins will take.
   const intervalMs = settings.informerIntervalMs
   const informer: Informer = new Informer({ kubo, reservedBytes: () => tracker.missingBytes, clock, log, onChange }, { intervalMs })

@@ -17,6 +17,8 @@ export interface MetricsParts {
   readonly api: Pick<ClusterApi, 'overview' | 'shortage' | 'publications'>
   /** Pins that this peer has requested from its Kubo since it started, and requests that failed. */
   readonly pinRequests: () => PinRequests
+  /** Blocks that this peer has replaced in its Kubo since it started. */
+  readonly repairedBlocks: () => number
   /** Number of removals in the trash. */
   readonly trashSize: () => number
 }
@@ -133,9 +135,16 @@ export const publicationGauges: Readonly<Record<string, PublicationRow>> = {
 const publicationsTimeoutMs = 5_000
 
 /** Calls of this peer to its Kubo since the start. */
-export const pinCounters: Readonly<Record<string, Metric & { readonly read: (requests: PinRequests) => number }>> = {
+export const pinCounters: Readonly<
+  Record<string, Metric & { readonly read: (counts: PinRequests & { readonly repaired: number }) => number }>
+> = {
   ipfscluster_pins_pin_add: { unit: 'calls', help: 'Calls of this peer that asked its Kubo for a pin', read: ({ asked }) => asked },
-  ipfscluster_pins_pin_add_errors: { unit: 'calls', help: 'Calls of this peer for a pin that failed', read: ({ failed }) => failed }
+  ipfscluster_pins_pin_add_errors: { unit: 'calls', help: 'Calls of this peer for a pin that failed', read: ({ failed }) => failed },
+  flotilla_repaired_blocks_total: {
+    unit: 'blocks',
+    help: 'Corrupt or missing blocks that this peer has replaced in its Kubo. If it keeps growing, check the disk',
+    read: ({ repaired }) => repaired
+  }
 }
 
 const ports = ['rest', 'kubo', 'pinsvc', 'gateway'] as const
@@ -167,7 +176,7 @@ export class Metrics {
   readonly #refusedSecrets: Counter<'door'>
   #gateway: GatewayMetrics | undefined
 
-  constructor({ api, pinRequests, trashSize }: MetricsParts) {
+  constructor({ api, pinRequests, repairedBlocks, trashSize }: MetricsParts) {
     const registers = [this.#registry]
     this.#api = api
     this.#trashSize = trashSize
@@ -194,7 +203,7 @@ export class Metrics {
         // The total is counted elsewhere. A counter can only be increased, so it is reset first.
         collect() {
           this.reset()
-          this.inc(read(pinRequests()))
+          this.inc(read({ ...pinRequests(), repaired: repairedBlocks() }))
         }
       })
     }

@@ -257,7 +257,7 @@ export interface CoreApi {
    * Stores blocks in one member's Kubo, without a pin: a garbage collection may take them until they are pinned.
    *
    * @param blocks at most 16 MiB
-   * @returns those that were refused, because they are denied
+   * @returns those that were refused, because they are denied, and replaceable ones that are still `damaged`
    * @throws ClusterError as {@link findBlocks}; `kubo_error` if a block does not match its CID
    */
   writeBlocks(blocks: readonly Block[], options?: KuboOfPeer): Promise<readonly MissingBlock[]>

@@ -1,6 +1,6 @@
 /** A cluster as the source or the sink of a walk. Both wait for a peer that restarts, or is busy. */
 import { setTimeout } from 'node:timers/promises'
-import { ClusterError } from '../errors.ts'
+import { ClusterError, refused } from '../errors.ts'
 import type { Clock } from '../runtime/clock.ts'
 import { type Abortable, unlessAborted } from '../runtime/lifetime.ts'
 import type { Cid } from '../types.ts'
@@ -13,7 +13,7 @@ interface ReadingApi {
 
 interface WritingApi {
   findBlocks(cids: readonly Cid[], options: KuboOfPeer): AsyncIterable<FoundBlock | MissingBlock>
-  writeBlocks(blocks: readonly Block[], options: KuboOfPeer): Promise<unknown>
+  writeBlocks(blocks: readonly Block[], options: KuboOfPeer): Promise<readonly MissingBlock[]>
 }
 
 interface Waiting {
@@ -29,6 +29,7 @@ const batchBytes = 4 << 20
 const batchBlocks = 4_000
 /** One batch travels while Kubo stores another. */
 const writesMax = 2
+const unreplacedMax = 10_000
 
 /** Reads from whichever member has a block. If the answering peer stays away, the walk fails. */
 export function clusterSource(api: ReadingApi, { clock }: Waiting = {}): BlockSource {
@@ -67,6 +68,8 @@ export class ClusterSink implements BlockSink {
   readonly #options: KuboOfPeer & Waiting
   /** Blocks that Kubo does not have yet, with their links. */
   readonly #unwritten = new Map<Cid, readonly Cid[]>()
+  /** Blocks of which Kubo has kept its bad bytes. */
+  readonly #unreplaced = new Map<Cid, MissingBlock>()
   readonly #writes: Promise<void>[] = []
   #batch: Block[] = []
   #batchBytes = 0
@@ -77,17 +80,25 @@ export class ClusterSink implements BlockSink {
     this.#options = options
   }
 
+  /** Whether a write has left a bad block as it was. Another walk with this sink finds the roots that it spoils. */
+  get hasUnreplaced(): boolean {
+    return this.#unreplaced.size > 0
+  }
+
   async look(wanted: readonly WantedBlock[], { signal }: Abortable = {}): Promise<readonly (FoundBlock | MissingBlock)[]> {
-    const known: FoundBlock[] = []
+    const known: (FoundBlock | MissingBlock)[] = []
     const others: Cid[] = []
     for (const { cid } of wanted) {
       const links = this.#unwritten.get(cid)
-      if (links === undefined) others.push(cid)
+      const unreplaced = this.#unreplaced.get(cid)
+      if (unreplaced !== undefined) known.push(unreplaced)
+      else if (links === undefined) others.push(cid)
       else known.push({ cid, links })
     }
     if (others.length === 0) return known
     const find = () => Array.fromAsync(this.#api.findBlocks(others, { peer: this.#options.peer, signal }))
-    return [...known, ...(await this.#retried(find, signal))]
+    const found = await this.#retried(find, signal)
+    return [...known, ...found.filter(block => 'links' in block || !block.isReplaceable)]
   }
 
   async put({ cid, bytes, links }: Block & FoundBlock): Promise<void> {
@@ -110,7 +121,9 @@ export class ClusterSink implements BlockSink {
     const blocks = this.#batch
     this.#batch = []
     this.#batchBytes = 0
-    const write = this.#retried(() => this.#api.writeBlocks(blocks, { peer, signal }), signal).then(() => {
+    const write = this.#retried(() => this.#api.writeBlocks(blocks, { peer, signal }), signal).then(refusals => {
+      for (const refusal of refusals) if (refusal.kind === 'damaged') this.#unreplaced.set(refusal.cid, refusal)
+      if (this.#unreplaced.size > unreplacedMax) throw refused(`its Kubo has kept over ${unreplacedMax} bad blocks: check its disk`)
       for (const { cid } of blocks) this.#unwritten.delete(cid)
     })
     // Its error is thrown by a later `put`, or by `flush`.

@@ -37,6 +37,8 @@ export interface MissingBlock {
   readonly kind: (typeof missingKinds)[number]
   /** A short sentence for people. */
   readonly reason: string
+  /** Only from `findBlocks`: `writeBlocks` will now overwrite the bad bytes. */
+  readonly isReplaceable?: boolean
 }
 
 /** A block that is stored intact. That says nothing about the blocks below it. */

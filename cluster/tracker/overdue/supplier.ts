@@ -21,8 +21,8 @@ export interface MemberKubos {
   others(): readonly PeerId[]
   /** Those of the blocks that the member has. */
   sizesAt(peer: PeerId, cids: readonly Cid[], options: Abortable): AsyncIterable<SizedBlock>
-  /** Those that it has intact. */
-  readAt(peer: PeerId, cids: readonly Cid[], options: Abortable): AsyncIterable<Block>
+  /** Those that it has intact. If one is corrupt, the member checks its copies of `roots`. */
+  readAt(peer: PeerId, cids: readonly Cid[], options: { readonly roots: readonly Cid[] } & Abortable): AsyncIterable<Block>
 }
 
 export interface SupplierSources {
@@ -204,7 +204,8 @@ export class Supplier {
   }
 
   async #copy(members: MemberKubos, peer: PeerId, offer: Offer, signal: AbortSignal): Promise<void> {
-    const { batches, clock } = this.#parts
+    const { batches, fetches, clock } = this.#parts
+    const roots = fetches().flatMap(({ root, idleMs }) => (idleMs >= stalledMs ? root : []))
     const claim = () => {
       for (const { senders } of offer.keys()) senders.set(peer, clock.monotonicMs())
     }
@@ -219,7 +220,7 @@ export class Supplier {
       for (const wants of readsOf(offer)) {
         // Kubo may have a block that is on its wantlist: an import wakes no command, and Bitswap leaves some wants behind.
         await this.#supplyFrom(cids => batches.read(cids, { signal }), wants, { signal })
-        await this.#supplyFrom(cids => members.readAt(peer, cids, { signal }), wants, { onSupplied, signal })
+        await this.#supplyFrom(cids => members.readAt(peer, cids, { roots, signal }), wants, { onSupplied, signal })
       }
     } finally {
       this.#senders--

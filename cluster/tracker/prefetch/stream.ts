@@ -17,7 +17,7 @@ export type MemberBlocks = ConstructorParameters<typeof ClusterSink>[0] & {
   /** @param options.first is asked before the others */
   readBlocks(
     wanted: readonly WantedBlock[],
-    options: { ahead: number; first: PeerId | undefined } & Abortable
+    options: { ahead: number; first: PeerId | undefined; isUnverified: boolean } & Abortable
   ): AsyncIterable<Block | MissingBlock>
   /** The nearest member that has the block, if that is distant. */
   farHolder(block: WantedBlock, options: Abortable): Promise<PeerId | undefined>
@@ -76,14 +76,15 @@ async function walkOnce(roots: readonly Cid[], options: StreamOptions): Promise<
     // The walk would read ahead only after rounds without known blocks, and `pin/add` is often a block ahead of it.
     sendsDags: isChain,
     silenceMs: Number.POSITIVE_INFINITY,
-    async *read(wanted, { signal }) {
+    hasCopies: true,
+    async *read(wanted, { wasDamaged, signal }) {
       const blocks = wanted.map(({ cid }) => ({ cid, root: pin }))
       // A member with the last block is likely to have all. Nearby, Bitswap moves large blocks with a third of the CPU time.
       const first = isChain ? undefined : await (holder ??= members.farHolder(blocks[0] as WantedBlock, limit)) // a call wants a block
       if ((!isChain && first === undefined) || !mayGoOn()) return limit.abort(end)
       const ahead = isChain ? nextAhead : 0
       nextAhead = Math.min(aheadMax, 2 * nextAhead)
-      const read = (some: readonly WantedBlock[]) => members.readBlocks(some, { ahead, first, signal })
+      const read = (some: readonly WantedBlock[]) => members.readBlocks(some, { ahead, first, isUnverified: !wasDamaged, signal })
       for await (const item of isChain ? read(blocks) : aroundPinAdd(blocks, read, options)) {
         if ('bytes' in item && mayGoOn()) yield item
         else return limit.abort(end)

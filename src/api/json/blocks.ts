@@ -3,7 +3,7 @@ import { type FoundBlock, type MissingBlock, missingKinds, type WantedBlock, wan
 import type { Cid } from '../../types.ts'
 import { component, serverOnly } from '../descriptions.ts'
 import { converted, field, object, optional } from './fields.ts'
-import { choice, cid, list, text } from './values.ts'
+import { choice, cid, flag, list, text } from './values.ts'
 
 const wantedBlockJson = object<{ readonly cid: Cid; readonly root?: Cid }>({ cid: field('cid', cid), root: optional('root', cid) })
 component(wantedBlockJson, 'WantedBlock', undefined, { root: 'a pin that contains the block; its holders are asked first' })
@@ -23,7 +23,7 @@ export const blockCidsJson = converted(object<{ readonly cids: readonly Cid[] }>
 
 const kind = choice(missingKinds, 'unreachable')
 
-export const missingBlockJson = object<MissingBlock>({
+export const missingBlockJson = object<Omit<MissingBlock, 'isReplaceable'>>({
   cid: field('cid', cid),
   kind: field('missing', kind),
   reason: field('reason', text)
@@ -35,18 +35,20 @@ export const blockFindingJson = converted(
     cid: field('cid', cid),
     links: optional('links', list(cid)),
     kind: optional('missing', kind),
-    reason: optional('reason', text)
+    reason: optional('reason', text),
+    isReplaceable: optional('replaceable', flag)
   }),
   {
-    read: ({ cid, links, kind = 'unreachable', reason = '' }): FoundBlock | MissingBlock =>
-      links ? { cid, links } : { cid, kind, reason },
+    read: ({ cid, links, kind = 'unreachable', reason = '', ...rest }): FoundBlock | MissingBlock =>
+      links ? { cid, links } : { cid, kind, reason, ...rest },
     write: finding => finding
   }
 )
 component(blockFindingJson, 'BlockFinding', 'A block that a Kubo has, or cannot take.', {
   cid: 'in version 1',
   links: 'the CIDs that it links to, if the Kubo has it intact',
-  missing: 'instead of `links`: why the block cannot be used'
+  missing: 'instead of `links`: why the block cannot be used',
+  replaceable: 'a write will overwrite the bad bytes'
 })
 
 export const refusedBlocksJson = converted(

@@ -27,6 +27,9 @@ function open(holders: readonly PeerId[]) {
     diskBytes: null as number | null,
     /** Of the Kubo of b. */
     faults: new Map<Cid, BlockFault>(),
+    reported: [] as string[],
+    /** These members send wrong bytes. */
+    rotten: new Set<PeerId>(),
     down: new Set<PeerId>(),
     denied: new Set<Cid>(),
     /** Runs in a holder before each block that it sends. */
@@ -41,10 +44,11 @@ function open(holders: readonly PeerId[]) {
         for await (const block of dags.read(wanted, { ahead })) {
           await state.before(self, sent++, signal as AbortSignal)
           const fault = self === b ? state.faults.get(block.cid) : undefined
-          yield fault ? { cid: block.cid, fault, message: 'input/output error' } : block
+          if (state.rotten.has(self)) yield { ...block, bytes: Buffer.from('rot') }
+          else yield fault ? { cid: block.cid, fault, message: 'input/output error' } : block
         }
       },
-      async *sizes() {},
+      async *statEach() {},
       write: async () => {}
     }
     const carrier = {
@@ -60,7 +64,8 @@ function open(holders: readonly PeerId[]) {
       }
     }
     const reserve = new DiskReserve({ kubo: { diskSpace: async () => state.diskBytes }, reserveBytes: () => 10_000 })
-    const blocks = new KuboBlocks({ self, kubo, reserve, carrier, tasks, clock })
+    const replacer = { replace: async () => new Map(), obstacle: async () => undefined }
+    const blocks = new KuboBlocks({ self, kubo, reserve, replacer, isDenied: () => false, carrier, tasks, clock })
     blocks.start()
     return blocks
   })
@@ -72,6 +77,7 @@ function open(holders: readonly PeerId[]) {
     },
     isDenied: cid => state.denied.has(cid),
     members: () => [a, b, c].map(id => ({ id, name: id, ipfsId: null, ipfsAddresses: [], isAlive: !state.down.has(id) })),
+    reportDamage: (peer, blocks) => state.reported.push(...blocks.map(({ cid }) => `${peer} ${cid}`)),
     requireState() {},
     clock
   })
@@ -207,7 +213,11 @@ test('a write that has failed is repeated, and one that fails for good is thrown
   const errors = [new ClusterError({ code: 'outcome_unknown' }, 'broken')]
   const api = {
     async *findBlocks() {},
-    writeBlocks: async (blocks: readonly Block[]) => (errors.length > 0 ? Promise.reject(errors.pop()) : written.push(...blocks))
+    async writeBlocks(blocks: readonly Block[]) {
+      if (errors.length > 0) throw errors.pop()
+      written.push(...blocks)
+      return []
+    }
   }
   const sink = new ClusterSink(api, { clock })
   const store = async () => {
@@ -218,4 +228,39 @@ test('a write that has failed is repeated, and one that fails for good is thrown
   assert.equal(written.length, 3)
   errors.push(new ClusterError({ code: 'kubo_error', status: 500, kuboCode: 0 }, 'no space left'))
   await assert.rejects(store(), /no space left/)
+})
+
+test('a block that a client finds damaged is reported to the member that sent it, although it is the turn of another', async () => {
+  await using world = open([b, c])
+  const cid = world.dags.leaf()
+  world.state.rotten.add(b)
+  await world.clock.settle(Array.fromAsync(world.transfer.read([{ cid, root: cid }], { isUnverified: true })))
+  assert.deepEqual([world.state.asked, world.state.reported], [[b], []])
+
+  assert.deepEqual(await world.read([cid]), [cid])
+  assert.deepEqual(world.state.reported, [`${b} ${cid}`])
+})
+
+test('an overdue block that is corrupt is reported, and is not passed on', async () => {
+  await using world = open([b])
+  const cid = world.dags.leaf()
+  world.state.rotten.add(b)
+  assert.deepEqual(await world.clock.settle(Array.fromAsync(world.transfer.readAt(b, [cid], { roots: [cid] }))), [])
+  assert.deepEqual(world.state.reported, [`${b} ${cid}`])
+})
+
+test('a sink takes a replaceable block for missing, and for damaged once a write has left it bad', async () => {
+  const dags = new Dags()
+  const cid = dags.leaf()
+  const damaged = { cid, kind: 'damaged', reason: 'it is still bad' } as const
+  const sink = new ClusterSink({
+    async *findBlocks() {
+      yield { ...damaged, isReplaceable: true }
+    },
+    writeBlocks: async () => [damaged]
+  })
+  assert.deepEqual(await sink.look([{ cid, root: cid }]), [])
+  for (const block of dags.below(cid)) await sink.put({ ...block, links: [] })
+  await sink.flush()
+  assert.deepEqual([sink.hasUnreplaced, await sink.look([{ cid, root: cid }])], [true, [damaged]])
 })

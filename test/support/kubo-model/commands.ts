@@ -26,7 +26,7 @@ export const commands: Readonly<Record<string, Command>> = {
   id: (kubo, { emit }) =>
     emit({ ID: kubo.id, Addresses: [`${kubo.swarm.addressOf(kubo.id)}/p2p/${kubo.id}`], AgentVersion: `kubo/${kubo.version}` }),
   version: (kubo, { emit }) => emit({ Version: kubo.version }),
-  'config/show': (_, { emit }) => emit({ Bitswap: {}, Datastore: {} }),
+  'config/show': (kubo, { emit }) => emit({ Bitswap: {}, Datastore: { BlockKeyCacheSize: kubo.keyCacheSize } }),
   'repo/stat': (kubo, { emit }) => emit({ RepoSize: kubo.repoBytes, StorageMax: kubo.storageMaxBytes, NumObjects: 0 }),
   'diag/sys'(kubo, { emit }) {
     const freeBytes = kubo.isDiskFull ? 0 : kubo.diskBytes
@@ -80,7 +80,7 @@ export const commands: Readonly<Record<string, Command>> = {
   async 'block/get'(kubo, request) {
     const block = argumentOf(kubo, request)
     await kubo.read(block, request, optionsOf(request))
-    request.emit(block.bytes)
+    request.emit(kubo.bytesOf(block))
   },
   'bitswap/wantlist': (kubo, { emit }) => emit({ Keys: [...kubo.wants].map(({ cid }) => ({ '/': cid })) }),
   /** Only as peers use it: for an overdue block, or a list of blocks. The next three commands take such a list, or give its blocks. */
@@ -98,6 +98,12 @@ export const commands: Readonly<Record<string, Command>> = {
   },
   async refs(kubo, request) {
     const { links } = await listOf(kubo, request)
+    // Peers name a list twice only to evict the key cache, and no such block exists.
+    if (request.query.getAll('arg').length === 2) {
+      kubo.lookUpTwice(links)
+      for (const _ of request.query.getAll('arg')) request.emit({ Ref: '', Err: 'failed to fetch all nodes' })
+      return
+    }
     const results = await Promise.allSettled(links.map(cid => kubo.read(kubo.blockOf(cid), request)))
     request.signal.throwIfAborted()
     for (const [at, result] of results.entries()) {
@@ -117,7 +123,7 @@ export const commands: Readonly<Record<string, Command>> = {
       for (const block of cid === root.cid ? blocksOf(root) : [root]) {
         if (query.get('local-only') === 'true' && !kubo.blocks.has(block.cid)) continue
         await kubo.read(block, request, { isOffline: true })
-        send(block === root ? { ...block, cid } : block)
+        send({ cid: block === root ? cid : block.cid, bytes: kubo.bytesOf(block) })
       }
     }
   },

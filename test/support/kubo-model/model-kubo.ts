@@ -57,8 +57,8 @@ const wantMs = 500
 
 export class ModelKubo {
   id: string
-  /** A block is `unreadable` if it was added with `--nocopy`, and its file has moved. */
-  readonly blocks = new Map<Cid, 'readable' | 'unreadable'>()
+  /** A block is `unreadable` if it was added with `--nocopy`, and its file has moved. Kubo sends a `corrupt` one without an error. */
+  readonly blocks = new Map<Cid, 'readable' | 'unreadable' | 'corrupt'>()
   readonly pins = new Map<Cid, KuboPin>()
   /** Pins that a second `pin/add` has removed, and makes again if it ends well. */
   readonly suspendedPins = new Map<Cid, KuboPin>()
@@ -88,6 +88,10 @@ export class ModelKubo {
   diskTimeShare = 1 / 4
   /** Time that a garbage collection holds the lock. */
   collectionMs = 1
+  /** `Datastore.BlockKeyCacheSize`. It is small, so that an eviction is cheap. */
+  readonly keyCacheSize = 8
+  /** For each corrupt block in the key cache, the keys that were used twice since it was last used. */
+  readonly #newerKeys = new Map<Cid, Set<Cid>>()
   readonly #parts: ModelKuboParts
   #life = new AbortController()
   #lockHolders = 0
@@ -158,6 +162,18 @@ export class ModelKubo {
     return this.blocks.get(cid) === 'readable'
   }
 
+  /** What Kubo sends for a block. The last byte of a corrupt one differs, which leaves its links as they are. */
+  bytesOf({ cid, bytes }: Block): Uint8Array {
+    return this.blocks.get(cid) === 'corrupt' ? Uint8Array.from(bytes, (byte, at) => (at === bytes.length - 1 ? byte ^ 1 : byte)) : bytes
+  }
+
+  lookUpTwice(cids: readonly Cid[]): void {
+    for (const [cached, newer] of this.#newerKeys) {
+      for (const cid of cids) newer.add(cid)
+      if (newer.size >= this.keyCacheSize) this.#newerKeys.delete(cached)
+    }
+  }
+
   /** Takes `ms` of Kubo's time, which stands still while it is frozen. @throws the reason of `signal` */
   async work(ms: number, { signal }: Pick<Call, 'signal'>): Promise<void> {
     if (ms === 0 && !this.isFrozen) return signal.throwIfAborted()
@@ -170,6 +186,7 @@ export class ModelKubo {
     const want = { cid: block.cid }
     using _wanted = { [Symbol.dispose]: () => void this.wants.delete(want) }
     while (!this.canRead(block)) {
+      if (this.blocks.get(block.cid) === 'corrupt') return void this.#newerKeys.set(block.cid, new Set())
       if (this.blocks.has(block.cid)) throw new CommandError(`open /data/${block.name}: no such file or directory`)
       if (isOffline) throw new CommandError(notFound(block.cid))
       this.wants.add(want)
@@ -254,7 +271,7 @@ export class ModelKubo {
   }
 
   put({ cid }: Block, call: Call): void {
-    if (this.blocks.has(cid)) return
+    if (this.blocks.has(cid) && (this.blocks.get(cid) !== 'corrupt' || this.#newerKeys.has(cid))) return
     if (this.isDiskFull || this.blocks.size >= this.blocksMax) throw new CommandError('write /data/blocks/temp: no space left on device')
     this.blocks.set(cid, 'readable')
     this.#parts.onChange(this, call)

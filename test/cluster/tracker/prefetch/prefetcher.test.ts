@@ -41,6 +41,7 @@ function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFa
     async writeBlocks(blocks) {
       for (const { cid } of blocks) stored.add(cid)
       seen.streamed.push(...blocks.map(({ cid }) => cid))
+      return []
     },
     farHolder: (_, options) => clock.sleep(450, options).then(() => (isFar ? ('far' as PeerId) : undefined))
   }
