@@ -63,13 +63,14 @@ test('alerts begin and end with what happens to peers, Kubos and disks', {
     [...metricsPage().matchAll(/^\| `(\w+_\w+)`/gm)].map(([, name]) => name).toSorted()
   )
 
-  // A disk that is nearly full, a Kubo that is full, one that is down, and a pin that nobody provides.
+  // A disk that is nearly full, a Kubo that is full, one that is down, and a pin that fails because only that one may have it.
   const { bavail, bsize } = await statfs(disk)
   await writeFile(join(disk, 'filler'), Buffer.alloc(bavail * bsize - 12 * mebibyte))
   const form = new FormData()
   form.append('file', new Blob([randomBytes(22 * mebibyte)]))
   await world.kubo(1).call('add?pin=false', form)
   await world.kubo(0).stop()
+  await fire('KuboUnreachable peer-0')
   const { client } = world.peer(0)
   const onlyOnLast = { userAllocations: [await world.idOf(2)], replicationMin: 1, replicationMax: 1 }
   await client.pin(testCid(1), onlyOnLast)

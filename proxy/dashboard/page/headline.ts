@@ -87,7 +87,8 @@ function summarize({ overview, shortage, hour }: ClusterState): Summary {
   const isReadable = isAllReadable(shortage, overview)
   const readable = isReadable ? 'Every pin has a copy that can be read.' : arriving === 0 && staleCountText(shortage)
   if (overview.leader === null) return { title: 'Nothing can be changed now.', sentences: [problemSentence, readable], tab: 'No majority' }
-  if (arriving > 0) {
+  // Pins that nobody provides can stay for ever, so they must not take the place of a problem.
+  if (arriving > (problem === '' ? 0 : (shortage?.neverArrived ?? 0))) {
     const isFailing = (overview.copies.pin_error ?? 0) > 0
     const why = isFailing
       ? 'The peers keep trying, but some attempts have failed.'

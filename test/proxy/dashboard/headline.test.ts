@@ -85,3 +85,11 @@ test('each number links to its own list', () => {
 test('a CID that nobody offers raises no alarm', () => {
   assert.deepEqual(needingAction(withProblem('pins-failed', 'mending')), [])
 })
+
+test('a pin that never arrived does not take the title from a problem', () => {
+  const shortage = { ...counted, short: 1, arriving: 1, neverArrived: 1 }
+  assert.match(textOf({ overview: well, shortage }), /^1 pin has no copy/)
+  const text = textOf({ overview: withProblem('kubo-full', 'act'), shortage })
+  assert.doesNotMatch(text, /^1 pin has no copy/)
+  assert.doesNotMatch(text, reassuring)
+})
