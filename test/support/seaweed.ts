@@ -1,24 +1,26 @@
 /** A real S3 server on loopback: SeaweedFS, from `WEED_BIN` or the PATH. Tests that need it are skipped where it is missing. */
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
+import { promisify } from 'node:util'
 import { AwsClient } from 'aws4fetch'
 import { killOnExit } from './kill-on-exit.ts'
 import { freeBase } from './ports.ts'
 import { until } from './until.ts'
 
-function find(name: string, given: string | undefined): string | undefined {
+/** The path of a program: the given one, or else one on the PATH. */
+export function findProgram(name: string, given: string | undefined): string | undefined {
   return (given ? [given] : (process.env.PATH ?? '').split(delimiter).map(folder => join(folder, name))).find(existsSync)
 }
 
-const weed = find('weed', process.env.WEED_BIN)
+const weed = findProgram('weed', process.env.WEED_BIN)
 /** The reason to skip a test; `false` if SeaweedFS is there. */
 export const withoutSeaweed = weed === undefined && 'SeaweedFS is not installed: put weed on the PATH, or name it in WEED_BIN'
 
-export const rclone = find('rclone', process.env.RCLONE_BIN)
+export const rclone = findProgram('rclone', process.env.RCLONE_BIN)
 export const withoutRclone = rclone === undefined && 'rclone is not installed: put it on the PATH, or name it in RCLONE_BIN'
 
 const keys = {
@@ -98,6 +100,18 @@ export class Seaweed implements AsyncDisposable {
   /** With a key that may only read and list. */
   get readerVariables(): Record<string, string> {
     return this.#variablesOf('reader')
+  }
+
+  /** Makes the bucket read-only, or writable again. SeaweedFS enforces a quota in this way. */
+  async setFull(isFull: boolean): Promise<void> {
+    const base = Number(new URL(this.endpoint).port)
+    const servers = [`-master=127.0.0.1:${base + 2}.${base + 3}`, `-filer=127.0.0.1:${base + 6}.${base + 7}`]
+    const shell = promisify(execFile)(this.#process.spawnfile, ['shell', ...servers], {
+      cwd: this.#folder,
+      env: { HOME: this.#folder, TMPDIR: this.#folder }
+    })
+    shell.child.stdin?.end(`fs.configure -locationPrefix=/buckets/${this.bucket}/ ${isFull ? '-readOnly' : '-delete'} -apply\n`)
+    await shell
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

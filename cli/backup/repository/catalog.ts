@@ -125,6 +125,11 @@ export function standingPacks(packs: Catalog['packs']): readonly string[] {
   return [...packs.values().flatMap(({ name, file, isRetired }) => (file && !isRetired ? [name] : []))].sort()
 }
 
+/** One of the packs that the listing shows in an archive class. */
+export function archivedPack({ packs }: Catalog): Pack | undefined {
+  return packs.values().find(({ file, isRetired }) => file?.isArchived && !isRetired)
+}
+
 /** @param record its `sequence` is added @returns its id */
 export async function writeRecord(
   target: Target,

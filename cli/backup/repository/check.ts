@@ -2,7 +2,7 @@
 import { refused } from '../../../src/errors.ts'
 import type { Cid } from '../../../src/types.ts'
 import { sizeOf } from '../../output.ts'
-import { type Pack, readCatalog, type Snapshot, viewOf, writeRecord } from './catalog.ts'
+import { archivedPack, type Pack, packFile, readCatalog, type Snapshot, viewOf, writeRecord } from './catalog.ts'
 import type { Verdict } from './documents.ts'
 import { inOrder } from './in-order.ts'
 import { sectionOf } from './index-file.ts'
@@ -42,6 +42,9 @@ export async function check(repository: Repository, { reads, onDamagedBlock, onD
   const { signal, clock } = repository.options
   await using blocks = await repository.openBlocks()
   const { catalog } = blocks
+  const archived = archivedPack(catalog)
+  // This fails the check, unless the pack was restored in the bucket, which the listing does not show.
+  if (archived) await target.get(packFile(archived.name), { range: [0, 1], signal })
   const packs = [...catalog.packs.values()].filter(({ isRetired }) => !isRetired)
   const read = await verifyPacks(
     repository,

@@ -9,7 +9,7 @@ import { flawOf } from '../../../src/blocks/verify.ts'
 import { refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Cid } from '../../../src/types.ts'
-import { sizeOf } from '../../output.ts'
+import { counted, sizeOf } from '../../output.ts'
 import { manifestFile, type Pack, packFile, recordIds, type Snapshot, startFile, type Unfinished, viewOf, writeRecord } from './catalog.ts'
 import { idPattern, newId, type Verdict } from './documents.ts'
 import { inOrder } from './in-order.ts'
@@ -20,6 +20,7 @@ import type { Repository } from './repository.ts'
 import { countsAsComplete, keptBy, type Policy, seriesOf } from './retention.ts'
 import type { StoredBlocks } from './stored-blocks.ts'
 import { Survey } from './survey.ts'
+import { ignoring, TargetError } from './target.ts'
 
 export interface PruneOptions {
   /** Without one, all snapshots are kept. */
@@ -128,6 +129,11 @@ function damageFound(what: string): Error {
   )
 }
 
+interface Work extends Pick<PrunePlan, 'removed' | 'unused' | 'rewritten'> {
+  /** Files of runs that have no manifest. */
+  readonly orphans: readonly string[]
+}
+
 class Pruning {
   readonly #repository: Repository
   readonly #blocks: StoredBlocks
@@ -148,27 +154,49 @@ class Pruning {
     this.#records = [...blocks.catalog.records.keys()]
   }
 
-  async run({ removed, unused, rewritten, orphans }: Pick<PrunePlan, 'removed' | 'unused' | 'rewritten'> & { orphans: readonly string[] }) {
+  async run(work: Work): Promise<void> {
     const { target, options } = this.#repository
     // A check may have found since that the kept snapshots are the damaged ones.
     if (await this.#hasNewRecord(this.#records)) throw this.#overtaken()
     await this.#repository.removeLeftovers(options)
+    try {
+      await this.#runRounds(work)
+    } catch (error) {
+      throw error instanceof TargetError && error.kind === 'full' ? this.#tooFull(error) : error
+    }
+    if (target.hasKeptDeleted?.())
+      options.onNote?.(
+        'The bucket keeps deleted files as old versions: they take space, and can be read, until a lifecycle rule expires them.'
+      )
+  }
+
+  async #runRounds({ removed, unused, rewritten, orphans }: Work): Promise<void> {
+    const usedBytesOf = ({ name }: Pack) => this.#survey.usage.get(name)?.bytes ?? 0
+    const { true: retired = [], false: sparse = [] } = Object.groupBy(rewritten, ({ isRetired }) => `${isRetired}` as const)
+    sparse.sort((one, other) => usedBytesOf(one) - usedBytesOf(other))
+    // What needs no copying goes first, so that a full target gets space. But our first record says that the kept snapshots do not need the
+    // packs which an earlier prune has retired.
+    const copied = unused.length + retired.length > 0 ? retired : sparse.splice(0, 1)
+    const isUnverified = this.#blocks.catalog.snapshots.some(({ id, verdict }) => id in this.#verdicts && verdict !== this.#verdicts[id])
+    if (unused.length + copied.length + orphans.length === 0 && !isUnverified) return await this.#removeSnapshots(removed)
+    await this.#copy(copied)
+    await this.#delete([...unused, ...copied], { removed, orphans })
+    while (sparse.length > 0) {
+      const label = `rewriting packs, ${sparse.length} to go`
+      // The rounds grow, so that each fits into about the space that the earlier ones have freed.
+      const packs = sparse.splice(0, Math.min(this.#deleted.size + 1, roundPacks))
+      await this.#copy(packs, label)
+      await this.#delete(packs, { removed: [], orphans: [] })
+    }
+  }
+
+  async #removeSnapshots(removed: readonly Snapshot[]): Promise<void> {
+    const { target, options } = this.#repository
     for (const { id, files } of removed) {
       options.onProgress(`removing the snapshot ${id}`)
       // Without its manifest but with this file, it would look like an interrupted run.
       const names = new Set([startFile, manifestFile, ...files.map(({ name }) => name)])
       for (const name of names) await target.delete(`snapshots/${id}/${name}`, options)
-    }
-    // What needs no copying goes first, so that a full target gets space. But our first record says that the kept snapshots do not need the
-    // packs which an earlier prune has retired.
-    const { true: retired = [], false: sparse = [] } = Object.groupBy(rewritten, ({ isRetired }) => `${isRetired}` as const)
-    await this.#copy(retired)
-    const isUnverified = this.#blocks.catalog.snapshots.some(({ id, verdict }) => id in this.#verdicts && verdict !== this.#verdicts[id])
-    if (unused.length + retired.length + orphans.length > 0 || isUnverified) await this.#delete([...unused, ...retired], orphans)
-    for (let at = 0; at < sparse.length; at += roundPacks) {
-      const packs = sparse.slice(at, at + roundPacks)
-      await this.#copy(packs, `rewriting packs ${at + 1} to ${at + packs.length} of ${sparse.length}`)
-      await this.#delete(packs, [])
     }
   }
 
@@ -208,12 +236,12 @@ class Pruning {
     return entries.filter(({ cid, offset }) => offsets.get(cid) === offset)
   }
 
-  async #delete(packs: readonly Pack[], orphans: readonly string[]): Promise<void> {
+  /** The snapshots go only after the record is written, so that they stay if the target is too full for it. */
+  async #delete(packs: readonly Pack[], { removed, orphans }: Pick<Work, 'removed' | 'orphans'>): Promise<void> {
     const { target, options } = this.#repository
     const { catalog, found } = this.#blocks
     const retired = packs.map(({ name }) => name)
-    for (const name of retired) this.#deleted.add(name)
-    const view = viewOf(catalog, { added: this.#writer.stored, retired: this.#deleted })
+    const view = viewOf(catalog, { added: this.#writer.stored, retired: this.#deleted.union(new Set(retired)) })
     const damaged = catalog.packs.values().flatMap(({ name, damage, file, bytes }) => {
       // The listing shows a wrong size by itself, for as long as it is wrong.
       const ranges = [...(file?.bytes === bytes ? damage : damage.slice(0, -1)), ...(found.get(name) ?? [])]
@@ -221,12 +249,19 @@ class Pruning {
     })
     const knows = [...new Set([...view.knows, ...this.#records])]
     const record = { isLoss: true, ...view, knows, retired, damaged: Object.fromEntries(damaged), verdicts: this.#verdicts }
-    const id = await writeRecord(target, record, { after: catalog, wallMs: options.clock.wallMs(), signal: options.signal })
-    if ((await this.#hasNewRecord([...this.#records, id])) || (await this.#hasNewSnapshot())) {
+    const write = () => writeRecord(target, record, { after: catalog, wallMs: options.clock.wallMs(), signal: options.signal })
+    const id = await write().catch(async error => {
+      ignoring('full')(error)
+      if (target.freesSpaceLate) throw error
+      for (const name of this.#redundantFiles(packs, removed)) await target.delete(name, options)
+      return write()
+    })
+    if ((await this.#hasNewRecord([...this.#records, id])) || (await this.#hasNewSnapshot(removed))) {
       await target.delete(`records/${id}.json`)
       throw this.#overtaken()
     }
 
+    await this.#removeSnapshots(removed)
     // An index without its pack would look like a loss once the record is gone.
     const files = [
       ...orphans.map(name => [name]),
@@ -240,18 +275,35 @@ class Pruning {
     // The new record says all that they said. The latest one stays for good, for a create that is still suspended.
     await remove(this.#records.map(id => `records/${id}.json`))
     this.#records = [id]
+    for (const name of retired) this.#deleted.add(name)
+  }
+
+  /** Files that make room for a record, and whose loss costs nothing: an index is rebuilt from its pack, and a manifest repeats the start. */
+  #redundantFiles(packs: readonly Pack[], removed: readonly Snapshot[]): readonly string[] {
+    const intact = packs.filter(pack => this.#blocks.damageIn(pack).length === 0)
+    // An index is larger than the names of 16 packs.
+    const indexes = intact.slice(0, 8 + packs.length / 16).flatMap(({ name, indexFiles }) => indexFiles[0] ?? `index/${name}.idx`)
+    return [...indexes, ...removed.map(({ id }) => `snapshots/${id}/${startFile}`)]
   }
 
   async #hasNewRecord(known: readonly string[]): Promise<boolean> {
     return (await recordIds(this.#repository.target, this.#repository.options)).some(id => !known.includes(id))
   }
 
-  async #hasNewSnapshot(): Promise<boolean> {
+  async #hasNewSnapshot(removed: readonly Snapshot[]): Promise<boolean> {
+    const known = new Set([...Object.keys(this.#verdicts), ...removed.map(({ id }) => id)])
     for await (const { name } of this.#repository.target.list('snapshots/', this.#repository.options)) {
       const [id = '', file] = name.split('/')
-      if (file === manifestFile && idPattern.test(id) && !(id in this.#verdicts)) return true
+      if (file === manifestFile && idPattern.test(id) && !known.has(id)) return true
     }
     return false
+  }
+
+  #tooFull(cause: TargetError): TargetError {
+    const { size } = this.#deleted
+    const done = size === 0 ? 'nothing was pruned' : `the prune has stopped after deleting ${counted(size, 'pack')}`
+    const reason = `${this.#repository.target.location} is full, and a prune must write before it deletes`
+    return new TargetError('full', `${done}, because ${reason}: raise the quota or free some space there, and run it again`, cause)
   }
 
   #overtaken(): Error {

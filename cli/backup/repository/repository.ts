@@ -5,7 +5,7 @@ import { refused, tryParse } from '../../../src/errors.ts'
 import { type Clock, systemClock } from '../../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
 import { environment, pathIn } from '../../config/environment.ts'
-import { type Catalog, nextSequence, readCatalog, type Snapshot, startFile } from './catalog.ts'
+import { archivedPack, type Catalog, nextSequence, readCatalog, type Snapshot, startFile } from './catalog.ts'
 import { documentBytes, newId } from './documents.ts'
 import { Draft } from './draft.ts'
 import { LocalIndex } from './local-index.ts'
@@ -62,6 +62,10 @@ export class Repository implements AsyncDisposable {
     await lock?.take({ signal, onNote })
     onProgress(`listing ${target.location}`)
     const repository = new Repository(target, { ...given, clock, onProgress }, { lock, catalog: await readCatalog(target, { signal }) })
+    if (archivedPack(repository.#catalog))
+      onNote(
+        `Packs of ${target.location} are in an archive class, which a restore cannot read: move them back, and end that lifecycle rule.`
+      )
     // Servers refuse a deletion in many ways, some of which look like a passing failure.
     if (purpose === 'create' && lock?.isAlone) await repository.removeLeftovers({ signal: deadline(10_000, signal) }).catch(() => {})
     stack.move()

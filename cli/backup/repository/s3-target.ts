@@ -48,11 +48,13 @@ const answerBytesMax = 256 << 20
 
 export class S3Target implements Target {
   readonly location: string
+  readonly freesSpaceLate = true
   readonly #settings: S3Settings
   readonly #sleep: (ms: number, options: Abortable) => Promise<unknown>
   readonly #http: HttpClient
   readonly #signingKeys = new Map<string, ArrayBuffer>()
   #hasAnswered = false
+  #hasKeptDeleted = false
   #hasConditionalWrites = true
 
   /** @param options.silenceMs after which a request is repeated; a slow transfer that makes progress has no limit */
@@ -69,18 +71,21 @@ export class S3Target implements Target {
   async put(name: string, body: Uint8Array, { signal }: Abortable = {}): Promise<void> {
     // Some servers do not verify x-amz-content-sha256, and Object Lock demands Content-MD5.
     const headers = { 'content-md5': hash('md5', body, 'base64'), 'content-type': 'application/octet-stream' }
+    const plain = { method: 'PUT', name, body, headers, signal } as const
     const isConditional = this.#hasConditionalWrites
     // A bucket policy that forbids overwriting does so by demanding this header.
-    const call = { method: 'PUT', name, body, headers: { ...headers, ...(isConditional && { 'if-none-match': '*' }) }, signal } as const
-    const answer = await this.#send(call)
+    const answer = await this.#send(isConditional ? { ...plain, headers: { ...headers, 'if-none-match': '*' } } : plain)
     if (answer.status === 200) return
-    if (isConditional && (answer.status === 501 || answer.code === 'NotImplemented')) {
-      this.#hasConditionalWrites = false
-      return this.put(name, body, { signal })
-    }
+    const lacksConditions = answer.status === 501 || answer.code === 'NotImplemented'
+    const isInDoubt = !lacksConditions && !isFull(answer) && [400, 403, 404, 409, 412].includes(answer.status)
+    const stored = isInDoubt ? await this.get(name, { signal }).catch(() => null) : null
     // An earlier attempt may have succeeded, and only its answer was lost.
-    if ([403, 409, 412].includes(answer.status) && (await this.get(name, { signal }).catch(() => {}))?.equals(body)) return
-    throw this.#error(call, answer)
+    if (stored?.equals(body)) return
+    // Some servers refuse the condition although the key is absent: MinIO of 2025-09-06 by 404, the POSIX backend of Ceph by 412.
+    const isConditionRefused = isConditional && (lacksConditions || (stored === undefined && answer.status !== 403))
+    const last = isConditionRefused ? await this.#send(plain) : answer
+    if (last.status !== 200) throw this.#error(plain, last)
+    this.#hasConditionalWrites = false
   }
 
   async get(name: string, { range, signal }: Abortable & { readonly range?: ByteRange } = {}): Promise<Buffer | undefined> {
@@ -91,6 +96,8 @@ export class S3Target implements Target {
     if (answer.status === 416) return Buffer.alloc(0)
     // The 404 of a proxy says nothing about the file.
     if (answer.code === 'NoSuchKey') return undefined
+    // A key that may list only a prefix can get this answer for a missing file, as from Ceph.
+    if (answer.code === 'AccessDenied' && !(await this.#isListed(name, { signal }).catch(() => true))) return undefined
     throw this.#error(call, answer)
   }
 
@@ -111,8 +118,9 @@ export class S3Target implements Target {
           Date.parse(textOf(entry, 'LastModified') ?? '')
         ]
         if (!key?.startsWith(prefix) || Number.isNaN(bytes + modifiedMs)) throw notS3()
+        const isArchived = /^(GLACIER|DEEP_ARCHIVE)$/.test(textOf(entry, 'StorageClass') ?? '')
         // Consoles make an empty object for a folder.
-        if (!key.endsWith('/')) yield { name: key.slice(prefix.length), bytes, modifiedMs }
+        if (!key.endsWith('/')) yield { name: key.slice(prefix.length), bytes, modifiedMs, ...(isArchived && { isArchived }) }
       }
       if (textOf(xml, 'IsTruncated') === 'false') return
       const next = textOf(xml, 'NextContinuationToken')
@@ -125,6 +133,11 @@ export class S3Target implements Target {
     const call = { method: 'DELETE', name, signal } as const
     const answer = await this.#send(call)
     if (answer.status >= 300 && answer.code !== 'NoSuchKey') throw this.#error(call, answer)
+    this.#hasKeptDeleted ||= answer.headers['x-amz-delete-marker'] === 'true'
+  }
+
+  hasKeptDeleted(): boolean {
+    return this.#hasKeptDeleted
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -133,6 +146,11 @@ export class S3Target implements Target {
 
   get #server(): string {
     return new URL(this.#settings.bucketUrl).origin
+  }
+
+  async #isListed(name: string, options: Abortable): Promise<boolean> {
+    for await (const { name: rest } of this.list(name, options)) if (rest === '') return true
+    return false
   }
 
   /** Repeats the call while it fails for a reason that may pass. Redirects are not followed. */
@@ -147,6 +165,7 @@ export class S3Target implements Target {
       } catch (error) {
         call.signal?.throwIfAborted()
         if (isFault(error, 'invalid')) throw error
+        if (!this.#hasAnswered && /SELF_SIGNED|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)/.test(codeOf(error))) throw this.#untrusted()
         const isFinal = ['UND_ERR_DESTROYED', 'UND_ERR_RES_EXCEEDED_MAX_SIZE'].includes(codeOf(error))
         if (isFinal || attempt >= (this.#hasAnswered ? attemptsMax : firstAttemptsMax)) {
           const advice = this.#hasAnswered ? 'run the command again later' : 'check AWS_ENDPOINT_URL and AWS_REGION'
@@ -186,6 +205,11 @@ export class S3Target implements Target {
     return { status: reply.statusCode, headers: reply.headers, body: bytes, code: /^[\w.]{1,64}$/.test(code) ? code : '' }
   }
 
+  #untrusted(): TargetError {
+    const advice = 'set NODE_EXTRA_CA_CERTS to a file with it, or with that of its authority. AWS_CA_BUNDLE is not read'
+    return new TargetError('failed', `the certificate of ${this.#server} is not trusted: ${advice}`)
+  }
+
   /** Never repeats the server's message, which may quote the signed request with its session token. */
   #error({ method, name }: Call, { status, code, headers, body }: Answer): TargetError {
     const { bucket, region } = this.#settings
@@ -203,8 +227,8 @@ export class S3Target implements Target {
     if (home !== region && /^[\w-]{1,32}$/.test(home)) return failed(`the bucket "${bucket}" is not in ${region}: set AWS_REGION=${home}`)
     const verb = name === undefined ? 'list' : { GET: 'read', PUT: 'write', DELETE: 'delete' }[method]
     const what = `cannot ${verb} ${this.location}${name === undefined ? '' : `/${name}`}: ${this.#server} answers ${`${status} ${code}`.trim()}`
-    if (isFull({ status, code }))
-      return new TargetError('full', `${what}. It is full: free some space, for example with flotilla backup prune`)
+    if (isFull({ status, code, body }))
+      return new TargetError('full', `${what}. It is full: raise its quota, or free some space with flotilla backup prune`)
     if (code === 'InvalidObjectState') return failed(`${what}. The file is in an archive class: restore it in the bucket first`)
     if (status === 403 || status === 405 || /Lock|WORM/.test(code)) return new TargetError('denied', `${what}. Check the rights of the key`)
     return failed(
@@ -213,7 +237,9 @@ export class S3Target implements Target {
   }
 }
 
-function isFull({ status, code }: Pick<Answer, 'status' | 'code'>): boolean {
+function isFull({ status, code, body }: Pick<Answer, 'status' | 'code' | 'body'>): boolean {
+  // Garage tells a full quota from missing rights only by its message.
+  if (code === 'AccessDenied') return /quota is reached/.test(textOf(body.toString(), 'Message') ?? '')
   return status === 507 || /Quota|StorageFull|InsufficientCapacity/i.test(code)
 }
 

@@ -9,6 +9,8 @@ import { type Target, TargetError } from './target.ts'
 export function strictTarget(target: Target, removed: readonly string[]): Target {
   return {
     location: target.location,
+    freesSpaceLate: target.freesSpaceLate,
+    hasKeptDeleted: () => target.hasKeptDeleted?.() ?? false,
     put: (name, bytes, options) => target.put(name, bytes, options),
     list: (folder, options) => target.list(folder, options),
     delete: (name, options) => target.delete(name, options),

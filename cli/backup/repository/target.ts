@@ -6,6 +6,8 @@ import type { Abortable } from '../../../src/runtime/lifetime.ts'
 export interface Target extends AsyncDisposable {
   /** For messages, and the key of the local index. It holds no secret. */
   readonly location: string
+  /** A deletion may not make room for the next write: servers count the use of a quota with a delay. */
+  readonly freesSpaceLate?: boolean | undefined
   /** The file is durable when this returns, and is never visible in part. A name is written again only with the same bytes. */
   put(name: string, bytes: Uint8Array, options?: Abortable): Promise<void>
   /** @returns fewer bytes than the range has if the file ends before it; `undefined` if there is no such file */
@@ -14,6 +16,8 @@ export interface Target extends AsyncDisposable {
   list(folder: string, options?: Abortable): AsyncIterable<ListedFile>
   /** A missing file is no error. */
   delete(name: string, options?: Abortable): Promise<void>
+  /** Whether a deletion has only hidden its file, as in a bucket with versioning. */
+  hasKeptDeleted?(): boolean
 }
 
 /** From the first byte to the one after the last. */
@@ -25,6 +29,8 @@ export interface ListedFile {
   readonly bytes: number
   /** By the clock of the target, which may differ from that of this machine. */
   readonly modifiedMs: number
+  /** It is in a storage class from which it must be restored before it can be read. */
+  readonly isArchived?: boolean
 }
 
 /** `denied`: the target is read-only or append-only for this user. `unreadable`: the disk cannot read these bytes. */

@@ -277,3 +277,10 @@ test('the disk of a Kubo whose blocks are elsewhere is not measured', async () =
   await using elsewhere = fake.client({ checksDisk: false })
   assert.deepEqual([await measured.diskSpace(), await elsewhere.diskSpace()], [fake.diskBytes, null])
 })
+
+test('a Kubo that a search for providers can crash is not asked for one', async () => {
+  await using fake = await FakeKubo.start()
+  fake.version = '0.40.1'
+  await using kubo = fake.client()
+  await assert.rejects(kubo.providers(cid), /can crash a Kubo before 0.43.1/)
+})

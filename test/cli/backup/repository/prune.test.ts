@@ -190,7 +190,7 @@ test('if a prune dies before it can give way to a create, the next one saves the
   const snapshot = await new Process(target, own => machine.create(own, content, [w.old])).finish()
   await prune.run(0)
   await prune.kill()
-  assert.deepEqual(await machine.states(target), ['complete', 'unverified'])
+  assert.deepEqual(await machine.states(target), ['unverified', 'complete', 'unverified'])
 
   await machine.prune(target, keepLast)
 
@@ -301,6 +301,37 @@ test('on a full target create fails without a snapshot, and prune frees space be
 
   assert.deepEqual(await machine.states(target), ['complete'])
   assert.ok(packBytes(target) < 700)
+})
+
+test('a prune that has no space for its record, or for the first pack that it must rewrite, removes no snapshot', async () => {
+  for (const folder of ['records/', 'packs/']) {
+    using machine = new Machine()
+    const [target, content] = [new MemoryTarget(), new Content()]
+    const leaves = ['a', 'b', 'c'].map(name => content.leaf(name))
+    for (const roots of [leaves, leaves.slice(2)]) await machine.create(target, content, roots)
+    const full = target.through(refusing('full', ({ verb, name }) => verb === 'put' && name.startsWith(folder)))
+
+    await assert.rejects(
+      machine.prune(full, { remove: [(await machine.list(target))[0]!.id] }),
+      /nothing was pruned, because memory is full.*raise the quota/
+    )
+
+    assert.deepEqual([await machine.states(target), await machine.restore(target)], [['complete', 'complete'], []])
+  }
+})
+
+test('space for the used blocks of one sparse pack is enough to rewrite many', async () => {
+  using machine = new Machine()
+  const [target, content] = [new MemoryTarget(), new Content()]
+  const leaves = Array.from({ length: 80 }, (_, at) => content.leaf(`leaf ${at}`))
+  for (const roots of [leaves, leaves.filter((_, at) => at % 4 === 0)]) await machine.create(target, content, roots)
+  const capacity = packBytes(target) + 300
+  const sizeInName = (name: string) => Number(/(\d+)\.car$/.exec(name)?.[1] ?? 0)
+  const full = target.through(refusing('full', ({ verb, name }) => verb === 'put' && packBytes(target) + sizeInName(name) > capacity))
+
+  const { unused, rewritten } = await machine.prune(full, { remove: [(await machine.list(target))[0]!.id] })
+
+  assert.deepEqual([unused.length, rewritten.length, await machine.restore(target)], [0, 20, []])
 })
 
 test('a prune stops at a damaged block that it would move, and deletes no pack that is needed', async () => {

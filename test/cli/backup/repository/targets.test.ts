@@ -1,43 +1,25 @@
-/** What every target promises, on a folder and on SeaweedFS; and how that of S3 meets a server that fails. */
+/** What only a folder promises, and how the target of S3 meets a server that fails. The rest is in target-contract.test.ts. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempDisposableSync, readdirSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
+import { createServer as createTlsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import { after, before, describe, test } from 'node:test'
+import { test } from 'node:test'
 import { openTarget, s3SettingsOf } from '../../../../cli/backup/repository/open-target.ts'
 import { S3Target } from '../../../../cli/backup/repository/s3-target.ts'
 import type { Target } from '../../../../cli/backup/repository/target.ts'
-import { batches } from '../../../../src/runtime/batches.ts'
-import { Content, Machine } from '../../../support/backup-world.ts'
-import { Seaweed, withoutSeaweed } from '../../../support/seaweed.ts'
+import { Content, Machine, MemoryTarget } from '../../../support/backup-world.ts'
+import { certificates } from '../../../support/certificates.ts'
 
 const scratch = () => mkdtempDisposableSync(join(tmpdir(), 'flotilla-target-'))
 
 async function namesIn(target: Target, folder: string): Promise<string[]> {
   return (await Array.fromAsync(target.list(folder), ({ name, bytes }) => `${name} ${bytes}`)).sort()
 }
-
-async function keepsFiles(target: Target): Promise<void> {
-  assert.deepEqual([await target.get('a/none'), await namesIn(target, '')], [undefined, []])
-  for (const name of ['a/b/c', 'a/b/c', 'a/d', 'ab']) await target.put(name, Buffer.from('0123456789'))
-  await target.put('a/empty', new Uint8Array())
-
-  assert.deepEqual(await namesIn(target, 'a/'), ['b/c 10', 'd 10', 'empty 0'])
-  const ranges = [undefined, [2, 5], [8, 20], [10, 20]] as const
-  const read = await Promise.all(ranges.map(range => target.get('a/b/c', range && { range })))
-  assert.deepEqual(read.map(String), ['0123456789', '234', '89', ''])
-  for (const name of ['a/b/c', 'a/b/c', 'a/empty']) await target.delete(name)
-  assert.deepEqual(await namesIn(target, ''), ['a/d 10', 'ab 10'])
-}
-
-test('a folder keeps files', async () => {
-  using folder = scratch()
-  await keepsFiles(openTarget(join(folder.path, 'new/backup')))
-})
 
 test('in a folder only the owner can read, and the next create removes what a killed one has left', async () => {
   using folder = scratch()
@@ -58,57 +40,6 @@ test('in a folder only the owner can read, and the next create removes what a ki
   )
   assert.deepEqual(readdirSync(join(path, 'tmp')), [])
   await assert.rejects(machine.list(openTarget(join(path, 'flotilla-backup.json'))), /a part of the path is a file/)
-})
-
-describe('on SeaweedFS', { skip: withoutSeaweed }, () => {
-  let s3: Seaweed
-  before(async () => (s3 = await Seaweed.start()))
-  after(() => s3?.[Symbol.asyncDispose]())
-
-  test('a bucket keeps files, also below a path with signs that a URL or XML escapes', async () => {
-    await using target = openTarget(`s3://${s3.bucket}/a b+c&d%41/é'(x)/`, s3.variables)
-    await keepsFiles(target)
-  })
-
-  test('a listing has more than one page', async () => {
-    await using target = openTarget(`s3://${s3.bucket}/many`, s3.variables)
-    const names = Array.from({ length: 1_010 }, (_, at) => `packs/${at}`)
-    for await (const some of batches(names, 20)) await Promise.all(some.map(name => target.put(name, new Uint8Array())))
-
-    assert.deepEqual(await namesIn(target, ''), names.map(name => `${name} 0`).sort())
-  })
-
-  test('a backup is made, damaged, repaired and pruned, and restored with a key that can only read', async () => {
-    using machine = new Machine()
-    const content = new Content()
-    const open = (variables = s3.variables) => openTarget(`s3://${s3.bucket}/cycle`, variables)
-    const [a, b] = [content.tree('a'), content.tree('b')]
-    await machine.create(open(), content, [a, b])
-    await using target = open()
-    const pack = `packs/${(await Array.fromAsync(target.list('packs/')))[0]?.name}`
-    const bytes = (await target.get(pack))!.fill(0, 70, 71)
-    await target.delete(pack)
-    await target.put(pack, bytes)
-
-    await machine.check(open())
-    assert.deepEqual(await machine.states(open()), ['damaged'])
-    await machine.create(open(), content, [b])
-    assert.deepEqual(await machine.states(open()), ['complete', 'complete'])
-    await machine.prune(open(), { policy: { last: 1 } })
-    assert.deepEqual(await machine.states(open(s3.readerVariables)), ['complete'])
-    assert.deepEqual(await machine.restore(open(s3.readerVariables)), [])
-  })
-
-  test('a wrong key, secret or bucket, and missing rights, each get their sentence', async () => {
-    using machine = new Machine()
-    const create = (changes: Record<string, string>, bucket = s3.bucket) =>
-      machine.create(openTarget(`s3://${bucket}/wrong`, { ...s3.variables, ...changes }), new Content(), [])
-
-    await assert.rejects(create({ AWS_ACCESS_KEY_ID: 'other' }), /does not know the key in AWS_ACCESS_KEY_ID/)
-    await assert.rejects(create({ AWS_SECRET_ACCESS_KEY: 'other' }), /refuses the signature: check AWS_SECRET_ACCESS_KEY$/)
-    await assert.rejects(create({}, 'mistyped'), /there is no bucket "mistyped"/)
-    await assert.rejects(create(s3.readerVariables), /cannot write s3:\/\/backups\/wrong\/flotilla-backup.json: .* 403 AccessDenied/)
-  })
 })
 
 const key = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'the-secret', AWS_SESSION_TOKEN: 'the-token' }
@@ -143,6 +74,13 @@ const text =
   (body: string): Reply =>
   response =>
     response.end(body)
+const garageQuota = '<Error><Code>AccessDenied</Code><Message>Forbidden: Bucket size quota is reached</Message></Error>'
+
+function listing(keys: readonly string[], storageClass = 'STANDARD'): Reply {
+  const rest = `<Size>1</Size><LastModified>2026-05-11T10:17:41Z</LastModified><StorageClass>${storageClass}</StorageClass>`
+  const rows = keys.map(key => `<Contents><Key>${key}</Key>${rest}</Contents>`)
+  return text(`<ListBucketResult><IsTruncated>false</IsTruncated>${rows.join('')}</ListBucketResult>`)
+}
 
 test('a request is repeated after an overload, a cut answer and silence, and carries its checksum and session token', async () => {
   const cut: Reply = response => response.writeHead(200, { 'content-length': 9 }).write('half', () => response.destroy())
@@ -174,6 +112,60 @@ test('a write succeeds where conditions are not implemented, or if only its answ
   )
 })
 
+test('a condition that is refused for an absent key is dropped, but only if that helps', async () => {
+  const absent = error(404, 'NoSuchKey')
+  for (const refusal of [absent, error(412, 'PreconditionFailed'), error(400, 'InvalidRequest')]) {
+    await using server = await scripted(refusal, absent, refusal, refusal, absent, text(''))
+    await using target = server.open()
+
+    await assert.rejects(target.put('file', Buffer.from('abc')), /cannot write/)
+    for (const name of ['file', 'next']) await target.put(name, Buffer.from('abc'))
+
+    const conditions = server.requests.flatMap(({ method, headers }) => (method === 'PUT' ? (headers['if-none-match'] ?? '-') : []))
+    assert.equal(conditions.join(''), '*-*--')
+  }
+})
+
+test('a file that may not be read is missing only if the listing lacks it', async () => {
+  const denied = error(403, 'AccessDenied')
+  await using server = await scripted(denied, listing(['path/file2']), denied, listing(['path/file']))
+  await using target = server.open()
+
+  assert.equal(await target.get('file'), undefined)
+  await assert.rejects(target.get('file'), /cannot read .* Check the rights/)
+})
+
+test('packs in an archive class are mentioned by any command, and fail a plain check', async () => {
+  const notes: string[] = []
+  using machine = new Machine({ onNote: note => notes.push(note) })
+  const [files, content] = [new MemoryTarget(), new Content()]
+  await machine.create(files, content, [content.tree('a')])
+  await using server = await scripted((response, request) => {
+    const url = new URL(request.url ?? '', 'http://localhost')
+    const [name, folder] = [url.pathname.slice('/bucket/path/'.length), url.searchParams.get('prefix')?.slice('path/'.length)]
+    if (name.startsWith('packs/')) return error(403, 'InvalidObjectState')(response, request)
+    if (folder === undefined) return response.end(files.files.get(name)?.bytes)
+    const keys = files.names(folder).map(name => `path/${name}`)
+    return listing(keys, folder === 'packs/' ? 'GLACIER' : 'STANDARD')(response, request)
+  })
+
+  await machine.list(server.open())
+
+  assert.match(notes.join(), /Packs of s3:\/\/bucket\/path are in an archive class/)
+  await assert.rejects(machine.check(server.open(), { reads: () => false }), /in an archive class: restore it/)
+})
+
+test('an untrusted certificate gets the variable that helps', async () => {
+  await using server = createTlsServer(certificates.first)
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  await using target = openTarget('s3://bucket', {
+    ...key,
+    AWS_ENDPOINT_URL: `https://127.0.0.1:${(server.address() as AddressInfo).port}`
+  })
+
+  await assert.rejects(target.get('file'), /is not trusted: set NODE_EXTRA_CA_CERTS/)
+})
+
 test('each failure is one sentence without a secret, and none is taken for a missing file or an empty listing', async () => {
   for (const [reply, sentence] of [
     [error(403, 'RequestTimeTooSkewed'), /the clocks of this machine and of .* differ/],
@@ -182,6 +174,8 @@ test('each failure is one sentence without a secret, and none is taken for a mis
     [error(301, 'PermanentRedirect', { 'x-amz-bucket-region': 'eu-west-1' }), /set AWS_REGION=eu-west-1/],
     [error(403, 'SignatureDoesNotMatch'), /check AWS_SECRET_ACCESS_KEY/],
     [error(507, 'XMinioStorageFull'), /It is full/],
+    [response => response.writeHead(403).end(garageQuota), /It is full/],
+    [error(403, 'AccessDenied'), /Check the rights/],
     [error(500, 'InternalError'), /answers 500 InternalError/],
     [response => response.writeHead(404).end('<html>not found</html>'), /answers 404. Check AWS_ENDPOINT_URL/],
     [response => response.destroy(), /no answer from http:\/\/127.0.0.1/]
