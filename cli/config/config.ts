@@ -372,6 +372,13 @@ export const rows = {
       'The Kubos keep the content of removed and expired pins for this time, safe from garbage collection, so that "flotilla trash restore" brings it back. "flotilla trash empty" ends it earlier.',
       rare
     ),
+    scrubIntervalMs: row(
+      'scrub_interval',
+      duration({ leastMs: 1_000 }),
+      86_400_000,
+      'Time between the starts of two scrubs, in which a peer hashes all blocks of its copies. A scrub works a tenth of the time, so it may take longer than this.',
+      rare
+    ),
     massRemovalThreshold: row(
       'mass_removal_threshold',
       integer({ least: -1 }),

@@ -88,6 +88,7 @@ export function peerSettings(
     // Reports are small, and the default of ipfs-cluster, 15 s, is too slow for decisions about free space.
     reportIntervalMs: Math.min(2_000, cluster.monitorPingIntervalMs),
     expiryIntervalMs: cluster.stateSyncIntervalMs,
+    scrubIntervalMs: flotilla.scrubIntervalMs,
     massRemovalThreshold: flotilla.massRemovalThreshold,
     unpinDelayMs: flotilla.unpinDelayMs
   }

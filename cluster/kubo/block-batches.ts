@@ -23,6 +23,7 @@ import { badResponse, type Transport } from './transport.ts'
 /** Calls of `block/get` at a time. So few blocks are not worth a list. */
 const getsMax = 8
 const answerBytesMax = 1 << 20
+const oversizedBytesMax = 32 << 20
 /** What a block with SHA-256 adds to a list. */
 const linkBytes = 41
 const blake3 = 0x1e
@@ -69,12 +70,13 @@ export class BlockBatches {
 
   /** Like {@link readEach} for one block. It stores no list. */
   async get(cid: Cid, { signal }: Abortable): Promise<Block | FaultyBlock> {
-    try {
-      const bytes = await this.#transport.bytes(`block/get?arg=${rawCid(cid)}&offline=true`, { bytesMax: sectionBytesMax, signal })
-      return unlessOversized({ cid, bytes })
-    } catch (error) {
-      return faultyBlock(cid, error)
-    }
+    const item = await this.#get(cid, sectionBytesMax, signal)
+    return 'bytes' in item ? unlessOversized(item) : item
+  }
+
+  /** Like {@link get} for a block that fits into no CAR. It is `oversized` only above {@link oversizedBytesMax}. */
+  getOversized(cid: Cid, { signal }: Abortable): Promise<Block | FaultyBlock> {
+    return this.#get(cid, oversizedBytesMax, signal)
   }
 
   /** Those of the blocks that Kubo can read, of any size. It stores no list, so asking again and again leaves no garbage. */
@@ -161,6 +163,14 @@ export class BlockBatches {
   async #isFirstAbsent(cids: readonly Cid[], signal: AbortSignal | undefined): Promise<boolean> {
     const [first] = await Array.fromAsync(this.#getEach(cids.slice(0, 1), signal))
     return first !== undefined && 'fault' in first && first.fault === 'absent'
+  }
+
+  async #get(cid: Cid, bytesMax: number, signal: AbortSignal | undefined): Promise<Block | FaultyBlock> {
+    try {
+      return { cid, bytes: await this.#transport.bytes(`block/get?arg=${rawCid(cid)}&offline=true`, { bytesMax, signal }) }
+    } catch (error) {
+      return faultyBlock(cid, error)
+    }
   }
 
   async *#getEach(cids: readonly Cid[], signal: AbortSignal | undefined): AsyncGenerator<Block | FaultyBlock, void, undefined> {

@@ -30,6 +30,8 @@ const patterns: readonly (readonly [BlockFault, RegExp])[] = [
 export function blockFaultOf(error: unknown): BlockFault | undefined {
   if (error instanceof ResponseTooLong) return 'oversized'
   if (!(error instanceof KuboError && error.hasCommandFailed)) return undefined
+  // A Kubo that is stopping ends its commands with this error.
+  if (error.message.endsWith('context canceled')) return undefined
   return patterns.find(([, pattern]) => pattern.test(error.message))?.[0] ?? 'unreadable'
 }
 

@@ -37,5 +37,5 @@ export function isUnreadable(description: string): boolean {
 
 /** Whether a result of `Kubo.missing` describes damage. Records of version 0.1.0 may instead hold the error of a refused check. */
 export function isDamage(description: string): boolean {
-  return description.endsWith(' is missing') || isUnreadable(description)
+  return / is (missing|corrupt)$/.test(description) || isUnreadable(description)
 }

@@ -18,6 +18,7 @@ import { Bitswap } from './bitswap.ts'
 import { BlockBatches } from './block-batches.ts'
 import { BlockReplacer } from './block-replacer.ts'
 import { Blocks } from './blocks.ts'
+import { CopyChecker } from './copy-checker.ts'
 import { notProvided } from './kubo-faults.ts'
 import { Names } from './kubo-names.ts'
 import { type KuboPin, type NamedPin, nameInKubo, unreadablePrefix } from './kubo-pin.ts'
@@ -103,6 +104,7 @@ export class Kubo implements AsyncDisposable {
   readonly batches: BlockBatches
   readonly localBlocks: LocalBlocks
   readonly replacer: BlockReplacer = new BlockReplacer(this)
+  readonly checker: CopyChecker = new CopyChecker(this)
   readonly names: Names
   readonly swarm: Swarm
   readonly providing: Providing

@@ -79,6 +79,8 @@ export interface PeerSettings {
   readonly expiryIntervalMs: number
   /** How long the Kubos keep the content of removed pins. */
   readonly unpinDelayMs: number
+  /** Time between the starts of two scrubs. */
+  readonly scrubIntervalMs: number
   /** `flotilla.mass_removal_threshold`. */
   readonly massRemovalThreshold: number
 }

@@ -44,6 +44,7 @@ export function buildTracker(
         wanted: options => desired.wanted(options),
         wantedPin: cid => desired.wantedPin(cid),
         holds: desired,
+        scrubIntervalMs: () => settings.scrubIntervalMs,
         sizeOf: (pin, options): Promise<number> => sizes.ofRemoved(pin, options),
         isSpare: (cid, options) => desired.isSpare(cid, options),
         space: () => informer.watchSpace(),

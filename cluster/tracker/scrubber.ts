@@ -23,6 +23,8 @@ export interface ScrubberParts
   extends Pick<ReconcilerParts, 'records' | 'wanted' | 'wantedPin' | 'isOwned' | 'isReady' | 'onUnreachable' | 'emit'> {
   readonly kubo: Pick<Kubo, 'missing'>
   readonly store: Store
+  /** Time between the starts of two passes. It may change at any time. */
+  readonly scrubIntervalMs: () => number
   /** Called once the record of `cid` says that the copy is damaged. */
   readonly onDamaged: (cid: Cid, damage: string) => Promise<void>
   readonly tasks: Pick<Tasks, 'runToEnd'>
@@ -48,8 +50,6 @@ interface Verification {
 }
 
 const progressKey = key('p/inspection')
-/** Time between the starts of two passes. */
-const passIntervalMs = 24 * 3_600_000
 /** After each check, Kubo rests this many times as long as it worked. */
 const restFactor = 9
 /** CIDs read at a time. An iterator that stays open for days would keep deleted keys on disk. */
@@ -171,6 +171,7 @@ export class Scrubber {
     const { wanted, clock } = this.#parts
     const { startMs, lastPassMs } = this.#progress
     if (this.#isPassRequested || startMs === lastPassMs) {
+      const passIntervalMs = this.#parts.scrubIntervalMs()
       await this.#rest(Math.min(passIntervalMs, startMs + passIntervalMs - clock.wallMs()), signal)
       this.#isUnthrottled = this.#isPassRequested
       this.#isPassRequested = false

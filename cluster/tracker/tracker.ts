@@ -22,7 +22,7 @@ import { Queue } from './queue.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
 import { cancelledError, meets, type RecordListener, Records } from './records.ts'
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
-import { Scrubber } from './scrubber.ts'
+import { Scrubber, type ScrubberParts } from './scrubber.ts'
 import type { LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
 import { WriteFailures } from './write-failures.ts'
 
@@ -39,6 +39,7 @@ export interface TrackerParts extends Pick<FetchMonitorParts, 'space' | 'onNoSpa
     isHeld(cid: Cid): Promise<boolean>
   }
   readonly sizeOf: ExecutorParts['sizeOf']
+  readonly scrubIntervalMs: ScrubberParts['scrubIntervalMs']
   readonly prefetchSources: PrefetchSources
   readonly supplierSources: SupplierSources
   /** Records an event (`cluster/health/events.ts`). */

@@ -56,7 +56,13 @@ export class Frontier<R extends Root> {
   readonly #recentParents = new Recent<string, readonly MissingBlock[]>(rememberedMax)
   /** Links stay plain text until their turn, which takes a third of the memory. */
   readonly #waiting: (OpenBlock | { readonly parent: OpenBlock; readonly links: readonly Cid[]; next: number })[] = []
+  readonly #onWholeParent: ((cid: Cid) => void) | undefined
   #compactAt = compactAtMin
+
+  /** @param onWholeParent called for a block with links once all below it is there. Blocks of a long chain may be left out */
+  constructor(onWholeParent?: (cid: Cid) => void) {
+    this.#onWholeParent = onWholeParent
+  }
 
   /** Whether `take` has work. */
   get hasWaiting(): boolean {
@@ -119,6 +125,7 @@ export class Frontier<R extends Root> {
       const key = keyOf(block)
       this.#open.delete(key)
       ;(block.hasLinks ? this.#recentParents : this.#recentLeaves).set(key, block.missing)
+      if (block.hasLinks && block.missing.length === 0) this.#onWholeParent?.(block.cid)
       for (const parent of block.parents) if (this.#report(parent, block.missing)) released.push(parent)
     }
   }

@@ -211,6 +211,7 @@ export class Member {
       ...unused,
       wayToPins: null,
       isPinnedOnly: false,
+      scrubIntervalMs: 86_400_000,
       massRemovalThreshold: 0,
       name: this.id,
       version: '1.0.0',

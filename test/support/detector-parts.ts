@@ -40,6 +40,7 @@ export async function detectorParts(cids: readonly Cid[]) {
     isHeld: async () => false,
     isOwned: (cid: Cid) => owned.has(cid),
     isReady: () => true,
+    scrubIntervalMs: () => 86_400_000,
     emit() {},
     onUnreachable: assert.fail,
     [Symbol.asyncDispose]: () => tasks[Symbol.asyncDispose]()

@@ -8,10 +8,11 @@ import type { AddressInfo, Socket } from 'node:net'
 import type { Kubo, KuboSettings } from '../../cluster/kubo/kubo.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import type { Cid } from '../../src/types.ts'
+import { bytesOfTestCid } from './cids.ts'
 import { kuboClient } from './kubo-client.ts'
 import type { Block } from './kubo-model/blocks.ts'
 import { commands } from './kubo-model/commands.ts'
-import { CommandError, ModelKubo, type Swarm } from './kubo-model/model-kubo.ts'
+import { CommandError, ModelKubo, notFound, type Swarm } from './kubo-model/model-kubo.ts'
 import { type Reply, socketReply } from './kubo-model/reply.ts'
 
 export type Fault =
@@ -30,7 +31,10 @@ export type Fault =
   /** Answers with this text, and does nothing. */
   | { readonly type: 'body'; readonly text: string }
 
-/** The content here is invented, so commands that would show its bytes are not found. Neither are those about Kubo's own setup. */
+/**
+ * The content here is invented, so commands that would show its bytes are not found, except `block/get` of a pinned `testCid`. Neither are
+ * those about Kubo's own setup.
+ */
 const servedCommands =
   /^(id|version|resolve|diag\/sys|routing\/findprovs|pin\/.*|(repo|block|dag|files)\/stat|swarm\/(peer.*|connect|disconnect))$/
 const rootBytes = new Uint8Array(100)
@@ -238,6 +242,9 @@ export class FakeKubo implements AsyncDisposable {
 
   /** Has the model run the command, and then sends its answer at the pace of the test's hooks. */
   async #run(command: string, query: URLSearchParams, reply: Reply): Promise<void> {
+    const cid = query.get('arg') as Cid
+    const bytes = command === 'block/get' ? bytesOfTestCid(cid) : undefined
+    if (bytes !== undefined && this.pins.has(cid)) return this.#sendPinnedBlock(cid, bytes, reply)
     const run = commands[command]
     if (run === undefined || !servedCommands.test(command)) return reply.refuse('404 page not found', 404)
     const model = this.#model
@@ -263,6 +270,14 @@ export class FakeKubo implements AsyncDisposable {
     }
     if (failure) reply.fail(failure.message)
     else reply.end()
+  }
+
+  async #sendPinnedBlock(cid: Cid, bytes: Uint8Array, reply: Reply): Promise<void> {
+    const isLost = this.lost.has(cid)
+    await this.onWalked?.()
+    if (isLost) return reply.fail(notFound(cid))
+    reply.send(bytes)
+    reply.end()
   }
 
   /** Invents the content of a CID by `sizes` and `lost`, and puts all of it but the lost block into the store of the model. */

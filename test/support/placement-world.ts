@@ -289,6 +289,7 @@ export class PlacementWorld implements Disposable {
     const tracker: KuboTracker = new KuboTracker(
       {
         ...idleTrackerParts,
+        scrubIntervalMs: () => 86_400_000,
         kubo: client,
         store,
         wanted: options => desired.wanted(options),

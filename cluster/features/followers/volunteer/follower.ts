@@ -43,6 +43,7 @@ export interface Follower extends AsyncDisposable {
 }
 
 const kuboLimits = { requestTimeoutMs: 60_000, pinTimeoutMs: 120_000, unpinTimeoutMs: 600_000, checksDisk: true }
+const scrubIntervalMs = 86_400_000
 const trackerSettings = {
   concurrentPins: 10,
   recoverIntervalMs: 3_600_000,
@@ -79,6 +80,7 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
         wanted: options => chosen.wanted(options),
         wantedPin: async cid => chosen.desired(cid),
         isSpare: async cid => chosen.desired(cid) === undefined,
+        scrubIntervalMs: () => scrubIntervalMs,
         space: () => informer.watchSpace(),
         supplierSources: { bitswap: kubo.bitswap, batches: kubo.batches, localBlocks: kubo.localBlocks, isDenied: () => false },
         prefetchSources: { kubo: kubo.batches, localBlocks: kubo.localBlocks, isDenied: () => false, bytesMax: cid => chosen.sizeOf(cid) }
