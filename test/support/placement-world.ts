@@ -289,7 +289,6 @@ export class PlacementWorld implements Disposable {
     const tracker: KuboTracker = new KuboTracker(
       {
         ...idleTrackerParts,
-        scrubIntervalMs: () => 86_400_000,
         kubo: client,
         store,
         wanted: options => desired.wanted(options),

@@ -11,6 +11,7 @@ export const idleTrackerParts: Omit<TrackerParts, 'kubo' | 'store' | 'wanted' | 
   holds: { async *held() {}, isHeld: async () => false },
   sizeOf: async () => null,
   space: () => null,
+  scrubIntervalMs: () => 86_400_000,
   prefetchSources: {
     kubo: { read: refuse, fetch: reject, sizeOf: reject, sizes: refuse },
     localBlocks: { sizeOf: reject },

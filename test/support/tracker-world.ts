@@ -171,7 +171,6 @@ export class TrackerWorld implements AsyncDisposable {
     return new KuboTracker(
       {
         ...idleTrackerParts,
-        scrubIntervalMs: () => 86_400_000,
         kubo: this.#client,
         store: this.store,
         wanted: options => this.#listWanted(options),
