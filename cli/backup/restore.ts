@@ -11,6 +11,7 @@ import { isFault, refused } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { type Cid, type Pin, type PinsPage, pageLimitMax } from '../../src/types.ts'
+import { copiesOf } from '../state/copies.ts'
 import { type Filled, fillCluster, hasExpired, isWholeAndPinned, lacking } from '../state/fill.ts'
 import { isSameCluster } from './choose-snapshot.ts'
 import type { Meter } from './meter.ts'
@@ -97,7 +98,7 @@ export async function restoreSnapshot(
   const onBlock: Parameters<typeof fillCluster>[2]['onBlock'] = block => meter.add(block, { signal })
   const fill = (pins: AsyncIterable<Pin> | Iterable<Pin>) =>
     trial
-      ? tryFill(trial, pins, { pin, nowMs: clock.wallMs(), signal })
+      ? tryFill(trial, pins, { cluster, pin, nowMs: clock.wallMs(), signal })
       : fillCluster(cluster, pins, {
           sources: [blocks.source],
           pin,
@@ -137,7 +138,7 @@ export async function restoreLost(
   const lost = lostPins(cluster, { signal })
   const pin = async () => {}
   const outcomes = isTrial
-    ? tryFill(await trialSink(cluster, blocks, { denied: [], signal }), lost, { pin, nowMs: clock.wallMs(), signal })
+    ? tryFill(await trialSink(cluster, blocks, { denied: [], signal }), lost, { cluster, pin, nowMs: clock.wallMs(), signal })
     : fillCluster(cluster, lost, { sources: [blocks.source], pin, onBlock: block => meter.add(block, { signal }), clock, signal })
   let pins = 0
   meter.start(size.pins)
@@ -240,11 +241,20 @@ async function* shardsFirst(
 async function* tryFill(
   sink: BlockSink,
   pins: AsyncIterable<Pin> | Iterable<Pin>,
-  { pin, nowMs, signal }: { readonly pin: (batch: readonly Pin[]) => Promise<void>; readonly nowMs: number } & Abortable
+  {
+    cluster,
+    pin,
+    nowMs,
+    signal
+  }: { readonly cluster: Cluster; readonly pin: (batch: readonly Pin[]) => Promise<void>; readonly nowMs: number } & Abortable
 ): AsyncGenerator<Filled> {
   for await (const batch of batches(walk(pins, { sources: [], sink, signal }), 1_000)) {
+    const ended = batch.flatMap(({ root }) => (hasExpired(root, nowMs) ? root.cid : []))
+    // A pin that was renewed since still gets its content.
+    const holders = await copiesOf(cluster, ended, { signal })
+    const expired = new Set(ended.filter((_, at) => !holders[at]?.size))
     const outcomes = batch.map(({ root, missing }): Filled => {
-      if (hasExpired(root, nowMs)) return { root, missing: [], outcome: 'expired', reason: 'it has expired' }
+      if (expired.has(root.cid)) return { root, missing: [], outcome: 'expired', reason: 'it has expired' }
       return missing.length > 0 ? lacking(root, missing) : { root, missing, outcome: 'pinned', reason: '' }
     })
     await pin(outcomes.flatMap(({ root, outcome }) => (outcome === 'pinned' ? root : []))).catch(error => {

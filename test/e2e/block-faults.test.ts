@@ -15,14 +15,14 @@ import { TestKubo } from '../support/kubo.ts'
 
 const owned = new AsyncDisposableStack()
 const dags = new Dags()
-const blocked = blockOf(Buffer.from('on the denylist')).cid
+const blocked = blockOf(Buffer.from('on the denylist'))
 let kubo: TestKubo
 let transport: Transport
 
 before(async () => {
   kubo = owned.use(await TestKubo.prepare())
   await mkdir(join(kubo.folder, 'denylists'))
-  await writeFile(join(kubo.folder, 'denylists/own.deny'), `/ipfs/${blocked}\n`)
+  await writeFile(join(kubo.folder, 'denylists/own.deny'), `/ipfs/${blocked.cid}\n`)
   await kubo.run()
   transport = owned.use(new Transport({ api: kubo.address, authorization: null, requestTimeoutMs: 60_000 }))
 })
@@ -45,7 +45,7 @@ test('each bad block gets its verdict, and the others are read, in small and lar
   const batches = new BlockBatches(transport, async () => false)
   const faults = new Map([
     [await corruptBlock(), 'corrupt'],
-    [blocked, 'blocked'],
+    [blocked.cid, 'blocked'],
     [dags.leaf(), 'absent'],
     [await put(Buffer.alloc(sectionBytesMax)), 'oversized'],
     [await put(Buffer.alloc(sectionBytesMax + 1)), 'oversized']
@@ -57,6 +57,15 @@ test('each bad block gets its verdict, and the others are read, in small and lar
       const verdicts = items.map(item => `${item.cid} ${'fault' in item ? item.fault : 'read'}`)
       assert.deepEqual(verdicts.sort(), [`${bad} ${fault}`, ...others.map(cid => `${cid} read`)].sort())
     }
+})
+
+test('a write stores its other blocks beside one that is on the denylist, and one that Kubo cannot decode', async () => {
+  const batches = new BlockBatches(transport, async () => false)
+  const others = [blockOf(Buffer.from('f97e00', 'hex'), 0x71), blockOf(Buffer.from('beside them'))]
+
+  await batches.write([blocked, ...others], {})
+
+  for (const block of others) assert.deepEqual(await batches.get(block.cid, {}), block)
 })
 
 test('no export of an older Kubo meets a long BLAKE3 digest, neither in a list nor by reading ahead', async () => {

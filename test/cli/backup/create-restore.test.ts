@@ -276,7 +276,7 @@ test('an expired pin is named and sends nothing, unless the cluster has renewed 
   const [expired, renewed] = ['expired', 'renewed'].map(name => world.pin(world.content.leaf(name), { expireAt })) as [Cid, Cid]
   await world.create()
   world.fresh.add({ ...examplePin, cid: renewed, allocations: [a] })
-  assert.deepEqual(await world.restore(), { pins: 1, unrestored: [[expired, 'expired']] })
+  for (const isTrial of [true, false]) assert.deepEqual(await world.restore({ isTrial }), { pins: 1, unrestored: [[expired, 'expired']] })
   assert.deepEqual(world.fresh.written, [renewed])
 })
 
