@@ -5,6 +5,8 @@ import type { PinRequest } from '../../src/pin-requests.ts'
 import { ownRequests, requestsOf, storedForm, withRequests } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Cid, Pin } from '../../src/types.ts'
+import type { Snapshot } from './repository/catalog.ts'
+import { describeErased, remainderAfter } from './repository/erasures.ts'
 
 /** A pin that was not saved or not restored. */
 export interface LeftOut<Kind extends string> {
@@ -39,5 +41,21 @@ export async function* withoutPastExpiry(pins: AsyncIterable<Pin>, clock: Pick<C
     const requests = requestsOf(pin)
     const renewed = requests.map(request => (isPast(request) ? permanent(request) : request))
     yield requests.some(isPast) ? withRequests(pin, renewed) : given
+  }
+}
+
+/** Leaves out the pins that an erasure has changed, or with `remainders` gives them the CIDs of what is left. */
+export async function* withoutErased(
+  pins: AsyncIterable<Pin>,
+  { erasures }: Pick<Snapshot, 'erasures'>,
+  { remainders, onErased }: { readonly remainders?: boolean | undefined; readonly onErased: ((pin: LeftOut<'denied'>) => void) | undefined }
+): AsyncGenerator<Pin> {
+  for await (const pin of pins) {
+    const { cid, name, mode, type } = pin
+    const remainder = remainderAfter(erasures, { cid, isDirect: mode === 'direct' })
+    const canPin = remainder !== null && type === 'pin'
+    if (remainder === cid) yield pin
+    else if (canPin && remainders) yield { ...pin, cid: remainder }
+    else onErased?.({ cid, name, kind: 'denied', reason: `${describeErased(remainder)}${canPin ? ', which --remainders pins' : ''}` })
   }
 }

@@ -15,7 +15,7 @@ import { copiesOf } from '../state/copies.ts'
 import { type Filled, fillCluster, hasExpired, isWholeAndPinned, lacking } from '../state/fill.ts'
 import { isSameCluster } from './choose-snapshot.ts'
 import type { Meter } from './meter.ts'
-import { type LeftOut, pinsOfLines, pinsUnder, withoutPastExpiry } from './pins.ts'
+import { type LeftOut, pinsOfLines, pinsUnder, withoutErased, withoutPastExpiry } from './pins.ts'
 import type { Snapshot } from './repository/catalog.ts'
 import { unpackLinks } from './repository/index-file.ts'
 import type { Repository } from './repository/repository.ts'
@@ -36,6 +36,8 @@ export interface RestoreOptions extends Omit<OpenStateOptions, 'isOneCid' | 'lat
   readonly pinsIncomplete?: boolean | undefined
   /** Requests whose expiry has passed come back without one. */
   readonly withExpired?: boolean | undefined
+  /** Pins of which a part was erased come back as their remainders. Otherwise they are left out. */
+  readonly remainders?: boolean | undefined
   readonly meter: Meter
   /** Called before anything is changed. */
   readonly onSize?: ((size: RestoreSize) => void) | undefined
@@ -66,10 +68,11 @@ export async function restoreSnapshot(
   await using blocks = await repository.openBlocks()
   const saved = () => pinsUnder(pinsOfLines(repository.readPart(snapshot, 'pins')), prefix)
   const all = options.withExpired ? () => withoutPastExpiry(saved(), clock) : saved
-  const selected = cids.length === 0 ? all : await withCids(all, { cids, blocks })
+  const chosen = cids.length === 0 ? all : await withCids(all, { cids, blocks })
+  const selected = (onErased?: RestoreOptions['onUnrestored']) => withoutErased(chosen(), snapshot, { ...options, onErased })
   const sizeParts = { cluster, blocks, clock, onProgress, signal }
   const size = await measureRestore(selected(), sizeParts)
-  if (size.pins === 0 && prefix !== '') {
+  if (size.pins === 0 && prefix !== '' && (await saved().next()).done) {
     const advice = 'if the pins were removed before it, choose an earlier one with --at or --snapshot'
     throw refused(`no pin of the snapshot ${snapshot.id} has a name that begins with ${prefix}: ${advice}`)
   }
@@ -111,7 +114,7 @@ export async function restoreSnapshot(
   let [lacksPins, hasFailed] = [false, false]
   meter.start(size.pins)
   using _progress = clock.every(progressMs, () => onProgress(meter.describe()))
-  for await (const { root, outcome, reason } of shardsFirst(selected(), { fill, blocks })) {
+  for await (const { root, outcome, reason } of shardsFirst(selected(onUnrestored), { fill, blocks })) {
     meter.end(root.cid)
     lacksPins ||= outcome === 'incomplete' && !options.pinsIncomplete
     hasFailed ||= outcome === 'failed'

@@ -20,6 +20,7 @@ const schemas = {
   ref: z.object({ Ref: z.string(), Err: z.string().nullish() }),
   removed: z.object({ Error: z.string().nullish() }),
   block: z.object({ Size: z.number().default(0) }),
+  broken: z.object({ Cid: cidText }),
   stat: z.object({ Hash: cidText }),
   entries: z.object({ Entries: z.array(z.object({ Name: z.string(), Hash: cidText })).nullish() })
 }
@@ -66,7 +67,7 @@ export class LocalBlocks {
       visited.set(cid, true)
       yield cid
       // `refs` is fast, but ends at the first missing block. Then each link is tried by itself.
-      if (!isRaw(cid) && !(yield* this.#refs(cid, options))) for (const link of await this.#links(cid, options)) waiting.push(link)
+      if (!isRaw(cid) && !(yield* this.#refs(cid, options))) for (const link of await this.links(cid, options)) waiting.push(link)
     }
   }
 
@@ -85,7 +86,19 @@ export class LocalBlocks {
     }
   }
 
-  async #links(cid: Cid, { isStrict = false, signal }: WalkOptions): Promise<readonly Cid[]> {
+  /** Whether Kubo can read the block in the codec of its CID. A newer Kubo refuses some blocks that an older one has pinned. */
+  async canDecode(cid: Cid, { signal }: Abortable): Promise<boolean> {
+    try {
+      await this.links(cid, { isStrict: true, signal })
+      return true
+    } catch (error) {
+      if (blockFaultOf(error) === undefined) throw error
+      return false
+    }
+  }
+
+  /** The links of one block, as Kubo decodes it. A block that Kubo lacks has none. */
+  async links(cid: Cid, { isStrict = false, signal }: WalkOptions): Promise<readonly Cid[]> {
     try {
       return linksIn(await this.#transport.json(`dag/get?arg=${cid}&offline=true`, z.unknown(), { signal }))
     } catch (error) {
@@ -111,6 +124,12 @@ export class LocalBlocks {
     const root = /^pinned: (recursive|direct)/.test(refusal) ? cid : tryCid(/^pinned via (\w+)/.exec(refusal)?.[1] ?? '')
     if (root === undefined) throw new KuboError(200, refusal)
     return root
+  }
+
+  /** The first recursive pin whose links Kubo cannot follow. Kubo walks all pins up to that one. */
+  async brokenPin({ signal }: Abortable): Promise<Cid | undefined> {
+    for await (const { Cid } of this.#transport.stream('pin/verify?quiet=true', schemas.broken, { signal })) return Cid
+    return undefined
   }
 
   async mfsRoot(options: Abortable = {}): Promise<Cid> {

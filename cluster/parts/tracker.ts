@@ -36,6 +36,11 @@ export function buildTracker(
     kuboOf: peer => monitor.of(peer)?.report.ipfsId,
     isLost: peer => later.parts.roster.candidates.some(({ id, isLost }) => id === peer && isLost)
   })
+  const isSpare = async (cid: Cid, options: Abortable): Promise<boolean> => {
+    if (!(await desired.isSpare(cid, options))) return false
+    const isOutdated = await features.parts.hooks.denials.keepRemainder(cid, options)
+    return !isOutdated || desired.isSpare(cid, options)
+  }
   const tracker: KuboTracker = opened.use(
     new KuboTracker(
       {
@@ -46,7 +51,7 @@ export function buildTracker(
         holds: desired,
         scrubIntervalMs: () => settings.scrubIntervalMs,
         sizeOf: (pin, options): Promise<number> => sizes.ofRemoved(pin, options),
-        isSpare: (cid, options) => desired.isSpare(cid, options),
+        isSpare,
         space: () => informer.watchSpace(),
         prefetchSources: {
           kubo: kubo.batches,

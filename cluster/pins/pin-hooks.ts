@@ -35,6 +35,12 @@ export interface DenialHook {
   requireAllowed(content: Content, contained?: Cid): Promise<void>
   /** The same check as {@link requireAllowed}, for callers that go on with other pins. */
   refusalOf(content: Content): Promise<ClusterError | undefined>
+  /**
+   * Is called before Kubo removes a copy. If its pin was taken down, the rest of its content is first pinned under another CID.
+   * @returns whether that was needed, and so may have taken long
+   * @throws ClusterError if the copy has to stay for now
+   */
+  keepRemainder(root: Cid, options: Abortable): Promise<boolean>
 }
 
 /** Limits the pins and bytes of a customer. */
@@ -86,7 +92,7 @@ export interface Permit extends Disposable {
 export interface RemovalCause {
   readonly reason: RemovalReason
   readonly author?: Author | undefined
-  /** With the reason `denied`: the CID of the rule. Nothing is held then. */
+  /** With the reason `denied`: the CID of the rule. The pin itself is not held then. */
   readonly deniedCid?: Cid
 }
 
@@ -100,5 +106,6 @@ export const nothingDenied: DenialHook = {
   isDenied: () => false,
   takedownOf: async () => undefined,
   requireAllowed: async () => {},
-  refusalOf: async () => undefined
+  refusalOf: async () => undefined,
+  keepRemainder: async () => false
 }

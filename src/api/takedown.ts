@@ -7,7 +7,7 @@ import type { Cid, PeerId } from '../types.ts'
 import type { Signed } from './call-options.ts'
 import type { Declarations } from './declaration.ts'
 import { component, describeFields, doc, serverOnly } from './descriptions.ts'
-import { type Codec, field, object, objectOf } from './json/fields.ts'
+import { type Codec, field, object, objectOf, optional } from './json/fields.ts'
 import { choice, cid, count, flag, list, orEmpty, peerId, storedText, text, texts, time } from './json/values.ts'
 import * as param from './params.ts'
 
@@ -16,6 +16,9 @@ export const denyRulesMax = 50_000
 export const denyReasonMax = 500
 /** Keepers that one peer names for one rule. */
 export const keepersMax = 10
+
+/** Metadata keys of a remainder: the CID of the pin that was taken down, and the number of blocks that a damaged copy could not give. */
+export const remainderKeys = { original: 'remainder-of', unreadable: 'remainder-lacks' } as const
 
 export interface DenyRule {
   /** As it was given when the rule was added. */
@@ -72,6 +75,8 @@ export interface DenyPreview {
   readonly unindexed: number
   /** Names of the members that could not be searched. Pins that only they hold are missing. */
   readonly unsearched: readonly string[]
+  /** For this long the trash would hold the rest of each pin. 0: not at all. A peer of version 0.3.0 does not say, and holds nothing. */
+  readonly holdMs?: number | undefined
   readonly done: boolean
 }
 
@@ -80,7 +85,7 @@ export interface ContainingPin {
   readonly name: string
   /** Each owner once, see `OwnedRequest.owner`. */
   readonly owners: readonly string[]
-  /** The pin was removed before, and the trash holds its content. A rule ends that hold. */
+  /** The pin was removed before, and the trash holds its content. After a rule it holds only the remainder. */
   readonly isHeld: boolean
 }
 
@@ -110,8 +115,8 @@ export interface TakedownApi {
 
   /**
    * Takes content down, and returns once the rule is agreed. From then on gateways answer 410 for `cid`. In the background, pins that
-   * contain it go into the trash without a hold, and every Kubo removes its blocks; {@link denyRules} shows how far that is. A repeated
-   * call replaces the reason.
+   * contain it go into the trash, which holds only their remainders, and every Kubo removes its blocks; {@link denyRules} shows how far
+   * that is. A repeated call replaces the reason.
    *
    * @throws ClusterError `invalid` for an inline CID, the empty file and the empty folder; `refused` if there are too many rules;
    * `older_peers` while a member has a version without deny rules; `no_leader`, `not_ready`
@@ -193,13 +198,15 @@ const denyPreviewJson = object<DenyPreview>({
   found: field('found', count),
   unindexed: field('unindexed', count),
   unsearched: field('unsearched', texts),
+  holdMs: optional('hold_ms', count),
   done: field('done', flag)
 })
 component(denyPreviewJson, 'DenyPreview', 'One step of the search for the pins that contain a CID.', {
   pins: 'found since the line before',
   found: 'number of pins found so far',
   unindexed: 'copies that the members have not indexed yet, in which the CID may be too',
-  unsearched: 'names of the members that could not be searched'
+  unsearched: 'names of the members that could not be searched',
+  hold_ms: 'for how long the trash would hold the rest of each pin'
 })
 
 // ---- calls ----

@@ -8,6 +8,7 @@ import { type ClusterError, isFault } from '../errors.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import { inParallel } from '../runtime/pool.ts'
 import { isPath, multihashOf } from '../text/codec.ts'
+import { withPlainDots } from '../text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../types.ts'
 
 /** The calls of `ClusterApi` that these steps make. */
@@ -31,6 +32,8 @@ export interface Finding {
   readonly owners: Map<string, number>
   unindexed: number
   unsearched: readonly string[]
+  /** See `DenyPreview.holdMs`. */
+  holdMs?: number | undefined
   /** The search has come to its end. */
   isDone: boolean
 }
@@ -62,7 +65,7 @@ export class TakedownSearch {
     const { signal, onProgress } = options
     const cids = new Map<Cid | IpfsPath, Cid>()
     await inParallel([...new Set(targets)], async target => {
-      await this.#rejecting(target, async () => cids.set(target, isPath(target) ? await api.resolve(target, { signal }) : target))
+      await this.#rejecting(target, async () => cids.set(target, await resolveReported(api, target, { signal })))
       this.progress.resolved++
       onProgress()
     })
@@ -96,6 +99,16 @@ export class TakedownSearch {
       return false
     }
   }
+}
+
+/** A path with `[.]` is tried as it is first, because a file name can contain brackets. */
+export async function resolveReported(api: Pick<Api, 'resolve'>, target: Cid | IpfsPath, options: Abortable = {}): Promise<Cid> {
+  if (!isPath(target)) return target
+  const restored = withPlainDots(target) as IpfsPath // its namespace is unchanged
+  return api.resolve(target, options).catch(error => {
+    if (restored === target || !(isFault(error, 'invalid') || isFault(error, 'refused'))) throw error
+    return api.resolve(restored, options)
+  })
 }
 
 /** Whether no other pin can contain the CID. */
@@ -142,10 +155,10 @@ function emptyFinding(target: Cid | IpfsPath, cid: Cid): Finding {
 async function search(api: Api, finding: Finding, options: SearchOptions): Promise<void> {
   const { pinsMax, waits, onProgress, signal } = options
   const waitMs = waits() ? undefined : 0
-  for await (const { pins, found, unindexed, unsearched, done } of api.previewDeny(finding.cid, { waitMs, signal })) {
+  for await (const { pins, found, unindexed, unsearched, holdMs, done } of api.previewDeny(finding.cid, { waitMs, signal })) {
     finding.pins.push(...pins.slice(0, pinsMax - finding.pins.length))
     for (const owner of pins.flatMap(({ owners }) => owners)) finding.owners.set(owner, (finding.owners.get(owner) ?? 0) + 1)
-    Object.assign(finding, { found, unindexed, unsearched, isDone: done })
+    Object.assign(finding, { found, unindexed, unsearched, holdMs, isDone: done })
     onProgress()
     if (waitMs === undefined && found === 0 && !done && !waits()) break
   }

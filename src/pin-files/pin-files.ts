@@ -97,11 +97,13 @@ export function listedInFile(bytes: AsyncIterable<Uint8Array>): AsyncIterable<Li
 
 /**
  * CIDs and paths, one on each line. Lines with more fields are refused, because those would be lost.
+ * @param advice the way on for such a line
  * @throws ClusterError `invalid` with the line number, `refused` if there are none
  */
 export async function* targetsInFile(
   bytes: AsyncIterable<Uint8Array>,
-  parse: typeof typedTarget = typedTarget
+  parse: typeof typedTarget = typedTarget,
+  advice = '"flotilla state import" reads lists with names, tables and exports'
 ): AsyncGenerator<Cid | IpfsPath, void, undefined> {
   let count = 0
   for await (const { lines, first } of textLines(bytes, { isPlain: true })) {
@@ -111,19 +113,19 @@ export async function* targetsInFile(
       for (const part of partsOf(text)) {
         if (part.trim() === '' || isComment(part)) continue
         count++
-        yield at(line, () => targetOf(part, parse))
+        yield at(line, () => targetOf(part, parse, advice))
       }
     }
   }
   if (count === 0) throw new ClusterError({ code: 'refused' }, 'there are no CIDs in it')
 }
 
-function targetOf(text: string, parse: typeof typedTarget): Cid | IpfsPath {
+function targetOf(text: string, parse: typeof typedTarget, advice: string): Cid | IpfsPath {
   try {
     return parse(withoutComment(text))
   } catch (error) {
     if (!/^\s*[[{]|^\s*cid\b|[^/\s]\s*[\s,;]\s*\S/i.test(text)) throw error
-    throw new Error('expected a CID or a path alone: "flotilla state import" reads lists with names, tables and exports', { cause: error })
+    throw new Error(`expected a CID or a path alone: ${advice}`, { cause: error })
   }
 }
 

@@ -10,14 +10,20 @@ import { isPath, parseCid, parseTarget, tryCid } from './codec.ts'
 
 /** @throws ClusterError `invalid` */
 export function typedTarget(text: string): Cid | IpfsPath {
+  return readTarget(text, false)
+}
+
+/** @param takesSites any other URL than that of a gateway stands for the IPNS path of its domain */
+function readTarget(text: string, takesSites: boolean): Cid | IpfsPath {
   const plain = tryCid(text)
   if (plain !== undefined) return plain
   const bare = bareText(text)
     .replace(/^web\+(?=ip[fn]s:)/i, '')
     .replace(/^dweb:\/*(?=ip[fn]s\/)/i, '/')
+  if (secondAddress.test(bare)) throw invalid('expected one address, and found several: put each on its own line')
   const uri = /^(ipfs|ipns):(?:\/\/|\/)?(?:(ipfs|ipns)\/)?([^?#]*)/i.exec(bare)
   if (uri !== null) return targetOf(`/${(uri[2] ?? uri[1] ?? '').toLowerCase()}/${decoded(uri[3] ?? '', text)}`)
-  if (/^https?:\/\//i.test(bare)) return targetOf(gatewayPath(bare))
+  if (/^https?:\/\//i.test(bare)) return targetOf(gatewayPath(bare, takesSites))
   // After a bare CID, `?` and `#` begin a query or a fragment. Elsewhere they can be a part of a file name.
   const alone = /^((?:\/(?:ipfs|ipld)\/)?[^/?#]+)[?#]/.exec(bare)?.[1] ?? bare
   const isBarePath = /^[^/]+\//.test(alone) && tryCid(withoutInvisible(alone.slice(0, alone.indexOf('/')))) !== undefined
@@ -35,16 +41,28 @@ export function typedCid(text: string): Cid {
 
 /**
  * As {@link typedTarget}, and also URLs as abuse reports write them so that nobody opens them: without a scheme, or as
- * `hxxps://ipfs[.]io/…`. Only scheme and host are restored, because brackets in a path can be a part of a file name.
+ * `hxxps://ipfs[.]io/…`. Only scheme and host are restored, because brackets in a path can be a part of a file name. A list marker or a
+ * label before the address is ignored, and the URL of a site becomes the IPNS path of its domain.
  *
  * @throws ClusterError `invalid`
  */
 export function reportedTarget(text: string): Cid | IpfsPath {
-  const [, scheme, host = '', rest = ''] = /^(h(?:tt|xx)ps?(?::\/\/|\[:\]\/\/|\[:\/\/\]))?([^/]*)(.*)$/is.exec(bareText(text)) ?? []
-  const plainHost = host.replace(/[[({](?:\.|dot)[\])}]/gi, '.')
+  const address = text.replace(/^\s*(?:(?:[-*•]|\d+[.)])\s+)?(?:(?:url|link|cid):\s*)?/i, '')
+  const [, scheme, host = '', rest = ''] = /^(h(?:tt|xx)ps?(?::\/\/|\[:\]\/\/|\[:\/\/\]))?([^/]*)(.*)$/is.exec(bareText(address)) ?? []
+  const plainHost = withPlainDots(host)
   const isUrl = scheme !== undefined || /^[\w-]+(\.[\w-]+)+(:\d+)?$/.test(plainHost)
-  return typedTarget(isUrl ? `${/ps/i.test(scheme ?? 'ps') ? 'https' : 'http'}://${plainHost}${rest}` : text)
+  // A word with a dot, such as `report.txt`, is more likely the name of a file than a site.
+  const takesSites = scheme !== undefined || rest !== ''
+  return readTarget(isUrl ? `${/ps/i.test(scheme ?? 'ps') ? 'https' : 'http'}://${plainHost}${rest}` : address, takesSites)
 }
+
+/** Restores the dots that a report has written as `[.]` or `(dot)`. */
+export function withPlainDots(text: string): string {
+  return text.replace(/[[({](?:\.|dot)[\])}]/gi, '.')
+}
+
+/** A URL after a separator, or a CID or a path after a query. It would be dropped with that query. A comment may have either. */
+const secondAddress = /^(?:(?!\s#).)*?[\s,;|]["'<]?(?:h(?:tt|xx)ps?|ip[fn]s)\[?:\]?\/|^[^\s/]+:\/[^\s?#]*[?#]\S*\s+(?:Qm|baf|[^\s#]*\/)/i
 
 const quotes: readonly (readonly [first: string, last: string])[] = [
   ['"', '"'],
@@ -75,7 +93,7 @@ function withoutInvisible(text: string): string {
 }
 
 /** Converts `https://gateway/ipfs/<cid>/…` and `https://<cid>.ipfs.gateway/…` to a path. */
-function gatewayPath(text: string): string {
+function gatewayPath(text: string, takesSites: boolean): string {
   const url = URL.canParse(text) ? new URL(text) : undefined
   const [, root = '', namespace] = /^(.+?)\.(ipfs|ipns)\./.exec(url?.hostname ?? '') ?? []
   if (url !== undefined && namespace === 'ipfs' && tryCid(root) !== undefined) return `/ipfs/${root}${decoded(url.pathname, text)}`
@@ -83,6 +101,8 @@ function gatewayPath(text: string): string {
   // In such a host name, "-" stands for a dot and "--" for "-".
   const name = root.replace(/--|-/g, dashes => (dashes === '--' ? '-' : '.'))
   if (url !== undefined && namespace === 'ipns') return `/ipns/${name}${decoded(url.pathname, text)}`
+  if (url !== undefined && takesSites && !namespace && /\.[a-z]/.test(url.hostname))
+    return `/ipns/${url.hostname}${decoded(url.pathname, text)}`
   throw invalid(
     `"${withoutLogin(text)}" is not the address of a gateway: expected https://ipfs.io/ipfs/<cid> or https://<cid>.ipfs.dweb.link`
   )

@@ -98,7 +98,10 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
         { cid: cids.older, name: 'older', owners: [''], isHeld: true }
       ]
     )
-    assert.deepEqual({ ...items.at(-1), pins: [] }, { pins: [], found: 2, unindexed: 0, unsearched: [], done: true })
+    assert.deepEqual(
+      { ...items.at(-1), pins: [] },
+      { pins: [], found: 2, unindexed: 0, unsearched: [], holdMs: 168 * 3_600_000, done: true }
+    )
   })
 
   test('the pins go to the trash without a hold, and a manual pin, MFS and a stopped Kubo are reported', async () => {
@@ -106,7 +109,7 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
     await operator().deny(cids.file, { reason: 'complaint 7' })
     await untilStates(cids.file, ['peer-0 removed', `peer-1 kept pin ${otherVersionOf(cids.file)} mfs /site/file`, 'peer-2 unknown'])
 
-    const rows = await Array.fromAsync(operator().trash())
+    const rows = await Array.fromAsync(operator().trash({ cids: [cids.folder, cids.older] }))
     assert.deepEqual(rows.map(({ name, reason, heldUntil, deniedCid }) => [name, reason, heldUntil, deniedCid]).sort(), [
       ['ann/site', 'denied', null, cids.file],
       ['bob/site', 'denied', null, cids.file],
@@ -139,6 +142,17 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
     for (const cid of [cids.manual, cids.loose]) assert.ok(await isWhole(world.kubo(0), cid))
   })
 
+  test('the trash has one remainder for each request, which every Kubo holds, also the one that was down', async () => {
+    const held = (await Array.fromAsync(operator().trash())).filter(({ heldUntil }) => heldUntil !== null)
+    assert.deepEqual(held.map(({ name, metadata }) => [name, metadata['remainder-of']]).sort(), [
+      ['ann/site', cids.folder],
+      ['bob/site', cids.folder],
+      ['older', cids.older]
+    ])
+    for (const kubo of world.kubos)
+      for (const { cid } of held) assert.equal((await kubo.call(`pin/ls?arg=${cid}&type=recursive`)).status, 200)
+  })
+
   test('an outside Kubo that is connected to all gets the block from nobody', async () => {
     await using outside = await TestKubo.start()
     for (const { swarm, id } of world.kubos)
@@ -152,7 +166,7 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
   test('the file and the folders cannot be pinned or restored, and an upload of the file is removed again', async () => {
     const [ann = operator()] = customers
     for (const cid of [cids.file, cids.folder, otherVersionOf(cids.older) as Cid]) await assert.rejects(ann.pin(cid), isTakenDown)
-    for (const { result, error } of await Array.fromAsync(operator().restoreTrash())) {
+    for (const { result, error } of await Array.fromAsync(operator().restoreTrash({ cids: [cids.folder, cids.older] }))) {
       assert.equal(result, 'failed')
       assert.match(error, /, which was taken down/)
     }
@@ -238,5 +252,35 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
     )
     const { problems } = await operator().overview()
     assert.doesNotMatch(problems.join(), /trash restore/)
+    await operator().unpin(cids.folder)
   })
+
+  for (const [kind, query] of [
+    ['a folder', 'cid-version=0'],
+    ['a sharded folder', 'cid-version=1&max-directory-links=4&max-hamt-fanout=8']
+  ] as const)
+    test(`${kind} without its denied files survives a garbage collection, has the CID that Kubo gives it, and is restored`, async () => {
+      const [ann = operator()] = customers
+      const kubo = world.kubo(0)
+      const letters = Array.from({ length: 24 }, (_, at) => [`${at}.txt`, [Buffer.from(`letter ${at} of ${kind}`)]] as const)
+      const cidOf = (files: typeof letters) => add(kubo, Object.fromEntries(files), `pin=false&${query}`)
+      const root = await cidOf(letters)
+      await ann.pin(root, { name: 'letters' })
+      await untilPinned(root)
+      const denied = await Promise.all(letters.slice(0, 8).map(letter => cidOf([letter])))
+      // The second group is taken out of the first remainder.
+      for (const group of [denied.slice(0, 1), denied.slice(1)]) {
+        await Promise.all(group.map(cid => operator().deny(cid, { reason: 'complaint 10' })))
+        for (const cid of group) await untilStates(cid, ['peer-0 removed', 'peer-1 removed', 'peer-2 removed'])
+      }
+      const remainder = await cidOf(letters.slice(8))
+      for (const one of world.kubos) await one.call('repo/gc')
+
+      for (const one of world.kubos) assert.ok(await isWhole(one, remainder))
+      const outcomes = await Array.fromAsync(ann.restoreTrash({ cids: [remainder] }))
+      assert.deepEqual(
+        outcomes.map(({ request, result, content }) => `${request.name} ${result} ${content}`),
+        ['ann/letters restored present']
+      )
+    })
 })

@@ -7,6 +7,8 @@ import { join } from 'node:path'
 import { encode } from 'cborg'
 import type { Snapshot } from '../../cli/backup/repository/catalog.ts'
 import { type CheckOptions, check } from '../../cli/backup/repository/check.ts'
+import { planErasure } from '../../cli/backup/repository/erase.ts'
+import { neededRoots } from '../../cli/backup/repository/parts.ts'
 import { type PruneOptions, planPrune } from '../../cli/backup/repository/prune.ts'
 import { repairOlder } from '../../cli/backup/repository/repair.ts'
 import { Repository, type RepositoryOptions } from '../../cli/backup/repository/repository.ts'
@@ -191,6 +193,12 @@ export class Machine implements Disposable {
     return plan
   }
 
+  async erase(target: Target, cids: readonly Cid[]) {
+    await using repository = await this.open(target, 'prune')
+    const plan = await planErasure(repository, cids)
+    return { ...plan, ...(await plan.run()) }
+  }
+
   async check(target: Target, options: Partial<CheckOptions> = {}) {
     await using repository = await this.open(target, 'check')
     return await check(repository, { reads: () => true, ...options })
@@ -215,7 +223,7 @@ export class Machine implements Disposable {
     await using blocks = await repository.openBlocks()
     const broken: Cid[] = []
     for (const snapshot of repository.snapshots.filter(isChosen)) {
-      const roots = (await Array.fromAsync(repository.roots(snapshot))).map(({ cid, isDirect }) => ({
+      const roots = (await Array.fromAsync(neededRoots(target, snapshot))).map(({ cid, isDirect }) => ({
         cid,
         mode: isDirect ? ('direct' as const) : undefined
       }))

@@ -21,6 +21,7 @@ import {
   type Verdict,
   type View
 } from './documents.ts'
+import { type Erasure, readErasures } from './erasures.ts'
 import { type ByteRange, ignoring, type ListedFile, type Target } from './target.ts'
 
 export interface Catalog {
@@ -47,6 +48,10 @@ export interface Snapshot extends Omit<Manifest, 'time'> {
   readonly state: SnapshotState
   /** `undefined` if it is unverified. */
   readonly verdict: Verdict | undefined
+  /** Those that apply to it, the oldest first. Its state and its verdict are about what they have left. */
+  readonly erasures: readonly Erasure[]
+  /** Its pins of which all or a part was erased. */
+  readonly erasedPins: number
   /** In its folder. */
   readonly files: readonly ListedFile[]
 }
@@ -87,10 +92,12 @@ export async function readCatalog(target: Target, { signal }: Abortable = {}): P
     const records = await readRecords(target, { signal })
     // In the reverse order of writing, so that a running create does not look like damage.
     const runs = await readRuns(target, { signal })
+    const { erasures, damaged } = await readErasures(target, { signal })
     const packs = await readPacks(target, [...records.values()], { signal })
     // A prune has changed the target between the listings.
     if ((await recordIds(target, { signal })).join() !== [...records.keys()].join()) continue
     const losses = [
+      ...damaged,
       ...[...records].flatMap(([id, { isLoss }]) => (isLoss ? id : [])),
       ...packs
         .values()
@@ -103,7 +110,10 @@ export async function readCatalog(target: Target, { signal }: Abortable = {}): P
     const snapshots = runs.flatMap(({ id, files, manifest }) => {
       if (manifest === undefined) return []
       const verdict = !hasParts(manifest, files) ? 'unreadable' : (verdictOn(id, current) ?? (holds(manifest) ? 0 : undefined))
-      return snapshotOf({ id, files, manifest, verdict })
+      return snapshotOf(
+        { id, files, manifest, verdict },
+        erasures.filter(({ snapshots }) => id in snapshots)
+      )
     })
     snapshots.sort((one, other) => one.sequence - other.sequence || one.time - other.time)
     const unfinished = runs.flatMap(({ id, files, manifest, start }) => (manifest === undefined ? { id, files, start } : []))
@@ -141,8 +151,12 @@ export async function writeRecord(
   return id
 }
 
-export function snapshotOf({ manifest, ...rest }: Pick<Snapshot, 'id' | 'files' | 'verdict'> & { readonly manifest: Manifest }): Snapshot {
-  return { ...manifest, ...rest, time: Date.parse(manifest.time), state: stateOf(manifest, rest.verdict) }
+export function snapshotOf(
+  { manifest, ...rest }: Pick<Snapshot, 'id' | 'files' | 'verdict'> & { readonly manifest: Manifest },
+  erasures: readonly Erasure[] = []
+): Snapshot {
+  const erasedPins = erasures.at(-1)?.snapshots[rest.id] ?? 0
+  return { ...manifest, ...rest, erasures, erasedPins, time: Date.parse(manifest.time), state: stateOf(manifest, rest.verdict) }
 }
 
 function stateOf({ isComplete }: Pick<Manifest, 'isComplete'>, verdict: Verdict | undefined): SnapshotState {

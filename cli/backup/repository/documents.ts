@@ -58,13 +58,25 @@ export const recordSchema = z.object({
   verdicts: z.record(z.string(), z.union([count, z.literal('unreadable')]))
 })
 
+/** `erasures/ID.json`: blocks that were taken out of existing snapshots on purpose. CIDs are in version 1. */
+export const erasureSchema = z.object({
+  sequence: count,
+  /** The erased blocks, as raw CIDs, which stand for every codec. */
+  erased: z.array(z.string()),
+  /** For each block above an erased one, the block that stands in its place in the remainder. `null` if there is none. */
+  replaced: z.record(z.string(), z.string().nullable()),
+  /** The snapshots to which it applies, each with the number of its pins that this or an earlier erasure has changed. */
+  snapshots: z.record(z.string(), count)
+})
+
+export type ErasureDocument = z.infer<typeof erasureSchema>
 export type View = z.infer<typeof viewSchema>
 export type Start = z.infer<typeof startSchema>
 export type Manifest = z.infer<typeof manifestSchema>
 export type BackupRecord = z.infer<typeof recordSchema>
 export type Verdict = BackupRecord['verdicts'][string]
 
-export function documentBytes(document: Start | Manifest | BackupRecord): Buffer {
+export function documentBytes(document: Start | Manifest | BackupRecord | ErasureDocument): Buffer {
   return Buffer.from(`${JSON.stringify({ ...document, sha256: hash('sha256', JSON.stringify(document)) })}\n`)
 }
 

@@ -7,6 +7,7 @@ import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { partFile, type Snapshot } from './catalog.ts'
+import { describeErased, remainderAfter } from './erasures.ts'
 import { ignoring, type Target, TargetError } from './target.ts'
 
 /** A pin, as far as the repository needs to know it. */
@@ -17,6 +18,8 @@ export interface Root {
   readonly name: string
   /** Why its content could not be saved whole. */
   readonly missing?: string | undefined
+  /** Set, with `missing`, if blocks of it were erased later. `wasSaved`: it was whole until then, so its remainder must be. */
+  readonly erased?: { readonly original: Cid; readonly remainder: Cid | null; readonly wasSaved: boolean }
 }
 
 /** Of a file, before compression. */
@@ -99,6 +102,24 @@ export async function* readRoots(target: Target, snapshot: Snapshot, options: Ab
   for await (const line of linesOf(readPart(target, snapshot, 'roots', options))) {
     const [cid = '', type = ''] = line.split(' ', 2)
     const { name, reason, isDirect = type === 'direct' } = JSON.parse(line.slice(cid.length + type.length + 2))
-    yield { cid: parseCid(cid), isDirect, name: String(name), ...(type === 'missing' && { missing: String(reason) }) }
+    yield afterErasures(
+      { cid: parseCid(cid), isDirect, name: String(name), ...(type === 'missing' && { missing: String(reason) }) },
+      snapshot
+    )
+  }
+}
+
+function afterErasures(root: Root, { erasures }: Snapshot): Root {
+  const remainder = remainderAfter(erasures, root)
+  if (remainder === root.cid) return root
+  return { ...root, missing: describeErased(remainder), erased: { original: root.cid, remainder, wasSaved: root.missing === undefined } }
+}
+
+/** The roots whose blocks a snapshot needs: its pins, with remainders in the place of erased ones. */
+export async function* neededRoots(target: Target, snapshot: Snapshot, options: Abortable = {}): AsyncGenerator<Root> {
+  for await (const root of readRoots(target, snapshot, options)) {
+    const { erased, missing } = root
+    if (erased === undefined) yield root
+    else if (erased.remainder !== null) yield { ...root, cid: erased.remainder, missing: erased.wasSaved ? undefined : missing }
   }
 }

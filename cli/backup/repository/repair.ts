@@ -4,7 +4,7 @@ import { walk } from '../../../src/blocks/walk.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Snapshot } from './catalog.ts'
 import type { Draft } from './draft.ts'
-import { isReadable } from './parts.ts'
+import { isReadable, neededRoots } from './parts.ts'
 import type { Repository } from './repository.ts'
 
 /**
@@ -24,7 +24,7 @@ export async function repairOlder(
       continue
     }
     const saved = async function* () {
-      for await (const { cid, isDirect, missing } of repository.roots(snapshot))
+      for await (const { cid, isDirect, missing } of neededRoots(repository.target, snapshot, { signal }))
         if (missing === undefined) yield { cid, mode: isDirect ? 'direct' : 'recursive' } as const
     }
     let damagedPins = 0

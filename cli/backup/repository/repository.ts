@@ -77,6 +77,11 @@ export class Repository implements AsyncDisposable {
     return this.#catalog.snapshots
   }
 
+  /** Lists the target again, for a command that has changed it and goes on under the same lock. */
+  async reload(): Promise<void> {
+    this.#catalog = await readCatalog(this.target, this.options)
+  }
+
   /** Verified. Empty if the snapshot has no such part. */
   readPart(snapshot: Snapshot, part: string): AsyncIterable<Uint8Array> {
     return readPart(this.target, snapshot, part, this.options)

@@ -15,8 +15,9 @@ import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { Snapshot } from './catalog.ts'
 import type { Verdict } from './documents.ts'
+import { remainderAfter } from './erasures.ts'
 import { sectionOf, unpackLinks } from './index-file.ts'
-import { isReadable, type Root } from './parts.ts'
+import { isReadable, neededRoots, type Root } from './parts.ts'
 import type { Repository } from './repository.ts'
 import type { Copy, StoredBlocks } from './stored-blocks.ts'
 
@@ -72,12 +73,13 @@ export class Survey {
     this.#label = `snapshot ${snapshot.id}`
     if (!(await isReadable(target, snapshot, options))) return 'unreadable'
     let damagedPins = 0
-    for await (const roots of batches(this.#repository.roots(snapshot), sortedMax)) {
+    for await (const roots of batches(neededRoots(target, snapshot, options), sortedMax)) {
+      for (const { erased } of roots) if (erased) this.#keepReplaced(erased.original, snapshot)
       let hasGap = false
       for (const [flag, some] of Map.groupBy(roots, root => (root.isDirect ? used : isSaved(root) ? expanded : kept)))
         if ((await this.#mark(some, flag)) && some.some(isSaved)) hasGap = true
       for (const root of hasGap ? roots.filter(isSaved) : []) {
-        if (!(await this.#isBroken(root))) continue
+        if (!(await this.isBroken(root))) continue
         damagedPins++
         onDamagedPin?.(root)
       }
@@ -101,6 +103,18 @@ export class Survey {
       for (const link of block ? unpackLinks(block.links) : (inline ?? [])) open.add(link)
     }
     return lacked
+  }
+
+  /** Keeps the original blocks above erased ones, so that paths below the CID of the pin still lead to its other files. */
+  #keepReplaced(root: Cid, { erasures }: Snapshot): void {
+    const open = new Set([blockCid(root)])
+    for (const cid of open) {
+      const replacement = remainderAfter(erasures, { cid, isDirect: false })
+      const block = replacement === null || replacement === cid ? undefined : this.#stored.findNow(cid)
+      // No snapshot needs such a block, so a damaged one must not keep its pack from being rewritten.
+      if (block?.copies[0].isSound) this.#use(block.copies[0], used)
+      for (const link of block ? unpackLinks(block.links) : []) open.add(link)
+    }
   }
 
   /** @param flag with `used` no link is followed @returns whether a block is lacking, or was known to be broken */
@@ -150,8 +164,8 @@ export class Survey {
     return before
   }
 
-  /** Depth first, with its own stack, because a chain may be millions of blocks long. */
-  async #isBroken({ cid, isDirect }: Root): Promise<boolean> {
+  /** Whether a root lacks a block. Depth first, with its own stack, because a chain may be millions of blocks long. */
+  async isBroken({ cid, isDirect }: Pick<Root, 'cid' | 'isDirect'>): Promise<boolean> {
     const top: Frame = { blocks: [], links: [blockCid(cid)], isBroken: false }
     const stack = [top]
     for (let frame = stack.at(-1); frame !== undefined; frame = stack.at(-1)) {
@@ -204,7 +218,7 @@ export class Survey {
   /** Lets the lock be renewed. */
   async #pause(): Promise<void> {
     const { onProgress, signal } = this.#repository.options
-    onProgress(`${this.#label}: ${this.blocks} blocks so far`)
+    if (this.#label !== '') onProgress(`${this.#label}: ${this.blocks} blocks so far`)
     await this.#slicer.next()
     signal?.throwIfAborted()
   }

@@ -4,6 +4,7 @@ import { command, group } from '../../command.ts'
 import { counted, momentOf, noteLine, printJson, printLines, sizeOf, tableOf } from '../../output.ts'
 import { checkCommand } from './check.ts'
 import { createCommand } from './create.ts'
+import { eraseCommand } from './erase.ts'
 import { expectCommand } from './expect.ts'
 import { pruneCommand } from './prune.ts'
 import { openRepository, snapshotJson, withTarget } from './repository.ts'
@@ -34,7 +35,7 @@ const listCommand = command({
       sizeOf(snapshot.written.bytes),
       ...(hasClusters ? [clusterOf(snapshot)] : []),
       ...(hasPrefixes ? [snapshot.prefix || '-'] : []),
-      describeState(snapshot)
+      `${describeState(snapshot)}${snapshot.erasedPins > 0 ? `, except for erased content in ${counted(snapshot.erasedPins, 'pin')}` : ''}`
     ]
     const head = ['SNAPSHOT', 'TIME', 'PINS', 'ADDED', ...(hasClusters ? ['CLUSTER'] : []), ...(hasPrefixes ? ['PREFIX'] : []), 'STATE']
     printLines(tableOf(head, snapshots.map(rowOf)))
@@ -43,7 +44,15 @@ const listCommand = command({
   }
 })
 
-export const backupCommand = group('backup', [createCommand, restoreCommand, listCommand, checkCommand, pruneCommand, expectCommand])
+export const backupCommand = group('backup', [
+  createCommand,
+  restoreCommand,
+  listCommand,
+  checkCommand,
+  pruneCommand,
+  eraseCommand,
+  expectCommand
+])
 
 function describeState({ state, verdict, missingPins }: Snapshot): string {
   if (state === 'damaged') return `damaged: ${counted(Number(verdict), 'pin')}`

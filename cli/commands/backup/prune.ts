@@ -24,7 +24,7 @@ export const pruneCommand = command({
       .option('compact', {
         type: 'boolean',
         default: false,
-        describe: 'Leave no unused block, as after a takedown. Otherwise only packs that are less than half used are rewritten'
+        describe: 'Leave no unused block. Otherwise only packs that are less than half used are rewritten'
       })
       .option('dry-run', { type: 'boolean', default: false, describe: 'Show what would be removed, and remove nothing' })
       .option('yes', yesOption)

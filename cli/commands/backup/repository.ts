@@ -75,7 +75,7 @@ export async function openRepository(
   return { repository, progress, [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }
 
-export function snapshotJson({ id, time, cluster, prefix, pins, missingPins, written, state, verdict }: Snapshot): Json {
+export function snapshotJson({ id, time, cluster, prefix, pins, missingPins, erasedPins, written, state, verdict }: Snapshot): Json {
   return {
     id,
     time: new Date(time).toISOString(),
@@ -84,6 +84,7 @@ export function snapshotJson({ id, time, cluster, prefix, pins, missingPins, wri
     prefix,
     pins,
     missing_pins: missingPins,
+    erased_pins: erasedPins,
     damaged_pins: typeof verdict === 'number' ? verdict : null,
     added_blocks: written.blocks,
     added_bytes: written.bytes

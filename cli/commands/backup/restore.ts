@@ -39,6 +39,7 @@ export const restoreCommand = command({
         default: false,
         describe: 'Also create pins whose content the backup lacks, so that the Kubos search the network for it'
       })
+      .option('remainders', { type: 'boolean', describe: 'Pin what "backup erase" has left of a pin, under its new CID' })
       .options(restoreStateOptions)
       .example('$0 backup restore /mnt/backup --passphrase-file pass.txt', 'everything; resumes after an interruption')
       .example('$0 backup restore /mnt/backup --prefix ann/ --at 2026-05-11', 'what one customer had on that day')

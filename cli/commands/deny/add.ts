@@ -1,7 +1,7 @@
 /** `flotilla deny add`: shows what contains the CIDs, asks, adds the rules, and reports whether the blocks are gone. */
 
 import type { Json } from '../../../src/api/json/fields.ts'
-import { containingPinJson, denyReasonMax, type ListedDenyRule, listedDenyRuleJson } from '../../../src/api/takedown.ts'
+import { containingPinJson, denyReasonMax, denyRulesMax, type ListedDenyRule, listedDenyRuleJson } from '../../../src/api/takedown.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { blockKey, type Finding, gapsOf, isComplete, TakedownSearch } from '../../../src/client/takedown-steps.ts'
 import { ClusterError, invalid, refused } from '../../../src/errors.ts'
@@ -14,7 +14,18 @@ import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { type InputItems, inputItems } from '../../input-items.ts'
 import { parseDurationOption } from '../../option-values.ts'
-import { counted, incompleteExitCode, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import {
+  counted,
+  incompleteExitCode,
+  momentOf,
+  noteLine,
+  ProgressLine,
+  printJson,
+  printLine,
+  printLines,
+  roughly,
+  tableOf
+} from '../../output.ts'
 import { awaitRemoval, RemovalReport } from './removal.ts'
 
 export const targetsOption = { type: 'string', array: true } as const
@@ -22,6 +33,8 @@ export const targetsOption = { type: 'string', array: true } as const
 /** Pins that are named for each CID: before the question, and in a dry run or as JSON. */
 const [shownPinsMax, listedPinsMax] = [10, 10_000]
 const namedOwnersMax = 10
+/** The other fields of a line are not ignored, because they may have another address, or say that this one must stay. */
+const listAdvice = 'put each address on its own line, without a heading or a reason. "cut -d, -f1" takes the first column of a table'
 
 export const denyAddCommand = command({
   command: 'add <targets..>',
@@ -52,6 +65,10 @@ export const denyAddCommand = command({
     const searchMs = parseDurationOption(options.searchTimeout)
     const timeoutMs = parseDurationOption(options.waitTimeout)
     await using input = await reportedTargets(options.targets)
+    if (input.count > denyRulesMax)
+      throw invalid(
+        `the list has ${input.count} addresses, and a cluster has at most ${denyRulesMax} deny rules: deny their folders instead`
+      )
     if (!dryRun) requireReason(reason)
     if (!yes && !dryRun && !canAsk(input)) throw invalid('this deletes content: add --yes to do it, or --dry-run to see what it selects')
     await using client = connect(options)
@@ -74,7 +91,7 @@ export const denyAddCommand = command({
 })
 
 export function reportedTargets(args: readonly string[]): Promise<InputItems<Cid | IpfsPath>> {
-  return inputItems(args, { parseArgument: reportedTarget, parseList: bytes => targetsInFile(bytes, listedTarget) })
+  return inputItems(args, { parseArgument: reportedTarget, parseList: bytes => targetsInFile(bytes, listedTarget, listAdvice) })
 }
 
 /** A line of a list, which may come from `deny ls --json`. */
@@ -126,7 +143,21 @@ function describeFindings(findings: readonly Finding[], { isListed }: { readonly
   const caveat = `More pins may be affected, because ${gaps.join(', and ')}. They are taken down too, when they are found.`
   return [
     ...findings.flatMap(finding => describeFinding(finding, isListed ? listedPinsMax : shownPinsMax)),
-    ...(gaps.length > 0 ? [caveat] : [])
+    ...(gaps.length > 0 ? [caveat] : []),
+    ...describeRest(findings)
+  ]
+}
+
+/** Says what becomes of the content that nobody has denied. */
+function describeRest(findings: readonly Finding[]): readonly string[] {
+  const hasRest = (finding: Finding) => !isComplete(finding) || finding.pins.some(({ cid }) => blockKey(cid) !== blockKey(finding.cid))
+  if (!findings.some(hasRest)) return []
+  const holdMs = findings[0]?.holdMs ?? 0
+  if (holdMs === 0)
+    return ['The OTHER FILES of these pins go with the next garbage collection. To keep them in the trash, set flotilla.unpin_delay first.']
+  return [
+    `The trash holds the other files of each pin under a new CID, until ${roughly(holdMs)} after the removal of the pin.`,
+    '"flotilla trash ls" lists that CID as (remainder), and "flotilla trash restore CID" pins it for the same owners.'
   ]
 }
 

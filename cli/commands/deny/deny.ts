@@ -2,11 +2,10 @@
 
 import { denyRuleJson, type ListedDenyRule, listedDenyRuleJson } from '../../../src/api/takedown.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { blockKey, rulesFor } from '../../../src/client/takedown-steps.ts'
+import { blockKey, resolveReported, rulesFor } from '../../../src/client/takedown-steps.ts'
 import { refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { inParallel } from '../../../src/runtime/pool.ts'
-import { isPath } from '../../../src/text/codec.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
@@ -76,7 +75,7 @@ async function namedRules(
   { items }: InputItems<Cid | IpfsPath>
 ): Promise<{ readonly rules: readonly ListedDenyRule[]; readonly requireAll: () => void }> {
   const cids: Cid[] = []
-  for await (const target of items) cids.push(isPath(target) ? await client.resolve(target) : target)
+  for await (const target of items) cids.push(await resolveReported(client, target))
   const rules = await rulesFor(client, cids)
   const denied = new Set(rules.map(({ cid }) => blockKey(cid)))
   const others = cids.filter(cid => !denied.has(blockKey(cid)))

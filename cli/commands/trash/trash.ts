@@ -1,5 +1,6 @@
 /** `flotilla trash ls|restore|empty`: lists removed and expired requests, brings them back, and purges them. */
 
+import { remainderKeys } from '../../../src/api/takedown.ts'
 import { purgedJson, type TrashedRequest, trashedJson } from '../../../src/api/trash.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, refused } from '../../../src/errors.ts'
@@ -148,12 +149,14 @@ async function print(requests: AsyncIterable<TrashedRequest>, { json, long = fal
 }
 
 function rowOf(
-  { cid, name, owner, entry, removedAt, removedBy, reason, heldUntil, deniedCid }: TrashedRequest,
+  { cid, name, owner, entry, removedAt, removedBy, reason, heldUntil, deniedCid, metadata }: TrashedRequest,
   { long }: { long: boolean }
 ): string[] {
+  const remainder = remainderKeys.unreadable in metadata ? '(remainder of a damaged copy)' : '(remainder)'
+  const takedown = deniedCid ? '(taken down)' : remainder
   return [
     momentOf(removedAt),
-    reason === 'removed' ? removedBy.name || '-' : reason === 'expired' ? '(expired)' : '(taken down)',
+    reason === 'removed' ? removedBy.name || '-' : reason === 'expired' ? '(expired)' : takedown,
     removedBy.port ?? '-',
     heldUntil === null ? (deniedCid ? 'denied' : '-') : roughly(Math.max(0, heldUntil - Date.now())),
     owner || '-',

@@ -1,15 +1,16 @@
 /** Removes blocks in short slices. Each `block/rm` walks all pins under Kubo's pin lock, so pins must not wait behind it, nor it behind them. */
-import { ClusterError, isFault, refused } from '../../../src/errors.ts'
+import { ClusterError, isFault, messageOf, refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../../src/runtime/lifetime.ts'
 import type { Cid } from '../../../src/types.ts'
 import { namesOf } from '../../health/name-lists.ts'
+import { blockFaultOf } from '../../kubo/block-faults.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
 import type { LocalIndex } from '../block-index/block-index.ts'
 
 export interface BlockRemoverParts {
-  readonly blocks: Pick<LocalBlocks, 'remove' | 'mfsRoot'>
+  readonly blocks: Pick<LocalBlocks, 'remove' | 'mfsRoot' | 'brokenPin'>
   readonly tracker: Pick<KuboTracker, 'suspend'>
   readonly index: Pick<LocalIndex, 'status' | 'lagMs' | 'partlyIndexed'>
   /** Resolves once this peer has applied everything that was committed before the call. */
@@ -124,9 +125,32 @@ export class BlockRemover {
         this.#nextTryMs = nextTryMs
         this.#limitMs = Math.min(limitMsMax, 2 * limitMs)
       }
-      throw error
+      throw blockFaultOf(error) === undefined ? error : await this.#withBrokenPin(error, limit)
     }
   }
+
+  /** Kubo reads all its pins for a removal, and its error does not say in which one it has failed. */
+  async #withBrokenPin(error: unknown, options: Abortable): Promise<unknown> {
+    const root = await this.#parts.blocks.brokenPin(options).catch(() => null)
+    if (root === undefined) return error
+    if (root === null) return refused(`${messageOf(error)}: "ipfs pin verify" at its Kubo names the pins that cannot be read`)
+    const advice = `remove it with "flotilla pin rm" and "flotilla trash empty", or a manual one with "ipfs pin rm"`
+    return refused(`Kubo removes no block while it cannot read the pin ${root} (${messageOf(error)}): repair that pin, or ${advice}`)
+  }
+}
+
+/** A block that is corrupt or cannot be read counts as stored, because Kubo can still remove it. */
+export async function presenceOf(
+  blocks: Pick<LocalBlocks, 'stat'>,
+  cid: Cid,
+  options: Abortable
+): Promise<'stored' | 'absent' | 'blocked'> {
+  const stat = await blocks.stat(cid, options)
+  return 'fault' in stat && (stat.fault === 'absent' || stat.fault === 'blocked') ? stat.fault : 'stored'
+}
+
+export function describeBlocked(cid: Cid): string {
+  return `Kubo's own denylist has ${cid}, so Kubo neither unpins nor removes it: delete that line from its *.deny file, and restart Kubo`
 }
 
 /** The copies of which the index knows only a part. */

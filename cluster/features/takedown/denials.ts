@@ -7,10 +7,12 @@ import type { Pinset } from '../../state/pinset.ts'
 import { denyRuleAgainst, denyRuleOf, denyTable } from './deny-table.ts'
 
 export class Denials implements DenialHook {
+  readonly keepRemainder: DenialHook['keepRemainder']
   readonly #pinset: Pick<Pinset, 'table' | 'trash'>
   readonly #listeners = new Set<(rule: DenyRule) => void>()
 
-  constructor(pinset: Pick<Pinset, 'table' | 'trash'>) {
+  constructor(pinset: Pick<Pinset, 'table' | 'trash'>, keepRemainder: DenialHook['keepRemainder']) {
+    this.keepRemainder = keepRemainder
     this.#pinset = pinset
   }
 

@@ -3,9 +3,11 @@
  * and so finds what Kubo's `block/rm` overlooks.
  */
 import { keepersMax } from '../../../src/api/takedown.ts'
+import { messageOf, refused } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Recent } from '../../../src/runtime/recent.ts'
 import type { Cid, PinMode } from '../../../src/types.ts'
+import { blockFaultOf } from '../../kubo/block-faults.ts'
 import type { Kubo } from '../../kubo/kubo.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import type { Records } from '../../tracker/records.ts'
@@ -42,10 +44,20 @@ export class Keepers {
     for (const mode of ['direct', 'recursive'] as const)
       for await (const root of this.#manualPins(mode, options)) {
         if (mode === 'recursive' && searched?.get(root)) continue
-        const keys = mode === 'direct' ? new Set([blockKey(root)].filter(key => sought.has(key))) : await this.below(root, sought, options)
+        const keys =
+          mode === 'direct' ? new Set([blockKey(root)].filter(key => sought.has(key))) : await this.#inManualPin(root, sought, options)
         if (keys.size > 0) yield { root, keys }
         if (mode === 'recursive') searched?.set(root, true)
       }
+  }
+
+  async #inManualPin(root: Cid, sought: Sought, options: Abortable): Promise<ReadonlySet<string>> {
+    try {
+      return await this.below(root, sought, options)
+    } catch (error) {
+      if (blockFaultOf(error) === undefined) throw error
+      throw refused(`its Kubo cannot read the manual pin ${root} (${messageOf(error)}): repair it, or run "ipfs pin rm ${root}" there`)
+    }
   }
 
   /** The sought blocks among `root` and those below it. */

@@ -19,7 +19,7 @@ import type { Pinset } from '../../state/pinset.ts'
 import type { Store } from '../../state/store.ts'
 import type { Tracker } from '../../tracker/tracker-api.ts'
 import type { LocalIndex } from '../block-index/block-index.ts'
-import { type BlockRemover, mendingOf, partlyIndexed, type Slice } from './block-remover.ts'
+import { type BlockRemover, describeBlocked, mendingOf, partlyIndexed, presenceOf, type Slice } from './block-remover.ts'
 import { blockKey, denyTable } from './deny-table.ts'
 import type { Keepers } from './keepers.ts'
 import type { SavedBlock } from './saved-block.ts'
@@ -27,7 +27,7 @@ import type { SavedBlock } from './saved-block.ts'
 export interface LeftoversParts {
   readonly store: Pick<Store, 'rows' | 'write'>
   readonly pinset: Pick<Pinset, 'table'>
-  readonly blocks: Pick<LocalBlocks, 'has' | 'walk' | 'mfsRoot'>
+  readonly blocks: Pick<LocalBlocks, 'stat' | 'walk' | 'mfsRoot'>
   readonly index: Pick<LocalIndex, 'status' | 'copiesWith' | 'partlyIndexed'>
   readonly tracker: Pick<Tracker, 'operations'>
   readonly keepers: Pick<Keepers, 'below' | 'inManualPins'>
@@ -66,6 +66,7 @@ const prefix = 'p/denied/'
 const planMax = 50_000
 const planMsMin = 600_000
 const retryMs = 5_000
+const blockedRetryMs = 30_000
 const idleMs = 86_400_000
 
 export class Leftovers {
@@ -80,6 +81,8 @@ export class Leftovers {
   readonly #parts: LeftoversParts
   /** Keys of the rules whose lists have become shorter in this run. */
   readonly #advanced = new Set<string>()
+  /** By the key of a rule, one of its blocks that the last plan has passed over, because it is on Kubo's denylist. */
+  readonly #blocked = new Map<string, Cid>()
   #plan: Plan | undefined
   /** No slice begins before this time of the monotonic clock, also if the worker is woken. */
   #restsUntilMs = Number.NEGATIVE_INFINITY
@@ -92,9 +95,10 @@ export class Leftovers {
     this.#parts = parts
   }
 
-  /** Why no block can be removed now. Empty if one can. */
-  get error(): string {
-    return this.#error
+  /** Why the blocks of a rule cannot be removed now. Empty if they can. */
+  errorOf({ cid }: DenyRule): string {
+    const blocked = this.#blocked.get(blockKey(cid))
+    return blocked === undefined ? this.#error : describeBlocked(blocked)
   }
 
   /** Lists the blocks below that of `rule` on disk. Call {@link wake} when that block is gone. */
@@ -136,7 +140,8 @@ export class Leftovers {
       if (plan !== undefined) await this.#removeSome(plan, { signal })
       if (plan?.blocks.size === 0) this.#plan = undefined
       this.#error = ''
-      return plan && restLeftMs()
+      if (plan === undefined) return this.#blocked.size > 0 ? blockedRetryMs : undefined
+      return restLeftMs()
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error
       this.#error = messageOf(error)
@@ -147,7 +152,7 @@ export class Leftovers {
     }
   }
 
-  /** Plans the next removals. @returns `undefined` if no block is left */
+  /** Plans the next removals. @returns `undefined` if no block is left that can be removed */
   async #newPlan(options: Abortable): Promise<Plan | undefined> {
     const { store, keepers, saved, clock } = this.#parts
     const startMs = clock.monotonicMs()
@@ -158,11 +163,12 @@ export class Leftovers {
       leftover.rows.push({ row: Buffer.from(row), rule: keyText(row.subarray(prefix.length, row.length - value.length)) })
       blocks.set(blockKey(cid), leftover)
     }
+    this.#blocked.clear()
     if (blocks.size === 0) return undefined
     await saved.putBack(options)
     // A garbage collection may have removed some of the blocks already.
-    for (const [block, leftover] of blocks)
-      if (!this.#isDenied(leftover) || !(await this.#parts.blocks.has(leftover.cid, options))) await this.#drop(blocks, [block])
+    for (const [block, leftover] of blocks) await this.#confirm(blocks, block, leftover, options)
+    if (blocks.size === 0 && this.#blocked.size > 0) return undefined
     const searchedManual = new Recent<Cid, true>(100_000)
     if (blocks.size > 0) {
       await this.#keepAwaited(options)
@@ -173,6 +179,17 @@ export class Leftovers {
     return { blocks, untilMs, mfsRoot: undefined, searched: new Recent(20_000), searchedManual }
   }
 
+  /** Takes a block out of the plan unless it is still denied, and Kubo can remove it. @returns whether it stays in the plan */
+  async #confirm(blocks: Plan['blocks'], block: string, leftover: Leftover, options: Abortable): Promise<boolean> {
+    const presence = this.#isDenied(leftover) ? await presenceOf(this.#parts.blocks, leftover.cid, options) : 'absent'
+    if (presence === 'absent') await this.#drop(blocks, [block])
+    if (presence === 'blocked') {
+      blocks.delete(block)
+      for (const { rule } of leftover.rows) this.#blocked.set(rule, leftover.cid)
+    }
+    return presence === 'stored'
+  }
+
   async #keepAwaited(options: Abortable): Promise<void> {
     const pinnings = this.#pinnings
     await this.#parts.keepAwaited(options)
@@ -180,7 +197,7 @@ export class Leftovers {
   }
 
   async #removeSome(plan: Plan, options: Abortable): Promise<void> {
-    const { blocks, remover, saved, readBarrier, clock } = this.#parts
+    const { remover, saved, readBarrier, clock } = this.#parts
     if (plan.blocks.size === 0) return
     await saved.putBack(options)
     if (remover.obstacle !== '') throw refused(remover.obstacle)
@@ -199,8 +216,8 @@ export class Leftovers {
       if (slice.isOver) break
       // An upload may have been pinned meanwhile.
       if (!this.#parts.index.status?.isCurrent) break
-      const isGarbage =
-        this.#isDenied(leftover) && !(await this.#isInCopy(leftover.cid, options)) && (await blocks.has(leftover.cid, options))
+      const isGarbage = !(await this.#isInCopy(leftover.cid, options))
+      if (isGarbage && !(await this.#confirm(plan.blocks, block, leftover, options))) continue
       if (isGarbage && (await this.#remove(leftover.cid, { plan, slice, mfsRoot }, options)) === 'mfs changed') break
       await this.#drop(plan.blocks, [block])
     }

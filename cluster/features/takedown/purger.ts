@@ -13,22 +13,24 @@ import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
 import type { LocalIndex } from '../block-index/block-index.ts'
-import { type BlockRemover, mendingOf, partlyIndexed } from './block-remover.ts'
+import { type BlockRemover, describeBlocked, mendingOf, partlyIndexed, presenceOf } from './block-remover.ts'
 import { blockKey, denyTable } from './deny-table.ts'
 import type { Keepers } from './keepers.ts'
 import type { Leftovers } from './leftovers.ts'
 import type { PinTakedown } from './pin-takedown.ts'
+import type { Remainders } from './remainders.ts'
 import type { TakedownProgress } from './takedown-problems.ts'
 
 export interface PurgerParts {
   readonly pinset: Pick<Pinset, 'table'>
-  readonly blocks: Pick<LocalBlocks, 'has' | 'mfsRoot' | 'mfsCid'>
-  readonly tracker: Pick<KuboTracker, 'kuboError' | 'kuboBackMs' | 'recover'>
+  readonly blocks: Pick<LocalBlocks, 'stat' | 'mfsRoot' | 'mfsCid'>
+  readonly tracker: Pick<KuboTracker, 'kuboError' | 'kuboBackMs' | 'recover' | 'operations'>
   readonly index: Pick<LocalIndex, 'status' | 'copiesWith' | 'partlyIndexed'>
   readonly takedown: Pick<PinTakedown, 'request' | 'takeDown' | 'spares' | 'error'>
+  readonly remainders: Pick<Remainders, 'detailOf'>
   readonly keepers: Keepers
   readonly remover: Pick<BlockRemover, 'begin' | 'awaitIndex' | 'obstacle'>
-  readonly leftovers: Pick<Leftovers, 'record' | 'wake' | 'remainFor' | 'error'>
+  readonly leftovers: Pick<Leftovers, 'record' | 'wake' | 'remainFor' | 'errorOf'>
   /** Called when {@link Purger.reportSection} has changed. */
   readonly onChange: () => void
   readonly clock: Clock
@@ -113,7 +115,10 @@ export class Purger {
     if (last === undefined || isOutdated) return other('pending', 'it has not asked its Kubo yet')
     if (!isFresh || (last.state !== 'removed' && last.state !== 'kept')) return last
     try {
-      const isTrue = last.state === 'kept' ? await this.#isStillKept(rule, last, { signal }) : !(await blocks.has(rule.cid, { signal }))
+      const isTrue =
+        last.state === 'kept'
+          ? await this.#isStillKept(rule, last, { signal })
+          : (await presenceOf(blocks, rule.cid, { signal })) !== 'stored'
       if (isTrue) return { ...last, checkedAt: clock.wallMs() }
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error
@@ -172,11 +177,13 @@ export class Purger {
     }
     const { status } = index
     const unindexed = () => pending(`${indexing}${status?.waiting ? `, and ${status.waiting} are left` : ''}`, status?.error)
-    const isPresent = await blocks.has(rule.cid, options)
-    if (await this.#isInCopies(rule, options)) return false
+    const presence = await presenceOf(blocks, rule.cid, options)
+    const isInCopies = await this.#isInCopies(rule, options)
+    if (presence === 'blocked') return pending(describeBlocked(rule.cid))
+    if (isInCopies) return false
     const last = this.#progress.get(blockKey(rule.cid))
-    if (!isPresent) {
-      if (await leftovers.remainFor(rule)) return pending('the block is gone, but not yet all blocks below it', leftovers.error)
+    if (presence === 'absent') {
+      if (await leftovers.remainFor(rule)) return pending('the block is gone, but not yet all blocks below it', leftovers.errorOf(rule))
       // A pin that lacks the block is indexed only up to it, and its repair would fetch it again.
       if (last?.state !== 'removed') {
         if (!isIndexed) return unindexed()
@@ -198,7 +205,7 @@ export class Purger {
 
   /** Whether an indexed copy has the block. If so, it sets the state, and has the pins taken down. */
   async #isInCopies(rule: DenyRule, options: Abortable): Promise<boolean> {
-    const { index, takedown, keepers, tracker } = this.#parts
+    const { index, takedown, remainders, keepers, tracker } = this.#parts
     const keptBy: Keeper[] = []
     for await (const root of index.copiesWith(multihashOf(rule.cid), options)) {
       if (!(await takedown.spares(root, rule))) takedown.request(blockKey(rule.cid), 'urgent')
@@ -208,7 +215,9 @@ export class Purger {
         if (keptBy.length < keepersMax) keptBy.push({ kind: 'pin', name: root })
         continue
       }
-      this.#set(rule, 'pending', { detail: takedown.error === '' ? pinsRemain : `${pinsRemain}: ${takedown.error}` })
+      const unpinError = Iterator.from(tracker.operations()).find(([cid]) => cid === root)?.[1].error
+      const cause = takedown.error || remainders.detailOf(root) || (unpinError && `${root}: ${unpinError}`)
+      this.#set(rule, 'pending', { detail: cause ? `${pinsRemain}: ${cause}` : pinsRemain })
       return true
     }
     if (keptBy.length > 0) this.#set(rule, 'kept', { keptBy, isSpared: true })

@@ -12,6 +12,7 @@ import {
   type ListedDenyRule,
   type PeerDenyState
 } from '../../../src/api/takedown.ts'
+import { requireDeniable, requireReason } from '../../../src/deny-refusals.ts'
 import { refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
@@ -30,7 +31,6 @@ import { pinOfRow } from '../../state/trash.ts'
 import type { BlockSearch, SearchedMember } from '../block-index/index-api.ts'
 import { denyRuleOf, denyTable, reaches } from './deny-table.ts'
 import type { LocalDenyState, Purger } from './purger.ts'
-import { requireDeniable, requireReason } from './refusals.ts'
 
 export interface RulesParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -43,6 +43,8 @@ export interface RulesParts {
   readonly purger: Pick<Purger, 'stateOf'>
   /** @throws ClusterError `not_ready` */
   readonly requireState: () => void
+  /** `flotilla.unpin_delay`, in milliseconds. */
+  readonly delayMs: () => number
   /** Cluster time, in whole Unix milliseconds. */
   readonly nowMs: () => number
   readonly emit: EmitEvent
@@ -146,7 +148,7 @@ export class Rules {
       }
       if (item.kind !== 'root') members = item.members
       else if (pins.length < pageMax) continue
-      yield { pins, found, ...gapsOf(members), done: item.kind === 'end' }
+      yield { pins, found, ...gapsOf(members), holdMs: Math.round(this.#parts.delayMs()), done: item.kind === 'end' }
       pins = []
     }
   }

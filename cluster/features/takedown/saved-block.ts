@@ -12,6 +12,7 @@ import { readBytesIfExists, syncFolder } from '../../../src/runtime/files.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { asRaw, cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
+import { blockFaultOf } from '../../kubo/block-faults.ts'
 import type { Blocks } from '../../kubo/blocks.ts'
 import { KuboError } from '../../kubo/transport.ts'
 
@@ -30,7 +31,11 @@ export class SavedBlock {
 
   /** @throws ClusterError if the disk is full or fails, and {@link putBack} then drops what was written; Error if a block is saved already */
   async save(cid: Cid, options: Abortable): Promise<void> {
-    const block = await this.#blocks.get(cid, { bytesMax: blockBytesMax, isOffline: true, ...options })
+    const block = await this.#blocks.get(cid, { bytesMax: blockBytesMax, isOffline: true, ...options }).catch(error => {
+      // Such a block could not be put back, and must not hold up the removal.
+      if (blockFaultOf(error) !== 'corrupt' && blockFaultOf(error) !== 'oversized') throw error
+    })
+    if (block === undefined) return
     try {
       await using file = await open(this.#file, 'wx', 0o600)
       await file.writeFile(Buffer.concat([cidBytes(asRaw(cid)), block]))

@@ -8,6 +8,8 @@ import type { DenialHook } from '../../pins/pin-hooks.ts'
 import type { BlockIndexFeature } from '../block-index/block-index-feature.ts'
 import type { TrashFeature } from '../trash/trash-feature.ts'
 import { Denials } from './denials.ts'
+import { storeRemainder } from './local-remainder.ts'
+import { Remainders } from './remainders.ts'
 import { Rules } from './rules.ts'
 import { SavedBlock } from './saved-block.ts'
 import { Takedown } from './takedown.ts'
@@ -23,17 +25,28 @@ interface Needs {
   readonly trash: TrashFeature
 }
 
-export function buildTakedown(core: Core, { blockIndex: { index, search }, trash: { trash } }: Needs): TakedownFeature {
-  const { clock, settings, store, pinset, network: rpc, pins, changes, owners, copies, health, emit } = core
+export function buildTakedown(core: Core, { blockIndex: { index, search }, trash: { trash, delayMs } }: Needs): TakedownFeature {
+  const { self, clock, settings, store, pinset, network: rpc, pins, changes, owners, copies, health, emit } = core
   const { consensus, requireState } = core.agreed
-  const { kubo, records, tracker, desired } = core.ipfs
+  const { kubo, records, tracker, desired, isRecorded } = core.ipfs
   const { capabilities, nowMs, roster } = core.peers
-  const denials = new Denials(pinset)
+  const remainders = new Remainders({
+    self,
+    pinset,
+    pins,
+    tracker,
+    isRecorded,
+    delayMs,
+    nowMs,
+    store: (root, isDenied, { signal }) => storeRemainder(kubo, root, { isDenied, signal })
+  })
+  const denials = new Denials(pinset, (root, options) => remainders.keep(root, options))
   const takedown = new Takedown({
     pins,
     changes,
     trash,
     denials,
+    remainders,
     pinset,
     store,
     kubo,
@@ -51,7 +64,7 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
   })
   const { purger, workers } = takedown
   const members = () => roster.peers
-  const rules = new Rules({ rpc, consensus, pinset, capabilities, members, search, owners, purger, requireState, nowMs, emit })
+  const rules = new Rules({ rpc, consensus, pinset, capabilities, members, search, owners, purger, requireState, delayMs, nowMs, emit })
   return {
     rules,
     api: {
@@ -67,6 +80,7 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
     },
     start(subscriptions) {
       rules.start()
+      remainders.start(subscriptions)
       subscriptions.use(takedown.start())
     },
     workers

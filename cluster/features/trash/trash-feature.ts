@@ -16,6 +16,8 @@ import { Trash } from './trash.ts'
 export interface TrashFeature extends Feature<TrashApi> {
   readonly hook: TrashHook
   readonly trash: Trash
+  /** The time for which the content of a pin is held if it is removed now. */
+  readonly delayMs: () => number
 }
 
 export function buildTrash(core: Core): TrashFeature {
@@ -45,6 +47,7 @@ export function buildTrash(core: Core): TrashFeature {
   )
   return {
     trash,
+    delayMs: () => longestDelayMs(core),
     api: {
       trash: ({ consistency, reader, ...query } = {}) =>
         lists.of('pins', { signal: query.signal, reader: isSmallList(query) ? undefined : reader }, async () => {

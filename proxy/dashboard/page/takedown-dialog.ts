@@ -73,13 +73,14 @@ function reviewDialog(targets: readonly (Cid | IpfsPath)[], reason: string, onDo
       const submit = canDeny && button(`Take down ${plural(findings.length, 'CID')}`, () => void deny(), 'danger')
       if (submit && step === 'denying') submit.setAttribute('aria-disabled', 'true')
       const isIndexing = step === 'waiting' && findings.some(({ unindexed }) => unindexed > 0)
+      const rest = findings[0]?.holdMs ? 'The trash holds their other files.' : 'Their other files are not kept.'
       const caveat = gaps && `More pins may be affected, because ${gaps}. They are taken down too, when they are found.`
       // The warnings come first, because a long list scrolls while the buttons stay.
       update(root, [
         h(
           'div',
           h('p', { role: 'status' }, h('b', isSearching ? `Searching… ${isIndexing ? asSentence(gaps) : ''}` : canDeny && caveat)),
-          canDeny && h('p.alarm', 'Whole pins are removed, for all their owners, and the denied blocks are deleted.'),
+          canDeny && h('p.alarm', `Whole pins are removed, for all their owners, and the denied blocks are deleted. ${rest}`),
           failure !== '' && h('p.alarm', { role: 'alert' }, sanitize(failure, 600))
         ),
         h('div.stack', findings.map(findingView)),

@@ -100,6 +100,17 @@ test('many pins are spread over the Kubos, and none is made before its content i
   for (const peer of [a, b]) assert.ok(fresh.blocks.of(peer).size > content.blocks.size / 4)
 })
 
+test('a pin with erased content is left out as taken down, and comes back as its remainder on request', async () => {
+  using world = new World()
+  const folder = world.pin(world.content.tree('letters'), { name: 'letters' })
+  world.trees(1)
+  await world.create()
+  const { pins } = await world.machine.erase(world.target, [world.content.leaf('letters 1')])
+  assert.deepEqual(await world.restore(), { pins: 1, unrestored: [[folder, 'denied']] })
+  assert.deepEqual(await world.restore({ cids: [folder], remainders: true }), { pins: 1, unrestored: [] })
+  assert.ok(world.fresh.isPinned(pins[0]?.remainder as Cid))
+})
+
 test('the roots of the last snapshot are not walked, unless something of it is lost', async () => {
   using world = new World()
   const top = world.pin(world.content.tree('top'), { mode: 'direct', maxDepth: 0 })

@@ -72,12 +72,28 @@ test('addresses are read as abuse reports write them, and a file name keeps its 
     `${page}.ipfs.dweb.link`,
     `ipfs.io/ipfs/${page}`,
     `ipfs://${page}`,
+    `- ${page}`,
+    ` 12. URL: hxxps://ipfs[.]io/ipfs/${page}`,
+    `• https://ipfs.io/ipfs/${page}?next=https://a.example/ # from https://b.example/`,
     `"${page}",`
   ])
     assert.equal(reportedTarget(text), page, text)
   assert.equal(reportedTarget(`hxxps://ipfs[.]io/ipfs/${page}/a[.]b%20c`), `/ipfs/${page}/a[.]b c`)
   assert.equal(reportedTarget(`${page}/a.b`), `/ipfs/${page}/a.b`)
-  assert.throws(() => reportedTarget('hxxps://evil[.]example/login'), /not the address of a gateway/)
+  assert.equal(reportedTarget('hxxps://Books[.]example:8443/log%20in?a=1'), '/ipns/books.example/log in')
+  for (const text of ['report.txt', 'https://127.0.0.1/login', 'https://cut.ipfs.dweb.link/'])
+    assert.throws(() => reportedTarget(text), /not the address of a gateway/)
+  for (const second of [` https://ipfs.io/ipfs/${site}`, `,hxxps[://]a[.]example`, `\t${site}`, ` ipfs.io/ipfs/${site}`])
+    assert.throws(() => reportedTarget(`https://ipfs.io/ipfs/${page}?a=1${second}`), /found several/)
+})
+
+test('a defanged file name is restored, and a table or too long a list is refused with the way on', async () => {
+  await using subject = await open()
+  const tried = (list: string) => subject.pipe(list, 'deny', 'add', '-', '--dry-run')
+  const { out } = await tried(`* hxxps://ipfs[.]io/ipfs/${site}/login[.]html`)
+  assert.match(out, new RegExp(`leads to ${page}\n.*OTHER FILES of these pins go`, 's'))
+  assert.match((await tried(`${page},phishing`)).err, /line 1.*"cut -d, -f1"/)
+  assert.match((await tried(`${page}\n`.repeat(50_001))).err, /has 50001 addresses, and a cluster has at most 50000/)
 })
 
 test('a path denies the CID to which it leads, after the pins and their owners are shown', async () => {

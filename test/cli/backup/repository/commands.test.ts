@@ -18,6 +18,18 @@ async function world() {
   return { path, machine, content, a, ids: snapshots.map(({ id }) => id), run, [Symbol.dispose]: () => stack.dispose() }
 }
 
+test('erase needs --yes, changes nothing in a dry run, and ls then says what the snapshot lacks', async () => {
+  using w = await world()
+  const erase = (...words: string[]) =>
+    start(['backup', 'erase', w.path, w.content.leaf('a 3'), ...words], { XDG_CACHE_HOME: w.machine.cacheFolder })
+  const isStored = () => readdirSync(join(w.path, 'packs')).some(name => readFileSync(join(w.path, 'packs', name)).includes('a 3 a 3'))
+  assert.equal((await erase()).code, 2)
+  assert.match((await erase('--dry-run')).out, new RegExp(`in 1 pin of 1 snapshot:\n.*\n${w.a} +baf\\w+ +pin 0\n`))
+  assert.ok(isStored())
+  assert.deepEqual([(await erase('--yes')).code, isStored()], [0, false])
+  assert.match((await w.run('ls')).out, /complete, except for erased content in 1 pin\n.* complete\n$/)
+})
+
 test('check names a damaged block with its pin and snapshot, and fails; ls then shows the damage', async () => {
   using w = await world()
   const pack = readdirSync(join(w.path, 'packs')).find(name => readFileSync(join(w.path, 'packs', name)).includes('a 3 a 3'))!

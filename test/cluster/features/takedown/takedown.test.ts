@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import { tables } from '../../../../cluster/features/features.ts'
 import { Denials } from '../../../../cluster/features/takedown/denials.ts'
 import { blockKey, denyTable } from '../../../../cluster/features/takedown/deny-table.ts'
-import { requireDeniable, requireReason } from '../../../../cluster/features/takedown/refusals.ts'
 import { Takedown, type TakedownParts } from '../../../../cluster/features/takedown/takedown.ts'
 import { keyText, numberKey } from '../../../../cluster/state/keys.ts'
 import { encodeOperation, type PinOperation, tableOperation } from '../../../../cluster/state/operations.ts'
@@ -12,6 +11,7 @@ import { Pinset } from '../../../../cluster/state/pinset.ts'
 import { Spaces } from '../../../../cluster/state/spaces.ts'
 import type { Store } from '../../../../cluster/state/store.ts'
 import type { LocalStatus } from '../../../../cluster/tracker/tracker-api.ts'
+import { requireDeniable, requireReason } from '../../../../src/deny-refusals.ts'
 import { ClusterError } from '../../../../src/errors.ts'
 import { Tasks } from '../../../../src/runtime/lifetime.ts'
 import { cidFromBytes, multihashOf, otherVersionOf, parseCid } from '../../../../src/text/codec.ts'
@@ -30,6 +30,7 @@ class World implements AsyncDisposable {
   readonly clock = new ManualClock()
   /** The blocks in Kubo, with their links. */
   readonly blocks = new Map<string, readonly Cid[]>()
+  readonly denylist = new Set<Cid>()
   readonly manualPins = new Set<Cid>()
   /** The roots in the index. */
   readonly copies = new Set<Cid>()
@@ -135,7 +136,8 @@ class World implements AsyncDisposable {
         pinset,
         clock,
         store: this.#store,
-        denials: new Denials(pinset),
+        denials: new Denials(pinset, async () => false),
+        remainders: { detailOf: () => undefined },
         emit() {},
         onFound() {},
         onChange() {},
@@ -165,8 +167,13 @@ class World implements AsyncDisposable {
         }
       },
       blocks: {
-        has: async cid => ++this.kuboCalls > 0 && this.blocks.has(blockKey(cid)),
+        async stat(cid) {
+          world.kuboCalls++
+          if (world.denylist.has(cid)) return { cid, fault: 'blocked', message: '' }
+          return world.blocks.has(blockKey(cid)) ? { cid, size: 1 } : { cid, fault: 'absent', message: '' }
+        },
         mfsRoot: async () => this.mfsRoot,
+        brokenPin: async () => undefined,
         mfsEntries: async () => [],
         mfsCid: async () => this.mfsRoot,
         async *walk(root) {
@@ -259,6 +266,18 @@ test('chunks stay that a copy, a manual pin or an unfinished pin has under the o
   await world.setRule(true)
   await world.clock.advance(minuteMs)
   assert.deepEqual([world.left, await world.state()], [[one, two, three], 'removed'])
+})
+
+test("a chunk on Kubo's denylist is named, holds up no other chunk, and goes once it is off the list", async () => {
+  await using world = await World.open()
+  world.denylist.add(two)
+  await world.setRule(true)
+  await world.clock.advance(minuteMs)
+  assert.deepEqual(world.left, [two])
+  assert.match(await world.state(), new RegExp(`^pending: .*denylist has ${two}`))
+  world.denylist.clear()
+  await world.clock.advance(minuteMs)
+  assert.deepEqual([world.left, await world.state()], [[], 'removed'])
 })
 
 test('a chunk stays that enters MFS during the removal', async () => {

@@ -1,8 +1,8 @@
-/** What cannot be denied. */
-import { denyReasonMax } from '../../../src/api/takedown.ts'
-import { invalid } from '../../../src/errors.ts'
-import { multihashOf } from '../../../src/text/codec.ts'
-import type { Cid } from '../../../src/types.ts'
+/** What cannot be denied in a cluster, or erased from a backup. */
+import { denyReasonMax } from './api/takedown.ts'
+import { invalid } from './errors.ts'
+import { multihashOf } from './text/codec.ts'
+import type { Cid } from './types.ts'
 
 /** Blocks without content, which countless unrelated pins share. */
 const emptyBlocks: ReadonlyMap<string, string> = new Map(
