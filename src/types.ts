@@ -407,6 +407,10 @@ export interface PeerHealth {
   readonly blockIndex?: IndexProgress
   /** Since its queue was last empty. Absent unless it has been fetching for some seconds. */
   readonly fetching?: Transfer
+  /** What its running scrub has read. Absent between two scrubs. */
+  readonly scrubbing?: Transfer
+  /** Time since its last scrub ended. Absent if none has, or if that is unknown. */
+  readonly scrubEndAgeMs?: number
 }
 
 /** How far a peer has indexed the blocks of its copies. */

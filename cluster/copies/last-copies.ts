@@ -32,7 +32,7 @@ export interface LastCopies {
 export interface LastCopiesOptions extends Abortable {
   /** Copies that others must have: one, so that nothing is lost, or the minimum of the pin. Fewer if there are fewer others. Default: one. */
   readonly copies?: 'one' | 'minimum'
-  /** The time that the other Kubos have left to read the blocks of their copies. Beyond it, their daily scrub is trusted. */
+  /** The time that the other Kubos have left to read the blocks of their copies. Beyond it, their last scrub is trusted. */
   readonly readMs?: (() => number) | undefined
   /** Looks at the removed pins that the trash holds instead. Their copies count on any peer, and are never fetched. */
   readonly isHeld?: boolean

@@ -16,7 +16,7 @@ import { key, numberKey, numberOf, prefixRange } from '../state/keys.ts'
 import type { Store, WriteOp } from '../state/store.ts'
 
 export interface SizesParts {
-  readonly kubo: Pick<Kubo, 'sizeOf' | 'measure' | 'complete' | 'onChecked'>
+  readonly kubo: Pick<Kubo, 'sizeOf' | 'measure' | 'complete'>
   readonly store: Store
   /** Whether this peer's Kubo has a pin of the CID. */
   readonly isRecorded: (cid: Cid) => Promise<boolean>
@@ -45,7 +45,7 @@ const prefix = 'j/s/'
 const statedMax = 20_000
 /** Of each lane. Further pins are left for the next caller. */
 const queueMax = 2_000
-/** A pin that states more is not read just to be displayed. The scrubber reads it anyway, and its size is kept then. */
+/** A pin that states more is not read just to be displayed. */
 const largeBytes = 64 << 20
 const quickMs = 2_000
 /** Time for Kubo to fetch the root block of new content. */
@@ -65,14 +65,6 @@ export class Sizes {
 
   constructor(parts: SizesParts) {
     this.#parts = parts
-  }
-
-  /** Keeps the sizes of large pins that are checked, until the result is disposed of. */
-  start(): Disposable {
-    const { kubo, tasks } = this.#parts
-    return kubo.onChecked((pin, bytes) => {
-      if (Math.max(bytes, this.#stated.get(pin.cid) ?? 0) > largeBytes) tasks.run('keep a size', () => this.#keep(pin, bytes))
-    })
   }
 
   /** For display, of pins whose content is in Kubo: the measured bytes, or else the stated ones. `null` if neither is known in time. */

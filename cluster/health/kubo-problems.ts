@@ -72,7 +72,7 @@ export const refusedScrub: PeerCheck = ({ id, name }, { inspectionError: error }
     'pin-checks-refused',
     ofPeer(id, 'later'),
     `${name}: its pins cannot be verified: ${error.replace(/\.$/, '')}`,
-    'Allow /api/v0/dag/stat and /api/v0/block/stat for the secret of this peer (API.Authorizations), and raise the timeout of any proxy in front of Kubo',
+    'Allow /api/v0/block/get, /api/v0/dag/stat and /api/v0/block/stat for the secret of this peer (API.Authorizations), and raise the timeout of any proxy in front of Kubo',
     'Until then, copies that move to this peer also stay where they were'
   )
 }

@@ -94,6 +94,8 @@ function peerHealthOf({ id, name }: ClusterMember, observed: Observed, consensus
     ...(current?.fetching && { fetching: withMoves(current.fetching, restoringOf(observed, consensus)) }),
     kuboError: current?.kuboError ?? '',
     inspectionAgeMs: current?.inspectionAgeMs ?? null,
+    ...(current?.scrubbing && { scrubbing: current.scrubbing }),
+    ...(current?.scrubEndAgeMs !== undefined && { scrubEndAgeMs: Math.round(current.scrubEndAgeMs + ageMs) }),
     recordsAgeMs: current?.recordsAgeMs == null ? null : Math.round(current.recordsAgeMs + ageMs),
     silentMs: id === self ? 0 : Math.round(ageMs)
   }

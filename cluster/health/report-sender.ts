@@ -123,7 +123,7 @@ export class ReportSender implements Disposable {
 }
 
 /** The report without the fields that change with time alone. */
-function contentOf({ wallMs: _wallMs, inspectionAgeMs, recordsAgeMs, kuboGoneMs, away, shortage, ...rest }: Report): string {
-  const ages = [inspectionAgeMs, recordsAgeMs, kuboGoneMs].map(age => typeof age === 'number')
+function contentOf({ wallMs: _wallMs, inspectionAgeMs, scrubEndAgeMs, recordsAgeMs, kuboGoneMs, away, shortage, ...rest }: Report): string {
+  const ages = [inspectionAgeMs, scrubEndAgeMs, recordsAgeMs, kuboGoneMs].map(age => typeof age === 'number')
   return JSON.stringify([rest, ages, away?.map(([id, _ms, hasReported]) => [id, hasReported]), shortage && { ...shortage, ageMs: 0 }])
 }

@@ -98,6 +98,10 @@ const shape = z.object({
   kubosThroughPeers: z.array(z.string()).optional(),
   /** The blocks of all its pins were scrubbed or fetched within this time. `null` until the first scrub is complete. */
   inspectionAgeMs: z.number().nullable().optional(),
+  /** What its running scrub has read. */
+  scrubbing: transfer.optional(),
+  /** Milliseconds since its last scrub ended. */
+  scrubEndAgeMs: z.number().optional(),
   /** Milliseconds since it reconciled its records with all pins in its Kubo. `null` until the first time. */
   recordsAgeMs: z.number().nullable().optional(),
   /** Its clock, in Unix milliseconds. */

@@ -45,8 +45,13 @@ export interface Verdict {
   readonly damage: string | null
 }
 
+type Finding = FoundBlock | FaultyBlock
+type Totals = { nodes: number; bytes: number }
+
 /** A round of the largest usual blocks takes a disk about two seconds. */
 const roundBlocksMax = 256
+/** Links wait in memory for their turn, and one block of a folder can have 20,000. */
+const roundLinksMax = 50_000
 const roundLimitMs = 600_000
 
 /** Its methods throw a `ClusterError` if there is no verdict: Kubo may be down or refuse a command, or a proxy may time out. */
@@ -59,15 +64,18 @@ export class CopyChecker {
 
   /** The bad blocks of a copy, except those that only a bad block links to. None is `oversized`. One may come again in a large copy. */
   async *badBlocks(pin: KuboPin, options: CheckOptions = {}): AsyncGenerator<FaultyBlock, void, undefined> {
-    for await (const item of this.#walk([pin], options)) if ('fault' in item) yield item
+    for await (const item of this.#walk([pin], options, () => false)) if ('fault' in item) yield item
   }
 
-  /** One verdict for each pin, in any order. The pins share their calls to Kubo. */
+  /** One verdict for each pin, in any order. The pins share their calls to Kubo, and must have different CIDs. */
   async *verdicts(pins: readonly KuboPin[], options: CheckOptions = {}): AsyncGenerator<Verdict, void, undefined> {
-    for await (const item of this.#walk(pins, options)) if ('pin' in item) yield item
+    const open = new Set(pins)
+    for await (const item of this.#walk(pins, options, () => open.size === 0)) if ('pin' in item && open.delete(item.pin)) yield item
   }
 
-  async *#walk(pins: readonly KuboPin[], { intact, onProgress, signal }: CheckOptions): AsyncGenerator<FaultyBlock | Verdict> {
+  /** A damaged pin may get several verdicts: the first comes at its first bad block, because the rest of it may take days. */
+  async *#walk(pins: readonly KuboPin[], options: CheckOptions, isDone: () => boolean): AsyncGenerator<FaultyBlock | Verdict> {
+    const { intact, onProgress, signal } = options
     const parents: Cid[] = []
     const frontier = new Frontier<KuboPin>(intact && (cid => parents.push(cid)))
     const totals = { nodes: 0, bytes: 0 }
@@ -77,60 +85,64 @@ export class CopyChecker {
       else frontier.giveBack(frontier.add(pin))
     }
     do {
-      const blocks = await takeRound(frontier, intact)
-      const results = await this.#read(blocks, totals, signal)
       const leaves: Cid[] = []
-      for (const block of blocks) {
-        const { cid, isDirect, root } = block
-        const result = results.get(cid) ?? (await this.#askKubo({ cid, mode: isDirect ? 'direct' : 'recursive' }, signal))
-        if ('fault' in result) {
-          frontier.fail(block, { cid, kind: 'damaged', reason: describeDamage(result) })
-          yield result
-          continue
-        }
-        frontier.expand(block, result.links)
-        // To remember a pin of one block would cost about as much as to read it again.
-        if (intact && result.links.length === 0 && cid !== blockCid(root)) leaves.push(cid)
+      for (const [block, result] of await this.#round(frontier, totals, options)) {
+        if ('fault' in result) yield* fail(frontier, { block, fault: result, pins })
+        else frontier.expand(block, result.links)
+        if (intact && isLeafBelowRoot(block, result)) leaves.push(block.cid)
       }
-      await intact?.add({ leaves, parents: parents.splice(0) })
-      for (const { root: pin, missing } of frontier.decided.splice(0)) {
-        const damage = missing.find(({ kind }) => kind === 'damaged')?.reason ?? null
-        // The frontier itself gives up on an inline block whose links it cannot read.
-        if (damage === null && missing.length > 0) yield* this.#verdictOfKubo(pin, signal)
-        else yield { pin, damage }
-      }
+      await intact?.add({ leaves, parents: parents.splice(0).filter(cid => !inlineBytes(cid)) })
+      yield* this.#decided(frontier, signal)
       await onProgress?.({ ...totals })
-    } while (frontier.hasWaiting)
+    } while (frontier.hasWaiting && !isDone())
   }
 
-  /** Reads and hashes blocks, and adds them to `totals`. One whose size, hash function or codec is not supported here has no result. */
-  async #read(
-    blocks: readonly OpenBlock[],
-    totals: { nodes: number; bytes: number },
-    signal: AbortSignal | undefined
-  ): Promise<ReadonlyMap<Cid, FoundBlock | FaultyBlock>> {
+  /** Takes the next blocks from the frontier, and examines them. */
+  async #round(frontier: Frontier<KuboPin>, totals: Totals, { intact, signal }: CheckOptions): Promise<ReadonlyMap<OpenBlock, Finding>> {
+    const blocks = await takeUnknown(frontier, intact)
+    const read = await this.#read([...new Set(blocks.map(({ cid }) => cid))], totals, signal)
+    frontier.giveBack(blocks.filter(({ cid }) => !read.has(cid)))
+    const findings = new Map<OpenBlock, Finding>()
+    for (const block of blocks) {
+      const { cid, isDirect } = block
+      const finding = read.get(cid)
+      if (finding === 'unsupported') findings.set(block, await this.#askKubo({ cid, mode: isDirect ? 'direct' : 'recursive' }, signal))
+      else if (finding !== undefined) findings.set(block, finding)
+    }
+    return findings
+  }
+
+  /** Reads and hashes blocks until they have too many links, and adds them to `totals`. */
+  async #read(cids: readonly Cid[], totals: Totals, signal: AbortSignal | undefined): Promise<ReadonlyMap<Cid, Finding | 'unsupported'>> {
     const { batches } = this.#kubo
-    const results = new Map<Cid, FoundBlock | FaultyBlock>()
+    const findings = new Map<Cid, Finding | 'unsupported'>()
+    let links = 0
     using limit = new Limit([signal], { ms: roundLimitMs })
-    for await (const first of batches.readEach([...new Set(blocks.map(({ cid }) => cid))], { signal: limit.signal })) {
-      const { cid } = first
-      const item = isOversized(first) ? await batches.getOversized(cid, limit) : first
-      if ('fault' in item) {
-        if (!isOversized(item)) results.set(cid, item)
-        continue
-      }
-      const found = examine(item)
-      if ('links' in found) results.set(cid, found)
-      else if (found.kind === 'damaged') results.set(cid, { cid, fault: 'corrupt', message: '' })
+    for await (const first of batches.readEach(cids, { signal: limit.signal })) {
+      const item = 'fault' in first && first.fault === 'oversized' ? await batches.getOversized(first.cid, limit) : first
+      const finding = findingOf(item)
+      findings.set(item.cid, finding)
+      if ('fault' in item) continue
       totals.nodes++
       totals.bytes += item.bytes.length
       recycle(item.bytes)
+      if (finding !== 'unsupported' && 'links' in finding) links += finding.links.length
+      if (links > roundLinksMax) break
     }
-    return results
+    return findings
+  }
+
+  async *#decided(frontier: Frontier<KuboPin>, signal: AbortSignal | undefined): AsyncGenerator<FaultyBlock | Verdict> {
+    for (const { root: pin, missing } of frontier.decided.splice(0)) {
+      const damage = missing.find(({ kind }) => kind === 'damaged')?.reason ?? null
+      // The frontier itself gives up on an inline block whose links it cannot read.
+      if (damage === null && missing.length > 0) yield* this.#verdictOfKubo(pin, signal)
+      else yield { pin, damage }
+    }
   }
 
   /** Leaves a subgraph to Kubo, which stops at the first bad block, and hashes only with `Datastore.HashOnRead`. */
-  async #askKubo(pin: KuboPin, signal: AbortSignal | undefined): Promise<FoundBlock | FaultyBlock> {
+  async #askKubo(pin: KuboPin, signal: AbortSignal | undefined): Promise<Finding> {
     try {
       await this.#kubo.measure(pin, { signal })
       return { cid: pin.cid, links: [] }
@@ -156,13 +168,33 @@ export function describeDamage({ cid, fault, message }: FaultyBlock): string {
 }
 
 /** The next blocks to read. Those that are known to be intact are decided at once. */
-async function takeRound(frontier: Frontier<KuboPin>, intact: IntactBlocks | undefined): Promise<readonly OpenBlock[]> {
+async function takeUnknown(frontier: Frontier<KuboPin>, intact: IntactBlocks | undefined): Promise<readonly OpenBlock[]> {
   const blocks = frontier.take(roundBlocksMax)
   const isIntact = (await intact?.has(blocks.map(({ cid }) => cid))) ?? []
   for (const [at, block] of blocks.entries()) if (isIntact[at]) frontier.release(block)
   return blocks.filter((_, at) => !isIntact[at])
 }
 
-function isOversized(item: Block | FaultyBlock): boolean {
-  return 'fault' in item && item.fault === 'oversized'
+/** `unsupported`: the size, the hash function or the codec is not handled here, which is no sign of damage. */
+function findingOf(item: Block | FaultyBlock): Finding | 'unsupported' {
+  if ('fault' in item) return item.fault === 'oversized' ? 'unsupported' : item
+  const found = examine(item)
+  if ('links' in found) return found
+  return found.kind === 'damaged' ? { cid: item.cid, fault: 'corrupt', message: '' } : 'unsupported'
+}
+
+/** Yields the fault, and the verdict of the pin that has led to it. The frontier passes it on to other pins that share the block. */
+function* fail(
+  frontier: Frontier<KuboPin>,
+  { block, fault, pins }: { readonly block: OpenBlock; readonly fault: FaultyBlock; readonly pins: readonly KuboPin[] }
+): Generator<FaultyBlock | Verdict> {
+  const damage = describeDamage(fault)
+  frontier.fail(block, { cid: block.cid, kind: 'damaged', reason: damage })
+  yield fault
+  for (const pin of pins) if (pin.cid === block.root) yield { pin, damage }
+}
+
+/** A root does not count: to remember a pin of one block would cost about as much as to read it again. */
+function isLeafBelowRoot({ parents }: OpenBlock, finding: Finding): boolean {
+  return 'links' in finding && finding.links.length === 0 && parents.some(parent => 'parents' in parent)
 }

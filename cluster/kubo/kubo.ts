@@ -111,7 +111,6 @@ export class Kubo implements AsyncDisposable {
   readonly #settings: KuboSettings
   readonly #transport: Transport
   readonly #pinRequests = { asked: 0, failed: 0 }
-  readonly #checkListeners = new Set<(pin: KuboPin, bytes: number) => void>()
   /** The call that waits for the pin lock. It has no time limit, because an aborted call would stay in Kubo's queue. */
   #lockProbe: Promise<boolean> | null = null
   #version: { readonly value: string | null; readonly readMs: number } | undefined
@@ -266,15 +265,14 @@ export class Kubo implements AsyncDisposable {
 
   /**
    * Has Kubo read all blocks of a pin from its own store. This takes none of Kubo's locks. There is no time limit, because Kubo may need
-   * minutes, and answers only at the end.
+   * minutes, and answers only at the end. Only {@link checker} is sure to notice wrong bytes.
    *
    * @returns a sentence that says what is missing or unreadable; `null` if the copy is complete
    * @throws ClusterError `kubo_error` if there is no verdict: Kubo may refuse the command, or a proxy may time out
    */
   async missing({ cid, mode }: KuboPin, { signal }: Abortable = {}): Promise<string | null> {
     try {
-      const bytes = await this.measure({ cid, mode }, { signal })
-      for (const listener of this.#checkListeners) listener({ cid, mode }, bytes)
+      await this.measure({ cid, mode }, { signal })
       return null
     } catch (error) {
       if (!(error instanceof KuboError)) throw error
@@ -284,12 +282,6 @@ export class Kubo implements AsyncDisposable {
       if (error.hasCommandFailed && !/context canceled$/.test(error.message)) return `${unreadablePrefix}${error.message}`
       throw error
     }
-  }
-
-  /** Called with the size of each pin that {@link missing} finds complete. Must neither throw nor wait. */
-  onChecked(listener: (pin: KuboPin, bytes: number) => void): Disposable {
-    this.#checkListeners.add(listener)
-    return { [Symbol.dispose]: () => this.#checkListeners.delete(listener) }
   }
 
   /** The bytes of the distinct blocks of a pin, read as by {@link missing}. @throws ClusterError `kubo_error`, also if a block is missing */

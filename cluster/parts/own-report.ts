@@ -75,6 +75,7 @@ export function ownReport(
     ...(lost.reportSection && { lost: lost.reportSection }),
     ...(tracker.inspectionError && { inspectionError: tracker.inspectionError }),
     inspectionAgeMs: tracker.inspectionAgeMs,
+    ...tracker.scrubStatus,
     recordsAgeMs: tracker.recordsAgeMs,
     ...(etcdMembers && { etcdMembers: [...etcdMembers] }),
     applied: agreed.consensus.status().applied,

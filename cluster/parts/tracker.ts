@@ -112,7 +112,6 @@ export function buildTracker(
   const isRecorded = async (cid: Cid) => (await records.get(cid))?.isPinned ?? false
   const verifier: CopyVerifier = new CopyVerifier({ rpc: network, pinset, tracker, kubo, kuboId: () => informer.identity.id, isRecorded })
   const sizes = new Sizes({ kubo, store, isRecorded, tasks })
-  subscriptions.use(sizes.start())
   return {
     kubo,
     sizes,

@@ -15,13 +15,14 @@
  * | `r/` name | at a follower: the last list that it accepted | features/followers/volunteer/chosen-pins.ts |
  * | `p/successor/` cid bytes, list slot | at a follower: the new version of a chosen pin | features/followers/volunteer/chosen-pins.ts |
  * | `p/generation` | number of the last reconciliation with Kubo | tracker/records.ts |
- * | `p/inspection` | progress of the scrub | tracker/scrubber.ts |
+ * | `p/scrub` | progress of the scrub; `p/inspection` is that of 0.3.0, which hashed nothing | tracker/scrub-passes.ts |
  * | `p/arrivals` | which pins have never been complete | copies/arrivals.ts |
  * | `p/lists` | roots of published lists that this peer's Kubo has for the cluster | features/followers/format/list-pinner.ts |
  * | `p/denied/` multihash, cid bytes | the same bytes: a block below a denied one, which Kubo still has to remove | features/takedown/leftovers.ts |
  * | `p/removal` | when this peer was removed, in Unix milliseconds | peers/removal-time.ts |
  * | `p/marks` | since when all members mark pins that are placed by hand | features/balance/marks.ts |
  * | `k/` cid bytes | the record of what this peer's Kubo holds | tracker/records.ts |
+ * | `j/i/` pass, hash of a CID | empty: that pass has found the block intact, and all below it | tracker/scrub-marks.ts |
  * | `j/s/` cid bytes, mode | the size that this peer's Kubo has measured | copies/sizes.ts |
  * | `j/m/`, `j/u/` prefix, 0xfe, cid bytes | what a pin counts for a prefix: measured, or not yet | features/customers/usage-rows.ts |
  * | `j/t/` prefix, `j/stamp` | their totals, and the state of the pinset that they are of | features/customers/usage-rows.ts |

@@ -1,45 +1,30 @@
 /**
- * Finds damaged copies by having Kubo read all their blocks. That Kubo lists a pin proves nothing: a disk may have lost blocks, and a file
- * that was added with `--nocopy` may have been moved.
+ * Finds damaged copies by hashing all their blocks, and records the damage. That Kubo lists a pin proves nothing: a disk may have lost or
+ * changed blocks, and a file that was added with `--nocopy` may have been moved.
  *
- * The daily scrub checks one pin at a time, in the order of CID bytes, and Kubo rests much longer than it works. Its cursor is stored, so a
- * restart continues there. A single copy is also checked on request, and before another peer removes its own.
+ * All copies are checked in passes (`scrub-passes.ts`). A single copy is also checked on request, and before another peer removes its own.
+ * Such a check reads every block, whatever a pass has found.
  */
 import { isFault, messageOf } from '../../src/errors.ts'
-import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
-import { type Pause, Wakeup, type Worker } from '../../src/runtime/worker.ts'
-import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
-import type { Cid, PinMode } from '../../src/types.ts'
-import type { Kubo } from '../kubo/kubo.ts'
-import { isUnreadable, type KuboPin } from '../kubo/kubo-pin.ts'
-import { key } from '../state/keys.ts'
-import type { Store } from '../state/store.ts'
+import type { Pause, Worker } from '../../src/runtime/worker.ts'
+import type { Cid, PinMode, Transfer } from '../../src/types.ts'
+import type { CheckOptions, CopyChecker } from '../kubo/copy-checker.ts'
+import type { KuboPin } from '../kubo/kubo-pin.ts'
 import type { ReconcilerParts } from './reconciler.ts'
+import type { CopyRecord } from './records.ts'
+import { restMsAfter, type ScrubOptions, ScrubPasses, type ScrubPassesParts } from './scrub-passes.ts'
 
 export interface ScrubberParts
-  extends Pick<ReconcilerParts, 'records' | 'wanted' | 'wantedPin' | 'isOwned' | 'isReady' | 'onUnreachable' | 'emit'> {
-  readonly kubo: Pick<Kubo, 'missing'>
-  readonly store: Store
-  /** Time between the starts of two passes. It may change at any time. */
-  readonly scrubIntervalMs: () => number
+  extends Pick<ReconcilerParts, 'records' | 'wantedPin' | 'isOwned' | 'isReady' | 'onUnreachable' | 'emit'>,
+    Omit<ScrubPassesParts, 'scrub' | 'onStart'> {
+  readonly kubo: { readonly checker: Pick<CopyChecker, 'verdicts'> }
   /** Called once the record of `cid` says that the copy is damaged. */
   readonly onDamaged: (cid: Cid, damage: string) => Promise<void>
   readonly tasks: Pick<Tasks, 'runToEnd'>
-  readonly clock: Clock
   readonly log: Log
-}
-
-/** The stored position of the scrub. */
-interface Progress {
-  /** The last pin that was checked. `null` at the start of a pass. */
-  readonly cursor: Cid | null
-  /** When this pass began, in Unix milliseconds. */
-  readonly startMs: number
-  /** When the last complete pass began; 0 if there is none. Between two passes it equals `startMs`. */
-  readonly lastPassMs: number
 }
 
 interface Verification {
@@ -49,14 +34,9 @@ interface Verification {
   isLate: boolean
 }
 
-const progressKey = key('p/inspection')
-/** After each check, Kubo rests this many times as long as it worked. */
-const restFactor = 9
-/** CIDs read at a time. An iterator that stays open for days would keep deleted keys on disk. */
-const pageMax = 100
 /** Time between two polls whether Kubo is ready. */
 const readyPollMs = 1_000
-/** A pin is postponed after this many checks during which Kubo became unreachable. */
+/** A pin is postponed after this many checks in a row that got no further, because Kubo became unreachable. */
 const attemptsMax = 2
 /** Postponed checks that are remembered, and the backoff with which they are retried. */
 const postponedMax = 1_000
@@ -73,7 +53,7 @@ const validityFactor = 3
 export class Scrubber {
   readonly #parts: ScrubberParts
   readonly #validityMs: number
-  readonly #wakeup = new Wakeup()
+  readonly #passes: ScrubPasses
   readonly #checks = new Map<Cid, Promise<PinMode | null>>()
   readonly #verifications = new Map<string, Verification>()
   /** Until when the successes of late verifications count, on the monotonic clock. */
@@ -84,15 +64,15 @@ export class Scrubber {
   #hasOverflowed = false
   /** Kubo's error if it does not authorise checks. */
   #refusal = ''
-  #progress: Progress = { cursor: null, startMs: 0, lastPassMs: 0 }
-  #isPassRequested = false
-  /** Whether this pass was requested, and so runs without rests. */
-  #isUnthrottled = false
 
   /** @param settings.recoverIntervalMs a peer that has to keep a copy asks for its verification again within about this time */
   constructor(parts: ScrubberParts, { recoverIntervalMs }: { readonly recoverIntervalMs: number }) {
     this.#parts = parts
     this.#validityMs = 2 * recoverIntervalMs
+    const onStart = () => {
+      this.#hasOverflowed = false
+    }
+    this.#passes = new ScrubPasses({ ...parts, onStart, scrub: (open, options) => this.#scrub(open, options) })
   }
 
   /** Why some or all copies cannot be checked. Empty if they can. */
@@ -105,9 +85,19 @@ export class Scrubber {
 
   /** Within this time every pin was checked or fetched. `null` before the end of the first pass, and while some could not be checked. */
   get ageMs(): number | null {
-    const { lastPassMs } = this.#progress
-    const isComplete = lastPassMs > 0 && this.#postponed.size === 0 && !this.#hasOverflowed
-    return isComplete ? Math.max(0, this.#parts.clock.wallMs() - lastPassMs) : null
+    const { last } = this.#passes
+    const isComplete = last !== null && this.#postponed.size === 0 && !this.#hasOverflowed
+    return isComplete ? Math.max(0, this.#parts.clock.wallMs() - last.startMs) : null
+  }
+
+  /** The progress of the running pass, and the time since the last one ended, as in the peers' reports. */
+  get status(): { readonly scrubbing?: Transfer; readonly scrubEndAgeMs?: number } {
+    const { records, clock } = this.#parts
+    const { running, last } = this.#passes
+    return {
+      ...(running && { scrubbing: { ...running, pinsLeft: Math.max(0, records.pinned - running.pins) } }),
+      ...(last && { scrubEndAgeMs: Math.max(0, clock.wallMs() - last.endMs) })
+    }
   }
 
   /** Whether the last check of this copy had no result. True for all copies if Kubo refuses checks, or too many failed to list them. */
@@ -117,15 +107,13 @@ export class Scrubber {
 
   /** Starts a pass at once that runs without rests. */
   requestPass(): void {
-    if (this.#isUnthrottled) return
-    this.#isPassRequested = true
-    this.#wakeup.wake()
+    this.#passes.request()
   }
 
   /**
    * Checks one copy now, unless it has an operation. Concurrent calls for a CID share the check, and the signal of the first.
    *
-   * @returns the mode of the pin if Kubo has read all its blocks; otherwise `null`
+   * @returns the mode of the pin if all its blocks are intact; otherwise `null`
    * @throws ClusterError `kubo_unreachable`, or the signal's reason
    */
   async check(cid: Cid, options: Abortable): Promise<PinMode | null> {
@@ -136,7 +124,7 @@ export class Scrubber {
   }
 
   /**
-   * Whether Kubo has read all blocks of the pin. `false` also while that is not known: a large pin takes longer than a peer waits for an
+   * Whether all blocks of the pin are intact. `false` also while that is not known: a large pin takes longer than a peer waits for an
    * answer. The read then goes on, and its result is cached for the next request.
    */
   async verify(pin: KuboPin, { signal }: Abortable = {}): Promise<boolean> {
@@ -156,104 +144,118 @@ export class Scrubber {
     }
   }
 
-  /** The daily scrub. It has no pause between its runs, because it rests before each pass and after each pin. */
-  readonly worker: Worker = {
-    name: 'scrubber',
-    intervalMs: 0,
-    setUp: async () => {
-      const stored = await this.#parts.store.get(progressKey)
-      if (stored !== undefined) this.#progress = decode(stored)
-    },
-    work: signal => this.#scrubPage(signal)
-  }
-
-  async #scrubPage(signal: AbortSignal): Promise<Pause> {
-    const { wanted, clock } = this.#parts
-    const { startMs, lastPassMs } = this.#progress
-    if (this.#isPassRequested || startMs === lastPassMs) {
-      const passIntervalMs = this.#parts.scrubIntervalMs()
-      await this.#rest(Math.min(passIntervalMs, startMs + passIntervalMs - clock.wallMs()), signal)
-      this.#isUnthrottled = this.#isPassRequested
-      this.#isPassRequested = false
-      this.#hasOverflowed = false
-      await this.#save({ cursor: null, startMs: Math.max(clock.wallMs(), lastPassMs + 1) })
-    }
-    const cids: Cid[] = []
-    for await (const { cid } of wanted({ after: this.#progress.cursor ?? undefined })) if (cids.push(cid) >= pageMax) break
-    for (const cid of cids) {
-      const workedMs = await this.#scrub(cid, signal)
-      await this.#save({ cursor: cid })
-      if (!this.#isUnthrottled) await this.#rest(workedMs * restFactor, signal)
-      if (this.#isPassRequested) break
-    }
-    if (this.#isPassRequested || cids.length > 0) return 'none'
-    this.#isUnthrottled = false
-    await this.#save({ cursor: null, lastPassMs: this.#progress.startMs })
-    return 'none'
+  get worker(): Worker {
+    return this.#passes.worker
   }
 
   readonly retryWorker: Worker<{ ms: number }> = {
     name: 'postponed checks',
     intervalMs: retryMs.min,
-    dutyCycle: 1 / (1 + restFactor),
     setUp: () => ({ ms: retryMs.min }),
     work: (signal, backoff) => this.#retryPostponed(backoff, signal)
   }
 
   /** Retries postponed checks. It backs off at the first one that has no result again, which goes to the back. */
   async #retryPostponed(backoff: { ms: number }, signal: AbortSignal): Promise<Pause> {
+    const afterRound: ScrubOptions['afterRound'] = ({ workedMs }) => this.#parts.clock.sleep(restMsAfter(workedMs), { signal })
     for (const cid of [...this.#postponed.keys()]) {
-      if (await this.#parts.wantedPin(cid)) await this.#scrub(cid, signal)
+      if (await this.#parts.wantedPin(cid)) await this.#scrub(new Set([cid]), { afterRound, signal })
       else this.#postponed.delete(cid)
       if (this.#postponed.has(cid)) return (backoff.ms = Math.min(retryMs.max, 2 * backoff.ms))
     }
     return (backoff.ms = retryMs.min)
   }
 
-  /** Checks one copy in the background. @returns how long Kubo worked, in milliseconds */
-  async #scrub(cid: Cid, signal: AbortSignal): Promise<number> {
-    const { clock, isReady, onUnreachable, log } = this.#parts
+  /** Checks copies in the background, and postpones those that get no verdict. */
+  async #scrub(open: Set<Cid>, options: ScrubOptions): Promise<void> {
+    try {
+      await this.#checkWithRetries(open, options)
+    } catch (error) {
+      options.signal.throwIfAborted()
+      // One pin may be the cause, so each gets a check of its own.
+      const isSplit = open.size > 1 && !isRefusal(error)
+      for (const cid of open) {
+        if (isSplit) await this.#scrub(new Set([cid]), options)
+        else this.#onNoVerdict(cid, error)
+        open.delete(cid)
+      }
+    }
+  }
+
+  /** The check of a large pin takes days, so it outlasts any number of failures as long as it gets further between them. */
+  async #checkWithRetries(open: Set<Cid>, options: ScrubOptions): Promise<void> {
+    const { clock, isReady, onUnreachable } = this.#parts
+    const { marks, signal } = options
     for (let attempts = 1; ; attempts++) {
       while (!isReady()) await clock.sleep(readyPollMs, { signal })
-      const startMs = clock.monotonicMs()
+      const marksBefore = marks?.count
       try {
-        // Not shared with `check`, whose caller must not get the result of a read that began earlier.
-        await this.#check(cid, { signal })
+        return await this.#checkInRounds(open, options)
       } catch (error) {
         signal.throwIfAborted()
-        if (isFault(error, 'kubo_unreachable')) onUnreachable(error.message)
-        if (isFault(error, 'kubo_unreachable') && attempts < attemptsMax) continue
-        this.#postpone(cid, messageOf(error))
-        log.warn({ cid, reason: messageOf(error) }, 'scrub of a pin failed')
+        const isUnreachable = isFault(error, 'kubo_unreachable')
+        if (isUnreachable) onUnreachable(error.message)
+        if (marks?.count !== marksBefore) attempts = 0
+        else if (!isUnreachable || attempts >= attemptsMax) throw error
       }
-      return clock.monotonicMs() - startMs
+    }
+  }
+
+  /** The read is not shared with `check`, whose caller must not get the result of one that began earlier. */
+  async #checkInRounds(open: Set<Cid>, { marks, afterRound, signal }: ScrubOptions): Promise<void> {
+    const { clock } = this.#parts
+    let start = { ms: clock.monotonicMs(), bytes: 0 }
+    const endRound = async (bytes: number) => {
+      await afterRound({ bytes: bytes - start.bytes, workedMs: clock.monotonicMs() - start.ms })
+      start = { ms: clock.monotonicMs(), bytes }
+    }
+    try {
+      await this.#checkAll(open, { intact: marks, onProgress: ({ bytes }) => endRound(bytes), signal })
+    } catch (error) {
+      if (isFault(error, 'kubo_error')) await endRound(start.bytes)
+      throw error
     }
   }
 
   async #check(cid: Cid, { signal }: Abortable): Promise<PinMode | null> {
-    const { kubo, records, isOwned, onDamaged, log } = this.#parts
-    const record = await records.get(cid)
-    // A copy that is being fetched or repaired needs no check.
-    if (!record?.isPinned || (record.isDamaged && isOwned(cid))) {
-      this.#postponed.delete(cid)
-      return null
-    }
-    let damage: string | null
     try {
-      damage = await kubo.missing({ cid, mode: record.mode }, { signal })
+      const [intact] = await this.#checkAll(new Set([cid]), { signal })
+      return intact?.mode ?? null
     } catch (error) {
-      if (!isFault(error, 'kubo_error')) throw error
-      const { status } = error.fault
-      const isRefused = status === 401 || status === 403
-      this.#refusal = isRefused ? error.message : ''
-      this.#postpone(cid, isRefused ? '' : error.message)
-      log.warn({ cid, status, reason: error.message }, 'kubo does not say whether a pin is whole')
+      if (!isFault(error, 'kubo_error') && !isFault(error, 'timeout')) throw error
+      this.#onNoVerdict(cid, error)
       return null
     }
-    this.#refusal = ''
-    this.#postponed.delete(cid)
-    if (damage === null && !record.isDamaged) return record.mode
-    const error = damage ?? record.error
+  }
+
+  /** Deletes each CID from `open` once it has a verdict, or needs none. @returns the intact copies */
+  async #checkAll(open: Set<Cid>, options: CheckOptions): Promise<readonly KuboPin[]> {
+    const { kubo, records, isOwned } = this.#parts
+    const close = (cid: Cid) => {
+      open.delete(cid)
+      this.#postponed.delete(cid)
+    }
+    const copies = new Map<Cid, CopyRecord>()
+    for (const [cid, record] of await Promise.all([...open].map(async cid => [cid, await records.get(cid)] as const))) {
+      // A copy that is being fetched or repaired needs no check.
+      if (!record?.isPinned || (record.isDamaged && isOwned(cid))) close(cid)
+      else copies.set(cid, record)
+    }
+    const pins = [...copies].map(([cid, { mode }]) => ({ cid, mode }))
+    const intact: KuboPin[] = []
+    for await (const { pin, damage } of kubo.checker.verdicts(pins, options)) {
+      this.#refusal = ''
+      close(pin.cid)
+      const record = copies.get(pin.cid)
+      const error = damage ?? (record?.isDamaged ? record.error : null)
+      if (error === null) intact.push(pin)
+      else await this.#recordDamage(pin.cid, error)
+    }
+    return intact
+  }
+
+  async #recordDamage(cid: Cid, error: string): Promise<void> {
+    const { records, isOwned, onDamaged, log } = this.#parts
     let isRecorded = false
     await records.updateAll([cid], (_, now) => {
       // Only its operation may write a record, and the pin may have been removed during the check.
@@ -261,11 +263,17 @@ export class Scrubber {
       isRecorded = now?.isPinned === true && !isOwned(cid)
       return now && isRecorded ? { ...now, isDamaged: true, error } : undefined
     })
-    if (!isRecorded) return null
+    if (!isRecorded) return
     log.warn({ cid, damage: error }, 'pin is damaged')
-    this.#parts.emit('pins damaged', `${cid} is damaged${isUnreadable(error) ? '' : ', and is being repaired'}: ${error}`)
+    this.#parts.emit('pins damaged', `${cid} is damaged, and is being repaired: ${error}`)
     await onDamaged(cid, error)
-    return null
+  }
+
+  #onNoVerdict(cid: Cid, error: unknown): void {
+    const reason = messageOf(error)
+    this.#refusal = isRefusal(error) ? reason : ''
+    this.#postpone(cid, isRefusal(error) ? '' : reason)
+    this.#parts.log.warn({ cid, reason }, 'kubo does not say whether a pin is whole')
   }
 
   #postpone(cid: Cid, error: string): void {
@@ -297,28 +305,8 @@ export class Scrubber {
     this.#verifications.set(id, verification)
     return verification
   }
-
-  async #rest(ms: number, signal: AbortSignal): Promise<void> {
-    if (!this.#isPassRequested && ms > 0) await sleepUnlessWoken(this.#parts.clock, ms, { woken: this.#wakeup.reset(), signal })
-  }
-
-  async #save(change: Partial<Progress>): Promise<void> {
-    this.#progress = { ...this.#progress, ...change }
-    await this.#parts.store.write([{ type: 'put', key: progressKey, value: encode(this.#progress) }], { sync: false, canWait: true })
-  }
 }
 
-const headerBytes = 16
-
-function encode({ cursor, startMs, lastPassMs }: Progress): Uint8Array {
-  const header = Buffer.allocUnsafe(headerBytes)
-  header.writeDoubleBE(startMs, 0)
-  header.writeDoubleBE(lastPassMs, 8)
-  return cursor === null ? header : Buffer.concat([header, cidBytes(cursor)])
-}
-
-function decode(value: Uint8Array): Progress {
-  const bytes = Buffer.from(value)
-  const cursor = bytes.length > headerBytes ? cidFromBytes(bytes.subarray(headerBytes)) : null
-  return { cursor, startMs: bytes.readDoubleBE(0), lastPassMs: bytes.readDoubleBE(8) }
+function isRefusal(error: unknown): boolean {
+  return isFault(error, 'kubo_error') && (error.fault.status === 401 || error.fault.status === 403)
 }

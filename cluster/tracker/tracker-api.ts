@@ -104,7 +104,7 @@ export interface Tracker extends AsyncDisposable {
 
   /** Whether Kubo has the pin now, and it is not known to be damaged. `false` while the CID has an operation. */
   hasPin(pin: Pick<Wanted, 'cid' | 'mode'>, options?: Abortable): Promise<boolean>
-  /** Like {@link hasPin}, but Kubo must also read all blocks, or the copy is marked as damaged. `false` during a long read: ask again. */
+  /** Like {@link hasPin}, but all blocks must match their hashes, or the copy is marked as damaged. `false` during a long read: ask again. */
   verify(pin: Pick<Wanted, 'cid' | 'mode'>, options?: Abortable): Promise<boolean>
   /**
    * The status from the operation or the record, without asking Kubo. `cluster_error` for a copy in a Kubo that does not answer.

@@ -27,7 +27,7 @@ import type { LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.
 import { WriteFailures } from './write-failures.ts'
 
 export interface TrackerParts extends Pick<FetchMonitorParts, 'space' | 'onNoSpace' | 'onKuboChange'>, Pick<ExecutorParts, 'isSpare'> {
-  readonly kubo: ExecutorParts['kubo'] & FetchMonitorParts['kubo'] & Pick<Kubo, 'id' | 'version' | 'pins'>
+  readonly kubo: ExecutorParts['kubo'] & FetchMonitorParts['kubo'] & ScrubberParts['kubo'] & Pick<Kubo, 'id' | 'version' | 'pins'>
   readonly store: Store
   /** The pins that this peer should hold, in the order of CID bytes, after `after`. */
   readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
@@ -213,6 +213,10 @@ export class KuboTracker implements Tracker {
 
   get inspectionAgeMs(): number | null {
     return this.#scrubber.ageMs
+  }
+
+  get scrubStatus(): Scrubber['status'] {
+    return this.#scrubber.status
   }
 
   get inspectionError(): string {

@@ -119,8 +119,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'never-reads-blocks',
     file: 'tracker/scrubber',
-    line: 'await kubo.missing({ cid, mode: record.mode }, { signal })',
-    wrong: 'null'
+    line: 'kubo.checker.verdicts(pins, options)',
+    wrong: 'pins.map(pin => ({ pin, damage: null }))'
   },
   {
     name: 'lists-the-pins-of-a-snapshot-as-pinned',

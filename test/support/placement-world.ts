@@ -429,7 +429,14 @@ export class PlacementWorld implements Disposable {
     const onFailure = (error: unknown) => this.violations.push(`${kubo.id}: ${error}`)
     const server = new SimulatedServer({ kubo, random: this.random, onCall() {}, onFailure })
     this.#kuboServers.set(origin, (path, handler) => server.dispatch({ name: id, life }, path, handler))
-    return kuboClient(origin, { timeoutMs: 60_000, pinTimeoutMs: 120_000 })
+    const client = kuboClient(origin, { timeoutMs: 60_000, pinTimeoutMs: 120_000 })
+    // The bytes of this content are invented and match no hash. As oversized blocks, they are left to Kubo's own check.
+    const oversized = (cid: Cid) => ({ cid, fault: 'oversized', message: '' }) as const
+    client.batches.getOversized = async cid => oversized(cid)
+    client.batches.readEach = async function* (cids) {
+      yield* cids.map(oversized)
+    }
+    return client
   }
 
   #clock(life: { readonly isOver: boolean }): Clock {

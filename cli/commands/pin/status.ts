@@ -179,10 +179,26 @@ function describeOverview(overview: Overview, shortage: Shortage | null): readon
     '',
     `${counted(overview.pins, 'pin')} agreed; copies: ${copiesOf(overview)}`,
     ...describeTransfers(overview),
+    ...describeScrubs(peers.toSorted(byName)),
     ...(overview.held ? [describeHeld(overview.held)] : []),
     '',
     ...describeHealth(overview, shortage)
   ]
+}
+
+/** One line for each running scrub, and one for the ends of the last ones. Peers without copies have nothing to scrub. */
+export function describeScrubs(
+  peers: readonly Pick<PeerHealth, 'id' | 'name' | 'pinned' | 'scrubbing' | 'scrubEndAgeMs'>[]
+): readonly string[] {
+  const running: string[] = []
+  const ends: string[] = []
+  for (const { id, name, scrubbing, scrubEndAgeMs } of peers.filter(({ pinned }) => pinned > 0)) {
+    if (scrubEndAgeMs !== undefined) ends.push(`${roughly(scrubEndAgeMs)} ago on ${name || id}`)
+    if (scrubbing === undefined) continue
+    const { pins, pinsLeft = 0, bytes } = scrubbing
+    running.push(`${name || id} is scrubbing: ${counted(pins, 'pin')} checked, ${counted(pinsLeft, 'pin')} left, ${sizeOf(bytes)} read`)
+  }
+  return ends.length === 0 ? running : [...running, `The last scrub ended ${ends.join(', ')}`]
 }
 
 /** In the order of numbers: `peer-2` before `peer-10`. */

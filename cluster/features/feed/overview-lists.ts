@@ -57,6 +57,6 @@ function essentialsOf({ peers, problems }: Overview): readonly string[] {
 
 /** Fingerprints of the rest, without the ages, which change all the time. */
 function figuresOf({ peers, problems }: Overview): readonly string[] {
-  const counted = peers.map(({ silentMs, inspectionAgeMs, recordsAgeMs, ...rest }) => rest)
+  const counted = peers.map(({ silentMs, inspectionAgeMs, scrubEndAgeMs, recordsAgeMs, ...rest }) => rest)
   return [JSON.stringify(counted), JSON.stringify(problems)]
 }

@@ -22,7 +22,7 @@ const transferJson = object<Transfer>({
   bytesPerSecond: optional('bytes_per_second', number),
   leftMs: optional('left_ms', number)
 })
-component(transferJson, 'Transfer', 'The progress of fetching many pins.', {
+component(transferJson, 'Transfer', 'The progress of fetching or scrubbing many pins.', {
   pins: 'pins that are done',
   pins_left: 'pins that wait or are being fetched; absent if their number is not known',
   bytes: 'bytes done, including blocks that Kubo had before',
@@ -52,6 +52,8 @@ export const peerHealthJson = object<PeerHealth>({
   heldBytes: optional('held_bytes', number),
   blockIndex: optional('block_index', indexProgressJson),
   fetching: optional('fetching', transferJson),
+  scrubbing: optional('scrubbing', transferJson),
+  scrubEndAgeMs: optional('scrub_end_age_ms', number),
   hasHiddenCounts: optional('counts_hidden', flag)
 })
 component(peerHealthJson, 'PeerHealth', undefined, {
@@ -63,6 +65,8 @@ component(peerHealthJson, 'PeerHealth', undefined, {
   counts_hidden: 'set for a token with a prefix: `queued`, `pinning`, `failed` and `pinned` are then 0, and mean nothing',
   silent_ms: 'time since its last message',
   fetching: 'since its queue was last empty; absent unless it has been fetching for some seconds',
+  scrubbing: 'what its running scrub has read; absent between two scrubs',
+  scrub_end_age_ms: 'time since its last scrub ended',
   held_bytes: 'the size of the content of removed pins that its Kubo keeps'
 })
 

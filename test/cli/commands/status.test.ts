@@ -1,7 +1,8 @@
 /** The last lines of `flotilla status`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { describeHealth } from '../../../cli/commands/pin/status.ts'
+import { describeHealth, describeScrubs } from '../../../cli/commands/pin/status.ts'
+import type { PeerId } from '../../../src/types.ts'
 
 const overview = { pins: 9, copies: { pinned: 18 }, problems: [] }
 const counted = { ageMs: 0, pins: 9, short: 0, unreachable: 0, arriving: 0 }
@@ -24,4 +25,15 @@ test('each figure comes with the command that lists its pins', () => {
     'Problems:',
     '- b is away'
   ])
+})
+
+test('running scrubs and the ends of the last ones are shown for the peers that have copies and report them', () => {
+  const peer = (name: string) => ({ id: name as PeerId, name, pinned: 3 })
+  const lines = describeScrubs([
+    { ...peer('a'), scrubbing: { pins: 1, pinsLeft: 2, bytes: 500 } },
+    { ...peer('b'), scrubEndAgeMs: 7_200_000 },
+    { ...peer('empty'), pinned: 0, scrubEndAgeMs: 0 },
+    peer('older')
+  ])
+  assert.deepEqual(lines, ['a is scrubbing: 1 pin checked, 2 pins left, 500 B read', 'The last scrub ended 2h ago on b'])
 })

@@ -22,7 +22,6 @@ function holder() {
   const stated = new Map([understated, large, absent].map(({ cid }) => [cid, cid === large.cid ? gib : 1]))
   const stored = new Map([cbor, understated, large].map(({ cid }, at) => [cid, cid === large.cid ? gib - 1 : 100 * (at + 1)]))
   const read: Cid[] = []
-  const listeners: ((pin: KuboPin, bytes: number) => void)[] = []
   const failure = () => Promise.reject(new ClusterError({ code: 'kubo_error', status: 500, kuboCode: 0 }, 'not found'))
   const parts = {
     kubo: {
@@ -31,27 +30,22 @@ function holder() {
         read.push(cid)
         return stored.get(cid) ?? failure()
       },
-      complete: () => assert.fail(),
-      onChecked: (listener: (typeof listeners)[number]) => {
-        listeners.push(listener)
-        return new DisposableStack()
-      }
+      complete: () => assert.fail()
     },
     store: new MemoryDisk().open({ isOver: false }),
     isRecorded: async (cid: Cid) => stored.has(cid),
     tasks: new Tasks((_, error) => assert.fail(String(error)))
   }
-  return { kubo: parts.kubo, stored, read, listeners, started: () => new Sizes(parts) }
+  return { kubo: parts.kubo, stored, read, started: () => new Sizes(parts) }
 }
 
-test('a page gets measured sizes, but has no large pin read, whose size comes from its next check', async () => {
-  const { started, read, listeners } = holder()
+test('a page gets measured sizes, but has no large pin read, which shows its stated size until it is measured', async () => {
+  const { started, read } = holder()
   const sizes = started()
-  sizes.start()
   assert.deepEqual(await sizes.of([cbor, understated, large]), [100, 200, gib])
   assert.deepEqual(await sizes.of([large]), [gib])
   assert.ok(!read.includes(large.cid))
-  listeners[0]?.(large, gib - 1)
+  await sizes.measured([large])
   await until('the size is kept', async () => (await sizes.of([large]))[0] === gib - 1)
 })
 

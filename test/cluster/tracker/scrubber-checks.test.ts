@@ -1,6 +1,7 @@
 /** The scrubber by itself, on a manual clock. `scrubber.test.ts` and `verifications.test.ts` run it inside a tracker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { KuboPin } from '../../../cluster/kubo/kubo-pin.ts'
 import { KuboError } from '../../../cluster/kubo/transport.ts'
 import { Scrubber, type ScrubberParts } from '../../../cluster/tracker/scrubber.ts'
 import type { Cid } from '../../../src/types.ts'
@@ -10,9 +11,21 @@ import { detectorParts, heldRecord } from '../../support/detector-parts.ts'
 const [one, two] = [inline('one'), inline('two')]
 const damage = 'a block is missing'
 
-async function scrubberOf(cids: readonly Cid[], missing: ScrubberParts['kubo']['missing']) {
+type DamageOf = (pin: KuboPin) => Promise<string | null>
+
+function kuboWith(damageOf: DamageOf): ScrubberParts['kubo'] {
+  return {
+    checker: {
+      async *verdicts(pins) {
+        for (const pin of pins) yield { pin, damage: await damageOf(pin) }
+      }
+    }
+  }
+}
+
+async function scrubberOf(cids: readonly Cid[], damageOf: DamageOf) {
   const parts = await detectorParts(cids)
-  const scrubber = new Scrubber({ ...parts, kubo: { missing }, onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
+  const scrubber = new Scrubber({ ...parts, kubo: kuboWith(damageOf), onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
   const start = () => {
     parts.tasks.spawn(parts.clock, scrubber.worker, scrubber.retryWorker)
   }
@@ -78,7 +91,7 @@ test('a Kubo that refuses checks puts all copies in doubt, and is asked again le
   world.start()
   await world.clock.advance(3_600_000)
   assert.deepEqual([world.scrubber.isUnchecked(inline('another')), world.scrubber.error], [true, 'Access Denied'])
-  assert.equal(reads, 2 + 5, 'the pass, and retries after 1, 3, 7, 15 and 31 minutes')
+  assert.equal(reads, 1 + 5, 'the pass, and retries after 1, 3, 7, 15 and 31 minutes')
 })
 
 test('damage to a pin that has an operation when the scrub reaches it is recorded after that, and not a day later', async () => {
@@ -99,7 +112,7 @@ async function slowReads(cids = [one]) {
   const state = { nowMs: 0, reads: [] as ((damage: string | null) => void)[] }
   const parts = await detectorParts(cids)
   const clock = { ...parts.clock, monotonicMs: () => state.nowMs, sleep: () => parts.clock.advance(0) }
-  const kubo = { missing: () => new Promise<string | null>(resolve => state.reads.push(resolve)) }
+  const kubo = kuboWith(() => new Promise(resolve => state.reads.push(resolve)))
   const scrubber = new Scrubber({ ...parts, clock, kubo, onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
   const end = async (read: number, isWhole: boolean) => {
     state.reads[read]?.(isWhole ? null : damage)

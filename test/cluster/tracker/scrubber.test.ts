@@ -77,7 +77,8 @@ test('a scrub continues after a restart and after Kubo was away, and its age cou
   assert.ok(age > 0 && age < 60_000)
   assert.deepEqual(
     [first, second, third].map(cid => world.fake.count(`dag/stat ${cid}`)),
-    [1, 3, 1]
+    [2, 3, 1],
+    'the restart repeats the group, and the outage only the open pin'
   )
 })
 
