@@ -117,7 +117,10 @@ for (const [output, text] of Object.entries(outputs)) {
     await rm(folder, { recursive: true, force: true })
     await printed(['init'])
     const { err } = await host.run(['state', 'import', '--offline'], text)
-    assert.equal(err, 'an export has no tokens and no published pinsets: if the old cluster had any, make them again\n')
+    assert.match(
+      err,
+      /^the input has 8 pins with an expiry: .*\nan export has no tokens and no published pinsets: if the old cluster had any, make them again\n$/
+    )
     const pins = documentsIn(await printed(['state', 'export', '--offline'])).map(document => pinToJson(pinFromJson(document)))
     // The old holder is no member there.
     assert.deepEqual(comparable(pins, ['allocations']), comparable(expected, ['allocations']))
@@ -166,7 +169,7 @@ test('a field of a later version is reported, and the pins are restored', async 
   const later = linesOf(expected.map(pin => ({ ...pin, keepers: [{ name: 'ann' }] })))
   const byCommand = await restored(async url => {
     const { out, err } = await host.run(['state', 'import', '--json', '--host', url], later)
-    assert.equal(err, 'fields that this version does not know were left out: keepers\n')
+    assert.match(err, /^fields that this version does not know were left out: keepers\nthe input has 8 pins with an expiry: .*\n$/)
     assert.deepEqual(JSON.parse(out).unknown_fields, ['keepers'])
   })
   const byRoute = await restored(async url =>
