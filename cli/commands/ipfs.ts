@@ -1,11 +1,11 @@
 /** `flotilla ipfs gc`: runs garbage collection in the Kubos. */
 
 import { collectedJson } from '../../src/api/json/repositories.ts'
-import { refused } from '../../src/errors.ts'
 import type { PeerId, Problem } from '../../src/types.ts'
 import { command, group } from '../command.ts'
+import { canAsk, confirm } from '../confirm.ts'
 import { connect } from '../connection.ts'
-import { counted, Failed, ProgressLine, printJson, printLine } from '../output.ts'
+import { counted, Failed, noteLine, ProgressLine, printJson, printLine } from '../output.ts'
 
 const collectCommand = command({
   command: 'gc',
@@ -13,12 +13,12 @@ const collectCommand = command({
   builder: parser =>
     parser
       .option('local', { type: 'boolean', default: false, describe: 'Only in the Kubo of the contacted peer' })
-      .option('force', { type: 'boolean', default: false, describe: 'Collect even if that deletes the content of a recent mass removal' })
+      .option('yes', { type: 'boolean', alias: 'y', default: false, describe: 'Do not ask before deleting the content of a mass removal' })
       .epilogue('With --json it prints a line for each removed block. If a peer fails, the others continue, and the exit code is 1.'),
-  async handler({ local, force, ...options }) {
+  async handler({ local, yes, ...options }) {
     await using client = connect(options)
     const { peers, answeredBy, problemDetails = [] } = await client.overview()
-    if (!force) requireNoMassRemoval(problemDetails)
+    await warnOfMassRemoval(problemDetails, { yes })
     const names = new Map(peers.map(({ id, name }) => [id, name]))
     const asked = peers.filter(({ id }) => !local || id === answeredBy)
     const removed = new Map<PeerId, number>(asked.map(({ id }) => [id, 0]))
@@ -51,12 +51,11 @@ const collectCommand = command({
 
 export const ipfsCommand = group('ipfs', [collectCommand])
 
-/** A nightly collection would make a mistaken removal permanent before anyone has read the alert. Held content is safe from it. */
-function requireNoMassRemoval(problems: readonly Problem[]): void {
+/** A collection makes a mistaken removal permanent, unless its content is held. A script goes on, because it may have made the removal. */
+async function warnOfMassRemoval(problems: readonly Problem[], { yes }: { readonly yes: boolean }): Promise<void> {
   const removals = problems.filter(({ code }) => code === 'mass-removal')
   const unheld = removals.reduce((sum, { figures: { requests = 0, held = 0 } }) => sum + requests - held, 0)
   if (unheld <= 0) return
-  throw refused(
-    `this would delete the content of a mass removal of ${counted(unheld, 'pin request')}: "flotilla health" says how to undo it. If it was intended, add --force`
-  )
+  noteLine(`This deletes the content of a mass removal of ${counted(unheld, 'pin request')}, which "flotilla health" describes.`)
+  if (!yes && process.stdout.isTTY && canAsk()) await confirm('Collect garbage?')
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { drawingOf } from '../../cli/commands/health/graph.ts'
 import { testCid } from '../support/cids.ts'
-import { runner } from '../support/command.ts'
+import { answeredOnTerminal, runner } from '../support/command.ts'
 import { clusterWithGarbage, garbage } from '../support/garbage.ts'
 import { changeOverview } from '../support/overrides.ts'
 import { peerIds } from '../support/peer-ids.ts'
@@ -46,8 +46,8 @@ test('a garbage collection counts what each peer removes, and fails if one of th
 })
 
 for (const [content, unpinDelayMs, expected] of [
-  ['is refused without --force', 0, [1, 0]],
-  ['runs if the content is held', 3_600_000, [0, 0]]
+  ['asks at a terminal, and warns in a script', 0, /Collect garbage\?.*nothing was changed\nexit 1/s],
+  ['does not ask if the content is held', 3_600_000, /0 blocks removed\nexit 0/]
 ] as const)
   test(`after a mass removal, a garbage collection ${content}`, async () => {
     const cluster = await testCluster({
@@ -62,8 +62,9 @@ for (const [content, unpinDelayMs, expected] of [
     for (const cid of cids) await cluster.unpin(cid, { author: { name: 'cleanup', address: '' } })
     await until('the problem', async () => (await cluster.overview()).problemDetails?.some(({ code }) => code === 'mass-removal'))
     const plain = await run('ipfs', 'gc')
-    assert.deepEqual([plain.code, (await run('ipfs', 'gc', '--force')).code], expected)
-    assert.match(plain.err, unpinDelayMs === 0 ? /mass removal of \d pin requests: .* add --force/ : /^$/)
+    assert.equal(plain.code, 0)
+    assert.match(plain.err, unpinDelayMs === 0 ? /mass removal of \d pin requests/ : /^$/)
+    assert.match(await answeredOnTerminal(server.url, 'flotilla ipfs gc', 'n'), expected)
   })
 
 test('metrics are listed by name, and those of a silent peer are alerts', async () => {
