@@ -51,17 +51,17 @@ export function isReported(reason: Unavailability, report: Report | undefined): 
   return reason.applies({ isAlive: true, ...kuboStateOf(report) })
 }
 
-/** Copies with blocks that Kubo has but cannot read. It does not fetch such blocks again, so the operator has to act. */
+/** Copies with blocks that Kubo fails to read, or with corrupt ones that a repair could not replace. */
 export const unreadablePins: PeerCheck = ({ id, name, kuboError }, { lost }) => {
   const count = lost?.unreadable ?? 0
   if (kuboError !== '' || count === 0) return []
   return detected(
     'pins-unreadable',
     ofPeer(id, 'act', { pins: count }),
-    `${name}: its Kubo cannot read ${count} ${count === 1 ? 'pin' : 'pins'}, and does not fetch unreadable blocks again`,
-    '"flotilla status --filter error" says which and why',
+    `${name}: its Kubo cannot read ${count} ${count === 1 ? 'pin' : 'pins'}, whose bad blocks have not been replaced`,
+    '"flotilla status --filter error" says which, why, and what to do',
     'If a file that was added with --nocopy was moved or changed, put it back',
-    'Otherwise, if another peer has the pin, run "ipfs pin rm CID" and "ipfs repo gc" on that Kubo, which then gets a new copy'
+    'Otherwise check the disk'
   )
 }
 

@@ -8,7 +8,7 @@ import { hash } from 'node:crypto'
 import { encode } from 'cborg'
 import { z } from 'zod'
 import { carHeader, cborLink, readCar } from '../../src/blocks/car.ts'
-import { blockCid, blockCidOf, partsOf, rawCid, withCodec } from '../../src/blocks/cids.ts'
+import { blockCid, blockCidOf, partsOf, rawCid, rawCodec, withCodec } from '../../src/blocks/cids.ts'
 import { sectionBytesMax, sectionHead } from '../../src/blocks/sections.ts'
 import type { Block, SizedBlock } from '../../src/blocks/types.ts'
 import { isFault } from '../../src/errors.ts'
@@ -110,9 +110,14 @@ export class BlockBatches {
     if (error !== undefined) throw badResponse(error)
   }
 
-  /** Has Kubo look for each block in its own store, and then for each again. It does not matter which it finds. */
-  async lookUpTwice(cids: readonly Cid[], { signal }: Abortable): Promise<void> {
-    const list = await this.#putList(cids, signal)
+  /** Has Kubo look in its own store for a range of keys that no block has, and then for each again. */
+  async lookUpUnusedKeys({ first, length }: { readonly first: number; readonly length: number }, { signal }: Abortable): Promise<void> {
+    // Each key is a number within a digest of zeros. To make a CID of each would take as long as Kubo needs for the lookups.
+    const link = encode(cborLink(blockCidOf(withCodec(rawCodec, Uint8Array.of(0x12, 32, ...new Uint8Array(32))))))
+    const links = Buffer.alloc(length * linkBytes, link)
+    for (let at = 0; at < length; at++) links.writeUInt32BE(first + at, (at + 1) * linkBytes - 8)
+    const arrayHead = encode(new Array(length).fill(0)).subarray(0, -length)
+    const list = await this.#putCbor(Buffer.concat([arrayHead, links]), signal)
     await this.#transport.bytes(`refs?arg=${list}&arg=${list}&offline=true`, { bytesMax: answerBytesMax, signal })
   }
 
@@ -194,8 +199,11 @@ export class BlockBatches {
     return below
   }
 
-  async #putList(cids: readonly Cid[], signal: AbortSignal | undefined): Promise<Cid> {
-    const bytes = encode(cids.map(cborLink))
+  #putList(cids: readonly Cid[], signal: AbortSignal | undefined): Promise<Cid> {
+    return this.#putCbor(encode(cids.map(cborLink)), signal)
+  }
+
+  async #putCbor(bytes: Uint8Array, signal: AbortSignal | undefined): Promise<Cid> {
     await this.#transport.bytes('block/put?mhtype=sha2-256&offline=true', { file: [bytes], bytesMax: answerBytesMax, signal })
     return blockCidOf(withCodec(0x71, Uint8Array.of(0x12, 32, ...hash('sha256', bytes, 'buffer'))))
   }

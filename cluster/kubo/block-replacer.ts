@@ -4,8 +4,7 @@
  * Kubo skips the write, without an error, while its key cache knows the block (boxo, `tqcache.Put`). No command clears that cache, so its
  * entries are evicted by looking up as many other keys as it holds. With the default size that takes about a second.
  */
-import { hash } from 'node:crypto'
-import { blockCidOf, rawCid, rawCodec, withCodec } from '../../src/blocks/cids.ts'
+import { rawCid } from '../../src/blocks/cids.ts'
 import type { Block } from '../../src/blocks/types.ts'
 import { flawOf } from '../../src/blocks/verify.ts'
 import { isFault, messageOf } from '../../src/errors.ts'
@@ -19,7 +18,7 @@ import type { BlockBatches } from './block-batches.ts'
 import { blockFaultOf } from './block-faults.ts'
 
 interface ReplacerKubo {
-  readonly batches: Pick<BlockBatches, 'get' | 'fetch' | 'lookUpTwice'>
+  readonly batches: Pick<BlockBatches, 'get' | 'fetch' | 'lookUpUnusedKeys'>
   readonly bitswap: Pick<Bitswap, 'supply'>
   config(options: Abortable): Promise<unknown>
   version(options: Abortable): Promise<string | null>
@@ -122,7 +121,7 @@ export class BlockReplacer {
     if (settingOf(config, 'Experimental.FilestoreEnabled') || settingOf(config, 'Experimental.UrlstoreEnabled'))
       return (
         'a Kubo with a filestore overwrites no block: put back the file that was added with --nocopy, or drop the block by ' +
-        '"ipfs filestore verify --remove-bad-blocks BLOCK" or, if it is in no such file, by "ipfs repo verify --drop"'
+        '"ipfs filestore verify --remove-bad-blocks" or, if it is in no such file, by "ipfs repo verify --drop" (both drop all that they cannot read)'
       )
     if (isAtLeast(await this.#kubo.version(options), '0.33.0') === false) return 'Kubo overwrites no block before version 0.33: upgrade it'
     if (settingOf(config, 'Datastore.WriteThrough') === false)
@@ -196,18 +195,13 @@ export class BlockReplacer {
     const length = Math.min(listKeysMax, Math.ceil(keys / 8))
     for (let first = 0; first < keys; first += length) {
       using limit = new Limit([], { ms: callMs })
-      const cids = Array.from({ length }, (_, at) => unusedCid(first + at))
-      await this.#kubo.batches.lookUpTwice(cids, limit)
+      await this.#kubo.batches.lookUpUnusedKeys({ first, length }, limit)
     }
   }
 }
 
 function cacheKeysOf(config: unknown): number {
   return Number(settingOf(config, 'Datastore.BlockKeyCacheSize') ?? defaultCacheKeys)
-}
-
-function unusedCid(number: number): Cid {
-  return blockCidOf(withCodec(rawCodec, Uint8Array.of(0x12, 32, ...hash('sha256', `flotilla key cache ${number}`, 'buffer'))))
 }
 
 async function filter<Item>(items: readonly Item[], test: (item: Item) => Promise<boolean>): Promise<readonly Item[]> {

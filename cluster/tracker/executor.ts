@@ -9,7 +9,7 @@ import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, FetchProgress, Multiaddr, PinMode } from '../../src/types.ts'
 import { isPinnedRecursively, type Kubo } from '../kubo/kubo.ts'
-import { isDamage, type KuboPin, type NamedPin, nameInKubo } from '../kubo/kubo-pin.ts'
+import { isDamage, type KuboPin, type NamedPin, nameInKubo, unreadablePrefix } from '../kubo/kubo-pin.ts'
 import type { PinNames } from '../kubo/pin-names.ts'
 import { Announcements } from './announcements.ts'
 import { Lookups } from './lookups.ts'
@@ -18,7 +18,7 @@ import { abortGraceMs, PinBatches, type PinBatchesParts } from './pin-batches.ts
 import type { Prefetcher } from './prefetch/prefetcher.ts'
 import type { Queue } from './queue.ts'
 import { type CopyRecord, eitherName, isManualPin, isName, type Records } from './records.ts'
-import { repair } from './repair.ts'
+import { describeStuck, type Repairer, type StuckBlock } from './repairer.ts'
 import type { Wanted } from './tracker-api.ts'
 
 /** One run of an operation. It changes the operation only by reporting events to the scheduler. */
@@ -39,7 +39,8 @@ export interface Attempt {
 export type Waiter = 'progress' | 'result'
 
 export interface ExecutorParts extends Pick<PinBatchesParts, 'onBatchBytes'> {
-  readonly kubo: Pick<Kubo, 'hasPin' | 'nameOf' | 'fewPins' | 'pin' | 'pinTogether' | 'unpin' | 'connect' | 'links' | 'complete'>
+  readonly kubo: Pick<Kubo, 'hasPin' | 'nameOf' | 'fewPins' | 'pin' | 'pinTogether' | 'unpin' | 'connect'>
+  readonly repairer: Pick<Repairer, 'repair'>
   readonly names: Pick<PinNames, 'nameOf' | 'areHidden'>
   readonly records: Records
   readonly prefetcher: Pick<Prefetcher, 'beside'>
@@ -416,12 +417,30 @@ export class Executor {
     return present !== null && !isName(name, present)
   }
 
-  /** Fetches the blocks that Kubo has lost. The pin stays, so garbage collection cannot remove the blocks that arrive. */
-  async #repair({ signal, report }: Attempt, pin: Wanted, damage: string): Promise<void> {
-    report({ type: 'learned', facts: { damage } })
+  /** Replaces the bad blocks of a copy. The pin stays, so garbage collection cannot remove the blocks that arrive. */
+  async #repair(attempt: Attempt, pin: Wanted, damage: string): Promise<void> {
+    const { signal, report } = attempt
+    // The size of the content says nothing about the space that a repair needs.
+    report({ type: 'learned', facts: { damage: attempt.operation().damage || damage, size: null } })
     await this.connect(pin.origins, { signal })
-    await repair(this.#parts.kubo, pin, { signal, onProgress: progress => report({ type: 'progress', progress }) })
+    let stuck: StuckBlock | undefined
+    const onStuck = (block: StuckBlock) => {
+      stuck = block
+      report({ type: 'learned', facts: { damage: describeStuck(block) } })
+    }
+    try {
+      await this.#parts.repairer.repair(pin, { signal, onStuck, onProgress: progress => report({ type: 'progress', progress }) })
+    } catch (error) {
+      if (stuck?.fault === 'corrupt' && !stuck.mayPass) await this.#recordUnreadable(attempt, stuck)
+      throw error
+    }
     report({ type: 'learned', facts: { damage: '' } })
     this.#parts.log.info({ cid: pin.cid, damage }, 'damaged pin is whole again')
+  }
+
+  /** Health asks a person to act on unreadable copies. A corrupt one counts among them only once its repair has failed. */
+  async #recordUnreadable(attempt: Attempt, block: StuckBlock): Promise<void> {
+    const before = await this.#parts.records.get(attempt.operation().cid)
+    if (before?.isDamaged) await this.#write(attempt, before, { ...before, error: `${unreadablePrefix}${describeStuck(block)}` })
   }
 }

@@ -2,6 +2,7 @@
  * The entry point of this folder (`tracker-api.ts` documents its methods). Passes changes of the wanted pins to the scheduler, runs the
  * detectors that find differences from Kubo, and answers questions about this peer's copies.
  */
+
 import { isFault, messageOf } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
@@ -21,13 +22,18 @@ import { Prefetcher, type PrefetchSources } from './prefetch/prefetcher.ts'
 import { Queue } from './queue.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
 import { cancelledError, meets, type RecordListener, Records } from './records.ts'
+import { Repairer, type RepairerParts } from './repairer.ts'
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
 import { Scrubber, type ScrubberParts } from './scrubber.ts'
 import type { LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
 import { WriteFailures } from './write-failures.ts'
 
 export interface TrackerParts extends Pick<FetchMonitorParts, 'space' | 'onNoSpace' | 'onKuboChange'>, Pick<ExecutorParts, 'isSpare'> {
-  readonly kubo: ExecutorParts['kubo'] & FetchMonitorParts['kubo'] & ScrubberParts['kubo'] & Pick<Kubo, 'id' | 'version' | 'pins'>
+  readonly kubo: ExecutorParts['kubo'] &
+    RepairerParts['kubo'] &
+    FetchMonitorParts['kubo'] &
+    ScrubberParts['kubo'] &
+    Pick<Kubo, 'id' | 'version' | 'pins'>
   readonly store: Store
   /** The pins that this peer should hold, in the order of CID bytes, after `after`. */
   readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
@@ -159,8 +165,20 @@ export class KuboTracker implements Tracker {
       }
     })
     const onBatchBytes = (bytes: number) => this.#scheduler.addBytes(bytes)
+    const repairer = new Repairer({ ...parts.prefetchSources, kubo: parts.kubo, clock: parts.clock })
     const executor = new Executor(
-      { ...parts, onBatchBytes, records, prefetcher, names, queue, isSpare, isHeld, onReadmitted: () => reconciler.onReadmitted() },
+      {
+        ...parts,
+        onBatchBytes,
+        records,
+        repairer,
+        prefetcher,
+        names,
+        queue,
+        isSpare,
+        isHeld,
+        onReadmitted: () => reconciler.onReadmitted()
+      },
       settings
     )
     this.#prefetcher = prefetcher

@@ -47,8 +47,8 @@ test('a copy that Kubo cannot read does not replace a good one, health names it,
   await collect(client.collectGarbage())
   assert.deepEqual([await isReadable(0), await isReadable(1)], [false, true])
 
-  await ipfs('pin', 'rm', cid)
-  await ipfs('repo', 'gc')
+  assert.match((await copy())?.error ?? '', /"ipfs filestore verify --remove-bad-blocks"/)
+  await ipfs('filestore', 'verify', '--remove-bad-blocks')
   await client.recover(cid)
   await until('the pin has moved', async () => (await world.holders(cid)).join() === '0', 90_000)
   assert.deepEqual([await isReadable(0), (await copy())?.status], [true, 'pinned'])

@@ -41,7 +41,13 @@ export const prefetched = {
 /** Files that are first pinned while a member is sick. */
 export const lateFiles: readonly Block[] = Array.from({ length: 18 }, (_, number) => file(`late-${number}`, [raw(`late-leaf-${number}`)]))
 
-export const contents: readonly Block[] = [...files, ...smallFiles, ...lateFiles, ...Object.values(prefetched).flat()]
+/** The file whose bytes change on disk. */
+export const rottingFile: Block = file(
+  'rotting',
+  [0, 1].map(part => file(`rotting-${part}`, [raw(`rotting-${part}-a`), raw(`rotting-${part}-b`)]))
+)
+
+export const contents: readonly Block[] = [...files, ...smallFiles, ...lateFiles, rottingFile, ...Object.values(prefetched).flat()]
 export const blocksByCid: ReadonlyMap<string, Block> = new Map(contents.flatMap(blocksOf).map(block => [block.cid, block]))
 /** By {@link keyOf}. */
 const blocksByKey: ReadonlyMap<string, Block> = new Map(blocksByCid.values().map(block => [keyOf(block.cid), block]))

@@ -25,6 +25,7 @@ export type Invariant =
   | 'manual pins survive'
   | 'a pin ends only if it is unpinned or has expired'
   | 'pinned is true'
+  | 'a bad block is replaced'
   | 'only wanted blocks are fetched'
   | 'held content is never removed'
   | 'after the hold ends, the copies go'

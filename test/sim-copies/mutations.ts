@@ -405,6 +405,54 @@ export const mutations: readonly Mutation[] = [
     file: 'upkeep/failover',
     line: 'this.#sickBefore.has(id)',
     wrong: 'false'
+  },
+  {
+    name: 'writes-without-evicting-the-key-cache',
+    file: 'kubo/block-replacer',
+    line: 'await this.#evictKeys()',
+    wrong: 'undefined'
+  },
+  {
+    name: 'trusts-a-write-without-reading-it-back',
+    file: 'kubo/block-replacer',
+    line: '(await this.#put(job)) && (await this.#isStillBad(job))',
+    wrong: '(await this.#put(job)) && (job.failure = null) !== null'
+  },
+  {
+    name: 'repairs-from-the-first-member-that-answers',
+    file: 'tracker/repairer',
+    line: 'members.readBlocks(asked, { ahead: 0, first: undefined, isUnverified: false, signal })',
+    wrong: 'members.readBlocks(asked, { ahead: 0, first: undefined, isUnverified: true, signal })'
+  },
+  {
+    name: 'never-looks-below-a-replaced-block',
+    file: 'tracker/repairer',
+    line: 'replaced.add(cid)',
+    wrong: 'undefined'
+  },
+  {
+    name: 'takes-a-failed-repair-for-done',
+    file: 'tracker/repairer',
+    line: 'stuck[0] !== undefined',
+    wrong: "stuck[0]?.fault === 'absent'"
+  },
+  {
+    name: 'keeps-quiet-about-a-bad-block-in-a-transfer',
+    file: 'content/block-transfer',
+    line: 'this.#parts.reportDamage(id, blocks)',
+    wrong: 'undefined'
+  },
+  {
+    name: 'restores-a-corrupt-block-by-an-import',
+    file: 'content/kubo-blocks',
+    line: 'this.#toReplace.get(cid)',
+    wrong: 'false'
+  },
+  {
+    name: 'checks-a-copy-without-hashing',
+    file: 'kubo/copy-checker',
+    line: "found.kind === 'damaged'",
+    wrong: 'false'
   }
 ]
 

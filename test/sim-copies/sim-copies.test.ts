@@ -15,6 +15,7 @@ const recorded = new Map([...page.matchAll(/^\| ([a-z-]+) \| (\d+) \|/gm)].map((
 const correct = await loadWorld()
 // It imports the product, which must not be loaded before the hooks of `load.ts` are in place.
 const { sicknesses } = await import('./sick-members.ts')
+const { corruptions } = await import('./corruption.ts')
 
 test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every kind of call and fault`, async () => {
   const happened = new Set<string>()
@@ -41,7 +42,7 @@ test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every k
     'balances that ended even'
   ]
   assert.deepEqual(
-    [...calls, ...trashCalls, ...faults, ...Object.keys(sicknesses), ...checks].filter(what => !happened.has(what)),
+    [...calls, ...trashCalls, ...faults, ...Object.keys({ ...sicknesses, ...corruptions }), ...checks].filter(what => !happened.has(what)),
     []
   )
 })

@@ -1,4 +1,5 @@
 /** One run: peers with their Kubos take calls and faults, then all is repaired, and every pin must reach its copies. */
+
 import { crc32 } from 'node:zlib'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { PeerId } from '../../src/types.ts'
@@ -15,6 +16,7 @@ import { runBalance } from './balances.ts'
 import { Clients } from './clients.ts'
 import { AgreedLog } from './consensus.ts'
 import { files, simulatedContent, smallFiles, withNames } from './content.ts'
+import { runCorruption } from './corruption.ts'
 import { Faults } from './faults.ts'
 import { type Invariant, Invariants } from './invariants.ts'
 import { Member } from './member.ts'
@@ -108,7 +110,7 @@ export class World {
           if (polls.test(path)) return
           this.note(`${name} > ${kubo.id} ${path}: ${outcome}`)
           this.invariants.kuboAnswered(kubo, path)
-          if (/^(refs|dag\/import)/.test(path) && outcome === 'ok')
+          if (/^(refs\?arg=\w+$|dag\/import)/.test(path) && outcome === 'ok')
             this.count(path.startsWith('refs') ? 'prefetched rounds' : 'imports of blocks')
           if (/^pin\/(add|rm)/.test(path)) this.members.find(({ id }) => id === name)?.onPinChanged?.()
         }
@@ -252,6 +254,7 @@ export class World {
     if (plan.ending === 'prefetches') await runPrefetches(this, steps.fork(), run)
     if (plan.ending === 'balance') await runBalance(this, steps.fork(), run)
     if (plan.ending === 'sick members') await runSickMembers(this, steps.fork(), run)
+    if (plan.ending === 'corruption') await runCorruption(this, steps.fork(), run)
     if (plan.unpinDelayMs === 0) return
     await runScript(this, steps.fork(), holdScripts)
     await this.#converge(clients, faults)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { repair } from '../../../cluster/tracker/repair.ts'
+import { fetchMissing } from '../../../cluster/tracker/missing-blocks.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Cid, FetchProgress } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -45,7 +45,7 @@ const everything = new Set([root, folder, ...files, ...[...leaves.values()].flat
 test('all of a pin is read, its parts concurrently, and their progress is one sum', async () => {
   const { kubo, read, roots, most } = treeOf(tree)
   const progress: FetchProgress[] = []
-  await repair(kubo, { cid: root, mode: 'recursive' }, { onProgress: step => progress.push(step) })
+  await fetchMissing(kubo, { cid: root, mode: 'recursive' }, { onProgress: step => progress.push(step) })
   assert.deepEqual(read, everything)
   assert.deepEqual(new Set(roots), new Set(files))
   assert.equal(most.running, 16)
@@ -54,15 +54,15 @@ test('all of a pin is read, its parts concurrently, and their progress is one su
 
 test('one part that does not come ends the others, and is the error', async () => {
   const { kubo, roots } = treeOf(tree, { broken: files.at(-1) as Cid })
-  await assert.rejects(repair(kubo, { cid: root, mode: 'recursive' }), /no block arrived/)
+  await assert.rejects(fetchMissing(kubo, { cid: root, mode: 'recursive' }), /no block arrived/)
   assert.ok(roots.length <= 32, `${roots.length} parts were begun`)
 })
 
 test('a direct pin is its root alone, and a Kubo that does not list links reads all at once', async () => {
   const direct = treeOf(tree)
-  await repair(direct.kubo, { cid: root, mode: 'direct' })
+  await fetchMissing(direct.kubo, { cid: root, mode: 'direct' })
   const refusing = treeOf(tree, { hidesLinks: true })
-  await repair(refusing.kubo, { cid: root, mode: 'recursive' })
+  await fetchMissing(refusing.kubo, { cid: root, mode: 'recursive' })
   assert.deepEqual([direct.roots, refusing.roots], [[root], [root]])
   assert.deepEqual(refusing.read, everything)
 })

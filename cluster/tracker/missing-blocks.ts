@@ -1,4 +1,4 @@
-/** Makes a damaged copy whole again, without changing its pin. */
+/** Has Kubo search the network for the missing blocks of a copy. */
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import { inParallel } from '../../src/runtime/pool.ts'
 import type { Cid, FetchProgress } from '../../src/types.ts'
@@ -16,7 +16,7 @@ const levelsMax = 4
  *
  * @throws ClusterError `timeout` if no block arrives for some subgraph
  */
-export async function repair(
+export async function fetchMissing(
   kubo: Pick<Kubo, 'links' | 'complete'>,
   { cid: root, mode }: KuboPin,
   { signal, onProgress }: { readonly onProgress?: (progress: FetchProgress) => void } & Abortable = {}
