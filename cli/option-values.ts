@@ -16,7 +16,7 @@ export function parseExpiry(option: string, text: string): Pick<PinOptions, 'exp
     if (expireAt <= Date.now()) throw invalid(`${option} "${text}" is in the past: expected a later time`)
     return { expireAt }
   }
-  const expireInMs = parseDurationOption(text)
+  const expireInMs = parseDurationOption(text, { takesDates: true })
   if (expireInMs < 1_000) throw invalid(`${option} "${text}" is too short: expected at least 1s`)
   if (Date.now() + expireInMs > lastMs) throw invalid(`${option} "${text}" is after the year 9999: leave it out for a pin that stays`)
   return { expireInMs }
@@ -29,7 +29,7 @@ export function parseExpiry(option: string, text: string): Pick<PinOptions, 'exp
  */
 export function parseValidity(option: string, text: string): number {
   const endsAt = momentOrDay(text, 'end')
-  if (endsAt === undefined) return parseDurationOption(text)
+  if (endsAt === undefined) return parseDurationOption(text, { takesDates: true })
   if (endsAt <= Date.now()) throw invalid(`${option} "${text}" is in the past: expected a later time`)
   return endsAt - Date.now()
 }
@@ -46,15 +46,19 @@ export const pastTimeFormats =
 export function parsePastTime(option: string, text: string, edge: 'start' | 'end'): number {
   const ms = momentOrDay(text, edge)
   if (ms !== undefined) return edge === 'end' && !/:\d\d\.\d/.test(text) ? ms + 999 : ms
-  if (/^\s*[\d.]+ ?[a-zµ]/i.test(text)) return Date.now() - parseDurationOption(text, 'past')
+  if (/^\s*[\d.]+ ?[a-zµ]/i.test(text)) return Date.now() - parseDurationOption(text, { direction: 'past', takesDates: true })
   throw invalid(`${option} takes a time like 2026-05-11T10:17:41Z, a date like 2026-05-11, or a duration like 2h or 3d, not "${text}"`)
 }
 
 /**
  * Parses weeks, days and the units of Go: `2w`, `1d12h`, also in words, as in `3 days`. A day has 24 hours. Whole months or years
  * (`3 months`, `3mo`, `1y`) are those of the calendar, from now on in `direction`.
+ * @param options.takesDates the caller reads dates too, so the error suggests one
  */
-export function parseDurationOption(text: string, direction: 'future' | 'past' = 'future'): number {
+export function parseDurationOption(
+  text: string,
+  { direction = 'future', takesDates = false }: { readonly direction?: 'future' | 'past'; readonly takesDates?: boolean } = {}
+): number {
   const [, count, unit = ''] = /^\s*(\d{1,4})\s*(mo|months?|y|yrs?|years?)\s*$/i.exec(text) ?? []
   if (count !== undefined) return monthsMs(Number(count) * (/^y/i.test(unit) ? 12 : 1) * (direction === 'past' ? -1 : 1))
   const short = text
@@ -63,7 +67,7 @@ export function parseDurationOption(text: string, direction: 'future' | 'past' =
   try {
     return parseDuration(short)
   } catch {
-    throw invalid(`"${text}" is not a duration: expected text like 12h, 3d or 2w, or a date like 2027-05-11`)
+    throw invalid(`"${text}" is not a duration: expected text like 12h, 3d or 2w${takesDates ? ', or a date like 2027-05-11' : ''}`)
   }
 }
 
@@ -96,6 +100,16 @@ export function parseSize(option: string, text: string): number {
   // Ambiguous: in much of Europe, the dot separates thousands.
   if (/^[1-9]\d{0,2}\.\d{3}$/.test(number) && (unit === '' || number.endsWith('.000')))
     throw invalid(`${option} "${text}" can mean two sizes: write it without a separator of thousands`)
+  return bytes
+}
+
+/** Parses bytes a second, such as `10MB` or `10MB/s`. @throws ClusterError `invalid`, also for bits, in which links are sold */
+export function parseRate(option: string, text: string): number {
+  const [, number, unit] = /^\s*(\d+(?:\.\d+)?)\s*([kKmMgG]i?)(?:b\/s|bps|[bB]its?(?:\/s)?)\s*$/.exec(text) ?? []
+  if (number !== undefined)
+    throw invalid(`${option} takes bytes a second, and "${text}" reads as bits: write ${Number(number) / 8}${unit}B for that rate`)
+  const bytes = parseSize(option, text.replace(/\/s$/, ''))
+  if (bytes < 1_000) throw invalid(`${option} "${text}" is less than 1 kB a second: expected text like 10MB`)
   return bytes
 }
 

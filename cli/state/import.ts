@@ -19,6 +19,7 @@ import { type ImportSource, importSource, type SourceNotes } from './import-sour
 import type { Rescue } from './rescue.ts'
 
 interface ImportCall extends CommonOptions {
+  readonly path?: string | undefined
   readonly file?: string | undefined
   readonly from?: string | undefined
   readonly contentFrom?: readonly string[] | undefined
@@ -32,11 +33,14 @@ interface ImportCall extends CommonOptions {
 }
 
 export const importCommand = command({
-  command: 'import',
+  command: 'import [path]',
   describe: 'Import pins from a file, a running cluster, a Kubo or a pinning service',
   builder: parser =>
     parser
-      .option('file', { type: 'string', path: 'file', nargs: 1, describe: 'File to read; - is stdin [default: stdin]' })
+      .positional('path', { type: 'string', path: 'file', describe: 'File to read; - is stdin [default: stdin]' })
+      .option('file', { type: 'string', path: 'file', nargs: 1, describe: 'The same as the argument' })
+      // In ipfs-cluster this skips the question whether to replace all pins. An import here removes none, and asks nothing.
+      .option('force', { type: 'boolean', alias: 'f', hidden: true })
       .option('from', {
         type: 'string',
         nargs: 1,
@@ -77,7 +81,7 @@ export const importCommand = command({
         alias: 'rmax',
         describe: 'Maximum number of copies for all pins, instead of their own; needs --rmin'
       })
-      .example('$0 state import --file pins.ndjson', 'pins that are not in the file stay; can be run again if it was interrupted')
+      .example('$0 state import pins.ndjson', 'pins that are not in the file stay; can be run again if it was interrupted')
       .example('ipfs-cluster-service state export | $0 state import', 'move from ipfs-cluster')
       .example('$0 state import --from http://127.0.0.1:5001', 'the pins of a Kubo, with their names')
       .example(
@@ -85,7 +89,7 @@ export const importCommand = command({
         'the pins with their content, from a hosting service that is shutting down'
       )
       .epilogue(
-        'A file can be an export, JSON, a list with one CID a line, the output of "ipfs pin ls --names", or a table with the columns cid and name; ' +
+        'A file can be an export, JSON, a list with one CID a line, the output of "ipfs pin ls --names", a list of Pinata or Storacha, or a table with the columns cid and name; ' +
           'also compressed by gzip. All of it is checked before the first pin is imported.'
       ),
   async handler(options) {
@@ -97,6 +101,9 @@ export const importCommand = command({
     // A list of CIDs has no names, metadata and copies, so it must not reset those of existing pins.
     const asked: ImportOptions = source.notes.isList ? { ...wanted, existing: 'keep' } : wanted
     printWarnings(source.notes)
+    // This warning comes last however the import ends, because a person who misses it may close the account at the service.
+    using last = new DisposableStack()
+    last.defer(() => warnOfMissingPages(source.notes))
     if (options.offline) {
       await using stopped = await openStopped()
       const isNew = stopped.peer.isEmpty
@@ -146,7 +153,8 @@ async function rescueOf({ contentFrom = [], contentTimeout, offline }: ImportCal
   return new Rescue(contentFrom, { timeoutMs })
 }
 
-function sourceOf({ file, from }: ImportCall): Promise<ImportSource> {
+function sourceOf({ path, file = path, from }: ImportCall): Promise<ImportSource> {
+  if (path !== undefined && path !== file) throw invalid('two files are given: import one after the other')
   if (from !== undefined) {
     if (file !== undefined) throw invalid('--file and --from are two sources: give one of them')
     return importSource({ name: withoutLogin(from), bytes: remotePins(from, textIn(environment(), 'FLOTILLA_FROM_AUTH')) })
@@ -157,9 +165,9 @@ function sourceOf({ file, from }: ImportCall): Promise<ImportSource> {
 }
 
 function printWarnings(notes: SourceNotes): void {
-  const { pins, indirect, expired, expiredFirst, unusedColumns = [], unknownFields, hasNextPage, bare = 0, failedThere = 0 } = notes
+  const { pins, indirect, expired, expiredFirst, unusedColumns = [], unknownFields, unpinnedThere, bare = 0, failedThere = 0 } = notes
   if (unknownFields) noteLine(`fields that this version does not know were left out: ${unknownFields.join(', ')}`)
-  if (hasNextPage) noteLine('the last page in the input has a next one, whose pins are missing: "flotilla state export" has all pins')
+  if (unpinnedThere) noteLine(`${counted(unpinnedThere, 'pin')} left out, because the service lists them as unpinned`)
   if (bare === pins) warnIfIndirect(bare)
   if (failedThere > 0)
     noteLine(`${counted(failedThere, 'pin')} had failed at the service: "flotilla status --filter error" shows whether they are found now`)
@@ -171,6 +179,15 @@ function printWarnings(notes: SourceNotes): void {
     const which = `${counted(notes.expiring, 'pin')} with an expiry: ${some(notes.expiringFirst, notes.expiring)}`
     noteLine(`the input has ${which}. If that is not intended, run "flotilla pin edit --permanent CID"`)
   }
+}
+
+function warnOfMissingPages({ hasNextPage, servicePages }: SourceNotes): void {
+  if (hasNextPage) noteLine('the last page in the input has a next one, whose pins are missing: "flotilla state export" has all pins')
+  if (servicePages === undefined) return
+  const { listed, total, hasNext } = servicePages
+  const way = 'Import the other pages too, or use --from with the address of its pinning service API'
+  if (listed < total) noteLine(`NOT complete: the service has ${total} pins, and the input lacks ${total - listed} of them. ${way}`)
+  else if (hasNext) noteLine(`the last page in the input names a next one, so the service may have more pins. ${way}`)
 }
 
 /** The progress of an import into an empty folder, for a dry run. */

@@ -22,7 +22,13 @@ const exportCommand = command({
   describe: 'Write all pins, one JSON document per line',
   builder: parser =>
     parser
-      .option('file', { type: 'string', path: 'file', nargs: 1, describe: 'File to write atomically; - is stdout [default: stdout]' })
+      .option('file', {
+        type: 'string',
+        alias: 'f',
+        path: 'file',
+        nargs: 1,
+        describe: 'File to write atomically; - is stdout [default: stdout]'
+      })
       .option('offline', { type: 'boolean', default: false, describe: 'Read the folder of a stopped peer' })
       .option('consistency', {
         choices: ['local', 'linearizable'] as const,

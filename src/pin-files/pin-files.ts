@@ -13,6 +13,7 @@ import { tryCid } from '../text/codec.ts'
 import { typedCid, typedTarget } from '../text/typed-cid.ts'
 import type { Cid, IpfsPath, Pin } from '../types.ts'
 import { JsonDocuments } from './json-documents.ts'
+import { type ServicePage, type ServiceUpload, servicePageOf, serviceUploadOf } from './service-lists.ts'
 import { PinTable } from './tables.ts'
 import { textLines } from './text-file.ts'
 
@@ -28,6 +29,10 @@ export interface PinFileNotes {
   bare?: number
   /** Pins of a pinning service that had failed there. */
   failedThere?: number
+  /** Skipped items of a hosting service, which the user had unpinned there. */
+  unpinnedThere?: number
+  /** The items on a service's pages in the file, how many the service has in all, and whether the last page names a next one. */
+  servicePages?: { readonly listed: number; readonly total: number; readonly hasNext: boolean }
   /** Set by a caller that wants only CIDs. Any document with a `cid`, such as a status, is then accepted. */
   readonly needsOnlyCids?: boolean
   /** Set by a caller that takes only JSON documents of pins. Their unknown fields are never refused, because other programs add some. */
@@ -71,6 +76,7 @@ export async function* pinsInFile(bytes: AsyncIterable<Uint8Array>, notes: PinFi
   reader?.end?.(last)
   notes.isExport &&= encoding.isPlain
   if (pins > 0 || notes.takesOnlyPins) return
+  if (notes.unpinnedThere) throw new ClusterError({ code: 'refused' }, 'all pins in it were unpinned at the service')
   if (notes.indirect > 0)
     throw new ClusterError({ code: 'refused' }, 'all pins in it are indirect: take what "ipfs pin ls --type=recursive" prints')
   throw new ClusterError({ code: 'refused' }, 'there are no pins in it: an export that has failed leaves such a file')
@@ -244,6 +250,8 @@ function pinsOfDocument(value: unknown, notes: PinFileNotes): readonly Pin[] {
     return [plainPin(value, {})]
   }
   const given = objectOf(value, 'pin')
+  const upload = notes.takesOnlyPins ? undefined : serviceUploadOf(given)
+  if (upload !== undefined) return pinsOfUpload(upload, notes)
   const from = isCurrentFormat(given) ? given : fromLegacyFormat(given, notes)
   if (from.cid !== undefined) return [pinOf(from, notes)]
   notes.isExport = false
@@ -255,16 +263,36 @@ function pinsOfDocument(value: unknown, notes: PinFileNotes): readonly Pin[] {
   if (failure) throw new Error(`the call that wrote this has failed: ${failure}`)
   if (from.trailers !== undefined) return []
   if (notes.takesOnlyPins) return [pinOf(from, notes)]
-  notes.isList = from.Keys !== undefined || from.Cid !== undefined || from.pin !== undefined || from.results !== undefined
+  const page = servicePageOf(from)
+  notes.isList = from.Keys !== undefined || from.Cid !== undefined || from.pin !== undefined || page !== undefined
   // `ipfs pin ls --enc=json`, and the same with --stream.
   if (from.Keys !== undefined)
     return Object.entries(objectOf(from.Keys, 'Keys')).flatMap(([cid, pin]) => kuboPin(cid, objectOf(pin, cid), notes))
   if (from.Cid !== undefined)
     return from.Status === undefined ? kuboPin(String(from.Cid), from, notes) : [hostedPin(fromRemoteList(from), notes)]
-  // The answer of a pinning service, and one result of it.
-  if (Array.isArray(from.results)) return from.results.map(result => hostedPin(objectOf(result, 'result'), notes))
+  if (page !== undefined) return pinsOfPage(page, notes)
   if (from.pin !== undefined) return [hostedPin(from, notes)]
   return [pinOf(from, notes)]
+}
+
+function pinsOfPage({ items, total, hasNext }: ServicePage, notes: PinFileNotes): readonly Pin[] {
+  const before = notes.servicePages ?? { listed: 0, total: 0 }
+  // In the pinning service API, a later page counts only the pins from there on.
+  notes.servicePages = { listed: before.listed + items.length, total: Math.max(before.total, total), hasNext }
+  return items.flatMap(value => {
+    const item = objectOf(value, 'result')
+    const upload = serviceUploadOf(item)
+    return upload === undefined ? hostedPin(item, notes) : pinsOfUpload(upload, notes)
+  })
+}
+
+function pinsOfUpload({ cid, name, isUnpinned, unusedFields }: ServiceUpload, notes: PinFileNotes): readonly Pin[] {
+  notes.isExport = false
+  notes.isList = true
+  for (const field of unusedFields) noteUnknown(field, notes)
+  if (!isUnpinned) return [plainPin(textField({ cid }, 'cid'), { name })]
+  notes.unpinnedThere = (notes.unpinnedThere ?? 0) + 1
+  return []
 }
 
 /** The message of an error that was saved instead of pins: from a command, from the REST API, or the last line of a broken stream. */
@@ -314,7 +342,7 @@ function pinOf(from: Json, notes: PinFileNotes): Pin {
     if (knownFields.has(field)) continue
     // A misspelt option would be lost. A field of a later version must not block a restore.
     if (!isByProgram && !notes.takesOnlyPins) throw new Error(`the field "${field}" is not known: a pin has ${pinFieldNames.join(', ')}`)
-    noteUnknown(field.slice(0, fieldLengthMax), notes)
+    noteUnknown(field, notes)
   }
   requireKnownChoices(from)
   return pinFromJson(from)
@@ -326,7 +354,8 @@ function requestsNamedIn({ matched, id, owner, entry }: Json): Omit<Listed, 'cid
   return { ...(typeof id === 'string' && owner !== undefined && { matched: [id] }), ...(typeof entry === 'string' && { entry }) }
 }
 
-function noteUnknown(field: string, notes: PinFileNotes): void {
+function noteUnknown(name: string, notes: PinFileNotes): void {
+  const field = name.slice(0, fieldLengthMax)
   const { unknownFields = [] } = notes
   if (unknownFields.length < unknownFieldsMax && !unknownFields.includes(field)) notes.unknownFields = [...unknownFields, field]
 }

@@ -9,8 +9,8 @@ interface TableRow {
 }
 
 const columnNames = ['cid', 'name', 'type']
-/** Columns with pin options that a table cannot express. */
-const optionNames = /expir|replic|cop(y|ies)|mode|type|origin|alloc|meta/
+/** Columns with pin options that a table cannot express. The type of a file is not an option. */
+const optionNames = /expir|replic|cop(y|ies)|mode|(?<!(mime|content|media|file).?)type|origin|alloc|meta/
 
 export class PinTable {
   /** Columns that are not used. */

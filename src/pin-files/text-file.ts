@@ -77,6 +77,11 @@ export async function* textLines(
   yield groupOf(new Uint8Array())
 }
 
+/** The text of a small file, without its byte-order mark. */
+export function textOfFile(bytes: Uint8Array): string {
+  return new TextDecoder(encodingOf(bytes).encoding).decode(bytes)
+}
+
 /** Decodes whole lines, so that no character is cut. */
 function decoded(block: Buffer, first: number): LineGroup {
   const lines = block.toString('utf8').split('\n')

@@ -1,7 +1,7 @@
 /** Times as people type and copy them, in a time zone whose clocks change. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, suite, test } from 'node:test'
-import { parseExpiry, parsePastTime, parseSize, parseValidity } from '../../cli/option-values.ts'
+import { parseDurationOption, parseExpiry, parsePastTime, parseRate, parseSize, parseValidity } from '../../cli/option-values.ts'
 import { momentOf } from '../../cli/output.ts'
 import { ClusterError } from '../../src/errors.ts'
 
@@ -94,4 +94,15 @@ test('a printed time includes its whole second as an upper limit, and a zone nee
   for (const text of [momentOf(ms), '2026-05-11 10:17:41 +0000', '2026-05-11T08:47:41-0130'])
     assert.deepEqual([parsePastTime('--since', text, 'start'), parsePastTime('--at', text, 'end')], [ms - 250, ms + 749], text)
   assert.equal(parsePastTime('--at', '2026-05-11T10:17:41.000Z', 'end'), ms - 250)
+})
+
+test('a rate in bits is refused with its value in bytes', () => {
+  for (const text of ['100Mb/s', '100 Mbps', '100Mbit/s'])
+    assert.throws(() => parseRate('--limit-rate', text), refusal(/write 12.5MB/), text)
+  for (const text of ['12.5MB', '12.5MB/s', '12.5mb', '12500k']) assert.equal(parseRate('--limit-rate', text), 12_500_000)
+})
+
+test('only an option that takes a date suggests one', () => {
+  assert.throws(() => parseDurationOption('soon'), refusal(/3d or 2w$/))
+  assert.throws(() => parseExpiry('--expire-in', 'soon'), refusal(/or a date like/))
 })

@@ -37,7 +37,7 @@ export async function commandsIn(checkout: string): Promise<Entries> {
   async function add(path: string, definition: Command): Promise<void> {
     const { commands, positionals, options } = await declarationsOf(definition)
     entries[path] = {
-      usage: [definition.command ?? []].flat(),
+      usage: [definition.command ?? []].flat().flatMap(formsOf),
       ...Object.fromEntries(positionals.map(([name, parameter]) => [`<${name}>`, syntaxOf(parameter)])),
       ...Object.fromEntries(options.flatMap(option => flagsOf(option).map(flag => [flag, syntaxOf(option[1])])))
     }
@@ -45,6 +45,12 @@ export async function commandsIn(checkout: string): Promise<Entries> {
   }
   await add('flotilla', allCommands)
   return JSON.parse(JSON.stringify(entries))
+}
+
+/** `ls <target> [path]` also offers `ls <target>`. */
+function formsOf(usage: string): string[] {
+  const shorter = usage.replace(/ \[[^\]]+\]$/, '')
+  return shorter === usage ? [usage] : [usage, ...formsOf(shorter)]
 }
 
 function syntaxOf({ type, array, choices, default: initial, demandOption }: Parameter): Entries {

@@ -1,5 +1,5 @@
 /** From the TARGET of a command, and the `AWS_*` variables, to a target. */
-import { resolve } from 'node:path'
+import { isAbsolute, resolve } from 'node:path'
 import { invalid } from '../../../src/errors.ts'
 import { environment, inHome, textIn, type Variables } from '../../config/environment.ts'
 import { FolderTarget } from './folder-target.ts'
@@ -8,10 +8,16 @@ import type { Target } from './target.ts'
 
 /** Makes no request. @throws ClusterError `invalid` */
 export function openTarget(text: string, variables: Variables = environment()): Target {
+  if (/^\s+\S/.test(text)) throw invalid('the target begins with a blank: remove it, or begin such a folder with ./')
   if (/^s3:\/\//i.test(text)) return new S3Target(s3SettingsOf(text, variables))
   // The text is not repeated, because a URL may hold a password.
   if (text.trim() === '' || text === '-' || /^(s3:|[a-z][a-z\d+.-]+:\/\/)/i.test(text))
     throw invalid('the target must be a folder or s3://bucket/path; the address of an S3 server goes into AWS_ENDPOINT_URL')
+  // As a local folder, such a backup would be on the machine that it should outlive.
+  if (!isAbsolute(text) && /^([^/]*:|\\\\)/.test(text))
+    throw invalid(
+      'the target looks like a remote of scp, rclone, restic or Windows, which flotilla cannot reach: mount it (sshfs, rclone mount) and give the folder, or use s3://bucket/path. For a local folder of this name, begin with ./'
+    )
   return new FolderTarget(resolve(inHome(text)))
 }
 

@@ -4,14 +4,19 @@ import type { Json } from '../../../src/api/json/fields.ts'
 import { invalid } from '../../../src/errors.ts'
 import { passphraseOptions } from '../../backup/passphrase.ts'
 import type { LeftOut } from '../../backup/pins.ts'
-import { parseSize } from '../../option-values.ts'
+import { parseRate } from '../../option-values.ts'
 import { noteLine, type ProgressLine } from '../../output.ts'
 import { withTarget } from './repository.ts'
 
 export function withTransfer<Options>(parser: Argv<Options>) {
   return withTarget(parser)
     .option('prefix', { type: 'string', nargs: 1, describe: 'Only pins, tokens and names that begin with this', coerce: parsePrefix })
-    .option('limit-rate', { type: 'string', nargs: 1, describe: 'Maximum bytes of content per second, such as 10MB', coerce: parseRate })
+    .option('limit-rate', {
+      type: 'string',
+      nargs: 1,
+      describe: 'Maximum bytes of content per second, such as 10MB',
+      coerce: (text: string) => parseRate('--limit-rate', String(text))
+    })
     .options(passphraseOptions)
 }
 
@@ -19,12 +24,6 @@ function parsePrefix(text: string): string {
   // Mostly an unset variable.
   if (text === '') throw invalid('--prefix is empty: leave it out for all pins')
   return text
-}
-
-function parseRate(text: string): number {
-  const bytes = parseSize('--limit-rate', String(text).replace(/\/s$/, ''))
-  if (bytes < 1_000) throw invalid(`--limit-rate "${text}" is less than 1 kB a second: expected text like 10MB`)
-  return bytes
 }
 
 /** Of the pins in the JSON document. */

@@ -94,6 +94,8 @@ const editCommand = command({
     const before = await existing(client, options.name)
     const name = await client.changeName(before.label, edit)
     await printSummary(client, { name, title: stateOf(name), domains: newDomains(name, before), rows: settingRows(name) }, options)
+    const dropped = before.versions.filter(({ number }) => !name.versions.some(kept => kept.number === number))
+    for (const { number, cid } of dropped) noteLine(`Version ${number} is no longer kept: ${cid}`)
   }
 })
 

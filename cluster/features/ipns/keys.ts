@@ -8,7 +8,8 @@
 import { createHash, createPrivateKey, createPublicKey, ECDH, type KeyObject, randomBytes, sign, verify } from 'node:crypto'
 import { base36 } from 'multiformats/bases/base36'
 import { base58btc } from 'multiformats/bases/base58'
-import { invalid } from '../../../src/errors.ts'
+import { invalid, tryParse } from '../../../src/errors.ts'
+import { textOfFile } from '../../../src/pin-files/text-file.ts'
 import { decodeFields, encodeFields } from '../../../src/runtime/protobuf.ts'
 import { tryPeerId } from '../../../src/text/codec.ts'
 
@@ -62,10 +63,11 @@ export class SigningKey {
   }
 
   /**
-   * Reads a file of `ipfs key export`, in either format.
+   * Reads a file of `ipfs key export`, in either format, also in Base64 or as the response of `POST /names/export`.
    * @throws ClusterError `invalid`, which quotes nothing of the file
    */
-  static import(file: Uint8Array): SigningKey {
+  static import(given: Uint8Array): SigningKey {
+    const file = decodedKeyFile(given)
     const text = Buffer.from(file).toString('latin1')
     if (/-----BEGIN ENCRYPTED|Proc-Type: 4,ENCRYPTED/.test(text))
       throw invalid('the key is encrypted: "openssl pkey -in FILE -out key.pem" writes it without its passphrase')
@@ -144,6 +146,18 @@ function isValid(type: (typeof types)[number], publicKey: Uint8Array, { bytes, s
   const prefix = type === 'ed25519' ? [der.ed25519Public] : type === 'secp256k1' ? [der.secp256k1Public] : []
   const key = createPublicKey({ key: Buffer.concat([...prefix, publicKey]), format: 'der', type: 'spki' })
   return verify(type === 'ed25519' ? null : 'sha256', bytes, key, signature)
+}
+
+/** Undoes what editors and APIs do to a key file: another encoding, indentation, Base64 and JSON. */
+function decodedKeyFile(file: Uint8Array): Uint8Array {
+  // The protobuf begins with the tag of its first field, and no text does.
+  if (file[0] === 0x08) return file
+  const text = textOfFile(file)
+  const json = tryParse(() => JSON.parse(text))
+  const key: string = [json?.key, json].find(value => typeof value === 'string') ?? text
+  if (!key.includes('-----BEGIN ')) return Buffer.from(key, 'base64')
+  const lines = key.split(/[\r\n]/).map(line => line.trim())
+  return Buffer.from(lines.filter(line => line !== '').join('\n'))
 }
 
 /** @returns `undefined` for a kind of key that names cannot have @throws Error if it is damaged */

@@ -135,7 +135,7 @@ export const peerStatusJson = {
   write: peerStatusToJson
 }
 component(peerStatusJson, 'Copy', 'The status of a pin on one peer.', {
-  ipfs_peer_id: 'the id of the Kubo',
+  ipfs_peer_id: 'the id of the Kubo; in a page of pins, only for a token with a prefix',
   error: 'the reason of a failure',
   attempt_count: 'the number of attempts',
   next_attempt: { description: 'the time of the next attempt, after a failure', isOurs: true },

@@ -275,3 +275,30 @@ test('any text is read, or refused in one sentence', async () => {
   })
   await fc.assert(holds, { seed: 3, numRuns: 3_000 })
 })
+
+test('the lists of hosting services give CID and name, and their other fields are named', async () => {
+  const file = { name: 'n', cid: a, mime_type: 'text/plain' }
+  const row = { ipfs_pin_hash: a, date_unpinned: null, metadata: { name: 'n', keyvalues: null } }
+  for (const [list, name, unused] of [
+    [{ count: 2, rows: [row, { ...row, ipfs_pin_hash: b, date_unpinned: '2024-01-01' }] }, 'n', ['metadata.keyvalues']],
+    [[file], 'n', ['mime_type']],
+    [{ data: { files: [{ ...file, name: null }] } }, '', ['mime_type']],
+    [{ root: a, shards: [b] }, '', ['shards']],
+    [{ results: [{ root: { '/': a }, shards: [] }] }, '', ['shards']],
+    [{ name: 'n', cid: a, type: 'Car', dagSize: 2, pins: [] }, 'n', ['type', 'dagSize', 'pins']]
+  ] as const) {
+    const { pins, notes } = await read(JSON.stringify(list))
+    assert.deepEqual([pins, notes.unknownFields, notes.isList, notes.isExport], [[pinFromJson({ cid: a, name })], unused, true, false])
+  }
+  assert.deepEqual((await read(`name,cid,mime_type\nn,${a},text/plain`)).notes.unusedColumns, ['mime_type'])
+})
+
+test('the pages of a service are counted together', async () => {
+  const pagesOf = async (...pages: object[]) => (await read(pages.map(page => JSON.stringify(page)).join(''))).notes.servicePages
+  const results = [{ status: 'pinned', pin: { cid: a } }]
+  const first = { files: [{ cid: a, keyvalues: {} }], next_page_token: 'x' }
+
+  assert.deepEqual(await pagesOf({ count: 3, results }, { count: 2, results }), { listed: 2, total: 3, hasNext: false })
+  assert.deepEqual(await pagesOf(first), { listed: 1, total: 0, hasNext: true })
+  assert.deepEqual(await pagesOf(first, { files: [] }), { listed: 1, total: 0, hasNext: false })
+})

@@ -32,6 +32,15 @@ for (const their of theirs) {
     for (const text of [ipns, peerId.toString(), peerId.toCID().toString()]) assert.equal(tryIpnsName(text), ipns)
   })
 
+  test(`a key of ${their.type} is read as APIs and editors pass it on`, () => {
+    const base64 = Buffer.from(file).toString('base64')
+    const pem = String(SigningKey.import(file).export('pem'))
+    const response = JSON.stringify({ key: base64 })
+    for (const text of [base64, base64.replace(/.{76}/g, '$&\r\n'), `"${base64}"`, response, pem, pem.replace(/^/gm, '  ')])
+      for (const saved of [Buffer.from(text), Buffer.from(`\ufeff${text}`), Buffer.from(`\ufeff${text}`, 'utf16le')])
+        assert.equal(SigningKey.import(saved).ipnsName, ipns)
+  })
+
   test(`the ipns package validates the records of a key of ${their.type}`, async () => {
     const key = SigningKey.import(file)
     // Half of the signatures of secp256k1 need a correction.
