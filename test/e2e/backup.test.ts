@@ -44,7 +44,7 @@ describe('a backup of two peers with one copy of each pin', () => {
       name === marker && which(script) ? script : []
     )
     assert.equal(scripts.length, 1)
-    const script = `flotilla() { '${process.execPath}' '${bin}' "$@"; }\n${scripts.join('').replaceAll('/mnt/backup', target())}`
+    const script = `flotilla() { '${process.execPath}' '${bin}' "$@"; }\n${scripts.join('').replaceAll('/mnt/backup', target()).replaceAll(' CID ', ` ${cids.tree} `)}`
     const PATH = [join(folder, 'bin'), dirname(rclone ?? '/bin/sh'), process.env.PATH].join(':')
     const options = { cwd: folder, env: { PATH, HOME: folder, ...variables(), ...env } }
     return (await promisify(execFile)('bash', ['-e', '-o', 'pipefail', '-c', script], options)).stdout
@@ -101,6 +101,14 @@ describe('a backup of two peers with one copy of each pin', () => {
     assert.match(said, /Saved 5 pins, 2 tokens.*\nStored 38 new blocks.*\nThe snapshot \S+ is complete/)
     const again = await backup(saved, ['create', target()])
     assert.deepEqual([again.code, again.state, again.pins, again.added_blocks], [0, 'complete', 5, 0])
+  })
+
+  test('the page lists all owners of a pin, and gets the files and the CAR that Kubo has', async () => {
+    const said = await followPage('kubos', script => script.includes('backup get'), {})
+    assert.match(said, new RegExp(`^${cids.shared}  (?=.*"ann/photo")(?=.*"bob/photo")`, 'm'))
+    for (const [name, bytes] of Object.entries(files)) assert.ok(bytes.equals(await readFile(join(folder, 'copy', name))), name)
+    const exported = await fetch(`${saved.source.url}/api/v0/dag/export?arg=${cids.tree}`, { method: 'POST' })
+    assert.ok((await readFile(join(folder, 'a.car'))).equals(await exported.bytes()))
   })
 
   test('rclone and ipfs restore the content by the steps of the page', { skip: withoutRclone }, async () => {

@@ -24,7 +24,7 @@ function plainTarget(text: string): string {
   return text
 }
 
-interface Session extends AsyncDisposable {
+export interface Session extends AsyncDisposable {
   readonly repository: Repository
   readonly progress: ProgressLine
 }

@@ -38,6 +38,12 @@ test('DNS records are printed for new domains only, and by show', async () => {
   assert.deepEqual((await world.cluster.name('a/b'))?.versions.length, 1)
 })
 
+test('a lower --keep names the versions that it drops', async () => {
+  await using world = await open()
+  for (const cid of [first, second]) await world.run('set', 'books', cid)
+  assert.match((await world.pipe('', 'edit', 'books', '--keep', '1')).err, new RegExp(`Version 1 is no longer kept: ${first}\n$`))
+})
+
 test('the history has each version with its message, and marks the one that a rollback has chosen', async () => {
   await using world = await open()
   await world.run('set', 'books', `ipfs://${first}`, '-m', 'one\u001b[2J\n\nthe body of a commit')

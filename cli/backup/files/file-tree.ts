@@ -1,0 +1,161 @@
+/**
+ * The blocks of a backup as UnixFS files and folders. `ipfs-unixfs-exporter` resolves paths and decodes nodes, but links are followed here:
+ * its `content()` buffers without limit for a slow disk, and its `entries()` ends at the first bad shard and alters names that are not UTF-8.
+ */
+import { exporter, type ReadableStorage, type UnixFSDirectory, type UnixFSFile, walkPath } from 'ipfs-unixfs-exporter'
+import { CID } from 'multiformats/cid'
+import { isRaw, partsOf } from '../../../src/blocks/cids.ts'
+import { ClusterError } from '../../../src/errors.ts'
+import { decodeFields, readFields } from '../../../src/runtime/protobuf.ts'
+import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
+import type { Cid } from '../../../src/types.ts'
+import type { StoredBlocks } from '../repository/stored-blocks.ts'
+import { BlockReader, EntryError, type ReaderOptions } from './block-reader.ts'
+
+export interface Link {
+  readonly cid: Cid
+  /** Any bytes that the author of the content chose. */
+  readonly name: Buffer
+  /** The link leads to more entries of the same folder. */
+  readonly isShard?: boolean
+}
+
+export interface Entry extends Link {
+  readonly type: 'file' | 'folder' | 'symlink'
+  readonly size: number
+  readonly links: readonly Link[]
+  /** The first bytes of a file, or the target of a symlink. A raw block has none, because it is read only with the content. */
+  readonly data?: Uint8Array
+  readonly mode?: number | undefined
+  readonly modifiedSeconds?: number | undefined
+}
+
+export interface UnreadableEntry extends Link {
+  readonly type: 'unreadable'
+  readonly reason: string
+}
+
+const dagPb = 0x70
+const nothing = Buffer.alloc(0)
+const types: Readonly<Record<string, Entry['type']>> = {
+  file: 'file',
+  raw: 'file',
+  directory: 'folder',
+  'hamt-sharded-directory': 'folder',
+  symlink: 'symlink'
+}
+
+/** Reads only the blocks on the way, and follows no symlink. @throws EntryError */
+export async function resolvePath(
+  blocks: StoredBlocks,
+  root: Cid,
+  names: readonly string[],
+  { signal }: Pick<ReaderOptions, 'signal'>
+): Promise<Link> {
+  const reader = new BlockReader(blocks, { ahead: 'entries', signal })
+  let [cid, rest] = [root, names]
+  try {
+    for await (const step of walkPath(
+      [root, ...names].join('/'),
+      storageOf(wanted => reader.get(wanted))
+    ))
+      [cid, rest] = [cidFromBytes(step.cid.bytes), step.remainder]
+  } catch (error) {
+    signal?.throwIfAborted()
+    // The exporter's own errors all mean that the next name cannot be followed.
+    if (error instanceof ClusterError) throw error
+  }
+  if (rest.length === 0) return { cid, name: Buffer.from(names.at(-1) ?? root) }
+  throw new EntryError(`${[root, ...names.slice(0, -rest.length)].join('/')} has no entry "${rest[0]}": see flotilla backup ls`)
+}
+
+/** One depth-first traversal: finish or leave an inner loop before the outer one goes on. */
+export class FileTree {
+  readonly #reader: BlockReader<Link>
+
+  constructor(blocks: StoredBlocks, options: ReaderOptions) {
+    this.#reader = new BlockReader(blocks, options)
+  }
+
+  /** @throws EntryError */
+  async open(link: Link): Promise<Entry> {
+    const { cid } = link
+    if (isRaw(cid)) return { ...link, type: 'file', links: [], size: this.#reader.sizeOf(cid) ?? (await this.#reader.get(cid)).length }
+    const bytes = await this.#reader.get(cid)
+    try {
+      return await entryOf(link, bytes)
+    } catch (error) {
+      throw new EntryError(`${cid} is not a UnixFS file or folder: flotilla backup get --car writes its blocks`, error)
+    }
+  }
+
+  /** In their stored order. A shard that cannot be read is one unreadable entry without a name. */
+  async *entries(folder: Entry): AsyncGenerator<Entry | UnreadableEntry> {
+    for (const link of this.#reader.visit(folder.links)) {
+      try {
+        const entry = await this.open(link)
+        if (!link.isShard) yield entry
+        else if (entry.type === 'folder') this.#reader.descend(entry.links)
+        else throw new EntryError(`${link.cid} is not a part of a folder`)
+      } catch (error) {
+        if (!(error instanceof EntryError)) throw error
+        yield { ...link, type: 'unreadable', reason: `${link.isShard ? 'some of its entries are unknown, because ' : ''}${error.message}` }
+      }
+    }
+  }
+
+  /** The verified bytes of a file. @throws EntryError, possibly after some bytes */
+  async *content(file: Entry): AsyncGenerator<Uint8Array> {
+    let size = 0
+    for (const link of this.#reader.visit([file])) {
+      const part = link === file ? file : await this.open(link)
+      if (part.type !== 'file') throw new EntryError(`${link.cid} is not a part of a file`)
+      const bytes = part.data ?? (await this.#reader.get(part.cid))
+      size += bytes.length
+      if (size > file.size) break
+      if (bytes.length > 0) yield bytes
+      this.#reader.descend(part.links)
+    }
+    if (size !== file.size) throw new EntryError(`it is malformed: its blocks do not add up to the ${file.size} bytes that it declares`)
+  }
+}
+
+async function entryOf(link: Link, block: Uint8Array): Promise<Entry> {
+  if (partsOf(link.cid).codec !== dagPb) throw new Error('the codec is not dag-pb')
+  const storage = storageOf(async () => block)
+  // The exporter makes nothing else of dag-pb.
+  const { unixfs, node } = (await exporter(CID.decode(cidBytes(link.cid)), storage)) as UnixFSFile | UnixFSDirectory
+  const { data = nothing, mode, mtime, fanout } = unixfs
+  const type = types[unixfs.type]
+  const isSharded = unixfs.type === 'hamt-sharded-directory'
+  if (type === undefined || (isSharded && !fanout)) throw new Error('the type of the node is unknown')
+  // In a HAMT, a name begins with its bucket in hexadecimal digits, and the name of a shard has nothing more.
+  const digits = isSharded ? (Number(fanout) - 1).toString(16).length : 0
+  const names = type === 'folder' ? linkNamesIn(block) : []
+  const links = node.Links.map(({ Hash }, at) => {
+    const name = (names[at] ?? nothing).subarray(digits)
+    return { cid: cidFromBytes(Hash.bytes), name, isShard: isSharded && name.length === 0 }
+  })
+  const modifiedSeconds = mtime && Number(mtime.secs) + (mtime.nsecs ?? 0) / 1e9
+  return { ...link, type, size: Number(unixfs.fileSize()), links, data, mode, modifiedSeconds }
+}
+
+/** @see https://ipld.io/specs/codecs/dag-pb/spec/#serial-format */
+function linkNamesIn(block: Uint8Array): readonly Buffer[] {
+  const [linksField, nameField] = [2, 2]
+  const names: Buffer[] = []
+  readFields(block, { subject: 'the folder', isStrict: true }, (field, _, link) => {
+    if (field !== linksField) return
+    const name = decodeFields(link)?.get(nameField)
+    names.push(name instanceof Uint8Array ? Buffer.from(name) : nothing)
+  })
+  return names
+}
+
+function storageOf(read: (cid: Cid) => Promise<Uint8Array>): ReadableStorage {
+  return {
+    async *get(cid) {
+      yield await read(cidFromBytes(cid.bytes))
+    }
+  }
+}

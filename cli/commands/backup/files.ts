@@ -1,0 +1,141 @@
+/** `flotilla backup ls` for the files below a CID, and `flotilla backup get`. */
+import { lstat } from 'node:fs/promises'
+import { pipeline } from 'node:stream/promises'
+import { invalid, refused } from '../../../src/errors.ts'
+import { writeAtomically } from '../../../src/runtime/files.ts'
+import { isPath, parseCid } from '../../../src/text/codec.ts'
+import { typedTarget } from '../../../src/text/typed-cid.ts'
+import type { ReaderOptions } from '../../backup/files/block-reader.ts'
+import type { Entry, FileTree, Link, UnreadableEntry } from '../../backup/files/file-tree.ts'
+import type { StoredBlocks } from '../../backup/repository/stored-blocks.ts'
+import { command } from '../../command.ts'
+import { inHome } from '../../config/environment.ts'
+import { counted, Failed, incompleteExitCode, noteLine, printJson, printLine, sizeOf } from '../../output.ts'
+import { isStdout } from '../../state/export-target.ts'
+import { openRepository, type Session, withTarget } from './repository.ts'
+
+interface FilesCall {
+  readonly target: string
+  readonly path: string
+  readonly json: boolean
+}
+
+export const getCommand = command({
+  command: 'get <target> <path>',
+  describe: 'Write verified files or a CAR from a backup, without a cluster',
+  builder: parser =>
+    withTarget(parser)
+      .positional('path', { type: 'string', demandOption: true, describe: 'A CID in any snapshot, or CID/path' })
+      .option('output', {
+        type: 'string',
+        alias: 'o',
+        path: 'folder',
+        nargs: 1,
+        describe: 'Folder that gets the file, or the entries of the folder'
+      })
+      .option('car', { type: 'string', path: 'file', nargs: 1, describe: 'Write the blocks to this new file instead; - is stdout' })
+      .example('$0 backup get /mnt/backup CID/1921/may.pdf -o letters', 'writes letters/may.pdf')
+      .example('$0 backup get /mnt/backup CID --car - | ipfs dag import', 'pins it in any Kubo')
+      .epilogue(
+        'Nothing is overwritten. A file that is damaged, or exists with other content, is named and left out, and the exit code is 3.'
+      ),
+  async handler({ output, car, ...call }) {
+    if (output && output !== '-' && car === undefined) await writeFiles(inHome(output), call)
+    else if (car && output === undefined) await writeCar(inHome(car), call)
+    else throw invalid('give either -o FOLDER for files, or --car FILE')
+  }
+})
+
+export async function listFiles({ recursive, ...call }: FilesCall & { readonly recursive: boolean }): Promise<void> {
+  await using opened = await openPath(call, 'entries')
+  const { tree, link, progress } = opened
+  let isWhole = true
+  const list = async (entries: AsyncIterable<Entry | UnreadableEntry> | readonly Entry[], folder: string): Promise<void> => {
+    for await (const entry of entries) {
+      const path = `${folder}${entry.name}`
+      isWhole &&= entry.type !== 'unreadable'
+      progress.clear()
+      printEntry(entry, path, call)
+      if (recursive && entry.type === 'folder') await list(tree.entries(entry), `${path}/`)
+    }
+  }
+  const root = await tree.open(link)
+  await list(root.type === 'folder' ? tree.entries(root) : [root], '')
+  if (!isWhole) throw new Failed(undefined, { exitCode: incompleteExitCode })
+}
+
+function printEntry(entry: Entry | UnreadableEntry, path: string, { json }: FilesCall): void {
+  const { cid, type } = entry
+  const size = type === 'file' ? entry.size : null
+  const target = type === 'symlink' ? new TextDecoder().decode(entry.data) : undefined
+  const reason = type === 'unreadable' ? entry.reason : undefined
+  const ending = { file: '', folder: '/', symlink: ` -> ${target}`, unreadable: `  UNREADABLE: ${reason}` }[type]
+  if (json) printJson({ path, type, cid, size, target, reason })
+  else printLine(`${cid}  ${sizeOf(size).padStart(8)}  ${path}${ending}`)
+}
+
+async function writeFiles(output: string, call: FilesCall): Promise<void> {
+  const { Extraction } = await import('../../backup/files/extraction.ts')
+  await using opened = await openPath(call, 'content')
+  const { tree, link, progress, repository } = opened
+  const extraction = new Extraction(tree, {
+    onProgress: ({ written, unchanged, bytes }) =>
+      repository.options.onProgress(`${counted(written + unchanged, 'file')}, ${sizeOf(bytes)}`),
+    onFailed(failure) {
+      progress.clear()
+      if (call.json) printJson({ type: 'failure', ...failure })
+      else noteLine(`not written: ${failure.path} (${failure.cid}): ${failure.reason}`)
+    }
+  })
+  const counts = await extraction.run(await tree.open(link), output)
+  const { written, unchanged, failed, bytes } = counts
+  progress.clear()
+  const others = `${unchanged > 0 ? ` Already there: ${unchanged}.` : ''}${failed > 0 ? ` NOT written: ${failed}.` : ''}`
+  if (call.json) printJson({ type: 'summary', ...counts })
+  else printLine(`Verified ${sizeOf(bytes)}, and wrote ${counted(written, 'file')} to ${output}.${others}`)
+  if (failed > 0) throw new Failed(undefined, { exitCode: incompleteExitCode })
+}
+
+async function writeCar(file: string, call: FilesCall): Promise<void> {
+  if (isStdout(file) && (process.stdout.isTTY || call.json)) throw invalid('a CAR on stdout needs a pipe, and no --json: name a file')
+  if (!isStdout(file) && (await lstat(file).catch(() => undefined))) throw refused(`${file} exists: name a new file`)
+  const [{ carOf }, { cannotWrite, isSystemError }] = await Promise.all([
+    import('../../backup/files/car-export.ts'),
+    import('../../backup/files/extraction.ts')
+  ])
+  await using opened = await openPath(call, 'content')
+  const { blocks, link, progress, repository } = opened
+  let bytes = 0
+  const chunks = async function* () {
+    for await (const chunk of carOf(blocks, link.cid, repository.options)) {
+      bytes += chunk.length
+      repository.options.onProgress(sizeOf(bytes))
+      yield chunk
+    }
+  }
+  if (isStdout(file)) return await pipeline(chunks(), process.stdout, { end: false })
+  await writeAtomically(file, chunks()).catch(error => Promise.reject(isSystemError(error) ? cannotWrite(file, error) : error))
+  progress.clear()
+  if (call.json) printJson({ type: 'summary', cid: link.cid, bytes })
+  else printLine(`Wrote ${link.cid} to ${file}: ${sizeOf(bytes)}, verified.`)
+}
+
+interface OpenPath extends Session {
+  readonly blocks: StoredBlocks
+  readonly tree: FileTree
+  readonly link: Link
+}
+
+async function openPath({ target, path }: FilesCall, ahead: ReaderOptions['ahead']): Promise<OpenPath> {
+  const typed = typedTarget(path)
+  const [namespace, root = '', ...names] = (isPath(typed) ? typed : `/ipfs/${typed}`).split('/').filter(Boolean)
+  if (namespace === 'ipns') throw invalid('a backup is read by CID, not by name: flotilla backup ls TARGET latest lists its pins')
+  const { FileTree, resolvePath } = await import('../../backup/files/file-tree.ts')
+  await using stack = new AsyncDisposableStack()
+  const session = stack.use(await openRepository(target, 'restore'))
+  const { signal } = session.repository.options
+  const blocks = stack.use(await session.repository.openBlocks())
+  const link = await resolvePath(blocks, parseCid(root), names, { signal })
+  const owned = stack.move()
+  return { ...session, blocks, link, tree: new FileTree(blocks, { ahead, signal }), [Symbol.asyncDispose]: () => owned.disposeAsync() }
+}
