@@ -2,6 +2,7 @@
 import { join, resolve } from 'node:path'
 import type { startPeer } from '../../cluster/peer.ts'
 import { authorizationOf } from '../../src/secret.ts'
+import { isLocalOnly } from '../../src/text/address.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import type { Config } from '../config/config.ts'
 import type { JoinTarget } from '../folder/invitation-file.ts'
@@ -67,6 +68,8 @@ export function peerSettings(
     proxyKubo: proxyKubo === ipfshttp.nodeMultiaddress ? null : proxyKubo,
     gateway: api.gateway?.nodeMultiaddress[0] ?? null,
     isPinnedOnly: api.gateway?.pinnedOnly ?? false,
+    exposure: exposureOf({ api, flotilla }),
+    isTokenRequired: flotilla.requireToken,
     tracker: {
       concurrentPins: stateless.concurrentPins,
       recoverIntervalMs: cluster.pinRecoverIntervalMs,
@@ -91,6 +94,21 @@ export function peerSettings(
     scrubIntervalMs: flotilla.scrubIntervalMs,
     massRemovalThreshold: flotilla.massRemovalThreshold,
     unpinDelayMs: flotilla.unpinDelayMs
+  }
+}
+
+function exposureOf({ api, flotilla }: Pick<Config, 'api' | 'flotilla'>): PeerSettings['exposure'] {
+  const { restapi, pinsvcapi, ipfsproxy, gateway } = api
+  // If the peer needs a secret for its Kubo, so do the clients of the IPFS proxy.
+  const proxyHasSecrets = flotilla.kuboAuthorization !== null || Object.keys(flotilla.doorAccess?.reveal() ?? {}).length > 0
+  const open = [
+    ...[restapi, pinsvcapi].flatMap(port => (port?.basicAuthCredentials === null ? port.httpListenMultiaddress : [])),
+    ...(ipfsproxy && !proxyHasSecrets ? ipfsproxy.listenMultiaddress : [])
+  ]
+  const isGatewayPublic = gateway !== null && (Boolean(gateway.publicUrl) || !gateway.httpListenMultiaddress.every(isLocalOnly))
+  return {
+    withoutPassword: open.length === 0 ? 'none' : open.every(isLocalOnly) ? 'local' : 'network',
+    isGatewayUnrestricted: isGatewayPublic && !gateway.pinnedOnly && gateway.basicAuthCredentials === null
   }
 }
 

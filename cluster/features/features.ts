@@ -2,6 +2,7 @@
 import type { Core } from '../parts/core.ts'
 import type { Hooks } from '../parts/hooks.ts'
 import type { Table } from '../state/table.ts'
+import { buildAdvice } from './advice/advice-feature.ts'
 import { buildBackup } from './backup/backup-feature.ts'
 import { backupTable } from './backup/backup-table.ts'
 import { buildBalance } from './balance/balance-feature.ts'
@@ -25,6 +26,7 @@ export const tables: readonly Table[] = [publicationTable, denyTable, nameTable,
 
 /** Builds each feature after those that it needs. */
 export function buildFeatures(core: Core) {
+  const advice = buildAdvice(core)
   const search = buildSearch(core)
   const feed = buildFeed(core)
   const balance = buildBalance(core)
@@ -39,7 +41,7 @@ export function buildFeatures(core: Core) {
   const backup = buildBackup(core, { rules: takedown.rules, names: names.names })
   const followers = buildFollowers(core, { ipns, restoredLists: backup.restoredLists })
 
-  const all = [search, feed, balance, trash, blockIndex, takedown, ipns, followers, names, gateway, customers, backup] as const
+  const all = [advice, search, feed, balance, trash, blockIndex, takedown, ipns, followers, names, gateway, customers, backup] as const
   const hooks: Hooks = {
     denials,
     quotas: customers.hook,

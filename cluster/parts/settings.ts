@@ -63,6 +63,8 @@ export interface PeerSettings {
   readonly gateway: string | null
   /** Whether the gateway of this peer serves only pinned content. */
   readonly isPinnedOnly: boolean
+  readonly exposure: Exposure
+  readonly isTokenRequired: boolean
   readonly tracker: TrackerSettings
   readonly pins: PinsSettings
   /** A hint how to add pins, which `health` shows while there are none. */
@@ -93,4 +95,12 @@ export interface Basis {
   readonly settings: PeerSettings
   /** Disposes in reverse order, so add a part after all parts that it uses while closing. */
   readonly opened: AsyncDisposableStack
+}
+
+/** What the HTTP ports of a peer allow to strangers. */
+export interface Exposure {
+  /** The widest reach of a port that changes pins and has no passwords. */
+  readonly withoutPassword: 'none' | 'local' | 'network'
+  /** Other machines can use the gateway without a password, also for content that is not pinned. */
+  readonly isGatewayUnrestricted: boolean
 }

@@ -140,7 +140,7 @@ describe(`${count} pins of a token, on Kubos that collect garbage by themselves`
     const [collected, spared] = [cids.slice(count / 2, -1), cids.slice(-1)]
     await world.kill(0)
     await world.start(0, { CLUSTER_FLOTILLA_UNPINDELAY: '0s' })
-    await until('all peers have the same delay', async () => (await operator().overview()).notes === undefined)
+    await until('all peers have the same delay', async () => !(await operator().overview()).notes?.join().includes('unpin_delay'))
     // A manual pin keeps the content of one.
     const [holder] = await world.holders(spared[0] as Cid)
     await world.kubo(holder ?? -1).call(`pin/add?arg=${spared[0]}&name=manual`)

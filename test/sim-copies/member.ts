@@ -210,6 +210,8 @@ export class Member {
     return {
       ...unused,
       wayToPins: null,
+      exposure: { withoutPassword: 'none', isGatewayUnrestricted: false },
+      isTokenRequired: false,
       isPinnedOnly: false,
       scrubIntervalMs: 86_400_000,
       massRemovalThreshold: 0,

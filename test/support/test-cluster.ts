@@ -26,6 +26,8 @@ export interface TestClusterOptions {
   readonly peers?: 1 | 2 | 3
   /** Replaces settings of every peer. The others are the defaults of the product. */
   readonly settings?: Partial<PeerSettings>
+  /** The `service.json` of each peer. No port is opened. */
+  readonly files?: readonly object[]
   /** The wall clock of every peer. Timers always run in real time. */
   readonly wallMs?: () => number
   /** Called with each Kubo before its peer starts. */
@@ -91,7 +93,7 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
     // Kubos that are not connected would get tunnels through their peers, which is a problem in `health`.
     for (const other of kuboIds.slice(0, peers)) if (other !== id) kubo.connections.add(other)
     prepare?.(kubo, number)
-    const settings = { ...settingsOf(number, kubo, folder), ...options.settings }
+    const settings = { ...settingsOf(number, kubo, folder, options.files?.[number]), ...options.settings }
     await mkdir(settings.dataFolder, { recursive: true })
     const peer = opened.use(await startPeer(parts, settings))
     const dispose = peer[Symbol.asyncDispose]
@@ -118,14 +120,14 @@ export function partsOf(peer: Peer) {
   return { api: peer, access, content, failover, pinRequests, repairedBlocks, trashSize }
 }
 
-function settingsOf(number: number, kubo: FakeKubo, folder: string): PeerSettings {
+function settingsOf(number: number, kubo: FakeKubo, folder: string, file: object = {}): PeerSettings {
   const variables = {
     CLUSTER_PEERNAME: `peer-${number}`,
     CLUSTER_MDNSINTERVAL: '0s',
     CLUSTER_LISTENMULTIADDRESS: `/ip4/127.0.0.1/tcp/${9096 + number}`,
     CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.api
   }
-  const { config } = parseConfig('{}', { file: 'service.json', variables })
+  const { config } = parseConfig(JSON.stringify(file), { file: 'service.json', variables })
   const timing = new Timing(config)
   // A busy machine must not cause an election.
   timing.raft.electionMs = 60_000
