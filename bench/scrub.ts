@@ -10,6 +10,7 @@ import { readFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import Table from 'cli-table3'
 import { inParallel } from '../src/runtime/pool.ts'
 import type { Cid } from '../src/types.ts'
@@ -91,7 +92,11 @@ async function measure(name: string): Promise<void> {
   const { kubo, rpc, roots, stored } = await filledKubo(name, opened)
   const verifyTime = await timed(async () => assert.match((await kubo.call('repo/verify')).text.slice(-200), /all blocks validated/))
   const daemons = opened.use(await Daemons.open({ peers: 1 }))
-  const { client, process: peer } = await daemons.start(0, { CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.address, CLUSTER_MDNSINTERVAL: '0s' })
+  const variables = { CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.address, CLUSTER_MDNSINTERVAL: '0s' }
+  // The first lines of the program are a shell script that sets the sizes of the heap, as for an installed peer.
+  const { client, process: peer } = await daemons.start(0, variables, {
+    command: ['sh', join(import.meta.dirname, '../cli/bin.js'), 'daemon']
+  })
   await peer.logs('ready')
   const health = async () => (await client.overview()).peers[0] ?? assert.fail()
   await inParallel(roots, async cid => void (await client.pin(cid)), { concurrency: 50 })
@@ -106,7 +111,7 @@ async function measure(name: string): Promise<void> {
   }
   const scrubTime = await timed(async () => {
     await Array.fromAsync(client.recoverAll())
-    await until('the pass ends', hasEnded, hourMs)
+    while (!(await hasEnded())) await sleep(100)
   })
   assert.equal((await health()).pinned, roots.length)
 

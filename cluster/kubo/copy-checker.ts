@@ -53,6 +53,8 @@ const roundBlocksMax = 256
 /** Links wait in memory for their turn, and one block of a folder can have 20,000. */
 const roundLinksMax = 50_000
 const roundLimitMs = 600_000
+/** Each check remembers only this many leaves in memory, because many checks may run at a time. */
+const leavesMax = 10_000
 
 /** Its methods throw a `ClusterError` if there is no verdict: Kubo may be down or refuse a command, or a proxy may time out. */
 export class CopyChecker {
@@ -77,7 +79,7 @@ export class CopyChecker {
   async *#walk(pins: readonly KuboPin[], options: CheckOptions, isDone: () => boolean): AsyncGenerator<FaultyBlock | Verdict> {
     const { intact, onProgress, signal } = options
     const parents: Cid[] = []
-    const frontier = new Frontier<KuboPin>(intact && (cid => parents.push(cid)))
+    const frontier = new Frontier<KuboPin>({ leavesMax, onWholeParent: intact && (cid => parents.push(cid)) })
     const totals = { nodes: 0, bytes: 0 }
     for (const pin of pins) {
       // A CID that contains all its content has no stored bytes to hash, but Kubo may still refuse to serve it.

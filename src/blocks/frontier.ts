@@ -38,6 +38,13 @@ interface Top {
   readonly given: Root
 }
 
+interface FrontierOptions {
+  /** Called for a block with links once all below it is there. Blocks of a long chain may be left out. */
+  readonly onWholeParent?: ((cid: Cid) => void) | undefined
+  /** How many decided blocks without links are remembered. */
+  readonly leavesMax?: number
+}
+
 export const missingMax = 100
 /** Links that the blocks of one round are expected to bring. */
 const roundLinksMax = 200_000
@@ -52,15 +59,15 @@ export class Frontier<R extends Root> {
   /** By `keyOf`. */
   readonly #open = new Map<string, OpenBlock>()
   /** Blocks with links have their own cache: one of them may save a walk over millions. */
-  readonly #recentLeaves = new Recent<string, readonly MissingBlock[]>(rememberedMax)
+  readonly #recentLeaves: Recent<string, readonly MissingBlock[]>
   readonly #recentParents = new Recent<string, readonly MissingBlock[]>(rememberedMax)
   /** Links stay plain text until their turn, which takes a third of the memory. */
   readonly #waiting: (OpenBlock | { readonly parent: OpenBlock; readonly links: readonly Cid[]; next: number })[] = []
-  readonly #onWholeParent: ((cid: Cid) => void) | undefined
+  readonly #onWholeParent: FrontierOptions['onWholeParent']
   #compactAt = compactAtMin
 
-  /** @param onWholeParent called for a block with links once all below it is there. Blocks of a long chain may be left out */
-  constructor(onWholeParent?: (cid: Cid) => void) {
+  constructor({ onWholeParent, leavesMax = rememberedMax }: FrontierOptions = {}) {
+    this.#recentLeaves = new Recent(leavesMax)
     this.#onWholeParent = onWholeParent
   }
 
