@@ -41,6 +41,8 @@ export const problemTitles = {
   'gateway-broken': 'A gateway is down',
   'block-index-stuck': 'A peer cannot index the blocks of its pins',
   'backups-stopped': 'Backups have stopped',
+  'backup-failed': 'A backup, or its check or prune, has failed',
+  'backup-damaged': 'A backup is damaged',
   'backup-incomplete': 'The last backup is incomplete',
   'notices-undelivered': 'Notifications cannot be delivered',
   'unexpected-error': 'A peer had an unexpected error, and kept running',

@@ -476,6 +476,26 @@ export interface BackupReport {
   readonly missingPins: number
   /** `folder`, or `s3://` and the bucket. */
   readonly target: string
+  /** Eight hexadecimal digits that tell targets apart. With it, the cluster follows this target by itself. */
+  readonly targetId?: string | undefined
+  /** The report is of this command, and its `scope` is `limited`. It counts only for a target that the cluster knows. */
+  readonly command?: 'check' | 'prune' | undefined
+  readonly failure?: BackupFailure | undefined
+  /** The snapshots in the target that are damaged or unreadable. Absent if the run has not found out. */
+  readonly damagedSnapshots?: number | undefined
+  /** The snapshots that a prune has kept only because many pins went after them. */
+  readonly heldSnapshots?: number | undefined
+}
+
+/** Why a command has failed on a target. `unrecorded`: a check could not write down the damage that it found. */
+export const backupFailures = ['full', 'denied', 'unreadable', 'empty', 'passphrase', 'unrecorded', 'failed'] as const
+export type BackupFailure = (typeof backupFailures)[number]
+
+/** The backups to one target. */
+export interface BackupTargetStatus extends Pick<BackupStatus, 'completeAt' | 'dueAt'>, Pick<BackupReport, 'target'> {
+  readonly id: string
+  /** When it last got a snapshot, complete or not. */
+  readonly savedAt: number | null
 }
 
 /** The backups of the whole cluster. Times are Unix milliseconds of cluster time. */
@@ -485,9 +505,11 @@ export interface BackupStatus {
   /** The time since then. */
   readonly ageMs: number | null
   /** The last run, complete or not. `null` if there was none. */
-  readonly last: (Omit<BackupReport, 'scope'> & { readonly endedAt: number }) | null
+  readonly last: (Pick<BackupReport, 'durationMs' | 'isComplete' | 'pins' | 'missingPins' | 'target'> & { readonly endedAt: number }) | null
   /** From then on, backups count as stopped. `null` if none is expected. */
   readonly dueAt: number | null
+  /** Absent if the cluster knows none. */
+  readonly targets?: readonly BackupTargetStatus[] | undefined
 }
 
 /** Which secrets of the network a member knows. */

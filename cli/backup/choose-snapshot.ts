@@ -4,6 +4,7 @@ import { refused } from '../../src/errors.ts'
 import type { Cid } from '../../src/types.ts'
 import { counted, momentOf } from '../output.ts'
 import type { Snapshot } from './repository/catalog.ts'
+import { snapshotsBeforeDrops } from './repository/drops.ts'
 import type { Repository } from './repository/repository.ts'
 import { ignoring } from './repository/target.ts'
 
@@ -16,11 +17,12 @@ export interface Choice {
   readonly withoutKeys?: boolean | undefined
 }
 
+const namedDropsMax = 3
 const seeList = 'see flotilla backup ls'
 
 /**
  * Without an id: the latest snapshot up to `at` that covers the prefix, or that has all the CIDs.
- * @param onNote told about a later snapshot that is passed over
+ * @param onNote told about a later snapshot that is passed over, and about an earlier one from before a large drop
  * @throws ClusterError `refused` if there is none, or if an earlier one has what it lacks
  */
 export async function chooseSnapshot(
@@ -46,6 +48,9 @@ export async function chooseSnapshot(
   requireNoBetter(chosen, readable.slice(readable.indexOf(chosen) + 1), { withoutKeys })
   for (const { id, state } of fitting.slice(0, fitting.indexOf(chosen)))
     onNote(`The later snapshot ${id} ${state === 'unreadable' ? 'cannot be read' : 'has no pins'}, and is passed over.`)
+  const drops = snapshotsBeforeDrops(snapshots.slice(0, snapshots.indexOf(chosen) + 1))
+  for (const { id, time } of readable.filter(({ id }) => drops.has(id)).slice(0, namedDropsMax))
+    onNote(`${counted(drops.get(id) ?? 0, 'pin')} went after ${momentOf(time)}. If that was an accident, use --snapshot ${id}.`)
   return chosen
 }
 

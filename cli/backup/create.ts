@@ -7,27 +7,28 @@ import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { clusterSource } from '../../src/blocks/cluster-ends.ts'
 import type { BlockSink, BlockSource, MissingBlock } from '../../src/blocks/types.ts'
 import { walk } from '../../src/blocks/walk.ts'
-import { ignoreNotPinned } from '../../src/errors.ts'
+import { ignoreNotPinned, refused } from '../../src/errors.ts'
 import { exportBytes, exportLine } from '../../src/pin-files/lines.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Secret } from '../../src/secret.ts'
-import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, PeerId, PeerStatus, Pin } from '../../src/types.ts'
 import { copiesOf } from '../state/copies.ts'
 import { describeMissing } from '../state/fill.ts'
 import { spooledInput } from '../stored-input.ts'
+import { ArrivingPins } from './arriving-pins.ts'
 import type { Meter } from './meter.ts'
 import { type LeftOut, pinsOfLines, pinsUnder } from './pins.ts'
+import { type Changes, EarlierPins, type PinWithPast, requireSamePassphrase, wasWhole } from './previous-run.ts'
 import type { Snapshot } from './repository/catalog.ts'
+import type { Trend } from './repository/documents.ts'
 import type { Draft } from './repository/draft.ts'
-import type { Root } from './repository/parts.ts'
+import { comparable, nextTrend, snapshotsBeforeDrops } from './repository/drops.ts'
 import { repairOlder } from './repository/repair.ts'
 import type { Repository } from './repository/repository.ts'
 import type { StoredBlocks } from './repository/stored-blocks.ts'
-import { ignoring } from './repository/target.ts'
 import { type Saved, saveState } from './saved-state.ts'
 
-type Cluster = Pick<ClusterApi, 'overview' | 'saveState' | 'exportState' | 'statuses' | 'allocation' | 'readBlocks'>
+type Cluster = Pick<ClusterApi, 'overview' | 'saveState' | 'exportState' | 'statuses' | 'allocation' | 'readBlocks' | 'findPins'>
 
 /** `fetching`: its holders have not got it yet. Pins that were `unpinned` during the run, or are `denied`, do not belong into the snapshot. */
 export type Unsaved = LeftOut<MissingBlock['kind'] | 'fetching' | 'unpinned'>
@@ -36,6 +37,10 @@ export interface CreateOptions {
   /** Empty for all pins. */
   readonly prefix: string
   readonly passphrase?: Secret<string> | undefined
+  /** The passphrase may differ from that of earlier snapshots. */
+  readonly changePassphrase?: boolean | undefined
+  /** If more than this share of the pins goes, a prune keeps the snapshot before. */
+  readonly dropShareMax?: number | undefined
   readonly meter: Meter
   readonly onUnsaved: (pin: Unsaved) => void
 }
@@ -44,6 +49,11 @@ export interface Created {
   readonly snapshot: Snapshot
   readonly state: Omit<Saved, 'document'>
   readonly repaired: Awaited<ReturnType<typeof repairOlder>>
+  readonly changes: Changes | undefined
+  /** The large drop that this run has found: the snapshot from before it, and how many pins went. */
+  readonly drop: { readonly id: string; readonly pins: number } | undefined
+  /** The snapshots of the target that are still damaged or unreadable. */
+  readonly damagedSnapshots: number
 }
 
 const batchPins = 1_000
@@ -55,12 +65,16 @@ const idlePollsMax = 3
 
 /** @throws if the cluster or the target fails, or on an abort. The blocks so far are then stored, and the next run goes on from there */
 export async function createSnapshot(cluster: Cluster, repository: Repository, options: CreateOptions): Promise<Created> {
-  const { prefix, passphrase, meter } = options
+  const { prefix, passphrase, dropShareMax, meter } = options
   const { signal, clock, onProgress } = repository.options
   await using blocks = await repository.openBlocks()
   const { clusterId } = await cluster.overview({ signal })
   // Before the pins, so that no version of a name is newer than they are.
   const { document, ...state } = await saveState(cluster, { prefix, passphrase, signal })
+  const series = { cluster: clusterId, origins: [...state.origins], prefix }
+  const { snapshots } = repository
+  const previous = comparable(snapshots, series).at(-1)
+  if (passphrase && state.keys === 'saved' && !options.changePassphrase) await requireSamePassphrase(repository, passphrase, series)
   const { pins } = await cluster.exportState({ consistency: 'linearizable', signal })
   let count = 0
   const counted = async function* () {
@@ -70,16 +84,21 @@ export async function createSnapshot(cluster: Cluster, repository: Repository, o
     }
   }
   await using spool = await spooledInput(exportBytes(counted()))
-  const draft = await repository.begin(blocks, { cluster: clusterId, origins: state.origins, prefix })
+  if (prefix !== '' && count === 0 && !state.hasItems && previous === undefined)
+    throw refused(`no snapshot was made, because no pin, token or name begins with ${prefix}: check --prefix against "flotilla pin ls"`)
+  const draft = await repository.begin(blocks, series)
   const run = new Run({ cluster, repository, draft }, options)
   meter.start(count)
   using _progress = clock.every(progressMs, () => onProgress(meter.describe()))
   try {
-    const lacking = await run.saveContent(pinsOfLines(spool.read().chunks), { count, base: baseOf(repository, blocks, prefix) })
-    await run.savePins(pinsOfLines(spool.read().chunks), lacking)
+    const isLacking = await run.saveContent(pinsOfLines(spool.read().chunks), { count, base: baseOf(repository, blocks, prefix) })
+    const changes = await run.savePins(pinsOfLines(spool.read().chunks), { isLacking, previous })
     if (document !== null) await draft.write('state', JSON.stringify(document))
     const repaired = await repairOlder(repository, draft, run.ends)
-    return { snapshot: await draft.commit({ isComplete: true, continues: state.continues, keys: state.keys }), state, repaired }
+    const trend = nextTrend(snapshots, { ...series, ...draft.counts }, { wentPins: changes?.wentWithContent, dropShareMax })
+    const snapshot = await draft.commit({ isComplete: true, continues: state.continues, keys: state.keys, trend })
+    const damagedSnapshots = snapshots.filter(({ id, verdict }) => (draft.verdicts.get(id) ?? verdict) !== 0).length
+    return { snapshot, state, repaired, changes, drop: newDrop(snapshots, trend), damagedSnapshots }
   } catch (error) {
     // If the target has failed, that is the error to report.
     await draft.flush().catch(() => {})
@@ -93,6 +112,12 @@ function baseOf({ snapshots }: Repository, { found }: StoredBlocks, prefix: stri
   return base?.verdict === 0 && found.size === 0 ? base : undefined
 }
 
+function newDrop(earlier: readonly Snapshot[], { drops }: Trend): Created['drop'] {
+  const known = snapshotsBeforeDrops(earlier)
+  const found = Object.entries(drops).find(([id]) => !known.has(id))
+  return found && { id: found[0], pins: found[1] }
+}
+
 interface Parts {
   readonly cluster: Cluster
   readonly repository: Repository
@@ -103,6 +128,7 @@ class Run {
   readonly ends: { readonly sources: readonly BlockSource[]; readonly sink: BlockSink; readonly signal: AbortSignal | undefined }
   readonly #parts: Parts
   readonly #options: CreateOptions
+  readonly #arriving: ArrivingPins
   #waitedMs = 0
 
   constructor(parts: Parts, options: CreateOptions) {
@@ -110,6 +136,7 @@ class Run {
     const { signal, clock } = repository.options
     this.#parts = parts
     this.#options = options
+    this.#arriving = new ArrivingPins(cluster)
     const put: BlockSink['put'] = async (block, call) => {
       await draft.sink.put(block, call)
       await options.meter.add(block, call)
@@ -124,12 +151,12 @@ class Run {
   ): Promise<(at: number) => boolean> {
     const { meter } = this.#options
     const bits = new Uint8Array(Math.ceil(count / 8))
-    await using saved = new SavedRoots(this.#parts.repository, base)
+    const earlier = new EarlierPins(this.#parts.repository, base)
     const roots = async function* () {
       let at = -1
-      for await (const pin of pins) {
+      for await (const { pin, before } of earlier.beside(pins)) {
         at++
-        if (await saved.has(pin)) meter.end(pin.cid)
+        if (wasWhole({ pin, before })) meter.end(pin.cid)
         else yield { cid: pin.cid, mode: pin.mode, at }
       }
     }
@@ -140,27 +167,40 @@ class Run {
     return at => ((bits[at >> 3] ?? 0) & (1 << (at & 7))) !== 0
   }
 
-  async savePins(pins: AsyncIterable<Pin>, isLacking: (at: number) => boolean): Promise<void> {
-    const { draft } = this.#parts
+  async savePins(
+    pins: AsyncIterable<Pin>,
+    { isLacking, previous }: { isLacking: (at: number) => boolean; previous: Snapshot | undefined }
+  ): Promise<Changes | undefined> {
+    const { repository, draft } = this.#parts
+    const earlier = new EarlierPins(repository, previous)
     let position = 0
-    for await (const batch of batches(pins, batchPins)) {
+    for await (const batch of batches(earlier.beside(pins), batchPins)) {
       this.ends.signal?.throwIfAborted()
       const unsaved = await this.#retry(batch.filter(() => isLacking(position++)))
       for (const pin of unsaved.values()) this.#options.onUnsaved(pin)
-      const kept = batch.filter(({ cid }) => !['unpinned', 'denied'].includes(unsaved.get(cid)?.kind ?? ''))
-      await draft.write('pins', kept.map(exportLine).join(''))
-      for (const { cid, mode, name } of kept)
-        await draft.addRoot({ cid, isDirect: mode === 'direct', name, missing: unsaved.get(cid)?.reason })
+      const kept = batch.filter(({ pin }) => !['unpinned', 'denied'].includes(unsaved.get(pin.cid)?.kind ?? ''))
+      await draft.write('pins', kept.map(({ pin }) => exportLine(pin)).join(''))
+      for (const one of kept) {
+        const { cid, mode, name } = one.pin
+        const { reason: missing, isNeverHad } = unsaved.get(cid) ?? {}
+        earlier.count(one)
+        await draft.addRoot({ cid, isDirect: mode === 'direct', name, missing, isNeverHad, wasSavedBefore: wasEverSaved(one) })
+      }
     }
+    return earlier.changes
   }
 
   /** @returns the pins that still lack blocks */
-  async #retry(pins: readonly Pin[]): Promise<ReadonlyMap<Cid, Unsaved>> {
+  async #retry(retried: readonly PinWithPast[]): Promise<ReadonlyMap<Cid, Unsaved>> {
     const unsaved = new Map<Cid, Unsaved>()
-    if (pins.length === 0) return unsaved
+    if (retried.length === 0) return unsaved
+    const pins = retried.map(({ pin }) => pin)
     const { cluster } = this.#parts
     const { signal } = this.ends
     await this.#waitForFetches(pins.map(({ cid }) => cid))
+    // The cluster is asked before the walk, so that a pin which arrives meanwhile is either listed or saved.
+    const neverSaved = retried.flatMap(one => (wasEverSaved(one) || one.pin.type !== 'pin' ? [] : one.pin.cid))
+    const arriving = await this.#arriving.among(neverSaved, { signal })
     const lacking = (await Array.fromAsync(walk(pins, this.ends))).filter(({ missing }) => missing.length > 0)
     // Afterwards, because an unpin during the walk explains what it has missed.
     const copies = await copiesOf(
@@ -172,7 +212,9 @@ class Run {
       const { cid, name, type } = root
       const holders = copies[at] ?? new Map()
       const isPinned = holders.size > 0 || (type === 'meta-pin' && !!(await cluster.allocation(cid, { signal }).catch(ignoreNotPinned)))
-      unsaved.set(cid, { cid, name, ...explain(missing, isPinned ? holders : undefined) })
+      // A member that has not answered, or that has damaged bytes, may have had the content.
+      const isNeverHad = isPinned && arriving.has(cid) && missing.every(({ kind }) => kind === 'absent' || kind === 'unsupported')
+      unsaved.set(cid, { cid, name, isNeverHad, ...explain(missing, isPinned ? holders : undefined) })
     }
     return unsaved
   }
@@ -192,6 +234,10 @@ class Run {
   }
 }
 
+function wasEverSaved(one: PinWithPast): boolean {
+  return wasWhole(one) || one.before?.wasSavedBefore === true
+}
+
 /** @param holders `undefined` if the cluster no longer has the pin */
 function explain(missing: readonly MissingBlock[], holders: ReadonlyMap<PeerId, PeerStatus> | undefined): Pick<Unsaved, 'kind' | 'reason'> {
   const denied = missing.find(({ kind }) => kind === 'denied')
@@ -206,31 +252,4 @@ function explain(missing: readonly MissingBlock[], holders: ReadonlyMap<PeerId, 
 function isFetching(holders: ReadonlyMap<PeerId, PeerStatus> | undefined): boolean {
   const statuses = [...(holders?.values() ?? [])].map(({ status }) => status)
   return !statuses.includes('pinned') && statuses.some(status => status === 'pinning' || status === 'pin_queued')
-}
-
-/** The roots that a snapshot has whole, read beside an export. Both are in the order of CID bytes; if not, some are missed, which costs only time. */
-class SavedRoots implements AsyncDisposable {
-  #roots: AsyncIterator<Root> | undefined
-  #head: Root | undefined
-
-  constructor(repository: Repository, snapshot: Snapshot | undefined) {
-    this.#roots = snapshot && repository.roots(snapshot)[Symbol.asyncIterator]()
-  }
-
-  async has({ cid, mode }: Pin): Promise<boolean> {
-    while (this.#roots !== undefined) {
-      const head = (this.#head ??= (await this.#roots.next().catch(ignoring('unreadable')))?.value as Root | undefined)
-      if (head === undefined) break
-      const order = head.cid === cid ? 0 : Buffer.compare(cidBytes(head.cid), cidBytes(cid))
-      if (order > 0) return false
-      this.#head = undefined
-      if (order === 0) return head.missing === undefined && (!head.isDirect || mode === 'direct')
-    }
-    this.#roots = undefined
-    return false
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#roots?.return?.()
-  }
 }

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises'
 import { createInterface } from 'node:readline'
 import { Writable } from 'node:stream'
-import { invalid, messageOf, refused } from '../../src/errors.ts'
+import { invalid, messageOf, refused, tryParse } from '../../src/errors.ts'
 import { Secret } from '../../src/secret.ts'
 import { contentOf, decodeText, environment, isEmptyIn, pathIn, textIn, type Variables } from '../config/environment.ts'
 import { canAsk } from '../confirm.ts'
@@ -54,13 +54,14 @@ async function given({ passphraseFile }: PassphraseOptions, variables: Variables
     if (empty !== undefined) throw invalid(`${empty} is set, but empty: give it a value, or unset it`)
     return undefined
   }
-  try {
-    return contentOf(decodeText(await readFile(file)))
-  } catch (error) {
+  const bytes = await readFile(file).catch(error => {
     // The error of the system names the path, and that may be the passphrase itself.
     const code = codeOf(error)
     throw invalid(`the file with the passphrase cannot be read: ${code === 'ENOENT' ? 'there is no such file' : code || messageOf(error)}`)
-  }
+  })
+  const decoded = tryParse(() => decodeText(bytes))
+  if (decoded !== undefined) return contentOf(decoded)
+  throw invalid('the file with the passphrase is not UTF-8 text: save it as that, or for a random one use "openssl rand -hex 16"')
 }
 
 async function typed(isNew: boolean): Promise<string> {

@@ -15,6 +15,8 @@ export interface LeftOut<Kind extends string> {
   readonly kind: Kind
   /** A clause for people. */
   readonly reason: string
+  /** No peer has ever had its content, so a snapshot is complete without it. */
+  readonly isNeverHad?: boolean
 }
 
 export async function* pinsOfLines(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Pin> {

@@ -19,6 +19,7 @@ import { type LeftOut, pinsOfLines, pinsUnder, withoutErased, withoutPastExpiry 
 import type { Snapshot } from './repository/catalog.ts'
 import { unpackLinks } from './repository/index-file.ts'
 import type { Repository } from './repository/repository.ts'
+import { rootPairs } from './repository/root-pairs.ts'
 import type { StoredBlocks } from './repository/stored-blocks.ts'
 import { ignoring } from './repository/target.ts'
 import { measureRestore, type RestoreSize, requireSpace } from './restore-size.ts'
@@ -26,7 +27,7 @@ import { type LaterState, type OpenStateOptions, openState, type StateOutcome } 
 
 type Cluster = Parameters<typeof fillCluster>[0] & Pick<ClusterApi, 'importPins' | 'restoreState' | 'denyRules'>
 
-export type Unrestored = LeftOut<Exclude<Filled['outcome'], 'pinned'>>
+export type Unrestored = LeftOut<Exclude<Filled['outcome'], 'pinned'> | 'never_had'>
 
 export interface RestoreOptions extends Omit<OpenStateOptions, 'isOneCid' | 'later'> {
   /** Empty for all pins. */
@@ -69,7 +70,8 @@ export async function restoreSnapshot(
   const saved = () => pinsUnder(pinsOfLines(repository.readPart(snapshot, 'pins')), prefix)
   const all = options.withExpired ? () => withoutPastExpiry(saved(), clock) : saved
   const chosen = cids.length === 0 ? all : await withCids(all, { cids, blocks })
-  const selected = (onErased?: RestoreOptions['onUnrestored']) => withoutErased(chosen(), snapshot, { ...options, onErased })
+  const selected = (onErased?: RestoreOptions['onUnrestored'], pins = chosen()) => withoutErased(pins, snapshot, { ...options, onErased })
+  const whereNeverHad = (isNeverHad: boolean) => selected(onUnrestored, pinsByHistory(chosen(), { repository, snapshot, isNeverHad }))
   const sizeParts = { cluster, blocks, clock, onProgress, signal }
   const size = await measureRestore(selected(), sizeParts)
   if (size.pins === 0 && prefix !== '' && (await saved().next()).done) {
@@ -99,7 +101,7 @@ export async function restoreSnapshot(
       ? (await Array.fromAsync(walk([{ cid }], { sources: [], sink: trial, signal })))[0]?.missing.length === 0
       : isWholeAndPinned(cluster, cid, { signal })
   const onBlock: Parameters<typeof fillCluster>[2]['onBlock'] = block => meter.add(block, { signal })
-  const fill = (pins: AsyncIterable<Pin> | Iterable<Pin>) =>
+  const fill = (pins: AsyncIterable<Pin> | Iterable<Pin>, { pinsIncomplete }: Pick<RestoreOptions, 'pinsIncomplete'> = options) =>
     trial
       ? tryFill(trial, pins, { cluster, pin, nowMs: clock.wallMs(), signal })
       : fillCluster(cluster, pins, {
@@ -107,14 +109,23 @@ export async function restoreSnapshot(
           pin,
           onBlock,
           denied,
-          pinsIncomplete: options.pinsIncomplete,
+          pinsIncomplete,
           clock,
           signal
         })
   let [lacksPins, hasFailed] = [false, false]
   meter.start(size.pins)
   using _progress = clock.every(progressMs, () => onProgress(meter.describe()))
-  for await (const { root, outcome, reason } of shardsFirst(selected(onUnrestored), { fill, blocks })) {
+  const outcomes = async function* () {
+    yield* shardsFirst(whereNeverHad(false), { fill, blocks })
+    if (snapshot.neverHadPins === 0) return
+    // These pins were waiting for their content in the saved cluster, and do so again. They come last, so that they delay no others.
+    for await (const filled of fill(whereNeverHad(true), { pinsIncomplete: true }))
+      yield filled.outcome === 'incomplete'
+        ? ({ ...filled, outcome: 'never_had', reason: 'the saved cluster never had its content' } as const)
+        : filled
+  }
+  for await (const { root, outcome, reason } of outcomes()) {
     meter.end(root.cid)
     lacksPins ||= outcome === 'incomplete' && !options.pinsIncomplete
     hasFailed ||= outcome === 'failed'
@@ -160,6 +171,16 @@ async function* lostPins(cluster: Pick<ClusterApi, 'findPins'>, { signal }: Abor
     yield* page.pins
     cursor = page.next
   }
+}
+
+/** Those of the pins whose content the saved cluster never had, or all others. */
+async function* pinsByHistory(
+  pins: AsyncIterable<Pin>,
+  { repository, snapshot, isNeverHad }: { readonly repository: Repository; readonly snapshot: Snapshot; readonly isNeverHad: boolean }
+): AsyncGenerator<Pin> {
+  if (snapshot.neverHadPins === 0 && !isNeverHad) return yield* pins
+  for await (const { before: root, after: pin } of rootPairs(repository.roots(snapshot), pins))
+    if (pin !== undefined && (root?.isNeverHad ?? false) === isNeverHad) yield pin
 }
 
 async function stateOf(repository: Repository, snapshot: Snapshot): Promise<unknown> {

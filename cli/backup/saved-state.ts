@@ -19,12 +19,12 @@ import {
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { type Json, objectOf } from '../../src/api/json/fields.ts'
 import { currentVersion } from '../../src/api/names.ts'
-import { invalid, isFault, messageOf } from '../../src/errors.ts'
+import { invalid, isFault } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Secret } from '../../src/secret.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import { formatTime } from '../../src/text/time.ts'
-import type { BackupReport, Cid } from '../../src/types.ts'
+import type { Cid } from '../../src/types.ts'
 import { canAsk } from '../confirm.ts'
 import { counted } from '../output.ts'
 import { type PassphraseOptions, readPassphrase } from './passphrase.ts'
@@ -46,6 +46,8 @@ export interface Saved {
   readonly summary: string
   readonly notes: readonly string[]
   readonly isWhole: boolean
+  /** Whether it has a token or a name. */
+  readonly hasItems: boolean
 }
 
 /** Reads the state. Keys are requested only with a passphrase, and are in the document only encrypted. */
@@ -59,7 +61,16 @@ export async function saveState(
   } catch (error) {
     if (!isFault(error, 'older_peers') && !(isFault(error, 'unauthorized') && error.fault.isKnown)) throw error
     const note = `Tokens, names, published pinsets and deny rules are not saved: ${error.message}.`
-    return { document: null, origins: [], continues: [], keys: 'none', summary: 'only pins and content', notes: [note], isWhole: false }
+    return {
+      document: null,
+      origins: [],
+      continues: [],
+      keys: 'none',
+      summary: 'only pins and content',
+      notes: [note],
+      isWhole: false,
+      hasItems: false
+    }
   }
   const [first, ...others] = pages
   if (first === undefined) throw invalid('the peer has answered without a state')
@@ -85,24 +96,8 @@ export async function saveState(
       ...(state.rows && { row: state.rows.length })
     }),
     notes: sealed === null && signers.length > 0 ? [leftOut] : [],
-    isWhole: true
-  }
-}
-
-/** Tells the cluster how a backup has ended. @returns a note if that failed: the backup itself is no worse for it */
-export async function reportBackup(
-  api: Pick<ClusterApi, 'reportBackup'>,
-  { startedAt, target, ...report }: Omit<BackupReport, 'durationMs'> & { readonly startedAt: number },
-  { signal }: Abortable = {}
-): Promise<string | undefined> {
-  if (report.scope === 'limited') return undefined
-  // Everybody who may read sees the reported target, and a path may contain a secret.
-  const shown = /^s3:\/\/[\w.-]{1,63}(?=\/|$)/i.exec(target)?.[0] ?? (/^s3:/i.test(target) ? 's3://' : 'folder')
-  try {
-    await api.reportBackup({ ...report, target: shown, durationMs: Math.max(0, Math.round(Date.now() - startedAt)) }, { signal })
-    return undefined
-  } catch (error) {
-    return `"flotilla health" does not know of this backup: ${messageOf(error)}.`
+    isWhole: true,
+    hasItems: state.tokens.length + state.names.length > 0
   }
 }
 

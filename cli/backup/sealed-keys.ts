@@ -39,6 +39,13 @@ export async function sealKeys(keys: Keys, passphrase: Secret<string>): Promise<
 
 /** @throws ClusterError `invalid` for a wrong passphrase, damage, or a later format */
 export async function openKeys(sealed: Json, passphrase: Secret<string>): Promise<Keys> {
+  const keys = await tryOpenKeys(sealed, passphrase)
+  if (keys !== undefined) return keys
+  throw invalid('the passphrase does not open the keys in this backup, and nothing was changed: give the one with which it was made')
+}
+
+/** As {@link openKeys}, but a wrong passphrase gives `undefined`. */
+export async function tryOpenKeys(sealed: Json, passphrase: Secret<string>): Promise<Keys | undefined> {
   if (typeof sealed.version === 'number' && sealed.version > version)
     throw invalid(`the keys in this backup have format ${sealed.version}, which this version does not know: upgrade flotilla`)
   const { data: read } = shape.safeParse(sealed)
@@ -51,8 +58,8 @@ export async function openKeys(sealed: Json, passphrase: Secret<string>): Promis
       'keys'
     )
   } catch {
-    // No cause: the error of the JSON parser would quote keys.
-    throw invalid('the passphrase does not open the keys in this backup, and nothing was changed: give the one with which it was made')
+    // The error is dropped, because that of the JSON parser would quote keys.
+    return undefined
   }
 }
 

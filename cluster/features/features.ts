@@ -5,6 +5,7 @@ import type { Table } from '../state/table.ts'
 import { buildAdvice } from './advice/advice-feature.ts'
 import { buildBackup } from './backup/backup-feature.ts'
 import { backupTable } from './backup/backup-table.ts'
+import { targetTable } from './backup/target-table.ts'
 import { buildBalance } from './balance/balance-feature.ts'
 import { balanceTable } from './balance/balance-table.ts'
 import { buildBlockIndex } from './block-index/block-index-feature.ts'
@@ -22,7 +23,7 @@ import { buildTakedown } from './takedown/takedown-feature.ts'
 import { buildTrash } from './trash/trash-feature.ts'
 
 /** The agreed tables of all features. The list is static, because a stopped peer applies its log without building any feature. */
-export const tables: readonly Table[] = [publicationTable, denyTable, nameTable, backupTable, balanceTable]
+export const tables: readonly Table[] = [publicationTable, denyTable, nameTable, backupTable, balanceTable, targetTable]
 
 /** Builds each feature after those that it needs. */
 export function buildFeatures(core: Core) {

@@ -3,7 +3,7 @@
 import { invalid } from '../errors.ts'
 import { Secret } from '../secret.ts'
 import { latin1Bytes } from '../text/bytes.ts'
-import type { BackupReport } from '../types.ts'
+import { type BackupReport, backupFailures } from '../types.ts'
 import type { Signed } from './call-options.ts'
 import type { Declarations } from './declaration.ts'
 import { component, describeFields, doc, serverOnly } from './descriptions.ts'
@@ -135,6 +135,13 @@ export function isPostponed({ status, detail }: RestoredItem): boolean {
 /** Daily backups may miss one day. */
 export const defaultBackupWithinMs = 2 * 86_400_000
 
+export const backupTargetIdPattern = /^[\da-f]{8}$/
+
+export interface ExpectBackupsOptions {
+  /** Only for this target. With `null`, the cluster forgets it until its next backup. */
+  readonly targetId?: string | undefined
+}
+
 /** The most items of each kind in a page. */
 export const savedPageMax = 100
 
@@ -204,7 +211,7 @@ export interface BackupApi {
    * Sets how long the cluster waits for the end of the next backup before that is a problem. `null`: no backups are expected.
    * @throws ClusterError `invalid`; as {@link reportBackup}
    */
-  expectBackups(withinMs: number | null, options?: Signed): Promise<void>
+  expectBackups(withinMs: number | null, options?: ExpectBackupsOptions & Signed): Promise<void>
 }
 
 // ---- JSON ----
@@ -316,11 +323,22 @@ component(restoredItemJson, 'RestoredItem', 'What became of one item of a saved 
   table: 'only for one of `rows`, whose kind is `list`'
 })
 
-const backupReportJson = object<BackupReport>({ scope: field('scope', choice(['whole', 'limited'], 'limited')), ...runFields })
+const backupReportJson = object<BackupReport>({
+  scope: field('scope', choice(['whole', 'limited'], 'limited')),
+  ...runFields,
+  targetId: optional('target_id', text),
+  command: optional('command', choice(['check', 'prune'], 'check')),
+  failure: optional('failure', choice(backupFailures, 'failed')),
+  damagedSnapshots: optional('damaged_snapshots', whole),
+  heldSnapshots: optional('held_snapshots', whole)
+})
 component(backupReportJson, 'BackupReport', 'How a backup has ended.', {
-  scope: '`limited`: only a part of the cluster was saved, and the report is ignored',
+  scope: '`limited`: only a part of the cluster was saved, and the run counts as no backup',
   missing_pins: 'pins whose content was not saved',
-  target: '`folder`, or `s3://` and the bucket'
+  target: '`folder`, or `s3://` and the bucket',
+  target_id: 'eight hexadecimal digits; with it, the cluster follows this target by itself',
+  command: 'absent for `create`; otherwise `scope` is `limited`',
+  held_snapshots: 'kept only because many pins went after them'
 })
 
 // ---- calls ----
@@ -402,6 +420,7 @@ export const backupCalls: Declarations<BackupApi> = {
     customers: 'refused',
     isSigned: true,
     args: [within],
+    options: { targetId: param.text('target', doc('the id of one target; `never` forgets it', { absent: 'all targets' })) },
     isStrict: true,
     client: { isRepeatable: true }
   }

@@ -8,21 +8,20 @@ import { test } from 'node:test'
 import { parseEnv, promisify } from 'node:util'
 import { FlotillaClient } from '../../src/client/node-client.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
+import { backupCommandLine, valuesOf } from '../support/backup-unit.ts'
 import { testCid } from '../support/cids.ts'
 import { bin, start } from '../support/command.ts'
 import { TestDaemon } from '../support/daemon.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { collect } from '../support/stream.ts'
+import { until } from '../support/until.ts'
 
 const docs = resolve(import.meta.dirname, '../../docs')
-const unit = await readFile(join(docs, 'production/flotilla-backup.service'), 'utf8')
-const valuesOf = (key: string) => [...unit.matchAll(new RegExp(`^${key}=(.*)$`, 'gm'))].map(([, value = '']) => value)
 const run = promisify(execFile)
 
 /**
- * Runs the commands of the unit with only its variables, and its folders below `root`. Rejects with the first one that fails.
+ * Runs the commands of the unit with only its variables, and its folders below `root`. Rejects if the unit fails.
  * @returns what they have printed
- * @see https://www.freedesktop.org/software/systemd/man/latest/systemd.service.html#Command%20lines
  */
 async function runUnit(root: string): Promise<string> {
   const files = await Promise.all(valuesOf('EnvironmentFile').map(path => readFile(join(root, path), 'utf8')))
@@ -34,18 +33,11 @@ async function runUnit(root: string): Promise<string> {
     CREDENTIALS_DIRECTORY: credentials,
     ...parseEnv([...valuesOf('Environment').map(line => line.replace('=/', `=${root}/`)), ...files].join('\n'))
   }
-  let printed = ''
-  for (const line of [...valuesOf('ExecStart'), ...valuesOf('ExecStartPost')]) {
-    assert.doesNotMatch(line.replaceAll('%%', ''), /[%\\]/, 'specifiers and escapes are not known here')
-    const [program = '', ...words] = [...line.matchAll(/'([^']*)'|"([^"]*)"|(\S+)/g)].map(([, single, double, plain]) =>
-      (single ?? double ?? plain ?? '').replaceAll('%%', '%').replace(/\$\$|\$\{(\w+)\}/g, (_, name) => (name ? (env[name] ?? '') : '$'))
-    )
-    printed += (await run(program, words, { env })).stdout
-  }
-  return printed
+  const [program = '', ...words] = backupCommandLine
+  return (await run(program, words, { env })).stdout
 }
 
-test('the unit writes a backup that restores into an empty cluster; an incomplete one fails, and health says so', async () => {
+test('the unit writes a backup that restores into an empty cluster; a dead CID does not fail it, and a failure does not stop the check', async () => {
   await using opened = new AsyncDisposableStack()
   const root = await mkdtemp(join(tmpdir(), 'flotilla-backup-'))
   opened.defer(() => rm(root, { recursive: true }))
@@ -87,7 +79,10 @@ test('the unit writes a backup that restores into an empty cluster; an incomplet
   assert.equal((await opened.use(empty.client()).publications())[0]?.link, link)
 
   await client.pin(testCid('nobody has this'))
-  await assert.rejects(runUnit(root), /backup create/)
-  assert.deepEqual(await snapshots(), ['complete', 'incomplete'])
-  assert.match((await start(['health'], variables)).out, /The backup of .* lacks the content of 1 pin/)
+  await until('the pin is counted', async () => (await client.shortage())?.arriving === 1)
+  assert.match(await runUnit(root), /1 pin came and 0 went.\n.* never had: 1 pin.\nThe snapshot \S+ is complete/)
+
+  await writeFile(passphrase, '')
+  await assert.rejects(runUnit(root), { code: 2, stdout: /nothing to remove.*Checked \d snapshot/s })
+  assert.match((await start(['health'], variables)).out, /The backup of .* in the target [\da-f]{8} \(folder\) has failed/)
 })

@@ -179,7 +179,8 @@ export class Machine implements Disposable {
           missing: missing[0]?.reason
         })
       await repairOlder(repository, draft, { sources })
-      return await draft.commit({ isComplete: true })
+      // As with `--max-drop 100%`, because tests of the storage replace all pins at will.
+      return await draft.commit({ trend: { peak: { sequence: 0, pins: 0 }, drops: {} }, isComplete: true })
     } finally {
       await draft.flush().catch(() => {})
     }

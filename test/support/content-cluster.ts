@@ -3,12 +3,12 @@
  * waits is not woken by written blocks, and a collection takes whatever has no pin.
  */
 
+import { precedes } from '../../cli/backup/repository/root-pairs.ts'
 import { emptied, type SavedState, savedPages, stateUnder } from '../../src/api/backup.ts'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { blockCid } from '../../src/blocks/cids.ts'
 import { linksOf } from '../../src/blocks/links.ts'
 import { ClusterError } from '../../src/errors.ts'
-import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Overview, PeerId, PeerStatus, Pin, PinStatus, Status } from '../../src/types.ts'
 import { MemoryBlocks } from './memory-blocks.ts'
 import { streamOf } from './stream.ts'
@@ -18,6 +18,8 @@ type Call = 'readBlocks' | 'writeBlocks' | 'importPins' | 'statuses' | 'restoreS
 export class ContentCluster {
   readonly peers = ['a', 'b'] as PeerId[]
   readonly pins = new Map<Cid, Pin>()
+  /** Pins without a copy count as lost, except these. */
+  readonly arriving = new Set<Cid>()
   readonly denied = new Set<Cid>()
   readonly blocks = new MemoryBlocks(cid => this.denied.has(cid))
   /** By `${peer} ${cid}`. */
@@ -54,11 +56,11 @@ export class ContentCluster {
     denyRules: () => streamOf([...this.denied].map(cid => ({ cid, reason: '', createdAt: 0, createdBy: '', state: 'removed', peers: [] }))),
     exportState: async () => ({
       index: 1,
-      pins: streamOf([...this.pins.values()].sort((one, other) => Buffer.compare(cidBytes(one.cid), cidBytes(other.cid))))
+      pins: streamOf(this.#sortedPins())
     }),
     findPins: async ({ shortage, cursor = '' } = {}) => {
-      const isListed = ({ cid }: Pin) => shortage === 'unreachable' && !this.isPinned(cid) && cid > cursor
-      const lost = [...this.pins.values()].filter(isListed).sort((one, other) => (one.cid < other.cid ? -1 : 1))
+      const isListed = ({ cid }: Pin) => !this.isPinned(cid) && shortage === (this.arriving.has(cid) ? 'arriving' : 'unreachable')
+      const lost = this.#sortedPins().filter(pin => isListed(pin) && (cursor === '' || precedes(cursor as Cid, pin.cid)))
       const pins = lost.slice(0, 2).map(pin => ({ ...pin, size: null, copies: new Map() }))
       return { pins, total: lost.length, isTotalExact: true, next: pins[1]?.cid ?? null }
     },
@@ -107,6 +109,10 @@ export class ContentCluster {
 
   isPinned(cid: Cid): boolean {
     return this.peers.some(peer => this.copies.get(`${peer} ${cid}`) === 'pinned')
+  }
+
+  #sortedPins(): readonly Pin[] {
+    return [...this.pins.values()].sort((one, other) => (precedes(one.cid, other.cid) ? -1 : 1))
   }
 
   async *#import(pins: AsyncIterable<Pin>, isTrial: boolean) {

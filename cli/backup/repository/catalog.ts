@@ -237,6 +237,7 @@ function damagedManifest(id: string, start: Start | undefined): Manifest {
     prefix: '',
     ...start,
     ...nothing,
+    neverHadPins: 0,
     continues: [],
     keys: 'none',
     ...noView

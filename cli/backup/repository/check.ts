@@ -15,7 +15,7 @@ import { ignoring } from './target.ts'
 
 export interface CheckOptions {
   /** Whether to read a pack, and verify its blocks. */
-  readonly reads: (pack: string) => boolean
+  readonly reads: (pack: string, known: { readonly isDamaged: boolean }) => boolean
   /** A block without an intact copy, in a pack that is damaged or lost. */
   readonly onDamagedBlock?: (block: { readonly cid: Cid; readonly pack: string }) => void
   /** @param pin.blocks the first that it lacks */
@@ -49,7 +49,7 @@ export async function check(repository: Repository, { reads, onDamagedBlock, onD
   const read = await verifyPacks(
     repository,
     blocks,
-    packs.filter(({ name, file }) => file && reads(name))
+    packs.filter(({ name, file, damage }) => file && reads(name, { isDamaged: damage.length > 0 }))
   )
   await requireNoPrune(repository, blocks)
 

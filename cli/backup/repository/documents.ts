@@ -26,10 +26,22 @@ export const startSchema = z.object({
   prefix: z.string()
 })
 
+/** What a run passes on to the next one of its series, so that it outlasts the snapshots that showed it. See `drops.ts`. */
+const trendSchema = z.object({
+  /** The run with the most pins since the last large drop. */
+  peak: z.object({ sequence: count, pins: count }),
+  /** The snapshots from before a large drop, by id, each with the number of pins that went. */
+  drops: z.record(z.string(), count)
+})
+
 /** `snapshots/ID/snapshot.json`: written last. */
 export const manifestSchema = startSchema.extend({
   pins: count,
   missingPins: count,
+  /** Pins whose content the cluster never had. They count in `pins`, but not in `missingPins`. */
+  neverHadPins: count.default(0),
+  /** COMPAT(0.3.0): its manifests have none. */
+  trend: trendSchema.optional(),
   isComplete: z.boolean(),
   /** As in the saved state. */
   continues: z.array(z.string()).default([]),
@@ -70,6 +82,7 @@ export const erasureSchema = z.object({
 })
 
 export type ErasureDocument = z.infer<typeof erasureSchema>
+export type Trend = z.infer<typeof trendSchema>
 export type View = z.infer<typeof viewSchema>
 export type Start = z.infer<typeof startSchema>
 export type Manifest = z.infer<typeof manifestSchema>

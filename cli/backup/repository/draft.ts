@@ -28,6 +28,7 @@ interface Ending {
   readonly isComplete: boolean
   readonly continues?: readonly string[]
   readonly keys?: Manifest['keys']
+  readonly trend?: Manifest['trend']
   readonly details?: unknown
 }
 
@@ -45,7 +46,7 @@ export class Draft {
   readonly #catalog: StoredBlocks['catalog']
   readonly #packs: PackWriter
   readonly #writers = new Map<string, PartWriter>()
-  readonly #counts = { pins: 0, missingPins: 0 }
+  readonly #counts = { pins: 0, missingPins: 0, neverHadPins: 0 }
 
   constructor(parts: Parts, settings: Settings) {
     const { target, blocks } = parts
@@ -63,6 +64,11 @@ export class Draft {
   /** Blocks, and their bytes. */
   get written(): Readonly<Manifest['written']> {
     return this.#packs.written
+  }
+
+  /** The figures of the manifest, for the roots so far. */
+  get counts(): Pick<Manifest, 'sequence' | 'pins' | 'neverHadPins'> {
+    return { sequence: this.#settings.start.sequence, ...this.#counts }
   }
 
   /** Those that the backup has, or that were put. @param cids in version 1 */
@@ -84,7 +90,7 @@ export class Draft {
   /** Without `missing`, every block of the root must have been found or put. */
   addRoot(root: Root): Promise<void> {
     this.#counts.pins++
-    if (root.missing !== undefined) this.#counts.missingPins++
+    if (root.missing !== undefined) this.#counts[root.isNeverHad ? 'neverHadPins' : 'missingPins']++
     return this.write('roots', rootLine(root))
   }
 
@@ -103,10 +109,10 @@ export class Draft {
   }
 
   /**
-   * @param options.isComplete it is not, whatever this says, if a root is missing
+   * @param options.isComplete it is not, whatever this says, if a root is missing that the cluster has had
    * @throws ClusterError `refused` if blocks that the run has relied on may be gone
    */
-  async commit({ isComplete, continues = [], keys = 'none', details = null }: Ending): Promise<Snapshot> {
+  async commit({ isComplete, continues = [], keys = 'none', trend, details = null }: Ending): Promise<Snapshot> {
     const { target, clock } = this.#parts
     const { id, start, signal } = this.#settings
     await this.flush()
@@ -119,6 +125,7 @@ export class Draft {
       isComplete: isComplete && this.#counts.missingPins === 0,
       continues: [...continues],
       keys,
+      ...(trend && { trend }),
       written: this.written,
       parts: Object.fromEntries(this.#writers.entries().map(([part, { hashes }]) => [part, hashes])),
       ...view,

@@ -4,7 +4,7 @@ import { invalid } from '../../../src/errors.ts'
 import { environment, inHome, textIn, type Variables } from '../../config/environment.ts'
 import { FolderTarget } from './folder-target.ts'
 import { type S3Settings, S3Target } from './s3-target.ts'
-import type { Target } from './target.ts'
+import { endpointVariables, type Target } from './target.ts'
 
 /** Makes no request. @throws ClusterError `invalid` */
 export function openTarget(text: string, variables: Variables = environment()): Target {
@@ -41,7 +41,7 @@ export function s3SettingsOf(text: string, variables: Variables): S3Settings {
     )
   const region = first('AWS_REGION', 'AWS_DEFAULT_REGION') ?? 'us-east-1'
   if (!/^[\w-]+$/.test(region)) throw invalid('AWS_REGION is not a region: expected text like eu-central-1')
-  const given = first('AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL', 'AWS_ENDPOINT')
+  const given = first(...endpointVariables)
   const endpoint = URL.parse(given ?? `https://s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`)
   if (endpoint === null || !/^https?:$/.test(endpoint.protocol) || endpoint.username !== '' || endpoint.password !== '')
     throw invalid('AWS_ENDPOINT_URL is not the address of a server: expected text like https://s3.example.org, without a login')

@@ -18,6 +18,10 @@ export interface Root {
   readonly name: string
   /** Why its content could not be saved whole. */
   readonly missing?: string | undefined
+  /** With `missing`: the cluster never had its content, so the snapshot is complete without it. */
+  readonly isNeverHad?: boolean | undefined
+  /** With `missing`: an earlier snapshot had it whole. */
+  readonly wasSavedBefore?: boolean | undefined
   /** Set, with `missing`, if blocks of it were erased later. `wasSaved`: it was whole until then, so its remainder must be. */
   readonly erased?: { readonly original: Cid; readonly remainder: Cid | null; readonly wasSaved: boolean }
 }
@@ -93,17 +97,23 @@ export async function isReadable(target: Target, snapshot: Snapshot, options: Ab
 }
 
 /** `CID recursive|direct|missing JSON`: the first two words are all that a shell script needs. */
-export function rootLine({ cid, isDirect, name, missing }: Root): string {
+export function rootLine({ cid, isDirect, name, missing, isNeverHad, wasSavedBefore }: Root): string {
   const type = missing !== undefined ? 'missing' : isDirect ? 'direct' : 'recursive'
-  return `${cid} ${type} ${JSON.stringify({ name, reason: missing, isDirect: (missing !== undefined && isDirect) || undefined })}\n`
+  const flags = missing === undefined ? [] : Object.entries({ isDirect, isNeverHad, wasSavedBefore }).filter(([, isSet]) => isSet)
+  return `${cid} ${type} ${JSON.stringify({ name, reason: missing, ...Object.fromEntries(flags) })}\n`
 }
 
 export async function* readRoots(target: Target, snapshot: Snapshot, options: Abortable = {}): AsyncGenerator<Root> {
   for await (const line of linesOf(readPart(target, snapshot, 'roots', options))) {
     const [cid = '', type = ''] = line.split(' ', 2)
-    const { name, reason, isDirect = type === 'direct' } = JSON.parse(line.slice(cid.length + type.length + 2))
+    const { name, reason, isDirect = type === 'direct', isNeverHad, wasSavedBefore } = JSON.parse(line.slice(cid.length + type.length + 2))
     yield afterErasures(
-      { cid: parseCid(cid), isDirect, name: String(name), ...(type === 'missing' && { missing: String(reason) }) },
+      {
+        cid: parseCid(cid),
+        isDirect,
+        name: String(name),
+        ...(type === 'missing' && { missing: String(reason), ...(isNeverHad && { isNeverHad }), ...(wasSavedBefore && { wasSavedBefore }) })
+      },
       snapshot
     )
   }

@@ -12,6 +12,7 @@ import type { Cid } from '../../../src/types.ts'
 import { counted, sizeOf } from '../../output.ts'
 import { manifestFile, type Pack, packFile, recordIds, type Snapshot, startFile, type Unfinished, viewOf, writeRecord } from './catalog.ts'
 import { idPattern, newId, type Verdict } from './documents.ts'
+import { dropRule, snapshotsBeforeDrops } from './drops.ts'
 import { inOrder } from './in-order.ts'
 import { type Entry, sectionOf } from './index-file.ts'
 import { readIndex, readPack } from './pack-reader.ts'
@@ -103,7 +104,10 @@ function choose(snapshots: readonly Snapshot[], { policy, remove = [] }: PruneOp
   if (last !== undefined && !left.some(countsAsComplete))
     throw refused(`${last.id} is the last complete snapshot, and is never removed: make a new one first`)
   const rules = policy && keptBy(policy, left)
-  return new Map(left.flatMap(snapshot => (rules?.has(snapshot.id) === false ? [] : [[snapshot, [...(rules?.get(snapshot.id) ?? [])]]])))
+  const drops = snapshotsBeforeDrops(snapshots)
+  const reasonsFor = ({ id }: Snapshot) => [...(rules?.get(id) ?? []), ...(drops.has(id) ? [dropRule] : [])]
+  const judged = left.map(snapshot => [snapshot, reasonsFor(snapshot)] as const)
+  return new Map(judged.filter(([, reasons]) => policy === undefined || reasons.length > 0))
 }
 
 /** No later run of its series has ended, and it is recent by the clock of the target. */

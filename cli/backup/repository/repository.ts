@@ -20,6 +20,8 @@ export interface RepositoryOptions extends Abortable {
   readonly purpose: LockKind | 'list'
   /** Only for a prune and its dry run, which stop at a read error: the ids of the snapshots that go even if they cannot be read. */
   readonly remove?: readonly string[] | undefined
+  /** Called if the target has no snapshot. If it has no backup at all, nothing has been written yet. It may throw. */
+  readonly onEmpty?: (() => void) | undefined
   /** For a line that is overwritten. */
   readonly onProgress?: (text: string) => void
   /** For a line that stays. */
@@ -53,15 +55,16 @@ export class Repository implements AsyncDisposable {
    * @throws ClusterError `refused` if the target is no backup of this version, or is locked; `storage_failed`
    */
   static async open(storage: Target, given: RepositoryOptions): Promise<Repository> {
-    const { purpose, remove, signal, clock = systemClock, onProgress = () => {}, onNote = () => {} } = given
+    const { purpose, remove, onEmpty, signal, clock = systemClock, onProgress = () => {}, onNote = () => {} } = given
     await using stack = new AsyncDisposableStack()
     stack.use(storage)
-    await requireBackup(storage, { mayCreate: purpose === 'create', signal })
+    await requireBackup(storage, { mayCreate: purpose === 'create', onEmpty, signal })
     const target = purpose === 'prune' || remove !== undefined ? strictTarget(storage, remove ?? []) : storage
     const lock = purpose === 'list' ? undefined : stack.use(new Lock({ target, clock }, purpose))
     await lock?.take({ signal, onNote })
     onProgress(`listing ${target.location}`)
     const repository = new Repository(target, { ...given, clock, onProgress }, { lock, catalog: await readCatalog(target, { signal }) })
+    if (repository.snapshots.length === 0) onEmpty?.()
     if (archivedPack(repository.#catalog))
       onNote(
         `Packs of ${target.location} are in an archive class, which a restore cannot read: move them back, and end that lifecycle rule.`
@@ -139,7 +142,10 @@ export class Repository implements AsyncDisposable {
   }
 }
 
-async function requireBackup(target: Target, { mayCreate, signal }: Abortable & { readonly mayCreate: boolean }): Promise<void> {
+async function requireBackup(
+  target: Target,
+  { mayCreate, onEmpty, signal }: Pick<RepositoryOptions, 'onEmpty' | 'signal'> & { readonly mayCreate: boolean }
+): Promise<void> {
   const { location } = target
   let bytes = await target.get(markerFile, { signal })
   if (bytes === undefined) {
@@ -149,6 +155,7 @@ async function requireBackup(target: Target, { mayCreate, signal }: Abortable & 
       other = name
       break
     }
+    if (other === undefined) onEmpty?.()
     if (other === undefined && !mayCreate)
       throw refused(`there is no backup in ${location}: check the path, or make one with flotilla backup create`)
     if (other === undefined) return await target.put(markerFile, Buffer.from(`${JSON.stringify(marker)}\n`), { signal })

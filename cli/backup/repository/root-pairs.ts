@@ -29,6 +29,6 @@ export async function* rootPairs<Before extends { readonly cid: Cid }, After ext
   }
 }
 
-function precedes(one: Cid, other: Cid): boolean {
+export function precedes(one: Cid, other: Cid): boolean {
   return one !== other && Buffer.compare(cidBytes(one), cidBytes(other)) < 0
 }

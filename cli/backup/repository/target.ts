@@ -51,3 +51,6 @@ export function ignoring(...kinds: readonly TargetFault[]): (error: unknown) => 
     if (!(error instanceof TargetError && kinds.includes(error.kind))) throw error
   }
 }
+
+/** The variables that name an S3 server, the strongest first. */
+export const endpointVariables = ['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL', 'AWS_ENDPOINT'] as const

@@ -74,7 +74,8 @@ async function listSnapshots({ target, json }: { readonly target: string; readon
     noteLine('flotilla backup check names what is damaged, and the next flotilla backup create repairs what the cluster still has.')
 }
 
-function describeState({ state, verdict, missingPins }: Snapshot): string {
+function describeState({ state, verdict, missingPins, neverHadPins }: Snapshot): string {
   if (state === 'damaged') return `damaged: ${counted(Number(verdict), 'pin')}`
+  if (state === 'complete' && neverHadPins > 0) return `complete; ${counted(neverHadPins, 'pin')} never arrived`
   return state === 'incomplete' && missingPins > 0 ? `incomplete: ${counted(missingPins, 'pin')}` : state
 }

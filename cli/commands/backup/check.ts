@@ -5,6 +5,7 @@ import type { Cid } from '../../../src/types.ts'
 import type { CheckOptions, CheckResult } from '../../backup/repository/check.ts'
 import { command } from '../../command.ts'
 import { counted, Failed, type ProgressLine, printJson, printLine, printLines, sizeOf } from '../../output.ts'
+import { Reporter } from './reporter.ts'
 import { openRepository, withTarget } from './repository.ts'
 
 export const checkCommand = command({
@@ -20,18 +21,31 @@ export const checkCommand = command({
       .example('$0 backup check /mnt/backup', 'reads snapshots and index: is every block in a pack that exists?')
       .example('$0 backup check /mnt/backup --share $(date +%u)/7', 'reads all data once a week')
       .epilogue('The exit code is 1 if a snapshot is damaged, or if new damage was found. --json prints each finding, then a summary.'),
-  async handler({ target, readData, share, json }) {
-    const reads = share === undefined ? () => readData : parseShare(share)
-    await using session = await openRepository(target, 'check')
-    const { check } = await import('../../backup/repository/check.ts')
-    const findings = new Findings(session.progress, json)
-    const result = await check(session.repository, { reads, onDamagedBlock: findings.addBlock, onDamagedPin: findings.addPin })
-    session.progress.clear()
-    if (json) printJson(resultJson(result))
-    else printLines([...findings.lines(), ...summaryOf(result, session.repository.snapshots)])
+  async handler({ target, readData, share, json, host }) {
+    const isInShare = share === undefined ? undefined : parseShare(share)
+    // Recorded damage may have been a passing read error, which only another reading clears.
+    const reads: CheckOptions['reads'] = (pack, { isDamaged }) => (isInShare ? isDamaged || isInShare(pack) : readData)
+    const reporter = new Reporter('check', { host, target })
+    const result = await checkAndPrint(target, { reads, json }).catch(reporter.fail)
+    const damagedSnapshots = Object.values(result.verdicts).filter(verdict => verdict !== 0).length
+    await reporter.report({ damagedSnapshots, failure: isBad(result) && !result.isRecorded ? 'unrecorded' : undefined })
     if (isBad(result)) throw new Failed()
   }
 })
+
+async function checkAndPrint(
+  target: string,
+  { reads, json }: Pick<CheckOptions, 'reads'> & { readonly json: boolean }
+): Promise<CheckResult> {
+  await using session = await openRepository(target, 'check')
+  const { check } = await import('../../backup/repository/check.ts')
+  const findings = new Findings(session.progress, json)
+  const result = await check(session.repository, { reads, onDamagedBlock: findings.addBlock, onDamagedPin: findings.addPin })
+  session.progress.clear()
+  if (json) printJson(resultJson(result))
+  else printLines([...findings.lines(), ...summaryOf(result, session.repository.snapshots)])
+  return result
+}
 
 /** @returns whether a pack is in the share @throws ClusterError `invalid` */
 export function parseShare(text: string): (pack: string) => boolean {

@@ -1,54 +1,64 @@
 /** `flotilla backup create`: its options, its summary, and its report to the cluster. */
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { ClusterError } from '../../../src/errors.ts'
-import { deadline } from '../../../src/runtime/lifetime.ts'
+import { ClusterError, invalid } from '../../../src/errors.ts'
+import { systemClock } from '../../../src/runtime/clock.ts'
+import type { BackupReport } from '../../../src/types.ts'
 import type { Created, CreateOptions, Unsaved } from '../../backup/create.ts'
-import { readPassphrase } from '../../backup/passphrase.ts'
-import { reportBackup } from '../../backup/saved-state.ts'
+import { type PassphraseOptions, readPassphrase } from '../../backup/passphrase.ts'
+import { failureOf, identifyTarget, RefusedRun, reportBackup } from '../../backup/report.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
-import { counted, Failed, incompleteExitCode, noteLine, printJson, printLines, shellWord, sizeOf } from '../../output.ts'
+import { counted, Failed, incompleteExitCode, momentOf, noteLine, printJson, printLines, shellWord, sizeOf } from '../../output.ts'
 import { openRepository, snapshotJson } from './repository.ts'
 import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
-
-const reportMs = 10_000
 
 export const createCommand = command({
   command: 'create <target>',
   describe: 'Save the content, the pins, tokens, names, published pinsets and deny rules',
   builder: parser =>
     withTransfer(parser)
+      .option('change-passphrase', { type: 'boolean', describe: 'Accept a new passphrase; earlier snapshots keep theirs' })
+      .option('new-target', { type: 'boolean', describe: 'Accept that a target which had a backup is empty, as after replacing its disk' })
+      .option('max-drop', {
+        type: 'string',
+        nargs: 1,
+        describe: 'If more of the pins go, prune keeps the snapshot before; 100% turns that off [default: 20%]',
+        coerce: parseMaxDrop
+      })
       .example('$0 backup create /mnt/backup --passphrase-file pass.txt', 'stores only new blocks; resumes after an interruption')
       .example('$0 backup create s3://bucket/ann --prefix ann/', 'the pins of one customer')
       .epilogue(
-        'Content is not encrypted. The exit code is 3 if the snapshot was made, but lacks the content of some pins, which are named.'
+        'Content is not encrypted. The exit code is 3 if the snapshot was made, but lacks content that the cluster has had; those pins are named.'
       ),
-  async handler({ target, json, limitRate, prefix = '', ...options }) {
-    const passphrase = await readPassphrase(options, { isNew: true })
+  async handler({ target, json, maxDrop, prefix = '', ...options }) {
     await using client = connect(options)
     const caller = await client.caller()
     if (caller.prefix !== '') {
       const way = `"flotilla state export" saves its pins, and the operator can save its content with --prefix ${shellWord(caller.prefix)}`
       throw new ClusterError({ code: 'unauthorized', isKnown: true }, `a token with a prefix cannot read blocks: ${way}`)
     }
-    const startedAt = Date.now()
-    const report = async (created?: Created) => {
-      const { isComplete = false, pins = 0, missingPins = 0 } = created?.snapshot ?? {}
-      const scope = prefix === '' && (created?.state.isWhole ?? caller.may === 'administer') ? 'whole' : 'limited'
-      const note = await reportBackup(client, { startedAt, scope, isComplete, pins, missingPins, target }, { signal: deadline(reportMs) })
+    const run = { scope: 'whole', target, startedAt: systemClock.wallMs() } as const
+    const report = async (outcome: Omit<BackupReport, 'scope' | 'target' | 'durationMs'>) => {
+      const note = prefix === '' && caller.may === 'administer' ? await reportBackup(client, { ...run, ...outcome }) : undefined
       if (note !== undefined) noteLine(note)
     }
-    const { created, unsaved } = await create(client, target, { prefix, passphrase, limitRate }).catch(async error => {
-      await report()
+    const { created, unsaved } = await create(client, target, { ...options, prefix, dropShareMax: maxDrop }).catch(async error => {
+      await report({ isComplete: false, pins: 0, missingPins: 0, failure: failureOf(error) })
       throw error
     })
-    const { snapshot, state, repaired } = created
+    const { snapshot, state, repaired, changes, drop, damagedSnapshots } = created
+    const { isComplete, pins, missingPins } = snapshot
     for (const note of state.notes) noteLine(note)
-    await report(created)
-    if (!json) printLines([...summaryOf(created)])
+    if (drop) noteLine(`${counted(drop.pins, 'pin')} went since the snapshot ${drop.id}, so a prune keeps it until --remove names it.`)
+    if (state.isWhole) await report({ isComplete, pins, missingPins, damagedSnapshots })
+    const { targetId } = identifyTarget(target)
+    if (!json) printLines([...summaryOf(created, targetId)])
     else
       printJson({
         ...snapshotJson(snapshot),
+        target_id: targetId,
+        changes: changes ? { since: changes.previous.id, came: changes.came, went: changes.went } : null,
+        drop: drop ?? null,
         has_state: state.isWhole,
         notes: state.notes,
         unsaved: unsaved.listed,
@@ -58,28 +68,50 @@ export const createCommand = command({
   }
 })
 
-async function create(
-  client: FlotillaClient,
-  target: string,
-  { limitRate, ...options }: Pick<CreateOptions, 'prefix' | 'passphrase'> & { readonly limitRate: number | undefined }
-) {
+function parseMaxDrop(text: string): number {
+  const percent = Number(/^\s*(\d+(?:\.\d+)?) ?%\s*$/.exec(text)?.[1])
+  if (percent <= 100) return percent / 100
+  throw invalid(`--max-drop takes a percentage like 20%, not "${text}"`)
+}
+
+interface RunOptions extends PassphraseOptions, Pick<CreateOptions, 'prefix' | 'changePassphrase' | 'dropShareMax'> {
+  readonly limitRate: number | undefined
+  readonly newTarget: boolean | undefined
+}
+
+async function create(client: FlotillaClient, target: string, { limitRate, newTarget, ...options }: RunOptions) {
+  const passphrase = await readPassphrase(options, { isNew: true })
+  const onEmpty = newTarget ? undefined : await refusalIfKnown(client, target)
   const [{ createSnapshot }, { Meter }] = await Promise.all([import('../../backup/create.ts'), import('../../backup/meter.ts')])
-  await using session = await openRepository(target, 'create')
+  await using session = await openRepository(target, 'create', { onEmpty })
   const { repository, progress } = session
   const { clock, signal } = repository.options
   const meter = new Meter(clock, { bytesPerSecond: limitRate })
   const unsaved = new LeftOutPins<Unsaved['kind']>(progress, 'not saved')
   return {
-    created: await toItsEnd(signal, () => createSnapshot(client, repository, { ...options, meter, onUnsaved: unsaved.add })),
+    created: await toItsEnd(signal, () => createSnapshot(client, repository, { ...options, passphrase, meter, onUnsaved: unsaved.add })),
     unsaved
   }
 }
 
-function* summaryOf({ snapshot, state, repaired }: Created): Iterable<string> {
-  const { id, prefix, pins, missingPins, written } = snapshot
+/** The mount point of a disk that is not mounted looks like a new target. Only the cluster remembers that it had a backup. */
+async function refusalIfKnown(client: FlotillaClient, target: string): Promise<(() => never) | undefined> {
+  const { targetId } = identifyTarget(target)
+  const savedAt = (await client.overview()).backup?.targets?.find(({ id }) => id === targetId)?.savedAt
+  if (savedAt == null) return undefined
+  return () => {
+    const advice = 'check that its disk is mounted, or add --new-target to begin a new backup there'
+    throw new RefusedRun('empty', `the target is empty, but it had a backup on ${momentOf(savedAt)}: ${advice}`)
+  }
+}
+
+function* summaryOf({ snapshot, state, repaired, changes }: Created, targetId: string): Iterable<string> {
+  const { id, prefix, pins, missingPins, neverHadPins, written } = snapshot
   const saved = [`${counted(pins, 'pin')}${prefix === '' ? '' : ` under ${prefix}`}`, state.summary].filter(text => text !== '')
   yield `Saved ${saved.join(', ')}.`
-  yield `Stored ${counted(written.blocks, 'new block')}, ${sizeOf(written.bytes)}.`
+  yield `Stored ${counted(written.blocks, 'new block')}, ${sizeOf(written.bytes)}, in the target ${targetId}.`
+  if (changes) yield `Since ${momentOf(changes.previous.time)}, ${counted(changes.came, 'pin')} came and ${changes.went} went.`
+  if (neverHadPins > 0) yield `Listed without content, which the cluster never had: ${counted(neverHadPins, 'pin')}.`
   for (const { snapshot, damagedPins } of repaired)
     yield `The snapshot ${snapshot.id} ${damagedPins === 0 ? 'is repaired' : `still has ${counted(damagedPins, 'damaged pin')}`}.`
   if (missingPins === 0) yield `The snapshot ${id} is complete.`

@@ -1,4 +1,7 @@
 /** `flotilla backup expect`: how long the cluster waits for a backup before it warns. */
+
+import { backupTargetIdPattern } from '../../../src/api/backup.ts'
+import { identifyTarget } from '../../backup/report.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { parseDurationOption } from '../../option-values.ts'
@@ -15,11 +18,15 @@ export const expectCommand = command({
         describe: 'A duration, such as 8d for weekly backups, or never. Until it is set: 2d, from the first backup on',
         coerce: (text: string) => ({ ms: text === 'never' ? null : parseDurationOption(text) })
       })
+      .option('target', { type: 'string', nargs: 1, describe: 'Only for this target, or its id in "flotilla health"; never forgets it' })
+      .example('$0 backup expect never --target /mnt/old', 'after you have retired one target')
       .example('$0 backup expect never', 'after you have stopped making backups'),
-  async handler({ within: { ms }, ...options }) {
+  async handler({ within: { ms }, target, ...options }) {
     await using client = connect(options)
-    await client.expectBackups(ms)
+    const targetId = target === undefined || backupTargetIdPattern.test(target) ? target : identifyTarget(target).targetId
+    await client.expectBackups(ms, { targetId })
     if (options.json) return printJson({ within_ms: ms })
-    printLine(ms === null ? 'No backups are expected.' : `The cluster warns if no backup ends for ${roughly(ms)}.`)
+    if (ms !== null) printLine(`The cluster warns if no backup ${targetId ? 'to this target ' : ''}ends for ${roughly(ms)}.`)
+    else printLine(targetId ? 'The cluster has forgotten this target. Its files are unchanged.' : 'No backups are expected.')
   }
 })

@@ -2,11 +2,13 @@
 import { invalid } from '../../../src/errors.ts'
 import { unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
-import type { PrunePlan } from '../../backup/repository/prune.ts'
+import { dropRule } from '../../backup/repository/drops.ts'
+import type { PruneOptions, PrunePlan } from '../../backup/repository/prune.ts'
 import { parsePolicy } from '../../backup/repository/retention.ts'
 import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { counted, momentOf, noteLine, printJson, printLine, printLines, sizeOf, tableOf } from '../../output.ts'
+import { Reporter } from './reporter.ts'
 import { openRepository, snapshotJson, withTarget } from './repository.ts'
 
 export const pruneCommand = command({
@@ -31,44 +33,67 @@ export const pruneCommand = command({
       .example('$0 backup prune /mnt/backup --keep daily=7,monthly=12', 'the last snapshot of each of 7 days and 12 months')
       .epilogue(
         'Periods are in UTC, and count only if they have a snapshot. Each cluster and each prefix is counted separately. ' +
-          'Snapshots that are not complete never push out complete ones.'
+          'Snapshots that are not complete never push out complete ones. The last one before a large drop of pins stays until --remove names it.'
       ),
-  async handler({ target, keep, remove = [], compact, dryRun, yes, json }) {
+  async handler({ target, keep, remove = [], compact, dryRun, yes, json, host }) {
     if (keep === undefined && remove.length === 0 && !compact)
       throw invalid('what should stay? Add --keep, such as --keep 7 or --keep daily=7,monthly=12')
     const policy = keep && parsePolicy(keep)
     if (!yes && !dryRun && !canAsk()) throw invalid('this cannot be undone: add --yes to do it, or --dry-run to see what it removes')
-    await using session = await openRepository(target, dryRun ? 'list' : 'prune', { remove })
-    const { repository, progress } = session
-    const { planPrune } = await import('../../backup/repository/prune.ts')
-    await using blocks = await repository.openBlocks()
-    const plan = await planPrune(repository, blocks, { policy, remove, isCompact: compact })
+    const reporter = new Reporter('prune', { host, target })
+    const pruning = pruneAndPrint(target, { policy, remove, isCompact: compact }, { dryRun, yes, json })
+    // A person who mistypes an id or answers no sees the error, and needs no alarm.
+    const isUnattended = yes && !dryRun && remove.length === 0
+    const plan = await (isUnattended ? pruning.catch(reporter.fail) : pruning)
+    const damaged = [...plan.kept.keys()].filter(({ state }) => state === 'damaged')
+    if (!dryRun) await reporter.report({ damagedSnapshots: damaged.length, heldSnapshots: heldBy(plan).length })
+  }
+})
+
+async function pruneAndPrint(
+  target: string,
+  options: PruneOptions,
+  { dryRun, yes, json }: Readonly<Record<'dryRun' | 'yes' | 'json', boolean>>
+): Promise<PrunePlan> {
+  await using session = await openRepository(target, dryRun ? 'list' : 'prune', options)
+  const { repository, progress } = session
+  const { planPrune } = await import('../../backup/repository/prune.ts')
+  await using blocks = await repository.openBlocks()
+  const plan = await planPrune(repository, blocks, options)
+  progress.clear()
+  if (!json) printPlan(plan, repository.snapshots)
+  const { removed, unused, rewritten, freedBytes } = plan
+  const totals = `${counted(removed.length, 'snapshot')} and ${sizeOf(freedBytes)}`
+  const isEmpty = removed.length + unused.length + rewritten.length === 0
+  if (!dryRun) {
+    if (!yes && !isEmpty) await unlessAborted(confirm(`Remove ${totals}? This cannot be undone.`), repository.options.signal)
+    await plan.run()
     progress.clear()
-    if (!json) printPlan(plan, repository.snapshots)
-    const { removed, unused, rewritten, freedBytes } = plan
-    const totals = `${counted(removed.length, 'snapshot')} and ${sizeOf(freedBytes)}`
-    const isEmpty = removed.length + unused.length + rewritten.length === 0
-    if (!dryRun) {
-      if (!yes && !isEmpty) await unlessAborted(confirm(`Remove ${totals}? This cannot be undone.`), repository.options.signal)
-      await plan.run()
-      progress.clear()
-    }
-    if (json) return printJson(planJson(plan, dryRun))
-    const packs = `${counted(unused.length, 'pack')} unused, ${rewritten.length} rewritten`
+  }
+  const packs = `${counted(unused.length, 'pack')} unused, ${rewritten.length} rewritten`
+  if (json) printJson(planJson(plan, dryRun))
+  else
     printLine(
       isEmpty ? 'There is nothing to remove.' : dryRun ? `This would remove ${totals} (${packs}).` : `Removed ${totals} (${packs}).`
     )
-  }
-})
+  for (const { id } of heldBy(plan))
+    noteLine(`The snapshot ${id} stays, because a large share of the pins went after it. If that was intended, give --remove ${id}.`)
+  return plan
+}
+
+/** The snapshots that stay only because of a large drop. */
+function heldBy({ kept }: PrunePlan): readonly Snapshot[] {
+  return [...kept].flatMap(([snapshot, rules]) => (rules.join() === dropRule ? snapshot : []))
+}
 
 function printPlan({ kept, resumableBytes }: PrunePlan, snapshots: readonly Snapshot[]): void {
   const hasPrefixes = snapshots.some(({ prefix }) => prefix !== '')
   const rows = snapshots.map(snapshot => {
     const rules = kept.get(snapshot)
     const action = rules === undefined ? 'remove' : `keep${rules.length > 0 ? ': ' : ''}${rules.join(', ')}`
-    return [snapshot.id, momentOf(snapshot.time), ...(hasPrefixes ? [snapshot.prefix || '-'] : []), snapshot.state, action]
+    return [snapshot.id, momentOf(snapshot.time), snapshot.pins, ...(hasPrefixes ? [snapshot.prefix || '-'] : []), snapshot.state, action]
   })
-  if (rows.length > 0) printLines(tableOf(['SNAPSHOT', 'TIME', ...(hasPrefixes ? ['PREFIX'] : []), 'STATE', 'PLAN'], rows))
+  if (rows.length > 0) printLines(tableOf(['SNAPSHOT', 'TIME', 'PINS', ...(hasPrefixes ? ['PREFIX'] : []), 'STATE', 'PLAN'], rows))
   if (resumableBytes > 0)
     noteLine(`${sizeOf(resumableBytes)} of an interrupted create stay, so that the next one can resume; --compact removes them.`)
 }

@@ -37,7 +37,7 @@ const loggedProgressMs = 300_000
 export async function openRepository(
   target: string,
   purpose: RepositoryOptions['purpose'],
-  { remove }: Pick<RepositoryOptions, 'remove'> = {}
+  { remove, onEmpty }: Pick<RepositoryOptions, 'remove' | 'onEmpty'> = {}
 ): Promise<Session> {
   const [{ openTarget }, { Repository }] = await Promise.all([
     import('../../backup/repository/open-target.ts'),
@@ -70,12 +70,26 @@ export async function openRepository(
     process.once(name, onSignal)
     stack.defer(() => void process.off(name, onSignal))
   }
-  const repository = stack.use(await Repository.open(openTarget(target), { purpose, remove, signal: stop.signal, onProgress, onNote }))
+  const repository = stack.use(
+    await Repository.open(openTarget(target), { purpose, remove, onEmpty, signal: stop.signal, onProgress, onNote })
+  )
   const owned = stack.move()
   return { repository, progress, [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }
 
-export function snapshotJson({ id, time, cluster, prefix, pins, missingPins, erasedPins, written, state, verdict }: Snapshot): Json {
+export function snapshotJson({
+  id,
+  time,
+  cluster,
+  prefix,
+  pins,
+  missingPins,
+  neverHadPins,
+  erasedPins,
+  written,
+  state,
+  verdict
+}: Snapshot): Json {
   return {
     id,
     time: new Date(time).toISOString(),
@@ -84,6 +98,7 @@ export function snapshotJson({ id, time, cluster, prefix, pins, missingPins, era
     prefix,
     pins,
     missing_pins: missingPins,
+    never_had_pins: neverHadPins,
     erased_pins: erasedPins,
     damaged_pins: typeof verdict === 'number' ? verdict : null,
     added_blocks: written.blocks,

@@ -99,7 +99,7 @@ export const restoreCommand = command({
       snapshot ? restoreSnapshot(client, repository, snapshot, asked) : restoreLost(client, repository, asked)
     )
     const missing = leftOut.count('incomplete') + leftOut.count('failed')
-    const lacksNamedPin = cids.length > 0 && leftOut.count('expired') > 0
+    const lacksNamedPin = cids.length > 0 && leftOut.count('expired') + leftOut.count('never_had') > 0
     const isComplete = missing === 0 && !lacksNamedPin && states.every(({ isWhole }) => isWhole)
     progress.clear()
     if (!json) printLines([...summaryOf(restored, { leftOut, sent: meter, isTrial, pinsIncomplete, isLost: !snapshot })])
@@ -112,6 +112,7 @@ export const restoreCommand = command({
         added_pins: restored.added,
         missing_pins: missing,
         expired_pins: leftOut.count('expired'),
+        never_had_pins: leftOut.count('never_had'),
         denied_pins: leftOut.count('denied'),
         content_blocks: size?.blocks ?? 0,
         content_bytes: size?.bytes ?? 0,
@@ -145,10 +146,11 @@ function* summaryOf({ pins, added }: Restored, { leftOut, sent, isTrial, pinsInc
   const way = pinsIncomplete ? 'They are pinned, so the Kubos search the network' : 'Try an earlier snapshot, or --pin-incomplete'
   const sentences = {
     expired: 'Left out, because expired: %. --expired restores such pins.',
+    never_had: `${isTrial ? 'Would be pinned' : 'Pinned'} without content, which the saved cluster never had: %.`,
     denied: 'Left out, because taken down: %.',
     incomplete: `NOT restored, because blocks are missing or damaged: %. ${isLost ? 'Try another backup, or add the content again' : way}.`,
     failed: 'NOT restored, because no Kubo has pinned them: %. Solve the problem, and run this again.'
   }
-  for (const kind of ['expired', 'denied', 'incomplete', 'failed'] as const)
+  for (const kind of ['expired', 'never_had', 'denied', 'incomplete', 'failed'] as const)
     if (leftOut.count(kind) > 0) yield sentences[kind].replace('%', counted(leftOut.count(kind), 'pin'))
 }

@@ -41,11 +41,11 @@ export class LeftOutPins<Kind extends string> {
     this.#label = label
   }
 
-  readonly add = ({ cid, name, kind, reason }: LeftOut<Kind>): void => {
+  readonly add = ({ cid, name, kind, reason, isNeverHad }: LeftOut<Kind>): void => {
     this.#counts.set(kind, this.count(kind) + 1)
-    if (this.listed.length < listedMax) this.listed.push({ cid, name, kind, reason })
+    if (this.listed.length < listedMax) this.listed.push({ cid, name, kind, reason, ...(isNeverHad && { is_never_had: true }) })
     this.#progress.clear()
-    noteLine(`${this.#label}: ${cid}${name === '' ? '' : ` "${name}"`}: ${reason}`)
+    noteLine(`${isNeverHad ? 'never arrived' : this.#label}: ${cid}${name === '' ? '' : ` "${name}"`}: ${reason}`)
   }
 
   count(kind: Kind): number {

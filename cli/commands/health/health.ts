@@ -6,7 +6,7 @@ import { backupStatusJson } from '../../../src/api/json/backup-status.ts'
 import { problemJson } from '../../../src/api/json/problems.ts'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
-import type { Multiaddr, Overview, Problem } from '../../../src/types.ts'
+import type { BackupTargetStatus, Multiaddr, Overview, Problem } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { configFileOf, loadConfig, peerFolder } from '../../config/file.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
@@ -72,11 +72,18 @@ export const healthCommand = command({
 /** A cluster without backups says so only on a terminal: cron would mail it with every check. */
 function describeBackup({ backup, pins }: Overview): readonly string[] {
   if (backup === undefined) return []
-  const { completeAt, ageMs, last, dueAt } = backup
+  const { completeAt, ageMs, last, dueAt, targets = [] } = backup
   const unwatched = last !== null && dueAt === null ? ' No further backups are expected.' : ''
   if (completeAt !== null && ageMs !== null)
-    return [`The last complete backup is ${roughly(ageMs)} old (${momentOf(completeAt)}).${unwatched}`]
+    return [
+      `The last complete backup is ${roughly(ageMs)} old (${momentOf(completeAt)}).${unwatched}`,
+      ...(targets.length > 1 ? targets.map(describeTarget) : [])
+    ]
   return process.stderr.isTTY && pins > 0 && dueAt === null ? ['There is no complete backup: "flotilla backup create" makes one.'] : []
+}
+
+function describeTarget({ id, target, completeAt }: BackupTargetStatus): string {
+  return `  target ${id} (${target}): ${completeAt === null ? 'none' : momentOf(completeAt)}`
 }
 
 function ageOf(problem: Problem | undefined): string {

@@ -2,9 +2,10 @@
 import type { BackupApi } from '../../../src/api/backup.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
-import { backupProblems, backupStatus } from './backup-problems.ts'
+import { backupNotes, backupProblems, backupStatus } from './backup-problems.ts'
 import { type AgreedBackups, backupTable } from './backup-table.ts'
 import { Ledger } from './ledger.ts'
+import { Reports } from './reports.ts'
 import { Restoration, type RestoreParts } from './restore.ts'
 import { saveState } from './save.ts'
 
@@ -20,19 +21,20 @@ export function buildBackup(
   const { consensus, requireState } = agreed
   const shared = { consensus, pinset, capabilities, nowMs, requireState, emit }
   const ledger = new Ledger(shared)
-  const status = () => backupStatus(pinset.table(backupTable), nowMs())
+  const reports = new Reports({ ...shared, ledger, rows })
   return {
     restoredLists: () => pinset.table(backupTable)?.lists ?? null,
     api: {
       saveState: options => saveState({ ...shared, ledger }, options),
       restoreState: (page, options) => new Restoration({ ...shared, ledger, rows, rules, names }, page, options).run(),
-      reportBackup: (report, options) => ledger.report(report, options),
-      expectBackups: (withinMs, options) => ledger.expect(withinMs, options)
+      reportBackup: (report, options) => reports.report(report, options),
+      expectBackups: (withinMs, options) => reports.expect(withinMs, options)
     },
     health: {
       // The state of a peer that is out of touch may be old.
-      problems: ({ consensus: { isReady, isAvailable } }) => (isReady && isAvailable ? backupProblems(status(), nowMs()) : []),
-      overviewFields: () => ({ backup: status() })
+      problems: ({ consensus: { isReady, isAvailable } }) => (isReady && isAvailable ? backupProblems(shared) : []),
+      notes: () => backupNotes(shared),
+      overviewFields: () => ({ backup: backupStatus(shared) })
     }
   }
 }

@@ -1,11 +1,8 @@
-/** Changes the agreed row of the backups: their reports, how often they are expected, and which saved states this cluster has seen. */
+/** Changes the agreed row of the backups, and knows which saved states this cluster has seen. */
 import { randomBytes } from 'node:crypto'
 import type { SavedKind, SavedState } from '../../../src/api/backup.ts'
-import type { Signed } from '../../../src/api/call-options.ts'
-import { ClusterError, invalid } from '../../../src/errors.ts'
+import { ClusterError } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
-import { formatDuration } from '../../../src/text/codec.ts'
-import type { BackupReport } from '../../../src/types.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
 import type { EmitEvent } from '../../health/events.ts'
 import type { Capabilities } from '../../peers/capabilities.ts'
@@ -27,34 +24,12 @@ export interface LedgerParts {
 type Source = Pick<SavedState, 'origins' | 'takenAt' | 'prefix'>
 
 const attemptsMax = 10
-const withinMsMin = 60_000
-const withinMsMax = 400 * 86_400_000
 
 export class Ledger {
   readonly #parts: LedgerParts
 
   constructor(parts: LedgerParts) {
     this.#parts = parts
-  }
-
-  async report({ scope, ...run }: BackupReport, { author, signal }: Signed = {}): Promise<void> {
-    if (!/^(folder|s3:\/\/[\w.-]{0,63})$/i.test(run.target)) throw invalid('the target of a backup is "folder", or s3:// and a bucket')
-    if (scope === 'limited') return
-    const endedAt = this.#parts.nowMs()
-    const last = { ...run, isComplete: run.isComplete && run.missingPins === 0, endedAt }
-    // Runs to two targets may overlap.
-    const completeAt = (before: number | null) => (last.isComplete ? Math.max(before ?? 0, endedAt - run.durationMs) : before)
-    await this.change(row => ({ ...row, last, completeAt: completeAt(row.completeAt) }), { signal })
-    this.#parts.emit('backup ended', `${last.isComplete ? 'a complete' : 'an incomplete'} backup has ended`, { author })
-  }
-
-  async expect(withinMs: number | null, { author, signal }: Signed = {}): Promise<void> {
-    if (withinMs !== null && !(withinMs >= withinMsMin && withinMs <= withinMsMax))
-      throw invalid('a backup can be expected within a minute at least, and 400 days at most')
-    const expected = { withinMs: withinMs && Math.round(withinMs), since: this.#parts.nowMs() }
-    await this.change(row => ({ ...row, expected }), { signal })
-    const text = withinMs === null ? 'no backups are expected' : `a backup is expected every ${formatDuration(withinMs)}`
-    this.#parts.emit('backups expected', text, { author })
   }
 
   /** {@link SavedState.origins} for a state that is read afterwards. */

@@ -11,7 +11,9 @@ import { Secret } from '../../../src/secret.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { Content, Machine, MemoryTarget, refusing } from '../../support/backup-world.ts'
 import { ContentCluster } from '../../support/content-cluster.ts'
+import { rejecting } from '../../support/overrides.ts'
 import { examplePin } from '../../support/pins.ts'
+import { streamOf } from '../../support/stream.ts'
 
 const dayMs = 86_400_000
 const [a, b] = ['a', 'b'] as [PeerId, PeerId]
@@ -40,6 +42,18 @@ class World implements Disposable {
     return cid
   }
 
+  dead(name: string): Cid {
+    const cid = this.content.leaf(name)
+    this.saved.arriving.add(cid)
+    return this.pin(cid, {}, [cid])
+  }
+
+  publish(): void {
+    const options = { prefix: '', metadata: {}, hasNames: true, addresses: [], createdAt: 1_000, createdBy: '' }
+    const list = { ...options, name: 'all', ipns: 'k51', sequence: 1, key: new Secret(new Uint8Array(32)) }
+    this.saved.state = { ...this.saved.state, lists: [list] }
+  }
+
   trees(count: number): readonly Cid[] {
     return Array.from({ length: count }, (_, at) => this.pin(this.content.tree(`tree ${this.saved.pins.size} ${at}`)))
   }
@@ -48,19 +62,20 @@ class World implements Disposable {
     prefix = '',
     target = this.target,
     signal = new AbortController().signal,
-    passphrase = undefined as Secret<string> | undefined
+    passphrase = undefined as Secret<string> | undefined,
+    changePassphrase = false
   } = {}) {
     await using repository = await this.#open(target, 'create', signal)
     const unsaved: Unsaved[] = []
-    const options = { prefix, passphrase, meter: new Meter(this.clock), onUnsaved: (pin: Unsaved) => unsaved.push(pin) }
-    const { snapshot } = await createSnapshot(this.saved.api, repository, options)
+    const options = { prefix, passphrase, changePassphrase, meter: new Meter(this.clock), onUnsaved: (pin: Unsaved) => unsaved.push(pin) }
+    const created = await createSnapshot(this.saved.api, repository, options)
     this.machine.clock.jump(dayMs)
-    return { snapshot, unsaved: unsaved.map(({ cid, kind }) => [cid, kind]) }
+    return { ...created, unsaved: unsaved.map(({ cid, kind }) => [cid, kind]) }
   }
 
-  async choose(choice: Partial<Choice> = {}) {
+  async choose(choice: Partial<Choice> = {}, onNote = (_: string) => {}) {
     await using repository = await this.#open(this.target, 'restore')
-    return (await chooseSnapshot(repository, { prefix: '', cids: [], ...choice }, () => {})).id
+    return (await chooseSnapshot(repository, { prefix: '', cids: [], ...choice }, onNote)).id
   }
 
   async restore(options: Partial<RestoreOptions & Choice & { isLost: boolean }> = {}) {
@@ -174,7 +189,7 @@ test('a run that is interrupted, or finds the target full, makes no snapshot, an
   for (const bytes of world.content.blocks.values()) assert.equal(stored.indexOf(bytes), stored.lastIndexOf(bytes))
 })
 
-test('a pin that is lost, and one that is not fetched yet, make the snapshot incomplete, and are told apart', async () => {
+test('a pin that is lost, and one that is being fetched again, make the snapshot incomplete, and are told apart', async () => {
   using world = new World()
   const { content, saved } = world
   const [gone, never] = [content.leaf('gone'), content.leaf('never')]
@@ -481,11 +496,7 @@ test('the snapshot of a new cluster is not taken for the backup until a restore 
 test('a snapshot without keys or without state is not taken in place of one that has them', async () => {
   using world = new World()
   world.trees(1)
-  const options = { prefix: '', metadata: {}, hasNames: true, addresses: [], createdAt: 1_000, createdBy: '' }
-  world.saved.state = {
-    ...world.saved.state,
-    lists: [{ ...options, name: 'all', ipns: 'k51', sequence: 1, key: new Secret(new Uint8Array(32)) }]
-  }
+  world.publish()
   const keyed = (await world.create({ passphrase: new Secret('correct horse battery') })).snapshot
   const keyless = (await world.create()).snapshot
   await assert.rejects(world.choose(), new RegExp(`lacks the private keys that ${keyed.id}`))
@@ -506,6 +517,7 @@ test('later deny rules are found behind the snapshot of a prefix and under a new
   saved.state = { ...saved.state, denyRules: [{ cid: banned, reason: 'court', createdAt: 1_000, createdBy: '' }] }
   const { overview } = saved.api
   saved.api.overview = async () => ({ ...(await overview()), clusterId: 'recovered' })
+  world.pin(content.leaf('of ann'), { name: 'ann/1' })
   for (const prefix of ['', 'ann/']) await world.create({ prefix })
   for (const refusesRules of [true, false]) {
     fresh.refusesRules = refusesRules
@@ -542,4 +554,88 @@ test('a pin that Kubo begins again and again is given up', async () => {
     }
   }
   assert.deepEqual(await world.restore(), { pins: 0, unrestored: [[cid, 'failed']] })
+})
+
+test('pins that the cluster never had spoil neither a snapshot nor its restore, and come back as pins', async () => {
+  using world = new World()
+  const dead = ['a', 'b', 'c', 'd', 'e'].map(name => world.dead(name))
+  world.trees(3)
+  world.publish()
+  assert.partialDeepStrictEqual((await world.create()).snapshot, { state: 'complete', pins: 8, missingPins: 0, neverHadPins: 5 })
+  const { pins, unrestored } = await world.restore()
+  assert.deepEqual([pins, unrestored.sort()], [3, dead.map(cid => [cid, 'never_had']).sort()])
+  assert.deepEqual([world.fresh.pins.size, world.fresh.state.lists.length], [8, 1])
+})
+
+test('a pin counts as had while a member or the list does not answer, and for good once a snapshot has saved it', async () => {
+  using world = new World()
+  const { saved, target } = world
+  const state = async () => (await world.create()).snapshot.state
+  const cid = world.dead('late')
+  const sound = { ...saved.api }
+  saved.api.findPins = rejecting(new ClusterError({ code: 'not_ready' }, 'starting'))
+  assert.equal(await state(), 'incomplete')
+  Object.assign(saved.api, sound, { readBlocks: () => streamOf([{ cid, kind: 'unreachable', reason: 'b is down' }]) })
+  assert.equal(await state(), 'incomplete')
+  Object.assign(saved.api, sound)
+  assert.equal(await state(), 'complete')
+
+  saved.blocks.of(former).set(cid, Buffer.alloc(200, 'late '))
+  await world.create()
+  saved.blocks.of(former).clear()
+  for (const name of target.names('packs/')) target.files.delete(name)
+  assert.deepEqual([await state(), await state()], ['incomplete', 'incomplete'])
+})
+
+test('while every snapshot is incomplete, a prune goes on, and keeps the content of a pin that the cluster has lost', async () => {
+  using world = new World()
+  const { content, saved, machine, target } = world
+  const unsaveable = content.leaf('unsaveable')
+  world.pin(unsaveable, {}, [unsaveable])
+  world.trees(1)
+  await world.create()
+  saved.blocks.of(former).clear()
+  await world.create()
+  assert.equal((await machine.prune(target, { policy: { last: 1 }, isCompact: true })).removed.length, 1)
+  assert.deepEqual(await world.restore(), { pins: 1, unrestored: [[unsaveable, 'incomplete']] })
+})
+
+test('the snapshot before a drop that new pins hide is named by create and restore, and kept until it is removed by its id', async () => {
+  using world = new World()
+  const { machine, target, saved } = world
+  const first = world.trees(20)
+  const { id } = (await world.create()).snapshot
+  world.trees(13)
+  for (const cid of first.slice(0, 12)) saved.pins.delete(cid)
+  assert.partialDeepStrictEqual(await world.create(), { changes: { came: 13, went: 12 }, drop: { id, pins: 12 } })
+  for (let night = 0; night < 2; night++) {
+    assert.equal((await world.create()).drop, undefined)
+    assert.deepEqual([...(await machine.prune(target, { policy: { last: 1 } })).kept.values()], [['before a drop'], ['last']])
+  }
+  const notes: string[] = []
+  await world.choose({}, note => void notes.push(note))
+  assert.match(notes.join(), new RegExp(`^12 pins went after .* --snapshot ${id}`))
+  assert.deepEqual(await world.restore({ id }), { pins: 20, unrestored: [] })
+  assert.equal((await machine.prune(target, { remove: [id] })).kept.size, 1)
+})
+
+test('another passphrase is refused unless it is changed on purpose, also after a run without keys', async () => {
+  using world = new World()
+  world.publish()
+  const [passphrase, other] = [new Secret('correct horse battery'), new Secret('correct horse battery ')]
+  const { id } = (await world.create({ passphrase })).snapshot
+  await world.create()
+  const before = world.target.names('')
+  await assert.rejects(world.create({ passphrase: other }), new RegExp(`not that of the snapshot ${id}: .*--change-passphrase`))
+  assert.deepEqual(world.target.names(''), before)
+  for (const changePassphrase of [true, false]) await world.create({ passphrase: other, changePassphrase })
+})
+
+test('a prefix that selects nothing is refused, unless it has been saved before', async () => {
+  using world = new World()
+  world.pin(world.content.leaf('letter'), { name: 'ann/1' })
+  await world.create({ prefix: 'ann/' })
+  await assert.rejects(world.create({ prefix: 'anne/' }), /no pin, token or name begins with anne/)
+  world.saved.pins.clear()
+  assert.equal((await world.create({ prefix: 'ann/' })).drop?.pins, 1)
 })

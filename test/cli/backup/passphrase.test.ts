@@ -25,6 +25,8 @@ test('a file and a variable give the same passphrase, and an empty or short one 
   await assert.rejects(read({}, empty), /the passphrase is empty/)
   await assert.rejects(read({ FLOTILLA_BACKUP_PASSPHRASE: 'hunter2' }), /^(?!.*hunter2).*too short/)
   await assert.rejects(read({}, 'hunter2 as a path'), /^(?!.*hunter2).*there is no such file/)
+  await writeFile(file, Buffer.alloc(32, 0x9c))
+  await assert.rejects(read({}, file), /is not UTF-8 text: .*openssl rand -hex/)
 })
 
 test('the keys can be decrypted as docs/reference/backup-state.md says', async () => {

@@ -2,10 +2,12 @@
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { test } from 'node:test'
-import { type OpenStateOptions, openState, reportBackup, saveState } from '../../../../cli/backup/saved-state.ts'
+import { reportBackup } from '../../../../cli/backup/report.ts'
+import { type OpenStateOptions, openState, saveState } from '../../../../cli/backup/saved-state.ts'
 import { backupProblems, backupStatus } from '../../../../cluster/features/backup/backup-problems.ts'
 import { backupTable, restoresMax } from '../../../../cluster/features/backup/backup-table.ts'
 import { Ledger } from '../../../../cluster/features/backup/ledger.ts'
+import { Reports, targetsMax } from '../../../../cluster/features/backup/reports.ts'
 import { Restoration, type RestoreParts } from '../../../../cluster/features/backup/restore.ts'
 import { saveState as readState } from '../../../../cluster/features/backup/save.ts'
 import { tables } from '../../../../cluster/features/features.ts'
@@ -88,11 +90,12 @@ class Cluster implements AsyncDisposable {
     this.ledger = ledger
     this.rows = new RowWriter(shared)
     this.parts = shared
+    const reports = new Reports({ ...shared, ledger, rows: this.rows })
     this.api = {
       saveState: options => readState({ ...shared, ledger }, options),
       restoreState: (page, options) => new Restoration({ ...shared, ledger, rows: this.rows }, page, options).run(),
-      reportBackup: report => ledger.report(report),
-      expectBackups: withinMs => ledger.expect(withinMs)
+      reportBackup: report => reports.report(report),
+      expectBackups: (withinMs, options) => reports.expect(withinMs, options)
     }
   }
 
@@ -120,7 +123,7 @@ class Cluster implements AsyncDisposable {
   }
 
   get problems(): readonly string[] {
-    return backupProblems(backupStatus(this.pinset.table(backupTable), this.nowMs), this.nowMs).map(({ code }) => code)
+    return backupProblems(this.parts).map(({ code }) => code)
   }
 
   setToken(name: string, token: AgreedToken | null): Promise<void> {
@@ -419,7 +422,7 @@ test('health warns when backups stop or are incomplete, and only then', async ()
   const after = async (days: number, step?: () => Promise<void>) => {
     await step?.()
     cluster.nowMs += days * dayMs
-    const { ageMs } = backupStatus(cluster.pinset.table(backupTable), cluster.nowMs)
+    const { ageMs } = backupStatus(cluster.parts)
     return `${ageMs === null ? 'none' : Math.floor(ageMs / dayMs)} ${cluster.problems}`.trim()
   }
   const { reportBackup, expectBackups } = cluster.api
@@ -432,6 +435,69 @@ test('health warns when backups stop or are incomplete, and only then', async ()
   await expectBackups(8 * dayMs)
   assert.equal(await after(7, () => reportBackup(run)), '7')
   assert.equal(await after(2), '9 backups-stopped')
+})
+
+const [local, offsite] = ['0000000a', '0000000b']
+const goodRun = { durationMs: 0, scope: 'whole', isComplete: true, pins: 9, missingPins: 0, target: 'folder' } as const
+const failedRun = { ...goodRun, isComplete: false, failure: 'full' } as const
+
+test('each target has its own problems and its own interval, and failed runs do not postpone the alarm', async () => {
+  await using cluster = await Cluster.empty()
+  const { reportBackup, expectBackups } = cluster.api
+  await reportBackup({ ...goodRun, missingPins: 1, targetId: offsite })
+  for (let night = 0; night < 3; night++) {
+    cluster.nowMs += dayMs
+    await reportBackup({ ...failedRun, targetId: offsite })
+    await reportBackup({ ...goodRun, targetId: local })
+  }
+  assert.deepEqual(cluster.problems, ['backup-failed', 'backups-stopped', 'backup-incomplete'])
+  await expectBackups(8 * dayMs, { targetId: offsite })
+  cluster.nowMs += dayMs
+  await reportBackup({ ...failedRun, targetId: offsite })
+  assert.deepEqual(cluster.problems, ['backup-failed', 'backup-incomplete'])
+  await expectBackups(null, { targetId: offsite })
+  assert.deepEqual(cluster.problems, [])
+  await assert.rejects(expectBackups(null, { targetId: offsite }), /knows no backup target/)
+})
+
+test('a check counts only for a known target, is no backup, and its findings outlast runs that know nothing of them', async () => {
+  await using cluster = await Cluster.empty()
+  const { reportBackup } = cluster.api
+  const check = { ...goodRun, scope: 'limited', command: 'check', targetId: local } as const
+  await reportBackup({ ...check, damagedSnapshots: 2 })
+  assert.equal(cluster.world.index, 0)
+  await reportBackup({ ...goodRun, targetId: local })
+  cluster.nowMs += 3 * dayMs
+  await reportBackup({ ...check, damagedSnapshots: 2 })
+  await reportBackup({ ...check, failure: 'denied' })
+  assert.deepEqual(cluster.problems, ['backup-damaged', 'backup-failed', 'backups-stopped'])
+  await reportBackup({ ...goodRun, targetId: local, damagedSnapshots: 0 })
+  assert.deepEqual(cluster.problems, ['backup-failed'])
+  await reportBackup(check)
+  assert.deepEqual(cluster.problems, [])
+})
+
+test('mistyped targets are limited in number, push out no real one, and stop being problems by themselves', async () => {
+  await using cluster = await Cluster.empty()
+  await cluster.api.reportBackup({ ...goodRun, targetId: local })
+  cluster.nowMs++
+  for (let at = 0; at < targetsMax + 5; at++) await cluster.api.reportBackup({ ...failedRun, targetId: `${10_000_000 + at}` })
+  assert.equal(cluster.problems.length, targetsMax - 1)
+  cluster.nowMs += 3 * dayMs
+  assert.deepEqual(cluster.problems, ['backups-stopped'])
+})
+
+test('beside a member of 0.3.0 only the last run counts, as does that of a command which names no target', async () => {
+  await using cluster = await Cluster.empty()
+  const { capabilities } = cluster.parts
+  capabilities.has = capability => capability === backupTable
+  await cluster.api.reportBackup({ ...failedRun, targetId: local })
+  assert.deepEqual([cluster.problems, backupStatus(cluster.parts).targets], [['backup-incomplete'], undefined])
+  capabilities.has = () => true
+  await cluster.api.reportBackup({ ...goodRun, targetId: local })
+  cluster.nowMs++
+  await cluster.api.reportBackup({ ...goodRun, isComplete: false })
+  assert.deepEqual(cluster.problems, ['backup-incomplete'])
 })
 
 test('the cluster learns of a target only its bucket', async () => {
