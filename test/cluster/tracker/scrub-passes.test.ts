@@ -100,7 +100,7 @@ test('within one pin, a pass works a tenth of the time, shows its progress, and 
   assert.equal(world.scrubber.ageMs, world.clock.monotonicMs())
 })
 
-test('small pins are read together, not again after a restart, and in the same batches beside a new pin', async () => {
+test('small pins are read together, not again after a restart, and in the same batches after an unpin', async () => {
   const dags = new Dags()
   const roots = times(1_000, () => dags.leaf())
   await using world = await scrubbing(dags, roots)
@@ -110,9 +110,12 @@ test('small pins are read together, not again after a restart, and in the same b
   const batches = new Set(world.rounds.map(String))
   assert.ok(batches.size < 20)
   assert.equal(world.rounds.length, batches.size + 1, 'only the interrupted round is repeated')
-  await using larger = await scrubbing(dags, [...roots, dags.leaf()])
-  await larger.untilEnd()
-  assert.ok(larger.rounds.filter(round => !batches.has(String(round))).length <= 2)
+  await using fewer = await scrubbing(
+    dags,
+    roots.filter(cid => cid !== world.rounds[0]?.[0])
+  )
+  await fewer.untilEnd()
+  assert.ok(fewer.rounds.filter(round => !batches.has(String(round))).length <= 2)
 })
 
 for (const [what, ask] of [
