@@ -2,12 +2,14 @@
  * Runs one attempt of an operation: has Kubo pin or unpin, and writes the result into the record. Each CID is looked up in Kubo first,
  * because to pin it again would rename a manual pin (see also `Kubo.pin`), and to unpin it might remove one.
  */
+
 import { isFault } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, FetchProgress, Multiaddr, PinMode } from '../../src/types.ts'
+import { blockFaultOf } from '../kubo/block-faults.ts'
 import { isPinnedRecursively, type Kubo } from '../kubo/kubo.ts'
 import { isDamage, type KuboPin, type NamedPin, nameInKubo, unreadablePrefix } from '../kubo/kubo-pin.ts'
 import type { PinNames } from '../kubo/pin-names.ts'
@@ -40,7 +42,7 @@ export type Waiter = 'progress' | 'result'
 
 export interface ExecutorParts extends Pick<PinBatchesParts, 'onBatchBytes'> {
   readonly kubo: Pick<Kubo, 'hasPin' | 'nameOf' | 'fewPins' | 'pin' | 'pinTogether' | 'unpin' | 'connect'>
-  readonly repairer: Pick<Repairer, 'repair'>
+  readonly repairer: Pick<Repairer, 'repair' | 'replaceStored'>
   readonly names: Pick<PinNames, 'nameOf' | 'areHidden'>
   readonly records: Records
   readonly prefetcher: Pick<Prefetcher, 'beside'>
@@ -150,6 +152,8 @@ export class Executor {
         { signal, waiter, onProgress, size, claim, isOurs, isOld, isLikelyToStall, ownName: before?.name }
       )
     } catch (error) {
+      // The block would fail every retry, and no scrub finds it unless another pin has it.
+      if (blockFaultOf(error) === 'corrupt') await this.#parts.repairer.replaceStored(pin, { signal, onProgress })
       if (mode === 'recursive' || !isPinnedRecursively(error)) throw error
       // The cluster wants only the root, but Kubo has a recursive pin: a manual one, or that of an older version. It contains the root,
       // so it stays. Replacing it would leave a moment without any pin.

@@ -44,7 +44,7 @@ export interface StuckBlock extends FaultyBlock {
   readonly mayPass: boolean
 }
 
-type Repair = KuboPin & RepairOptions
+type Repair = KuboPin & RepairOptions & { readonly skipsAbsent?: boolean }
 
 /** What has become of some bad blocks. */
 interface Outcome {
@@ -94,6 +94,12 @@ export class Repairer {
     }
   }
 
+  /** Replaces, as far as it can, the bad blocks that Kubo has of a pin which it has not made yet. The missing ones are left to `pin/add`. */
+  async replaceStored({ cid, mode }: KuboPin, options: Omit<RepairOptions, 'onStuck'>): Promise<void> {
+    const repair = { cid, mode, ...options, skipsAbsent: true, onStuck() {} }
+    await this.#refetch(repair, await this.#walk(repair))
+  }
+
   /** One block that is bad everywhere must not have a large copy read again at each retry. */
   async #failIfStillStuck(repair: Repair): Promise<void> {
     const rest = this.#resting.get(repair.cid)
@@ -134,7 +140,7 @@ export class Repairer {
 
   /** Adds what it reads to `total`. */
   async *#badBlocks(repair: Repair, roots: readonly Cid[], total: { nodes: number; bytes: number }): AsyncGenerator<FaultyBlock> {
-    const { mode, signal } = repair
+    const { mode, skipsAbsent, signal } = repair
     for (const cid of roots) {
       const before = { ...total }
       const onProgress = ({ nodes, bytes }: ReadTotals) => {
@@ -142,7 +148,8 @@ export class Repairer {
         total.bytes = before.bytes + bytes
         repair.onProgress({ ...total })
       }
-      yield* this.#parts.kubo.checker.badBlocks({ cid, mode }, { onProgress, signal })
+      for await (const block of this.#parts.kubo.checker.badBlocks({ cid, mode }, { onProgress, signal }))
+        if (!skipsAbsent || block.fault !== 'absent') yield block
     }
   }
 

@@ -1,4 +1,5 @@
 /** Blocks through the REST API, and `state import --content-from`, on real Kubos. The old host's Kubo is connected to no other. */
+
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { globSync } from 'node:fs'
@@ -16,6 +17,7 @@ import { FlotillaClient } from '../../src/client/node-client.ts'
 import { isFault } from '../../src/errors.ts'
 import { cidBytes, multihashOf, parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
+import { blockFile, damageBlock } from '../support/block-files.ts'
 import { start } from '../support/command.ts'
 import { blockOf, Dags, MemorySink } from '../support/dags.ts'
 import { FaultyGateway, survivableFaults } from '../support/faulty-gateway.ts'
@@ -145,6 +147,18 @@ describe('three Kubos, and the gateway of an old host', () => {
     assert.deepEqual(await client().writeBlocks([...dags.below(denied)], { peer: await world.idOf(2) }), refusal)
     assert.notEqual((await world.kubo(2).call(`block/stat?arg=${denied}&offline=true`)).status, 200)
     await client().removeDenyRule(denied)
+  })
+
+  test('a corrupt block that no pin keeps does not stop a new pin of it', async () => {
+    const dags = new Dags()
+    const rotten = dags.add(blockOf(Buffer.from('left over, and corrupt')))
+    const root = dags.node([rotten])
+    for (const at of [0, 1]) await store(dags, root, at)
+    await damageBlock(world.kubo(0), rotten, 'flip')
+    await client().pin(root, { replicationMin: 1, replicationMax: 1, userAllocations: [await world.idOf(0)] })
+    await until('the pin is made', async () => (await world.holders(root)).includes(0), 60_000)
+    assert.equal(await readFile(blockFile(world.kubo(0), rotten), 'utf8'), 'left over, and corrupt')
+    await client().unpin(root)
   })
 
   test('a customer can neither read nor store blocks, and a token that may pin cannot store them', async () => {
