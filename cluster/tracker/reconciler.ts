@@ -227,7 +227,9 @@ export class Reconciler {
     if (!this.#reconciling.delete(cid) || isOwned(cid)) return
     if (pin === undefined && isInHold && record && isHeldCopy(record)) return
     if (pin ? record && meets(record, pin) : !(record?.isOurs && record.isPinned)) return
-    if (records.hasFailed(record)) {
+    // The error of a damaged copy whose hold has ended is about its blocks. Until that copy is gone, Kubo may be unable to remove any block.
+    const isReleased = pin === undefined && record?.isDamaged && isHeldCopy(record)
+    if (records.hasFailed(record) && !isReleased) {
       // It waits for the next sweep. Until then the count of failures is all that keeps it from being listed as pinned.
       if (pin && this.backlog.failures === 0) this.onEvicted()
       return

@@ -23,6 +23,7 @@ import { blockOf, Dags, MemorySink } from '../support/dags.ts'
 import { FaultyGateway, survivableFaults } from '../support/faulty-gateway.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
+import { until } from '../support/until.ts'
 
 function formOf(...files: readonly (string | Uint8Array)[]): FormData {
   const form = new FormData()

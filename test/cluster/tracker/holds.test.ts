@@ -105,3 +105,14 @@ test('a restored pin whose content is gone counts as lost until its content come
   await world.idle()
   assert.deepEqual(world.tracker.counts(), { ...nothing, pinned: 1 })
 })
+
+test('a damaged copy goes when its hold ends, and does not wait for a sweep', async () => {
+  await using world = await pinned([cid])
+  world.fake.faults.set('dag/stat', { type: 'error', message: 'input/output error' })
+  await world.tracker.recover({ cid })
+  await world.untilStatus(cid, 'pin_error')
+  await hold(world, [cid])
+
+  await endHolds(world)
+  assert.deepEqual([world.fake.pins.size, world.tracker.counts()], [0, nothing])
+})
