@@ -1,7 +1,7 @@
 /** Kubo is always asked for `/ipfs/<cid>/…`. This turns the URLs in its headers and listings back into those of the client. */
 import { Transform } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
-import { encodePath, encodeSegment } from './request-url.ts'
+import { encodePath, encodeSegment } from '../../src/sites/paths.ts'
 import type { Site } from './sites.ts'
 import { namespaceOf, type Target } from './target.ts'
 

@@ -4,8 +4,9 @@
  *
  * @see https://specs.ipfs.tech/http-gateways/web-redirects-file/
  */
+
+import { encodeSegment, type Path, pathOf, withoutDots } from '../../src/sites/paths.ts'
 import { type Redirect, Refusal } from './refusal.ts'
-import { encodeSegment, type Path, pathOf, withoutDots } from './request-url.ts'
 
 export interface Rule {
   /** Segments. One that begins with a colon is a placeholder, and a last `*` stands for the rest. */

@@ -9,9 +9,10 @@ import type { ContentApi } from '../../src/api/gateway.ts'
 import type { GatewayConfig, GatewayHost, Resolution } from '../../src/api/gateway-hosts.ts'
 import { invalid } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { encodePath, type Path, withoutDots } from '../../src/sites/paths.ts'
 import { type Format, formatOf } from './format.ts'
 import { type Redirect, Refusal } from './refusal.ts'
-import { encodePath, type Path, type RequestUrl, requestUrlOf, withoutDots } from './request-url.ts'
+import { type RequestUrl, requestUrlOf } from './request-url.ts'
 import { domainOf, labelOf, type Name, type Namespace, needsOtherLabel, type Root, rootOf } from './roots.ts'
 
 export interface Target {

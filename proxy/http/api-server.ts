@@ -235,6 +235,8 @@ function createApp(
     schemaController: { compilersFactory: { buildValidator: noCompiler, buildSerializer: noCompiler } },
     // The router's default is 100 characters. CIDs with an identity hash contain their data and can be longer.
     routerOptions: { maxParamLength: settings.maxHeaderBytes + graceBytes },
+    // The router refuses escapes that are not UTF-8, which file names may have.
+    ...(service.isForPages && { rewriteUrl: ({ url = '' }) => url.replace(/%(?=[89a-f])/gi, '%25') }),
     frameworkErrors: (error, _request, reply) => {
       const fault = new ClusterError({ code: 'invalid' }, `the path cannot be read: ${error.message}`)
       sendError(reply as FastifyReply, fault, errors)
@@ -252,7 +254,8 @@ function createApp(
     isOfMember,
     refusedSecrets: name === 'metrics' ? undefined : new RefusedSecrets({ log, metrics }, name)
   }
-  app.addHook('onRequest', (_request, reply, done) => {
+  app.addHook('onRequest', (request, reply, done) => {
+    if (service.isForPages) request.raw.url = request.originalUrl
     const proceed = () => {
       for (const [header, values] of Object.entries(settings.headers)) reply.raw.setHeader(header, [...values])
       done()

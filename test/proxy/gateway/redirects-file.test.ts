@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { applyRedirects, parseRedirects } from '../../../proxy/gateway/redirects-file.ts'
-import { pathOf } from '../../../proxy/gateway/request-url.ts'
+import { pathOf } from '../../../src/sites/paths.ts'
 
 function apply(file: string, path: string, query = ''): string | undefined {
   const rules = parseRedirects(Buffer.from(file))

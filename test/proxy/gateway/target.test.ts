@@ -55,7 +55,7 @@ test('a path is decoded once, and never leaves its root', () =>
     ['site.example', `/../../ipfs/${other}`, '400'],
     ['10.0.0.1', '/ipfs/../p2p/x/http/', '400'],
     ['10.0.0.1', '/ipns/a%3Fb', '400'],
-    ['10.0.0.1', `/ipfs/${v1}/%ff`, '400'],
+    ['10.0.0.1', `/ipfs/${v1}/%f`, '400'],
     ['10.0.0.1', '/p2p/x/http/', 'other'],
     ['10.0.0.1', `/ipfs/${v1}`, '400', { 'service-worker': 'script' }],
     ['10.0.0.1', '/ipns/site.example', '400', { 'service-worker': 'script' }]
