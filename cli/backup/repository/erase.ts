@@ -39,6 +39,8 @@ export interface Erased {
   readonly freedBytes: number
   /** Packs that were not rewritten, because a repair needs them. They may still have erased blocks. */
   readonly damagedPacks: readonly string[]
+  /** The bucket has kept the deleted packs as old versions. */
+  readonly hasOldVersions: boolean
 }
 
 /** Limits for what a plan holds in memory, and for the file that every later command reads. */
@@ -95,7 +97,11 @@ async function compact(repository: Repository, searched: readonly Snapshot[]): P
   await plan.run()
   const gone = new Set([...plan.unused, ...plan.rewritten])
   const damaged = [...blocks.catalog.packs.values()].filter(pack => pack.file && !gone.has(pack) && blocks.damageIn(pack).length > 0)
-  return { freedBytes: plan.freedBytes, damagedPacks: damaged.map(({ name }) => name) }
+  return {
+    freedBytes: plan.freedBytes,
+    damagedPacks: damaged.map(({ name }) => name),
+    hasOldVersions: repository.target.hasKeptDeleted?.() ?? false
+  }
 }
 
 /** Finds the pins with an erased block by the index, and reads only the blocks above it. */
@@ -130,7 +136,9 @@ class Search implements RemainderStore {
       const before = erased === undefined ? cid : erased.remainder
       if (before === null) continue
       const remainder = isDirect ? remainderAfter([this], { cid: before, isDirect }) : await this.#builder.build(before)
-      if (remainder === before) continue
+      // The original still leads to the files below a lost block of its remainder. Searching it also stores that block again.
+      const isInOriginal = erased !== undefined && snapshot.verdict !== 0 && (await this.#builder.build(cid)) !== cid
+      if (remainder === before && !isInOriginal) continue
       this.pins.set(cid, { cid, name, remainder })
       this.snapshots[id] = (this.snapshots[id] ?? snapshot.erasedPins) + Number(erased === undefined)
     }

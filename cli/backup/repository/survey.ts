@@ -74,7 +74,7 @@ export class Survey {
     if (!(await isReadable(target, snapshot, options))) return 'unreadable'
     let damagedPins = 0
     for await (const roots of batches(neededRoots(target, snapshot, options), sortedMax)) {
-      for (const { erased } of roots) if (erased) this.#keepReplaced(erased.original, snapshot)
+      for (const { erased } of roots) if (erased) await this.#keepReplaced(erased.original, snapshot)
       let hasGap = false
       for (const [flag, some] of Map.groupBy(roots, root => (root.isDirect ? used : isSaved(root) ? expanded : kept)))
         if ((await this.#mark(some, flag)) && some.some(isSaved)) hasGap = true
@@ -105,20 +105,23 @@ export class Survey {
     return lacked
   }
 
-  /** Keeps the original blocks above erased ones, so that paths below the CID of the pin still lead to its other files. */
-  #keepReplaced(root: Cid, { erasures }: Snapshot): void {
+  /** Keeps all that was not erased of the original pin. Paths below its CID then lead to its other files, also if the remainder is lost. */
+  async #keepReplaced(root: Cid, { erasures }: Snapshot): Promise<void> {
+    const untouched: Pick<Root, 'cid'>[] = []
     const open = new Set([blockCid(root)])
     for (const cid of open) {
       const replacement = remainderAfter(erasures, { cid, isDirect: false })
+      if (replacement === cid) untouched.push({ cid })
       const block = replacement === null || replacement === cid ? undefined : this.#stored.findNow(cid)
       // No snapshot needs such a block, so a damaged one must not keep its pack from being rewritten.
       if (block?.copies[0].isSound) this.#use(block.copies[0], used)
       for (const link of block ? unpackLinks(block.links) : []) open.add(link)
     }
+    await this.#mark(untouched, kept)
   }
 
   /** @param flag with `used` no link is followed @returns whether a block is lacking, or was known to be broken */
-  async #mark(roots: readonly Root[], flag: number): Promise<boolean> {
+  async #mark(roots: readonly Pick<Root, 'cid'>[], flag: number): Promise<boolean> {
     const open = roots.map(({ cid }) => blockCid(cid))
     let hasGap = false
     while (open.length > 0) {

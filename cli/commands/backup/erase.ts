@@ -29,7 +29,7 @@ export const eraseCommand = command({
       .option('yes', yesOption)
       .example('$0 deny ls --json | $0 backup erase /mnt/backup - --yes', 'everything that is denied')
       .epilogue(
-        'Blocks that other files share stay. If it is interrupted, run it again. The exit code is 3 if a damaged pack may still have the blocks.'
+        'Blocks that other files share stay. If it is interrupted, run it again. The exit code is 3 if damaged packs or old versions in a bucket may still have the blocks.'
       ),
   async handler({ target, dryRun, yes, json, ...options }) {
     await using input = await reportedTargets(options.cids)
@@ -46,11 +46,19 @@ export const eraseCommand = command({
     if (isAsked) await unlessAborted(confirm(question, input), repository.options.signal)
     const erased = dryRun ? undefined : await plan.run()
     progress.clear()
-    const { freedBytes = 0, damagedPacks = [] } = erased ?? {}
+    const { freedBytes = 0, damagedPacks = [], hasOldVersions = false } = erased ?? {}
     const pins = plan.pins.map(pin => ({ ...pin }))
-    if (json) printJson({ is_dry_run: dryRun, pins, snapshots: plan.snapshots, freed_bytes: freedBytes, damaged_packs: damagedPacks })
+    if (json)
+      printJson({
+        is_dry_run: dryRun,
+        pins,
+        snapshots: plan.snapshots,
+        freed_bytes: freedBytes,
+        damaged_packs: damagedPacks,
+        has_old_versions: hasOldVersions
+      })
     else printLines(erased ? describeResult(erased) : ['Nothing was changed.'])
-    if (damagedPacks.length > 0) throw new Failed(undefined, { exitCode: incompleteExitCode })
+    if (damagedPacks.length > 0 || hasOldVersions) throw new Failed(undefined, { exitCode: incompleteExitCode })
   }
 })
 
@@ -70,7 +78,8 @@ function* describePlan({ pins, snapshots }: ErasurePlan): Iterable<string> {
     yield 'The snapshots keep each remainder, which has the other files. "flotilla backup restore --remainders" pins them.'
 }
 
-function describeResult({ freedBytes, damagedPacks }: Erased): readonly string[] {
+function describeResult({ freedBytes, damagedPacks, hasOldVersions }: Erased): readonly string[] {
+  if (damagedPacks.length === 0 && hasOldVersions) return ['The bucket STILL HAS the content in old versions of its packs: expire them.']
   if (damagedPacks.length === 0) return [`No pack has the content now. Freed ${sizeOf(freedBytes)}; all snapshots stay.`]
   return [
     ...damagedPacks

@@ -43,8 +43,8 @@ export interface RulesParts {
   readonly purger: Pick<Purger, 'stateOf'>
   /** @throws ClusterError `not_ready` */
   readonly requireState: () => void
-  /** `flotilla.unpin_delay`, in milliseconds. */
-  readonly delayMs: () => number
+  /** See `DenyPreview.holdMs`. */
+  readonly holdMs: () => number | undefined
   /** Cluster time, in whole Unix milliseconds. */
   readonly nowMs: () => number
   readonly emit: EmitEvent
@@ -148,7 +148,7 @@ export class Rules {
       }
       if (item.kind !== 'root') members = item.members
       else if (pins.length < pageMax) continue
-      yield { pins, found, ...gapsOf(members), holdMs: Math.round(this.#parts.delayMs()), done: item.kind === 'end' }
+      yield { pins, found, ...gapsOf(members), holdMs: this.#parts.holdMs(), done: item.kind === 'end' }
       pins = []
     }
   }

@@ -1,7 +1,9 @@
 /** Takedown: deny rules, which keep content from being pinned or served, and the workers that remove it from this Kubo. */
 import { join } from 'node:path'
+import { z } from 'zod'
 import type { TakedownApi } from '../../../src/api/takedown.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { reportSection } from '../../health/report-section.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
 import type { DenialHook } from '../../pins/pin-hooks.ts'
@@ -24,6 +26,9 @@ interface Needs {
   readonly blockIndex: BlockIndexFeature
   readonly trash: TrashFeature
 }
+
+/** A member sends this section unless its version keeps no remainders. */
+const remaindersSection = reportSection('remainders', z.boolean())
 
 export function buildTakedown(core: Core, { blockIndex: { index, search }, trash: { trash, delayMs } }: Needs): TakedownFeature {
   const { self, clock, settings, store, pinset, network: rpc, pins, changes, owners, copies, health, emit } = core
@@ -64,7 +69,8 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
   })
   const { purger, workers } = takedown
   const members = () => roster.peers
-  const rules = new Rules({ rpc, consensus, pinset, capabilities, members, search, owners, purger, requireState, delayMs, nowMs, emit })
+  const holdMs = () => (delayMs() > 0 && hasOlderMember(core) ? undefined : Math.round(delayMs()))
+  const rules = new Rules({ rpc, consensus, pinset, capabilities, members, search, owners, purger, requireState, holdMs, nowMs, emit })
   return {
     rules,
     api: {
@@ -75,7 +81,7 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
     },
     hook: denials,
     health: {
-      sections: [takedownSection.from(() => purger.reportSection)],
+      sections: [takedownSection.from(() => purger.reportSection), remaindersSection.from(() => true)],
       problems: ({ answering, checkEach }) => checkEach(answering, unfinishedTakedown)
     },
     start(subscriptions) {
@@ -85,4 +91,9 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
     },
     workers
   }
+}
+
+function hasOlderMember({ agreed, monitor }: Core): boolean {
+  const reports = agreed.members().flatMap(peer => monitor.of(peer)?.report ?? [])
+  return reports.some(report => remaindersSection.of(report) === undefined)
 }

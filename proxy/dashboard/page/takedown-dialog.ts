@@ -73,7 +73,7 @@ function reviewDialog(targets: readonly (Cid | IpfsPath)[], reason: string, onDo
       const submit = canDeny && button(`Take down ${plural(findings.length, 'CID')}`, () => void deny(), 'danger')
       if (submit && step === 'denying') submit.setAttribute('aria-disabled', 'true')
       const isIndexing = step === 'waiting' && findings.some(({ unindexed }) => unindexed > 0)
-      const rest = findings[0]?.holdMs ? 'The trash holds their other files.' : 'Their other files are not kept.'
+      const rest = findings[0]?.holdMs ? 'The trash holds their other files.' : 'Their other files may be lost.'
       const caveat = gaps && `More pins may be affected, because ${gaps}. They are taken down too, when they are found.`
       // The warnings come first, because a long list scrolls while the buttons stay.
       update(root, [

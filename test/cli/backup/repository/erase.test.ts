@@ -117,6 +117,19 @@ test('a damaged erasure puts the snapshots in doubt, loses no other file, and is
   await assertSound(machine, target, [1, 2, 0])
 })
 
+test('if the blocks of a remainder are lost, a prune keeps the other files, and erasing again repairs it', async () => {
+  using machine = new Machine()
+  const target = await saved(machine)
+  await machine.erase(target, [file])
+  const run = target.names('erasures/')[0]?.slice('erasures/'.length, -'.json'.length)
+  for (const name of [...target.names(`packs/${run}`), ...target.names(`index/${run}`)]) target.files.delete(name)
+  assert.deepEqual(Object.values((await machine.check(target)).verdicts), [1, 1, 0])
+  await machine.prune(target, { isCompact: true })
+  assert.deepEqual(textsIn(target), ['shared', 'letter', 'photo'])
+  await machine.erase(target, [file])
+  await assertSound(machine, target, [1, 2, 0])
+})
+
 /** @returns the file of the pack */
 function flip(target: MemoryTarget, text: string): string {
   const pack = target.names('packs/').find(name => target.bytesOf(name).includes(text)) ?? ''
