@@ -31,11 +31,12 @@ async function assertSound(machine: Machine, target: MemoryTarget, erasedPins: r
 }
 
 test('a file goes from every pack, under any codec; snapshots, shared chunks and other files stay, also after a prune', async () => {
-  using machine = new Machine()
+  // The file is a small part of one pack, which a plain prune would leave.
+  using machine = new Machine({ packBytes: 10_000 })
   const target = await saved(machine)
   const { pins, snapshots } = await machine.erase(target, [rawCid(file)])
   assert.deepEqual(Object.fromEntries(pins.map(({ cid, remainder }) => [cid, remainder !== null])), { [folder]: true, [file]: false })
-  assert.equal(snapshots.length, 2)
+  assert.deepEqual([snapshots.length, textsIn(target)], [2, ['shared', 'letter', 'photo']])
   await machine.prune(target, { isCompact: true })
   assert.deepEqual(textsIn(target), ['shared', 'letter', 'photo'])
   await assertSound(machine, target, [1, 2, 0])
