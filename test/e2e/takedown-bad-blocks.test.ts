@@ -8,9 +8,12 @@ import type { Cid } from '../../src/types.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { until } from '../support/until.ts'
 
+/** On a busy machine a removal may preempt a pin, and then pauses for a minute. */
+const removalMs = 150_000
 let world: KuboWorld
 before(async () => {
-  world = await KuboWorld.open({ peers: 1, variables: { CLUSTER_FLOTILLA_UNPINDELAY: '1h' } })
+  // Online, the repair of a damaged pin would wait for the network, and a removal that preempts it pauses for a minute.
+  world = await KuboWorld.open({ peers: 1, flags: ['--offline'], variables: { CLUSTER_FLOTILLA_UNPINDELAY: '1h' } })
 })
 after(() => world[Symbol.asyncDispose]())
 
@@ -40,10 +43,11 @@ async function fileOf(text: string): Promise<string> {
 
 async function untilReport(cid: Cid, expected: string): Promise<void> {
   let report = ''
-  await until(expected, async () => {
+  const isReached = async () => {
     for await (const { state, peers } of client().denyRules({ cid })) report = `${state}: ${peers[0]?.detail}`
     return new RegExp(`^${expected}`).test(report)
-  }).catch(() => assert.fail(`"${report}" should be "${expected}"`))
+  }
+  await until(expected, isReached, removalMs).catch(() => assert.fail(`"${report}" should be "${expected}"`))
 }
 
 test('corrupt and oversized blocks are deleted, and the remainder of a damaged copy says what it lacks', async () => {

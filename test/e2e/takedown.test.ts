@@ -21,6 +21,8 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { until } from '../support/until.ts'
 
 const chunkBytes = 262_144
+/** On a busy machine a removal may preempt a pin, and then pauses for a minute. */
+const removalMs = 150_000
 const numbers = [0, 1, 2]
 const isTakenDown = (error: unknown) => isFault(error, 'refused') && error.fault.isDenied === true && /was taken down/.test(error.message)
 
@@ -55,7 +57,7 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
   async function untilStates(cid: Cid, expected: readonly string[]): Promise<void> {
     let rule: ListedDenyRule | undefined
     const isReached = async () => String(statesOf((rule = await ruleOf(cid)) as ListedDenyRule)) === String(expected)
-    await until('the states of the rule', isReached).catch(() => assert.fail(`${JSON.stringify(rule)} should be ${expected}`))
+    await until('the states of the rule', isReached, removalMs).catch(() => assert.fail(`${JSON.stringify(rule)} should be ${expected}`))
   }
 
   before(async () => {

@@ -199,7 +199,8 @@ export class Purger {
     }
     if (!isIndexed) return unindexed()
     if (remover.obstacle !== '') return pending(remover.obstacle)
-    const detail = last?.state === 'kept' ? searchAgain : last?.detail || 'it lets Kubo go on with its pins for a moment'
+    const wasKept = last?.state === 'kept' || last?.detail === describeBlocked(rule.cid)
+    const detail = wasKept ? searchAgain : last?.detail || 'it lets Kubo go on with its pins for a moment'
     return clock.monotonicMs() >= this.#restsUntilMs || pending(detail)
   }
 
