@@ -221,6 +221,11 @@ class ApiServer implements OpenServer {
   }
 }
 
+/** The router refuses escapes that are not UTF-8, which file names may have. Routes get the original URL. */
+function routableUrl({ url = '' }: { readonly url?: string | undefined }): string {
+  return url.replace(/%(?=[89a-f])/gi, '%25')
+}
+
 function createApp(
   { log, metrics, isOfMember = () => false }: ApiServerParts,
   service: Service,
@@ -235,8 +240,7 @@ function createApp(
     schemaController: { compilersFactory: { buildValidator: noCompiler, buildSerializer: noCompiler } },
     // The router's default is 100 characters. CIDs with an identity hash contain their data and can be longer.
     routerOptions: { maxParamLength: settings.maxHeaderBytes + graceBytes },
-    // The router refuses escapes that are not UTF-8, which file names may have.
-    ...(service.isForPages && { rewriteUrl: ({ url = '' }) => url.replace(/%(?=[89a-f])/gi, '%25') }),
+    ...(service.isForPages && { rewriteUrl: routableUrl }),
     frameworkErrors: (error, _request, reply) => {
       const fault = new ClusterError({ code: 'invalid' }, `the path cannot be read: ${error.message}`)
       sendError(reply as FastifyReply, fault, errors)
