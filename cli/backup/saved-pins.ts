@@ -24,7 +24,7 @@ export type Difference =
 export function snapshotNamed(snapshots: readonly Snapshot[], text: string): Snapshot {
   if (snapshots.length === 0) throw refused('the backup has no snapshot yet')
   const isId = /^\d{8}T/.test(text)
-  const at = isId || text === 'latest' ? Number.POSITIVE_INFINITY : parsePastTime('instead of an id or "latest", a snapshot', text, 'end')
+  const at = isId || text === 'latest' ? Number.POSITIVE_INFINITY : parsePastTime('for a snapshot, the command', text, 'end')
   const snapshot = snapshots.findLast(({ id, time }) => (isId ? id === text : time <= at))
   if (snapshot === undefined) throw refused(`the backup has no snapshot ${isId ? '' : 'up to '}${text}: see flotilla backup ls`)
   return snapshot

@@ -107,6 +107,8 @@ describe('a backup of two peers with one copy of each pin', () => {
     const said = await followPage('kubos', script => script.includes('backup get'), {})
     assert.match(said, new RegExp(`^${cids.shared}  (?=.*"ann/photo")(?=.*"bob/photo")`, 'm'))
     for (const [name, bytes] of Object.entries(files)) assert.ok(bytes.equals(await readFile(join(folder, 'copy', name))), name)
+    for (const { Hash, Name } of JSON.parse((await saved.source.call(`ls?arg=${cids.tree}`)).text).Objects[0].Links)
+      assert.match(said, new RegExp(`^${Hash} .* ${Name}$`, 'm'))
     const exported = await fetch(`${saved.source.url}/api/v0/dag/export?arg=${cids.tree}`, { method: 'POST' })
     assert.ok((await readFile(join(folder, 'a.car'))).equals(await exported.bytes()))
   })

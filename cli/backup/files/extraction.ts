@@ -2,7 +2,7 @@
  * Writes files of a backup into a folder. Content cannot write outside it: a name is one path segment, only real folders are entered, and
  * nothing that exists is replaced, so no folder can turn into a symlink. A file gets its name only when all of it is verified.
  *
- * File calls are synchronous, because for small files the way through the thread pool takes longer than the call.
+ * Most file calls are synchronous, because for small files the way through the thread pool takes longer than the call.
  */
 import { randomBytes } from 'node:crypto'
 import {
@@ -17,14 +17,16 @@ import {
   type Stats,
   symlinkSync,
   unlinkSync,
+  writeFile,
   writeFileSync
 } from 'node:fs'
 import { sep } from 'node:path'
+import { promisify } from 'node:util'
 import { ClusterError } from '../../../src/errors.ts'
 import { diskFaultOf, reasonOfWrite } from '../../../src/runtime/disk-fault.ts'
 import type { Cid } from '../../../src/types.ts'
 import { EntryError } from './block-reader.ts'
-import type { Entry, FileTree, UnreadableEntry } from './file-tree.ts'
+import { type Entry, type FileTree, shownCid, type UnreadableEntry } from './file-tree.ts'
 
 export interface ExtractionCounts {
   /** Files and symlinks that were written. */
@@ -87,7 +89,7 @@ export class Extraction {
       }
       this.#counts.failed++
       const reason = error instanceof EntryError ? error.message : reasonOfWrite(withoutMessage(error), reasons)
-      this.#listeners.onFailed({ path, cid: entry.cid, reason })
+      this.#listeners.onFailed({ path, cid: shownCid(entry), reason })
     }
     this.#listeners.onProgress(this.#counts)
   }
@@ -116,10 +118,7 @@ export class Extraction {
     const descriptor = openSync(partial, 'wx', (file.mode ?? 0o644) & 0o777)
     try {
       try {
-        for await (const bytes of this.#tree.content(file)) {
-          writeFileSync(descriptor, bytes)
-          this.#count(bytes)
-        }
+        await this.#writeContent(file, descriptor)
       } finally {
         closeSync(descriptor)
       }
@@ -127,6 +126,23 @@ export class Extraction {
     } catch (error) {
       unlinkSync(partial)
       throw error
+    }
+  }
+
+  /** In a file of several blocks, one is written while the next is verified. */
+  async #writeContent(file: Entry, descriptor: number): Promise<void> {
+    let writing: Promise<void> | undefined
+    try {
+      for await (const bytes of this.#tree.content(file)) {
+        await writing
+        if (file.links.length === 0) writeFileSync(descriptor, bytes)
+        else writing = promisify(writeFile)(descriptor, bytes)
+        // The write is awaited in its turn.
+        writing?.catch(() => {})
+        this.#count(bytes)
+      }
+    } finally {
+      await writing
     }
   }
 

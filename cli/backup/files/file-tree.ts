@@ -1,19 +1,22 @@
 /**
- * The blocks of a backup as UnixFS files and folders. `ipfs-unixfs-exporter` resolves paths and decodes nodes, but links are followed here:
+ * The blocks of a backup as UnixFS files and folders. `ipfs-unixfs-exporter` resolves paths, but the links below are followed here:
  * its `content()` buffers without limit for a slow disk, and its `entries()` ends at the first bad shard and alters names that are not UTF-8.
  */
-import { exporter, type ReadableStorage, type UnixFSDirectory, type UnixFSFile, walkPath } from 'ipfs-unixfs-exporter'
-import { CID } from 'multiformats/cid'
-import { isRaw, partsOf } from '../../../src/blocks/cids.ts'
+import { type ReadableStorage, walkPath } from 'ipfs-unixfs-exporter'
+import { decode } from '@ipld/dag-pb'
+import { UnixFS } from 'ipfs-unixfs'
+import { blockCidOf, isRaw, partsOf } from '../../../src/blocks/cids.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { decodeFields, readFields } from '../../../src/runtime/protobuf.ts'
-import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
+import { cidFromBytes, otherVersionOf } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { StoredBlocks } from '../repository/stored-blocks.ts'
 import { BlockReader, EntryError, type ReaderOptions } from './block-reader.ts'
 
 export interface Link {
   readonly cid: Cid
+  /** The folder has `cid` in version 0, whose text is too slow to make for every block. See {@link shownCid}. */
+  readonly isV0?: boolean
   /** Any bytes that the author of the content chose. */
   readonly name: Buffer
   /** The link leads to more entries of the same folder. */
@@ -57,7 +60,7 @@ export async function resolvePath(
   try {
     for await (const step of walkPath(
       [root, ...names].join('/'),
-      storageOf(wanted => reader.get(wanted))
+      storageOf(reader)
     ))
       [cid, rest] = [cidFromBytes(step.cid.bytes), step.remainder]
   } catch (error) {
@@ -83,7 +86,7 @@ export class FileTree {
     if (isRaw(cid)) return { ...link, type: 'file', links: [], size: this.#reader.sizeOf(cid) ?? (await this.#reader.get(cid)).length }
     const bytes = await this.#reader.get(cid)
     try {
-      return await entryOf(link, bytes)
+      return entryOf(link, bytes)
     } catch (error) {
       throw new EntryError(`${cid} is not a UnixFS file or folder: flotilla backup get --car writes its blocks`, error)
     }
@@ -120,11 +123,16 @@ export class FileTree {
   }
 }
 
-async function entryOf(link: Link, block: Uint8Array): Promise<Entry> {
+/** The CID as `ipfs ls` prints it. */
+export function shownCid({ cid, isV0 }: Link): Cid {
+  return (isV0 && otherVersionOf(cid)) || cid
+}
+
+function entryOf(link: Link, block: Uint8Array): Entry {
   if (partsOf(link.cid).codec !== dagPb) throw new Error('the codec is not dag-pb')
-  const storage = storageOf(async () => block)
-  // The exporter makes nothing else of dag-pb.
-  const { unixfs, node } = (await exporter(CID.decode(cidBytes(link.cid)), storage)) as UnixFSFile | UnixFSDirectory
+  const node = decode(block)
+  if (node.Data === undefined) throw new Error('the node has no data')
+  const unixfs = UnixFS.unmarshal(node.Data)
   const { data = nothing, mode, mtime, fanout } = unixfs
   const type = types[unixfs.type]
   const isSharded = unixfs.type === 'hamt-sharded-directory'
@@ -134,7 +142,7 @@ async function entryOf(link: Link, block: Uint8Array): Promise<Entry> {
   const names = type === 'folder' ? linkNamesIn(block) : []
   const links = node.Links.map(({ Hash }, at) => {
     const name = (names[at] ?? nothing).subarray(digits)
-    return { cid: cidFromBytes(Hash.bytes), name, isShard: isSharded && name.length === 0 }
+    return { cid: blockCidOf(Hash.bytes), isV0: Hash.version === 0, name, isShard: isSharded && name.length === 0 }
   })
   const modifiedSeconds = mtime && Number(mtime.secs) + (mtime.nsecs ?? 0) / 1e9
   return { ...link, type, size: Number(unixfs.fileSize()), links, data, mode, modifiedSeconds }
@@ -152,10 +160,10 @@ function linkNamesIn(block: Uint8Array): readonly Buffer[] {
   return names
 }
 
-function storageOf(read: (cid: Cid) => Promise<Uint8Array>): ReadableStorage {
+function storageOf(reader: Pick<BlockReader<Link>, 'get'>): ReadableStorage {
   return {
     async *get(cid) {
-      yield await read(cidFromBytes(cid.bytes))
+      yield await reader.get(cidFromBytes(cid.bytes))
     }
   }
 }

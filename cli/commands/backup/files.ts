@@ -47,6 +47,7 @@ export const getCommand = command({
 })
 
 export async function listFiles({ recursive, ...call }: FilesCall & { readonly recursive: boolean }): Promise<void> {
+  const { shownCid } = await import('../../backup/files/file-tree.ts')
   await using opened = await openPath(call, 'entries')
   const { tree, link, progress } = opened
   let isWhole = true
@@ -55,7 +56,7 @@ export async function listFiles({ recursive, ...call }: FilesCall & { readonly r
       const path = `${folder}${entry.name}`
       isWhole &&= entry.type !== 'unreadable'
       progress.clear()
-      printEntry(entry, path, call)
+      printEntry({ ...entry, cid: shownCid(entry) }, path, call)
       if (recursive && entry.type === 'folder') await list(tree.entries(entry), `${path}/`)
     }
   }
