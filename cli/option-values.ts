@@ -2,6 +2,7 @@
 
 import { invalid } from '../src/errors.ts'
 import { parseDuration } from '../src/text/codec.ts'
+import { formatSize } from '../src/text/size.ts'
 import { lastMs, parseTime } from '../src/text/time.ts'
 import type { PinOptions } from '../src/types.ts'
 
@@ -103,13 +104,13 @@ export function parseSize(option: string, text: string): number {
   return bytes
 }
 
-/** Parses bytes a second, such as `10MB` or `10MB/s`. @throws ClusterError `invalid`, also for bits, in which links are sold */
-export function parseRate(option: string, text: string): number {
-  const [, number, unit] = /^\s*(\d+(?:\.\d+)?)\s*([kKmMgG]i?)(?:b\/s|bps|[bB]its?(?:\/s)?)\s*$/.exec(text) ?? []
-  if (number !== undefined)
-    throw invalid(`${option} takes bytes a second, and "${text}" reads as bits: write ${Number(number) / 8}${unit}B for that rate`)
+/** Parses bytes a second, such as `10MB` or `10MB/s`. @throws ClusterError `invalid` */
+export function parseRate(option: string, text: string, onNote: (text: string) => void): number {
   const bytes = parseSize(option, text.replace(/\/s$/, ''))
   if (bytes < 1_000) throw invalid(`${option} "${text}" is less than 1 kB a second: expected text like 10MB`)
+  // Links are sold in bits, but a refusal would stop the nightly jobs that have this spelling.
+  if (/b\s*\/s$/.test(text))
+    onNote(`${option} "${text}" is taken as bytes a second. If you mean bits, write ${formatSize(bytes / 8).replace(' ', '')}.`)
   return bytes
 }
 

@@ -212,9 +212,11 @@ async function showProgress(
     }
   } catch (error) {
     if (!(error instanceof ClusterError)) throw error
+    // ipfs-cluster imports only into a stopped peer, so its users stop the daemon first.
+    const offline = last.pins === 0 && error.code === 'peer_unreachable' ? '; for a stopped peer, add --offline' : ''
     // Denied pins are reported after all others were imported.
     if (dryRun || (error.fault.code === 'refused' && error.fault.isDenied)) throw error
-    const way = 'imported pins stay; solve the problem and run it again'
+    const way = `imported pins stay; solve the problem and run it again${offline}`
     throw new ClusterError(error.fault, `${error.message} (after at least ${counted(last.pins, 'pin')}: ${way})`, { cause: error })
   }
   if (json) return printJson(importProgressJson.write({ ...last, ...(notes.unknownFields && { unknownFields: notes.unknownFields }) }))

@@ -96,10 +96,14 @@ test('a printed time includes its whole second as an upper limit, and a zone nee
   assert.equal(parsePastTime('--at', '2026-05-11T10:17:41.000Z', 'end'), ms - 250)
 })
 
-test('a rate in bits is refused with its value in bytes', () => {
-  for (const text of ['100Mb/s', '100 Mbps', '100Mbit/s'])
-    assert.throws(() => parseRate('--limit-rate', text), refusal(/write 12.5MB/), text)
-  for (const text of ['12.5MB', '12.5MB/s', '12.5mb', '12500k']) assert.equal(parseRate('--limit-rate', text), 12_500_000)
+test('a rate that looks like bits is taken as bytes, with a note', () => {
+  const notes: string[] = []
+  for (const text of ['100MB', '100MB/s', '100Mb/s'])
+    assert.equal(
+      parseRate('--limit-rate', text, note => notes.push(note)),
+      100_000_000
+    )
+  assert.deepEqual(notes, ['--limit-rate "100Mb/s" is taken as bytes a second. If you mean bits, write 12.5MB.'])
 })
 
 test('only an option that takes a date suggests one', () => {

@@ -2,9 +2,10 @@
  * The blocks of a backup as UnixFS files and folders. `ipfs-unixfs-exporter` resolves paths, but the links below are followed here:
  * its `content()` buffers without limit for a slow disk, and its `entries()` ends at the first bad shard and alters names that are not UTF-8.
  */
-import { type ReadableStorage, walkPath } from 'ipfs-unixfs-exporter'
+
 import { decode } from '@ipld/dag-pb'
 import { UnixFS } from 'ipfs-unixfs'
+import { type ReadableStorage, walkPath } from 'ipfs-unixfs-exporter'
 import { blockCidOf, isRaw, partsOf } from '../../../src/blocks/cids.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { decodeFields, readFields } from '../../../src/runtime/protobuf.ts'
@@ -58,10 +59,7 @@ export async function resolvePath(
   const reader = new BlockReader(blocks, { ahead: 'entries', signal })
   let [cid, rest] = [root, names]
   try {
-    for await (const step of walkPath(
-      [root, ...names].join('/'),
-      storageOf(reader)
-    ))
+    for await (const step of walkPath([root, ...names].join('/'), storageOf(reader)))
       [cid, rest] = [cidFromBytes(step.cid.bytes), step.remainder]
   } catch (error) {
     signal?.throwIfAborted()

@@ -86,6 +86,7 @@ async function create(client: FlotillaClient, target: string, { limitRate, newTa
   await using session = await openRepository(target, 'create', { onEmpty })
   const { repository, progress } = session
   const { clock, signal } = repository.options
+  if (repository.snapshots.length === 0) repository.options.onNote?.(`Beginning a new backup in ${repository.target.location}.`)
   const meter = new Meter(clock, { bytesPerSecond: limitRate })
   const unsaved = new LeftOutPins<Unsaved['kind']>(progress, 'not saved')
   return {

@@ -15,7 +15,7 @@ export function withTransfer<Options>(parser: Argv<Options>) {
       type: 'string',
       nargs: 1,
       describe: 'Maximum bytes of content per second, such as 10MB',
-      coerce: (text: string) => parseRate('--limit-rate', String(text))
+      coerce: (text: string) => parseRate('--limit-rate', String(text), noteLine)
     })
     .options(passphraseOptions)
 }

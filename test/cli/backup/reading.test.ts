@@ -217,7 +217,10 @@ test('a full disk ends the command, and leaves no partial file', async context =
   const output = await smallDisk(context, { mebibytes: 1 })
   if (output === undefined) return
   using w = new World()
-  await assert.rejects(w.get(await w.save(w.folder(['big', w.file(1 << 20, w.content.leaf('x', 1 << 20), w.content.leaf('y', 1 << 20))])), { output }), /big: the disk is full/)
+  await assert.rejects(
+    w.get(await w.save(w.folder(['big', w.file(1 << 20, w.content.leaf('x', 1 << 20), w.content.leaf('y', 1 << 20))])), { output }),
+    /big: the disk is full/
+  )
   assert.deepEqual(treeAt(output), {})
 })
 

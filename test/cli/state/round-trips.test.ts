@@ -4,6 +4,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { after, test } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import type { Json } from '../../../src/api/json/fields.ts'
 import { pinFromJson, pinToJson } from '../../../src/api/json/pins.ts'
 import { FlotillaClient } from '../../../src/client/node-client.ts'
@@ -195,6 +196,11 @@ test('an export says what it lacks: tokens, and the pins outside of the prefix o
   assert.match((await host.run(['state', 'export'])).err, /\nnot in the export: 1 token and 0 published pinsets\. /)
   await using limited = new CommandHost({ FLOTILLA_HOST: source, FLOTILLA_TOKEN: token.reveal() })
   assert.match((await limited.run(['state', 'export'])).err, /^1 pin .*\nthe export has only pins whose names begin with site\//)
+})
+
+test('the file can be an argument, and -f is accepted, as in ipfs-cluster', async () => {
+  const file = fileURLToPath(new URL('../../support/go-export.ndjson', import.meta.url))
+  assert.equal(await printed(['state', 'import', '--dry-run', '-f', file]), await printed(['state', 'import', '--dry-run', '--file', file]))
 })
 
 test('a dry run leaves no event', async () => {
