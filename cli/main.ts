@@ -74,6 +74,7 @@ export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
     lazy('up', 'Run a private cluster with its own Kubos on this machine', () => import('./up/up.ts')),
     lazy('init', 'Create the configuration and the identity of a peer', () => import('./commands/init.ts')),
     lazy('daemon', 'Run a peer until it is stopped', () => import('./daemon/daemon.ts')),
+    lazy('config', 'Show and change settings for all peers at once', () => import('./commands/config.ts')),
     lazy('completion <shell>', 'Print the tab completion script for bash, zsh or fish', async () => ({
       completionCommand: (await import('./completion/completion.ts')).completionOf(allCommands)
     }))

@@ -15,7 +15,7 @@ import { coreApi } from './parts/core-api.ts'
 import { apiOf } from './parts/feature.ts'
 import { openFolder } from './parts/open-folder.ts'
 import type { PeerIo, PeerParts, PeerSettings } from './parts/settings.ts'
-import { attachFeatures, catchUp, enterCluster, listen, startWorkers } from './parts/start.ts'
+import { attachFeatures, catchUp, catchUpMs, enterCluster, listen, startWorkers } from './parts/start.ts'
 
 export interface Peer extends ClusterApi, AsyncDisposable {
   readonly peerId: PeerId
@@ -32,6 +32,10 @@ export interface Peer extends ClusterApi, AsyncDisposable {
   repairedBlocks(): number
   /** Number of removals in the trash. */
   trashSize(): number
+  /** Resolves once this peer knows the settings of its cluster. No port may serve before that. */
+  awaitPolicy(options: Abortable): Promise<void>
+  /** What this peer waits for until then, in one sentence. */
+  whyNotReady(): string
   /** Announces to other peers and to clients which ports of this peer are open. */
   offer(services: PeerServices): void
   /**
@@ -70,6 +74,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
     hasReportedFatal = true
     core.health.reporter.reportFatal(stopReasonOf(error, settings.dataFolder))
   }
+  const untilMs = clock.monotonicMs() + catchUpMs
   await catchUp(core, { signal })
   startWorkers(core, features.all)
 
@@ -86,6 +91,8 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
     trashSize: () => core.pinset.trashCounts.rows,
     repairedBlocks: () => core.ipfs.kubo.replacer.replaced,
     pinRequests: () => core.ipfs.kubo.pinRequests,
+    awaitPolicy: options => features.awaitPolicy({ ...options, untilMs }),
+    whyNotReady: core.agreed.whyNot,
     offer: services => core.peers.offer(services),
     serveHttp: accept => core.network.serveSockets('/libp2p-http', accept, { isOpen: true }),
     async [Symbol.asyncDispose]() {

@@ -53,6 +53,7 @@ export const problemTitles = {
   'two-secrets': 'Two secrets of the network are valid',
   'other-cluster': 'Another cluster has the same secret',
   'tokens-unknown': 'The version of a peer does not support tokens',
+  'config-ignored': 'The version of a peer ignores settings of the cluster',
   'kubo-shared': 'Peers share a Kubo, so their copies count as one',
   'too-few-peers-for-pins': 'Pins have fewer holders than their minimum',
   'pins-cannot-move': 'Pins cannot move away from drained or lost peers',

@@ -357,13 +357,13 @@ export const rows = {
       'admission',
       choice('secret', 'invitation'),
       'secret',
-      'What a new peer needs to join: only the secret of the cluster, or also an invitation (flotilla peers add). Set the same on all members: invitations are required as soon as one running member requires them.'
+      'What a new peer needs to join: only the secret of the cluster, or also an invitation (flotilla peers add). Invitations are required as soon as one running member requires them.'
     ),
     repinDelayMs: row(
       'repin_delay',
       duration({ leastMs: 1_000 }),
       600_000,
-      'When a peer has been unreachable for this time, pins with too few other copies are copied to other peers. The same on every peer.'
+      'When a peer has been unreachable for this time, pins with too few other copies are copied to other peers.'
     ),
     unpinDelayMs: row(
       'unpin_delay',
@@ -383,14 +383,14 @@ export const rows = {
       'mass_removal_threshold',
       integer({ least: -1 }),
       0,
-      'Number of pin requests that one author must remove within an hour to raise the problem mass-removal. 0 is a tenth of the pins, but at least 10 and at most 10,000; -1 switches it off. The same on every peer.',
+      'Number of pin requests that one author must remove within an hour to raise the problem mass-removal. 0 is a tenth of the pins, but at least 10 and at most 10,000; -1 switches it off.',
       rare
     ),
     followerIntervalMs: row(
       'follower_interval',
       duration({ leastMs: 1_000 }),
       600_000,
-      'How often followers of a published pinset choose their pins. List renewals and block checks scale with it. The same on every peer.'
+      'How often followers of a published pinset choose their pins. List renewals and block checks scale with it.'
     ),
     repinPinsAtOnce: row(
       'repin_pins_at_once',

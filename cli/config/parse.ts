@@ -5,6 +5,7 @@
 
 import { type ClusterError, cannotStart } from '../../src/errors.ts'
 import { syntaxErrorPosition } from '../../src/pin-files/json-syntax-error.ts'
+import { areValidFactors, expectedFactors } from '../../src/policy.ts'
 import { type Config, type ConfigChanges, configKeys, optInServer, rows } from './config.ts'
 import { textIn, type Variables } from './environment.ts'
 import { isCustomised, isUnsetAt, refused, unusedKeys } from './foreign.ts'
@@ -225,9 +226,9 @@ interface Origin {
 
 function checkTogether({ cluster, api }: Config, origin: Origin): void {
   const { replicationFactorMin: min, replicationFactorMax: max } = cluster
-  if (min === 0 || max === 0 || (min === -1) !== (max === -1) || min > max) {
+  if (!areValidFactors(min, max)) {
     const [least, most] = sourcesOf('cluster.replication_factor_min', 'cluster.replication_factor_max', origin)
-    throw cannotStart(`${least} is ${min} and ${most} is ${max}, expected both -1, or both 1 or more and the minimum not above the maximum`)
+    throw cannotStart(`${least} is ${min} and ${most} is ${max}, expected ${expectedFactors}`)
   }
   for (const [path, addresses] of [
     ['cluster.listen_multiaddress', cluster.listenMultiaddress],

@@ -181,11 +181,11 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
   try {
     // These imports take most of the startup time, so they come after the configuration has been validated.
     const { startupServer } = await import('./startup-server.ts')
-    let why = starting
+    let why = (): string => starting
     const onWait = (reason: string) => {
-      why = `this peer waits to join a cluster: ${reason}`
+      why = () => `this peer waits to join a cluster: ${reason}`
     }
-    await using waiting = startupServer(servers, { reason: () => why, log, startsWithinMs: startupGraceMs })
+    await using waiting = startupServer(servers, { reason: () => why(), log, startsWithinMs: startupGraceMs })
     const [{ startPeer, systemIo }, { openServers }] = await Promise.all([
       import('../../cluster/peer.ts'),
       import('../../proxy/servers.ts')
@@ -194,6 +194,8 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
     const notify = notifyUrl ? new Webhook(notifyUrl) : undefined
     const parts = { io: systemIo, clock: systemClock, log, onFatal, onLeft, onWait, strayError: () => uncaught.sentence, notify }
     await using peer = await startPeer(parts, settings, { signal })
+    why = peer.whyNotReady
+    await peer.awaitPolicy({ signal })
     await waiting[Symbol.asyncDispose]()
     await using opened = await openServers(
       {

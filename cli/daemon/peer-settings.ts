@@ -1,12 +1,15 @@
 /** Converts the configuration to the settings of a peer. */
 import { join, resolve } from 'node:path'
 import type { startPeer } from '../../cluster/peer.ts'
+import { tagsIn } from '../../src/policy.ts'
 import { authorizationOf } from '../../src/secret.ts'
 import { isLocalOnly } from '../../src/text/address.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import type { Config } from '../config/config.ts'
+import { environment } from '../config/environment.ts'
 import type { JoinTarget } from '../folder/invitation-file.ts'
 import { ownVersion } from '../own-version.ts'
+import { policySettings } from './policy-settings.ts'
 import { proxyKuboAddress } from './server-settings.ts'
 import type { Timing } from './timing.ts'
 
@@ -24,9 +27,10 @@ interface StartConditions {
 }
 
 export function peerSettings(
-  { allocator, api, cluster, consensus, ipfsConnector, pinTracker, informer, flotilla }: Config,
+  config: Config,
   { folder, identity, bootstrap, invitedBy, timing, secrets, wayToPins }: StartConditions
 ): PeerSettings {
+  const { allocator, api, cluster, consensus, ipfsConnector, pinTracker, informer, flotilla } = config
   const { ipfshttp } = ipfsConnector
   const proxyKubo = api.ipfsproxy && proxyKuboAddress(api.ipfsproxy)
   const { stateless } = pinTracker
@@ -86,6 +90,7 @@ export function peerSettings(
     },
     publishing: publishingPace(flotilla.followerIntervalMs),
     pins: { replicationMin: cluster.replicationFactorMin, replicationMax: cluster.replicationFactorMax },
+    policy: policySettings(config, environment()),
     wayToPins,
     informerIntervalMs: informer.disk.metricTtlMs,
     // Reports are small, and the default of ipfs-cluster, 15 s, is too slow for decisions about free space.
@@ -125,9 +130,4 @@ function etcdSettings(
   if (endpoints.length === 0) return null
   const file = (name: string) => (name === '' ? null : resolve(folder, name))
   return { endpoints, prefix, caFile: file(caFile), certFile: file(certFile), keyFile: file(keyFile), user, password, leaseMs }
-}
-
-/** Tags in `allocate_by`. Free space is always used, and other metrics never. */
-function tagsIn(metrics: readonly string[]): readonly string[] {
-  return metrics.flatMap(metric => (metric.startsWith('tag:') ? [metric.slice('tag:'.length)] : []))
 }

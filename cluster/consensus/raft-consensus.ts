@@ -154,6 +154,11 @@ export class RaftConsensus implements Consensus {
     return this.#driver.members.removedAt
   }
 
+  /** Whether this peer has ever had the whole state. */
+  get hasState(): boolean {
+    return this.#ownMembership.isReady
+  }
+
   get isReady(): boolean {
     return this.#ownMembership.isReady && this.#driver.catchUp.isDone && this.removedAt === null
   }

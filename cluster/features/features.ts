@@ -9,6 +9,8 @@ import { targetTable } from './backup/target-table.ts'
 import { buildBalance } from './balance/balance-feature.ts'
 import { balanceTable } from './balance/balance-table.ts'
 import { buildBlockIndex } from './block-index/block-index-feature.ts'
+import { buildConfig } from './config/config-feature.ts'
+import { configTable } from './config/config-table.ts'
 import { buildCustomers } from './customers/customers-feature.ts'
 import { buildFeed } from './feed/feed-feature.ts'
 import { buildFollowers } from './followers/followers-feature.ts'
@@ -23,11 +25,12 @@ import { buildTakedown } from './takedown/takedown-feature.ts'
 import { buildTrash } from './trash/trash-feature.ts'
 
 /** The agreed tables of all features. The list is static, because a stopped peer applies its log without building any feature. */
-export const tables: readonly Table[] = [publicationTable, denyTable, nameTable, backupTable, balanceTable, targetTable]
+export const tables: readonly Table[] = [publicationTable, denyTable, nameTable, backupTable, balanceTable, targetTable, configTable]
 
 /** Builds each feature after those that it needs. */
 export function buildFeatures(core: Core) {
   const advice = buildAdvice(core)
+  const config = buildConfig(core)
   const search = buildSearch(core)
   const feed = buildFeed(core)
   const balance = buildBalance(core)
@@ -38,18 +41,34 @@ export function buildFeatures(core: Core) {
   const ipns = buildIpns(core)
   const names = buildNames(core, { ipns, denials })
   const gateway = buildGateway(core, { blockIndex, names, denials })
-  const customers = buildCustomers(core, { names })
-  const backup = buildBackup(core, { rules: takedown.rules, names: names.names })
+  const customers = buildCustomers(core, { config, names })
+  const backup = buildBackup(core, { rules: takedown.rules, names: names.names, objectionToRow: config.objectionToRow })
   const followers = buildFollowers(core, { ipns, restoredLists: backup.restoredLists })
 
-  const all = [advice, search, feed, balance, trash, blockIndex, takedown, ipns, followers, names, gateway, customers, backup] as const
+  const all = [
+    advice,
+    search,
+    feed,
+    balance,
+    trash,
+    blockIndex,
+    takedown,
+    ipns,
+    followers,
+    names,
+    gateway,
+    customers,
+    backup,
+    config
+  ] as const
   const hooks: Hooks = {
     denials,
+    policy: config.policy,
     quotas: customers.hook,
     trash: trash.hook,
     balance: balance.hook,
     locate: blockIndex.locate,
     ...names.hooks
   }
-  return { all, hooks, accessTo: customers.accessTo, content: gateway.content }
+  return { all, hooks, accessTo: customers.accessTo, content: gateway.content, awaitPolicy: config.awaitPolicy }
 }

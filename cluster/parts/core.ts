@@ -19,6 +19,7 @@ import { buildCopies } from './copies.ts'
 import { buildHealth } from './health.ts'
 import type { FeatureParts, LaterParts } from './later.ts'
 import { Later } from './later.ts'
+import { liveSettings } from './live-settings.ts'
 import { openNetwork } from './network.ts'
 import { buildPeers } from './peers.ts'
 import { buildPins, buildUpkeep } from './pins.ts'
@@ -30,9 +31,10 @@ export type Core = Awaited<ReturnType<typeof buildCore>>
 
 /** Opens the store and the network. Nothing is agreed or pinned before `start.ts` has run. */
 export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, strayError, notify }: PeerParts, tables: readonly Table[]) {
-  const { self, clock, log, settings, opened } = basis
+  const { self, clock, log, opened } = basis
   const later = new Later<LaterParts>()
   const features = new Later<FeatureParts>()
+  const settings = liveSettings(basis.settings, () => features.parts.hooks.policy())
 
   const store = opened.use(await io.openStore(settings.dataFolder, { self, log, onFailure: onFatal, ...settings.store }))
   const knownCluster = await clusterIdOf(store, self, settings.etcd === null ? 'raft' : 'etcd')
@@ -48,7 +50,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
   const emit: EmitEvent = (...event) => events.emit(...event)
   const tasks = opened.use(new Tasks(taskFailureHandler(settings.name, { log, emit })))
   const monitor = new Monitor({ clock })
-  const foundation = { ...basis, store, state, pinset, network, monitor, tasks, emit, later, features }
+  const foundation = { ...basis, settings, store, state, pinset, network, monitor, tasks, emit, later, features }
 
   const ipfs = buildTracker(foundation, kubo)
   const agreed = buildConsensus(foundation, { onFatal })

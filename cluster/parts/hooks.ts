@@ -1,11 +1,13 @@
 /** Everything that the core asks of features. `features/features.ts` says which feature answers each hook. */
 import type { AgreedPin, PinCall } from '../../src/api/core.ts'
 import type { ContentApi } from '../../src/api/gateway.ts'
+import type { AgreedPolicy } from '../../src/policy.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, Collected, IpfsPath, PeerId } from '../../src/types.ts'
 import type { PinHooks } from '../pins/pin-hooks.ts'
 
 export interface Hooks extends PinHooks {
+  readonly policy: AgreedPolicy
   readonly paths: PathHook
   readonly balance: BalanceHook
   /** Pins content for a limited time, until it becomes the version of a name. */

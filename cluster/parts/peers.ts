@@ -39,7 +39,15 @@ export function buildPeers(lower: LowerLayers, { neighbours, onLeft }: { neighbo
       dutyOf: peer => duties.of(peer),
       clock
     },
-    { ...settings.placement, lostAfterMs: settings.restoring.delayMs ?? Number.POSITIVE_INFINITY }
+    {
+      tags: settings.placement.tags,
+      get spreadOver() {
+        return settings.placement.spreadOver
+      },
+      get lostAfterMs() {
+        return settings.restoring.delayMs ?? Number.POSITIVE_INFINITY
+      }
+    }
   )
   const agreedTimeMs = () => roster.agreedTimeMs()
   /** The cluster time, or this peer's while that is unknown. In whole Unix milliseconds. */

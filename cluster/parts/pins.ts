@@ -9,6 +9,7 @@ import { Pins } from '../pins/pins.ts'
 import { Repinner } from '../upkeep/repinning.ts'
 import { expiryWorker, Upkeep } from '../upkeep/upkeep.ts'
 import type { CopiesParts } from './copies.ts'
+import { liveFactors } from './live-settings.ts'
 import type { LowerLayers } from './lower-layers.ts'
 import type { PeersParts } from './peers.ts'
 
@@ -28,7 +29,7 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, feature
   const resolve = (path: IpfsPath, options: Abortable) => hooks().paths.resolve(path, options)
   const pins = new Pins({ ...shared, self, resolve, isUnder: owners.isUnder, tracker, verifier }, settings.pins)
   const rowsMax = settings.etcd === null ? Number.POSITIVE_INFINITY : etcdRowsMax
-  const defaults = { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
+  const defaults = liveFactors(settings)
   return {
     pins,
     owners,

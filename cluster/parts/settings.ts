@@ -1,6 +1,7 @@
 /** What the owner of a peer passes to it, and what its parts are built from. */
 
 import type { NoticeReceiver } from '../../src/api/notice.ts'
+import type { PolicySettings } from '../../src/policy.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
@@ -66,6 +67,7 @@ export interface PeerSettings {
   readonly exposure: Exposure
   readonly isTokenRequired: boolean
   readonly tracker: TrackerSettings
+  readonly policy: PolicySettings
   readonly pins: PinsSettings
   /** A hint how to add pins, which `health` shows while there are none. */
   readonly wayToPins: string | null

@@ -7,7 +7,7 @@ import type { Feature } from './feature.ts'
 import type { Hooks } from './hooks.ts'
 
 /** Peers that start together have elected a leader within this time. */
-const catchUpMs = 5_000
+export const catchUpMs = 5_000
 
 export function attachFeatures(core: Core, features: readonly Feature[], hooks: Hooks): void {
   const health = features.flatMap(feature => feature.health ?? [])

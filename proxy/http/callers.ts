@@ -12,9 +12,9 @@ interface CallersParts {
   readonly authentication: Authentication
   /** `undefined`: tokens are not accepted. */
   readonly access: Access | undefined
-  /** Whether a port without passwords refuses callers without a token. */
+  /** Whether a port without passwords refuses callers without a token, unless that is set for the cluster. */
   readonly isTokenRequired: boolean
-  /** Absent for servers that change no pins. */
+  /** Absent for servers that change no pins. They never require a token. */
   readonly port?: Port | undefined
 }
 
@@ -33,14 +33,15 @@ export class Callers {
 
   /** @returns `undefined` if the request is authenticated; a `ClusterError` if this peer cannot verify tokens at the moment */
   refusal(request: IncomingMessage): Unauthorized | ClusterError | undefined | Promise<Unauthorized | undefined> {
-    const { authentication, access, isTokenRequired } = this.#parts
+    const { authentication, access, port } = this.#parts
     const { authorization } = request.headers
     const token = access && tokenIn(authorization)
     if (token === undefined) {
+      const isTokenRequired = (port && access?.policy().isTokenRequired) ?? this.#parts.isTokenRequired
       if (!isTokenRequired || authentication.userCount > 0) return authentication.refusal(authorization)
       return { ...authentication.missing, message: tokenNeeded, isWrong: authorization !== undefined }
     }
-    const owner = access?.holder(token, addressOf(request), this.#parts.port)
+    const owner = access?.holder(token, addressOf(request), port)
     if (owner === undefined || owner instanceof ClusterError) {
       // A password may look like a token.
       if (authentication.userCount > 0 && authentication.refusal(authorization) === undefined) return undefined

@@ -148,7 +148,8 @@ class IpfsProxy implements OpenServer {
     this.#missingSecrets = new RateLimitedLine(log)
     this.#refusedSecrets = new RefusedSecrets({ log, metrics }, 'kubo')
     this.#tasks = new Tasks(logFailures(log))
-    const { waitFor, keepsTrying, pinTimeoutMs } = settings
+    const { keepsTrying, pinTimeoutMs } = settings
+    const waitFor = (): ProxyWaitLevel => access.policy().pinWait ?? settings.waitFor
     this.#names = new OwnNames(content)
     const parts = { api, log, clock, names: this.#names, tasks: this.#tasks, upstream: this.#upstream }
     this.#runner = new CommandRunner(parts, { waitFor, keepsTrying, pinTimeoutMs, hasOwnSecrets: this.#secrets.isOn })
@@ -320,7 +321,8 @@ class IpfsProxy implements OpenServer {
 
   /** @returns the refusal for a client without a token; `undefined` if it may call */
   #checkSecret(head: RequestHead, path: string | undefined): Decision | undefined {
-    if ((this.#settings.isTokenRequired && !this.#secrets.isOn) || !this.#secrets.allows(path, head.headers)) return this.#deny(head)
+    const { isTokenRequired = this.#settings.isTokenRequired } = this.#tokens.policy()
+    if ((isTokenRequired && !this.#secrets.isOn) || !this.#secrets.allows(path, head.headers)) return this.#deny(head)
     if (this.#isSecretMissing(head)) this.#missingSecrets.warn({ reason: secretMissing }, 'a client showed no secret')
     return undefined
   }

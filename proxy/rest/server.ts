@@ -60,6 +60,7 @@ export function openStartupServer(parts: ApiServerParts, settings: ApiServerSett
   // The tokens are not known yet. With status 401, a client would give up instead of trying again, or another peer.
   const notYet = new ClusterError({ code: 'not_ready' }, 'this peer is not ready, and cannot check tokens yet: its log says why')
   const access = {
+    policy: () => ({}),
     holder: () => notYet,
     user: (): never => {
       throw notYet

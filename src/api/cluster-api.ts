@@ -6,10 +6,12 @@
  */
 
 import type { ClusterError } from '../errors.ts'
+import type { AgreedPolicy } from '../policy.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import type { Author, Port } from '../types.ts'
 import { type BackupApi, backupCalls } from './backup.ts'
 import { type BalanceApi, balanceCalls } from './balance.ts'
+import { type ConfigApi, configCalls } from './config.ts'
 import type { CoreApi } from './core.ts'
 import { coreCalls } from './core-calls.ts'
 import { type CustomersApi, customersCalls, type TokenAllowance } from './customers.ts'
@@ -25,6 +27,7 @@ import { type TrashApi, trashCalls } from './trash.ts'
 // The package exports the types of each feature.
 export type * from './backup.ts'
 export type * from './balance.ts'
+export type * from './config.ts'
 export type * from './customers.ts'
 export type * from './feed.ts'
 export type * from './followers.ts'
@@ -41,6 +44,7 @@ export interface ClusterApi
     NamesApi,
     BackupApi,
     BalanceApi,
+    ConfigApi,
     FeedApi,
     SearchApi,
     FollowersApi {}
@@ -53,6 +57,7 @@ export const declarations: Readonly<Record<keyof ClusterApi, Declaration>> = {
   ...namesCalls,
   ...backupCalls,
   ...balanceCalls,
+  ...configCalls,
   ...feedCalls,
   ...searchCalls,
   ...followersCalls
@@ -90,4 +95,7 @@ export interface Access {
 
   /** A caller without a token, with all rights: a user whose password was accepted, or anyone if the port needs none. */
   user(author: Author): Caller
+
+  /** Servers ask for each request, so that a change also applies to open connections. */
+  readonly policy: AgreedPolicy
 }

@@ -23,7 +23,7 @@ export function configurationPage(): string {
       '- If the file has a section `api`, only the ports that this section contains are opened.',
       '- An unknown key or an invalid value is an error, which names the file, the key and what is expected.',
       '- A valid value that is probably a mistake, such as a password in quotes, causes a warning in the log at the start.',
-      '- After the signal `SIGUSR2` a running peer reads `heartbeat_timeout`, `propose_timeout` and `log_level` again. All other keys need a restart.'
+      '- After the signal `SIGUSR2` a running peer reads `heartbeat_timeout`, `propose_timeout` and `log_level` again. All other keys need a restart, unless they are [set for the whole cluster](cluster-settings.md).'
     ].join('\n'),
     '## Rules for variables',
     [

@@ -96,7 +96,10 @@ describe(`${count} pins of a token, on Kubos that collect garbage by themselves`
     const overview = await untilHeld(count)
     assert.deepEqual([overview.pins, overview.copies, overview.held?.pins], [0, {}, count])
     assert.ok((overview.held?.bytes ?? 0) > 2 * largeBytes)
-    assert.match((await flotilla('health')).err, new RegExp(`shorter than 168h.*\nThe content of ${count} removed pins is held`))
+    assert.match(
+      (await flotilla('health')).err,
+      new RegExp(`differ in flotilla.unpin_delay: .*168h.*\nThe content of ${count} removed pins is held`)
+    )
     assert.match((await flotilla('status', large)).out, /its copies are held until/)
     const own = await customer.overview()
     assert.deepEqual([own.held, own.peers.flatMap(({ heldBytes }) => heldBytes ?? [])], [undefined, []])

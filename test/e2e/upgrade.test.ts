@@ -98,6 +98,7 @@ async function upgrade(consensus: 'raft' | 'etcd'): Promise<void> {
     if (number < 2) await checkCopiesInMixedCluster(cluster, number)
     if (number < 2) await checkOwnersInMixedCluster(cluster, number, customers)
     if (number < 2) await checkTablesInMixedCluster(cluster, number)
+    if (number < 2) await assert.rejects(client.changeConfig({ set: { pin_wait: 'all' } }), /once every member has a version.*peer-2/)
   }
   await until('removals go into the trash', async () => (await collect(first.trash({ limit: 1 }))).length > 0)
   await ofSite(2, client => client.unpin(owned))

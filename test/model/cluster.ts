@@ -96,6 +96,11 @@ export class ModelCluster implements AsyncDisposable {
       await until('the peers agree on the time', async () => (await this.peer(number).token('timer')).isExpired)
   }
 
+  async setUnpinDelay(): Promise<void> {
+    await this.peer(0).changeConfig({ set: { unpin_delay: `${60 * holdHours}m` } })
+    this.hasUnpinDelay = true
+  }
+
   /** Gives all nodes the content again that a lifted deny rule has removed. */
   async restoreContent(files: readonly File[]): Promise<void> {
     await this.catchUp()
@@ -170,7 +175,6 @@ export class ModelCluster implements AsyncDisposable {
       CLUSTER_REPLICATIONFACTORMAX: String(defaultCopies[1]),
       // A busy machine must not cause an election in the middle of a step, whose outcome would then be unknown.
       CLUSTER_RAFT_HEARTBEATTIMEOUT: '2s',
-      ...(this.hasUnpinDelay && { CLUSTER_FLOTILLA_UNPINDELAY: `${60 * holdHours}m` }),
       ...(this.#endpoints.length > 0 && { CLUSTER_ETCD_ENDPOINTS: this.#endpoints.join() })
     }
   }

@@ -38,7 +38,7 @@ export async function runModel(engine: Engine, seed: number): Promise<void> {
   const count = sequences * runsFactor
   for (let number = 0; number < count; number++) {
     if (number === Math.ceil(count / 2)) {
-      cluster.hasUnpinDelay = true
+      await cluster.setUnpinDelay()
       for (const peer of peerNumbers) await cluster.restart(peer)
       cluster.predecessors.clear()
     }

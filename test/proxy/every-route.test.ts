@@ -51,6 +51,7 @@ const bodies: Readonly<Record<string, () => { headers: readonly string[]; body: 
   'REST API POST /peers': () => json({ peer_id: peerIds[1] }),
   'REST API POST /state/import': () => ({ headers: [], body: exportLine({ ...examplePin, cid }) }),
   'REST API POST /state/import/trial': () => ({ headers: [], body: exportLine({ ...examplePin, cid }) }),
+  'REST API POST /config': () => json({ set: { scrub_interval: '7d' } }),
   'REST API POST /trash/restore': () => json({ all: true }),
   'REST API POST /trash/empty': () => json({ all: true }),
   'REST API POST /deny/:cid': () => json({ reason: 'phishing' }),

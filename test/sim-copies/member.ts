@@ -1,4 +1,7 @@
 /** One member of the simulated cluster: its disk, its Kubo, and the processes that run the real `startPeer` on them. */
+
+import { parseConfig } from '../../cli/config/parse.ts'
+import { policySettings } from '../../cli/daemon/policy-settings.ts'
 import type { Rpc } from '../../cluster/net/rpc.ts'
 import type { PeerSettings } from '../../cluster/parts/settings.ts'
 import { type Peer, startPeer, systemIo } from '../../cluster/peer.ts'
@@ -209,6 +212,7 @@ export class Member {
     >
     return {
       ...unused,
+      policy: policySettings(parseConfig('{}', { file: 'service.json', variables: {} }).config, {}),
       wayToPins: null,
       exposure: { withoutPassword: 'none', isGatewayUnrestricted: false },
       isTokenRequired: false,

@@ -245,6 +245,11 @@ export class EtcdConsensus implements Consensus {
     return this.#removedAt
   }
 
+  /** Whether this peer has ever had the whole state. */
+  get hasState(): boolean {
+    return this.#wasMember
+  }
+
   get isReady(): boolean {
     return this.#wasMember && this.#connectivity.hasCaughtUp && this.#removedAt === null
   }

@@ -40,7 +40,7 @@ function loginNotes({ answering, reportOf }: HealthView, { hasCustomers }: { rea
   })
   return adviceFor(
     open,
-    "an API port needs no login, so anyone who reaches it can remove all pins. Create an administrator's token, and set flotilla.require_token"
+    `an API port needs no login, so anyone who reaches it can remove all pins. Create an administrator's token, and run "flotilla config set require_token=true"`
   )
 }
 

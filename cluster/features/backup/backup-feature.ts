@@ -15,7 +15,7 @@ export interface BackupFeature extends Feature<BackupApi> {
 
 export function buildBackup(
   { pinset, agreed, peers, rows, emit }: Core,
-  { rules, names }: Pick<RestoreParts, 'rules' | 'names'>
+  { rules, names, objectionToRow }: Pick<RestoreParts, 'rules' | 'names' | 'objectionToRow'>
 ): BackupFeature {
   const { capabilities, nowMs } = peers
   const { consensus, requireState } = agreed
@@ -26,7 +26,7 @@ export function buildBackup(
     restoredLists: () => pinset.table(backupTable)?.lists ?? null,
     api: {
       saveState: options => saveState({ ...shared, ledger }, options),
-      restoreState: (page, options) => new Restoration({ ...shared, ledger, rows, rules, names }, page, options).run(),
+      restoreState: (page, options) => new Restoration({ ...shared, ledger, rows, rules, names, objectionToRow }, page, options).run(),
       reportBackup: (report, options) => reports.report(report, options),
       expectBackups: (withinMs, options) => reports.expect(withinMs, options)
     },

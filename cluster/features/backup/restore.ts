@@ -16,6 +16,7 @@ import {
 import type { Signed } from '../../../src/api/call-options.ts'
 import { linkText, requirePublicationName } from '../../../src/api/followers.ts'
 import { type DenyRule, denyRulesMax } from '../../../src/api/takedown.ts'
+import { requireDeniable, requireReason } from '../../../src/deny-refusals.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { multihashOf } from '../../../src/text/codec.ts'
@@ -29,15 +30,14 @@ import { publicationsMax } from '../followers/publisher/publisher.ts'
 import { SigningKey } from '../ipns/keys.ts'
 import type { Names } from '../names/names.ts'
 import { denyRuleOf, denyTable } from '../takedown/deny-table.ts'
-import { requireDeniable, requireReason } from '../../../src/deny-refusals.ts'
 import type { Rules } from '../takedown/rules.ts'
 import { backupTable, originsMax } from './backup-table.ts'
 import type { Ledger, LedgerParts } from './ledger.ts'
 import { conflict, marginMs, type Outcome, present, RestoreCall, raised, restored, signerOf } from './restore-items.ts'
 import { NameRestore } from './restore-name.ts'
-import { prepareRow } from './saved-rows.ts'
+import { prepareRow, type RowRestoreParts } from './saved-rows.ts'
 
-export interface RestoreParts extends Omit<LedgerParts, 'pinset'> {
+export interface RestoreParts extends Omit<LedgerParts, 'pinset'>, Pick<RowRestoreParts, 'objectionToRow'> {
   readonly pinset: Pick<Pinset, 'tokens' | 'table' | 'tables' | 'count' | 'trashCounts'>
   readonly ledger: Ledger
   readonly rows: Pick<RowWriter, 'change'>

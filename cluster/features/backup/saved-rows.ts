@@ -2,6 +2,7 @@
 import { decode, encode } from 'cborg'
 import type { SavedRow } from '../../../src/api/backup.ts'
 import { invalid, tryParse } from '../../../src/errors.ts'
+import type { Author } from '../../../src/types.ts'
 import type { Capabilities } from '../../peers/capabilities.ts'
 import type { RowWriter } from '../../peers/row-writer.ts'
 import { type GenericTable, isGeneric } from '../../state/generic-table.ts'
@@ -13,6 +14,8 @@ export interface RowRestoreParts {
   readonly pinset: Pick<Pinset, 'table' | 'tables'>
   readonly capabilities: Pick<Capabilities, 'has'>
   readonly rows: Pick<RowWriter, 'change'>
+  /** @returns the end of the sentence "The row was left out, because …", if its feature refuses it */
+  readonly objectionToRow: (table: GenericTable, value: unknown, author: Author | undefined) => string | undefined
 }
 
 export function savedRows(pinset: RowRestoreParts['pinset']): readonly SavedRow[] {
@@ -22,7 +25,11 @@ export function savedRows(pinset: RowRestoreParts['pinset']): readonly SavedRow[
 }
 
 /** Checks a saved row. @returns a function that restores it @throws ClusterError `invalid` */
-export function prepareRow({ pinset, capabilities, rows }: RowRestoreParts, call: RestoreCall, saved: SavedRow): () => Promise<Outcome> {
+export function prepareRow(
+  { pinset, capabilities, rows, objectionToRow }: RowRestoreParts,
+  call: RestoreCall,
+  saved: SavedRow
+): () => Promise<Outcome> {
   const table = savedTables(pinset).find(({ name }) => name === saved.table)
   if (table === undefined) return async () => conflict('was left out, because this version restores no such table: upgrade the cluster')
   const value = checkedValue(table, saved)
@@ -34,6 +41,8 @@ export function prepareRow({ pinset, capabilities, rows }: RowRestoreParts, call
     const removal = call.removal('list', { createdAt: call.page.takenAt })
     if (removal) return removal
     if (!capabilities.has(table)) return conflict('was left out, because not every member has reported that it knows this table')
+    const objection = objectionToRow(table, value, call.options.author)
+    if (objection !== undefined) return conflict(`was left out, because ${objection}`)
     if (call.options.isTrial) return restored
     const isAdded = await rows.change(table, saved.key, before => before ?? value, call.options)
     return isAdded ? restored : run()

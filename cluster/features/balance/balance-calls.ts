@@ -41,11 +41,11 @@ const garbageMs = 30 * 86_400_000
 
 export class BalanceCalls {
   readonly #parts: BalanceCallsParts
-  readonly #isFilling: boolean
+  readonly #settings: Pick<BalanceRules, 'isFilling'>
 
-  constructor(parts: BalanceCallsParts, { isFilling }: Pick<BalanceRules, 'isFilling'>) {
+  constructor(parts: BalanceCallsParts, settings: Pick<BalanceRules, 'isFilling'>) {
     this.#parts = parts
-    this.#isFilling = isFilling
+    this.#settings = settings
   }
 
   async plan({ includesOlder, signal }: BalanceOptions & Abortable = {}): Promise<BalancePlan> {
@@ -151,7 +151,7 @@ export class BalanceCalls {
     }
     // Each of these times is one at which all members wrote marks.
     const movesSince = includesOlder ? 0 : Math.min(nowMs(), ...candidates.flatMap(({ id }) => reportOf(id)?.marksSince ?? []))
-    return { disks, leftOut, rules: { candidates, movesSince, isFilling: this.#isFilling } }
+    return { disks, leftOut, rules: { candidates, movesSince, isFilling: this.#settings.isFilling } }
   }
 
   /** Gets the sizes of the sampled pins as lists show them, so that a plan makes no Kubo read a large pin. */

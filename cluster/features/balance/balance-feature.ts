@@ -41,7 +41,14 @@ export function buildBalance(core: Core): BalanceFeature {
     { ...shared, record, sizes, reportOf, repinner: upkeep.repinner, measure: (some, options) => sizesAtHolders(holders, some, options) },
     settings.restoring
   )
-  const calls = new BalanceCalls({ ...shared, record, sizes, reportOf, requireState }, { isFilling: settings.restoring.delayMs !== null })
+  const calls = new BalanceCalls(
+    { ...shared, record, sizes, reportOf, requireState },
+    {
+      get isFilling() {
+        return settings.restoring.delayMs !== null
+      }
+    }
+  )
   return {
     api: {
       planBalance: options => calls.plan(options),

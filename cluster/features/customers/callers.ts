@@ -9,6 +9,7 @@ import type { PinCall, UnpinCall } from '../../../src/api/core.ts'
 import type { TokenAllowance } from '../../../src/api/customers.ts'
 import { allows, type Right } from '../../../src/api/rights.ts'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
+import type { AgreedPolicy } from '../../../src/policy.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { Author, Port } from '../../../src/types.ts'
 import { type AgreedToken, removingHash, type Tokens } from '../../state/tokens.ts'
@@ -18,6 +19,9 @@ import type { Quotas } from './quotas.ts'
 
 export interface CallersParts extends OwnPinsParts {
   readonly tokens: () => Tokens
+  readonly policy: AgreedPolicy
+  /** Whether the agreed policy, or else the file, requires a login. */
+  readonly isTokenRequired: () => boolean
   /** @throws ClusterError `not_ready` while this peer cannot know which tokens there are */
   readonly requireState: () => void
   readonly allowanceOf: (token: AgreedToken) => Promise<TokenAllowance>
@@ -27,11 +31,13 @@ export interface CallersParts extends OwnPinsParts {
 }
 
 export class Callers implements Access {
+  readonly policy: AgreedPolicy
   readonly #parts: CallersParts
   #byHash: { readonly of: Tokens['byName']; readonly tokens: ReadonlyMap<string, AgreedToken> } = { of: new Map(), tokens: new Map() }
 
   constructor(parts: CallersParts) {
     this.#parts = parts
+    this.policy = parts.policy
   }
 
   holder(text: string, address: string, port?: Port): Caller | ClusterError {
@@ -60,7 +66,13 @@ export class Callers implements Access {
 
   user(author: Author): Caller {
     const may = 'administer'
-    return { author, may, prefix: '', api: restricted(this.#parts.api, { author, may }) }
+    const isAnonymous = author.name === '' && author.port !== undefined
+    // A stream without a login ends once tokens are required, like that of a token which is removed.
+    const current = (): Pick<AgreedToken, 'may'> => {
+      if (!this.#parts.isTokenRequired()) return { may }
+      throw new ClusterError({ code: 'unauthorized' }, 'this port now needs a token (flotilla.require_token)')
+    }
+    return { author, may, prefix: '', api: restricted(this.#parts.api, { author, may, ...(isAnonymous && { current }) }) }
   }
 
   #valid(hash: string): AgreedToken | ClusterError {
@@ -122,8 +134,8 @@ class LiveScope implements TokenScope {
 interface Restrictions {
   readonly author: Author
   readonly may: Right
-  /** The caller's token as it is now. @throws ClusterError once the secret is no longer valid */
-  readonly current?: () => AgreedToken
+  /** The caller's right as it is now. @throws ClusterError once the caller would no longer be let in */
+  readonly current?: () => Pick<AgreedToken, 'may'>
 }
 
 /** `api` with the checks that the declarations of its calls ask for. */

@@ -5,6 +5,7 @@ import { sizesAtHolders } from '../../copies/holder-sizes.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
 import type { QuotaHook } from '../../pins/pin-hooks.ts'
+import type { ConfigFeature } from '../config/config-feature.ts'
 import type { NamesFeature } from '../names/names-feature.ts'
 import { Callers } from './callers.ts'
 import { type CustomerRemovalParts, removeCustomer } from './customer-removal.ts'
@@ -20,7 +21,10 @@ export interface CustomersFeature extends Feature<CustomersApi> {
   readonly accessTo: (api: ClusterApi) => Access
 }
 
-export function buildCustomers(core: Core, { names: { names } }: { readonly names: NamesFeature }): CustomersFeature {
+export function buildCustomers(
+  core: Core,
+  { config: { policy, guard }, names: { names } }: { readonly config: ConfigFeature; readonly names: NamesFeature }
+): CustomersFeature {
   const { self, clock, network, pinset, pins, changes, owners, ipfs, copies, health, tasks, emit } = core
   const { consensus, requireState } = core.agreed
   const { capabilities, nowMs } = core.peers
@@ -43,15 +47,23 @@ export function buildCustomers(core: Core, { names: { names } }: { readonly name
       addToken: (name, options) => tokens.add(name, options),
       tokens: options => tokens.list(options),
       token: (name, options) => tokens.get(name, options),
-      changeToken: (name, options) => tokens.change(name, options),
+      async changeToken(name, options) {
+        if (options.may !== undefined && options.may !== 'administer') await guard.checkRevocation(name, options)
+        return tokens.change(name, options)
+      },
       rotateToken: (name, options) => tokens.rotate(name, options),
       removeCustomer: (name, options) => removeCustomer(removal, name, options),
-      removeToken: (name, options) => tokens.remove(name, options)
+      async removeToken(name, options) {
+        await guard.checkRevocation(name, options)
+        return tokens.remove(name, options)
+      }
     },
     hook: quotas,
     accessTo: api =>
       new Callers({
         api,
+        policy,
+        isTokenRequired: () => core.settings.isTokenRequired,
         tokens: () => pinset.tokens,
         owners,
         pinsUnder,

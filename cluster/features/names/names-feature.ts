@@ -9,6 +9,7 @@ import { sizesAtHolders } from '../../copies/holder-sizes.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
 import type { Hooks, PathHook } from '../../parts/hooks.ts'
+import { liveFactors } from '../../parts/live-settings.ts'
 import type { DenialHook } from '../../pins/pin-hooks.ts'
 import { allocate } from '../../placement/allocator.ts'
 import type { IpnsFeature } from '../ipns/ipns-feature.ts'
@@ -141,7 +142,7 @@ function buildNameCalls(core: Core, { ipns, denials }: Needs, paths: PathHook): 
       },
       nowMs: peers.nowMs
     },
-    { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
+    liveFactors(settings)
   )
 }
 

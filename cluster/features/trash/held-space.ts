@@ -1,10 +1,9 @@
-/** What the overview says about the content that the Kubos keep for `flotilla.unpin_delay`, and about that setting. */
+/** What the overview says about the content that the Kubos keep for `flotilla.unpin_delay`. */
 
 import { z } from 'zod'
-import { formatDuration } from '../../../src/text/codec.ts'
 import type { HeldSpace, PeerHealth } from '../../../src/types.ts'
 import type { FeatureHealth } from '../../health/feature-health.ts'
-import { namedPeersMax, removedPins } from '../../health/name-lists.ts'
+import { removedPins } from '../../health/name-lists.ts'
 import type { ReportOf } from '../../health/problem.ts'
 import { reportSection } from '../../health/report-section.ts'
 
@@ -34,21 +33,8 @@ function heldSpace(pins: number, peers: readonly PeerHealth[], reportOf: ReportO
 
 function heldNotes(peers: readonly PeerHealth[], reportOf: ReportOf): readonly string[] {
   // A drained peer with held content shows no pinned copies, and looks as if its disk could be wiped.
-  const drained = peers.flatMap(({ id, name, duty }) => {
+  return peers.flatMap(({ id, name, duty }) => {
     const copies = duty === 'drained' ? reportOf(id)?.held?.copies : undefined
     return copies ? `${name} is drained, but held content does not move: its Kubo still keeps that of ${removedPins(copies)}.` : []
   })
-  return [...delayNotes(peers, reportOf), ...drained]
-}
-
-/** The longest delay applies, but a peer knows it only once it has had a report of a member that has it. */
-function delayNotes(peers: readonly PeerHealth[], reportOf: ReportOf): readonly string[] {
-  const delays = peers.flatMap(({ id, name }) => (reportOf(id) ? [{ name, ms: unpinDelaySection.of(reportOf(id)) ?? 0 }] : []))
-  const longestMs = Math.max(0, ...delays.map(({ ms }) => ms))
-  const names = delays.filter(({ ms }) => ms < longestMs).map(({ name }) => name)
-  if (names.length === 0) return []
-  const listed = `${names.slice(0, namedPeersMax).join(', ')}${names.length > namedPeersMax ? ' and others' : ''}`
-  return [
-    `flotilla.unpin_delay is shorter than ${formatDuration(longestMs)} on ${listed}. The longest applies, but not on a peer that starts while all peers with that setting are down: set the same on all.`
-  ]
 }

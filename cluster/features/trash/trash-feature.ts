@@ -72,10 +72,10 @@ export function buildTrash(core: Core): TrashFeature {
   }
 }
 
-/** The longest delay of any member applies, so that it does not matter which peer takes a removal. */
-function longestDelayMs({ settings, agreed, monitor }: Core): number {
+/** Unless a delay is set for the cluster, the longest of any member applies, so that it does not matter which peer takes a removal. */
+function longestDelayMs({ settings, agreed, monitor, features }: Core): number {
   const delays = agreed.members().map(peer => unpinDelaySection.of(monitor.of(peer)?.report) ?? 0)
-  return Math.max(settings.unpinDelayMs, ...delays)
+  return features.parts.hooks.policy().unpinDelayMs ?? Math.max(settings.unpinDelayMs, ...delays)
 }
 
 function buildRestoredContent({ network, pinset, agreed, ipfs: { kubo, tracker, isRecorded } }: Core): RestoredContent {

@@ -47,7 +47,7 @@ interface Client extends Pick<UploadContext, 'checkEntry'> {
 }
 
 interface CommandRunnerSettings {
-  readonly waitFor: ProxyWaitLevel
+  readonly waitFor: () => ProxyWaitLevel
   readonly keepsTrying: boolean
   readonly pinTimeoutMs: number
   /** Clients authenticate to the proxy, so their secrets are not for Kubo. */
@@ -230,7 +230,7 @@ export class CommandRunner {
 
   #waitLevelOf(call: Call, head: RequestHead): ProxyWaitLevel | undefined {
     const wanted = call.text('flotilla-wait') ?? headerOf(head.headers, 'x-flotilla-wait')
-    return wanted === undefined ? this.#settings.waitFor : waitLevels.find(level => level === wanted)
+    return wanted === undefined ? this.#settings.waitFor() : waitLevels.find(level => level === wanted)
   }
 }
 

@@ -51,10 +51,10 @@ const barrierMs = 2_000
 
 export class MemberRelay {
   readonly #parts: MemberRelayParts
-  readonly #waitFor: ProxyWaitLevel
+  readonly #waitFor: () => ProxyWaitLevel
   readonly #failures: RateLimitedLine
 
-  constructor(parts: MemberRelayParts, { waitFor }: { readonly waitFor: ProxyWaitLevel }) {
+  constructor(parts: MemberRelayParts, { waitFor }: { readonly waitFor: () => ProxyWaitLevel }) {
     this.#parts = parts
     this.#waitFor = waitFor
     this.#failures = new RateLimitedLine(parts.log)
@@ -100,7 +100,7 @@ export class MemberRelay {
     const { path, query: sent } = splitTarget(head.target)
     // The `ipfs` program repeats its secret in the query.
     const query = changedQuery(sent, ['api-auth'], [])
-    const request = { headers: headersFor(head, { hasToken, waitFor: this.#waitFor }), exchange, signal }
+    const request = { headers: headersFor(head, { hasToken, waitFor: this.#waitFor() }), exchange, signal }
     if (!isUpload || command === 'dag/import') return { ...request, target: `${path}?${query}`, relay: { address } }
     const { imports } = this.#parts.profile
     if (imports === null) throw otherCids('it has not shown its Import settings to this peer, which needs /api/v0/config/show for that')

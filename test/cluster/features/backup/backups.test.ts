@@ -93,7 +93,8 @@ class Cluster implements AsyncDisposable {
     const reports = new Reports({ ...shared, ledger, rows: this.rows })
     this.api = {
       saveState: options => readState({ ...shared, ledger }, options),
-      restoreState: (page, options) => new Restoration({ ...shared, ledger, rows: this.rows }, page, options).run(),
+      restoreState: (page, options) =>
+        new Restoration({ ...shared, ledger, rows: this.rows, objectionToRow: () => undefined }, page, options).run(),
       reportBackup: report => reports.report(report),
       expectBackups: (withinMs, options) => reports.expect(withinMs, options)
     }

@@ -59,6 +59,8 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
     }
   } as unknown as ClusterApi
   const callers = new Callers({
+    policy: () => ({}),
+    isTokenRequired: () => false,
     beginUpload: () => assert.fail('nothing is uploaded here'),
     ...{
       api,

@@ -1,0 +1,92 @@
+/** Config: settings that are agreed once for all peers, and win over their files. `parts/live-settings.ts` applies them to the core. */
+import type { ConfigApi } from '../../../src/api/config.ts'
+import type { AgreedPolicy } from '../../../src/policy.ts'
+import type { Worker } from '../../../src/runtime/worker.ts'
+import type { Author } from '../../../src/types.ts'
+import type { Core } from '../../parts/core.ts'
+import type { Feature } from '../../parts/feature.ts'
+import type { Table } from '../../state/table.ts'
+import { ConfigCalls } from './config-calls.ts'
+import { ignoredSettings, loginNotes, policyNotes } from './config-health.ts'
+import { type ConfigReport, configSection, loginFingerprints, type MemberConfig, ownValues } from './config-report.ts'
+import { configRow, configTable, type ReadConfig, readConfig, type StoredConfig } from './config-table.ts'
+import { LockoutGuard } from './lockout-guard.ts'
+import { awaitPolicy } from './policy-wait.ts'
+
+export interface ConfigFeature extends Feature<ConfigApi> {
+  readonly policy: AgreedPolicy
+  readonly guard: Pick<LockoutGuard, 'checkRevocation'>
+  /** Why this author may not restore a row from a backup. */
+  readonly objectionToRow: (table: Table, value: unknown, author: Author | undefined) => string | undefined
+  readonly awaitPolicy: (options: Parameters<typeof awaitPolicy>[1]) => Promise<void>
+}
+
+export function buildConfig(core: Core): ConfigFeature {
+  const { clock, pinset, network, rows, emit } = core
+  const { consensus, engine } = core.agreed
+  const { capabilities, nowMs } = core.peers
+  const settings = core.settings.policy
+  const { keys } = settings
+  const current = cachedConfig(core)
+  const policy: AgreedPolicy = () => current().policy
+  const { report, worker } = buildReport(core, current)
+  const members = () => reportingMembers(core, report())
+  const guard = new LockoutGuard({ consensus, pinset, keys, policy, members, nowMs })
+  const calls = new ConfigCalls({ consensus, rpc: network, rows, capabilities, guard, current, members, emit }, settings)
+  return {
+    api: {
+      config: async () => calls.list(),
+      changeConfig: (edit, options) => calls.change(edit, options)
+    },
+    policy,
+    guard,
+    // The restore has checked the value against the shape of its table.
+    objectionToRow: (table, value, author) =>
+      table === configTable ? guard.objectionToRestore(readConfig(value as StoredConfig, keys).policy, author) : undefined,
+    awaitPolicy: options => awaitPolicy({ consensus, hasState: () => engine.consensus.hasState, clock }, options),
+    health: {
+      sections: [configSection.from(report)],
+      problems: ({ answering, checkEach }) => checkEach(answering, ignoredSettings(current().stored)),
+      notes: () => [...policyNotes(members(), settings, current().stored), ...loginNotes(members()), ...guard.expiryNotes()]
+    },
+    start: () => calls.start(),
+    workers: [worker]
+  }
+}
+
+/** Every request reads the policy, so the row is parsed only when it has changed. */
+function cachedConfig({ pinset, settings }: Core): () => ReadConfig {
+  const none: StoredConfig = {}
+  let last: ReadConfig | undefined
+  return () => {
+    const stored = pinset.table(configTable).get(configRow) ?? none
+    if (last?.stored !== stored) last = readConfig(stored, settings.policy.keys)
+    return last
+  }
+}
+
+/** A worker computes the fingerprints, because their salt is known only once this peer has joined. */
+function buildReport({ settings: { policy }, agreed }: Core, current: () => ReadConfig): { report: () => ConfigReport; worker: Worker } {
+  const values = ownValues(policy)
+  let logins: ConfigReport['logins'] = {}
+  return {
+    report: () => ({ values, logins, restLogin: policy.restLogin, ignored: current().ignored }),
+    worker: {
+      name: 'login fingerprints',
+      intervalMs: 60_000,
+      async work(): Promise<'done'> {
+        logins = await loginFingerprints(policy, agreed.consensus.status().clusterId)
+        return 'done'
+      }
+    }
+  }
+}
+
+/** Members of 0.3.0 report no settings, and are left out. */
+function reportingMembers({ self, agreed, network, monitor }: Core, own: ConfigReport): readonly MemberConfig[] {
+  const members = agreed.consensus.members.flatMap(({ id, name }) => {
+    const report = id === self ? own : configSection.of(monitor.of(id)?.report)
+    return report === undefined ? [] : { ...report, name: name || id, isAlive: id === self || network.isConnected(id) }
+  })
+  return members.sort((one, other) => (one.name < other.name ? -1 : 1))
+}

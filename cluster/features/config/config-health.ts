@@ -1,0 +1,49 @@
+/** Says where members differ in policy or logins, and detects those that do not apply what is set for the cluster. */
+import type { PolicySettings } from '../../../src/policy.ts'
+import { namedPeersMax, peerNames } from '../../health/name-lists.ts'
+import { detected, ofPeer, type PeerCheck } from '../../health/problem.ts'
+import { configSection, type MemberConfig, reportedKeys, valueAt } from './config-report.ts'
+import type { StoredConfig } from './config-table.ts'
+
+const loginKeys: Readonly<Record<keyof PolicySettings['logins'], string>> = {
+  rest: 'api.restapi.basic_auth_credentials',
+  pinning: 'api.pinsvcapi.basic_auth_credentials',
+  gateway: 'api.gateway.basic_auth_credentials',
+  proxy: 'flotilla.door_access'
+}
+
+/** A difference is a note and not a problem, because it may be intended. */
+export function policyNotes(members: readonly MemberConfig[], settings: PolicySettings, stored: StoredConfig): readonly string[] {
+  return reportedKeys(settings).flatMap(key => {
+    const groups = Map.groupBy(members, member => valueAt(member, key))
+    if (groups.size < 2 || stored[key.path] !== undefined) return []
+    const advice = settings.comparedKeys.includes(key) ? 'Change it in their files' : '"flotilla config set" sets it for all'
+    return `Members differ in ${key.path}: ${describeGroups(groups, value => value.slice(0, 100))}. ${advice}.`
+  })
+}
+
+export function loginNotes(members: readonly MemberConfig[]): readonly string[] {
+  return Object.entries(loginKeys).flatMap(([port, path]) => {
+    const serving = members.filter(({ logins }) => logins[port] !== undefined)
+    const groups = Map.groupBy(serving, ({ logins }) => logins[port] ?? '')
+    if (groups.size < 2) return []
+    const first = groups.keys().find(fingerprint => fingerprint !== '')
+    const labelOf = (fingerprint: string): string => (fingerprint === '' ? 'none' : fingerprint === first ? 'some' : 'others')
+    return `Members differ in the logins of ${path}: ${describeGroups(groups, labelOf)}. Change them in their files.`
+  })
+}
+
+/** A member of an earlier version can join after a key was set. */
+export function ignoredSettings(stored: StoredConfig): PeerCheck {
+  return ({ id, name }, report) => {
+    const ignored = configSection.of(report)?.ignored ?? Object.keys(stored)
+    if (ignored.length === 0) return []
+    const what = `${name} has version ${report.version}, which ignores what is set for the cluster in ${ignored.join(', ')}`
+    return detected('config-ignored', ofPeer(id, 'act'), what, 'upgrade it')
+  }
+}
+
+function describeGroups(groups: ReadonlyMap<string, readonly MemberConfig[]>, labelOf: (value: string) => string): string {
+  const named = [...groups].slice(0, namedPeersMax).map(([value, members]) => `${labelOf(value)} on ${peerNames(members)}`)
+  return `${named.join('; ')}${groups.size > namedPeersMax ? '; and more' : ''}`
+}
