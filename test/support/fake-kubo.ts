@@ -32,7 +32,7 @@ export type Fault =
   | { readonly type: 'body'; readonly text: string }
 
 /**
- * The content here is invented, so commands that would show its bytes are not found, except `block/get` of a pinned `testCid`. Neither are
+ * The content here is invented, so commands that would show its bytes are not found, except `block/get` of a once pinned `testCid`. Nor are
  * those about Kubo's own setup.
  */
 const servedCommands =
@@ -244,7 +244,7 @@ export class FakeKubo implements AsyncDisposable {
   async #run(command: string, query: URLSearchParams, reply: Reply): Promise<void> {
     const cid = query.get('arg') as Cid
     const bytes = command === 'block/get' ? bytesOfTestCid(cid) : undefined
-    if (bytes !== undefined && this.pins.has(cid)) return this.#sendPinnedBlock(cid, bytes, reply)
+    if (bytes !== undefined && (this.pins.has(cid) || this.pinned.includes(cid))) return this.#sendPinnedBlock(cid, bytes, reply)
     const run = commands[command]
     if (run === undefined || !servedCommands.test(command)) return reply.refuse('404 page not found', 404)
     const model = this.#model
