@@ -81,6 +81,9 @@ test('the unit writes a backup that restores into an empty cluster; a dead CID d
   await client.pin(testCid('nobody has this'))
   await until('the pin is counted', async () => (await client.shortage())?.arriving === 1)
   assert.match(await runUnit(root), /1 pin came and 0 went.\n.* never had: 1 pin.\nThe snapshot \S+ is complete/)
+  const again = await start(['backup', 'restore', target, '--host', empty.rest, '--passphrase-file', passphrase], cache)
+  assert.equal(again.code, 0, again.err)
+  assert.deepEqual(await pinsOf(opened.use(empty.client())), await pinsOf(client))
 
   await writeFile(passphrase, '')
   await assert.rejects(runUnit(root), { code: 2, stdout: /nothing to remove.*Checked \d snapshot/s })

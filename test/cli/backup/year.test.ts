@@ -136,7 +136,8 @@ function scheduleFaults(random: Random): ReadonlyMap<number, Fault> {
   return schedule
 }
 
-test(`365 nights lose nothing, stay bounded, and show each bad night in health (seed ${seed})`, async t => {
+/** @returns the figures of the year */
+async function passYear(): Promise<string> {
   await using nights = new BackupNights(seed)
   await nights.start()
   const year = new Year(nights)
@@ -215,14 +216,33 @@ test(`365 nights lose nothing, stay bounded, and show each bad night in health (
   }
 
   const restored = await year.verifyRestores()
-  t.diagnostic(
-    `${year.expected.size} snapshots made, ${restored.length} left and restored; at most ${bytesMax} bytes; rot found ${damagesFound} times`
-  )
   assert.ok(restored.includes(beforeAccident) && archive.every(cid => year.expected.get(beforeAccident)?.has(cid)))
   assert.ok((await machine.list(disk)).length <= 14 + 8 + 12 + 1)
   assert.ok(bytesMax < (365 * leafBytes) / 3, 'the target never holds a third of what was saved')
   assert.deepEqual([year.packsWith('unlawful'), damagesFound], [[], rotNights.length])
   assert.match((await nights.health()).text, /keeps 1 snapshot from before a large drop/)
+  return `${year.expected.size} snapshots made, ${restored.length} left and restored; at most ${bytesMax} bytes`
+}
+
+// The year passes before the first test is declared, because from then on the runner's async hooks slow every promise down.
+const figures = passYear()
+await Promise.allSettled([figures])
+
+test(`365 nights lose nothing, stay bounded, and show each bad night in health (seed ${seed})`, async t => t.diagnostic(await figures))
+
+test('damage that was only a read error is cleared by the next check, however small its share', async () => {
+  await using nights = new BackupNights(seed)
+  await nights.start()
+  new Year(nights).add('letter')
+  await nights.night()
+  const check = async (share: string) => [
+    await nights.run('backup', 'check', nights.path, '--share', share),
+    ...(await nights.health()).codes
+  ]
+  nights.mounted = nights.disk.through(refusing('unreadable', ({ name }) => name.endsWith('.car')))
+  assert.deepEqual(await check('100%'), [1, 'backup-damaged'])
+  nights.mounted = nights.disk
+  assert.deepEqual(await check('0.0001%'), [0])
 })
 
 test('a replaced disk needs --new-target once, and a retired target can be forgotten', async () => {
