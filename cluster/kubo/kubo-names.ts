@@ -51,6 +51,7 @@ export class Names {
         if (!(error instanceof KuboError && error.hasCommandFailed)) throw error
         if (depth > 0 || tryPeerId(name) !== undefined) return { kind: 'broken' }
         // Kubo's errors differ only in their text.
+        if (error.message.includes('more than one IPFS content path')) return { kind: 'unknown', isAmbiguous: true }
         return { kind: /could not find a TXT record|missing a DNSLink record/.test(error.message) ? 'absent' : 'unknown' }
       }
       const [namespace, first = '', ...rest] = value.split('/').filter(segment => segment !== '' && segment !== '.')

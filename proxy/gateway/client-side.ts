@@ -3,7 +3,6 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import type { Transform } from 'node:stream'
 import { endWithUnreadBody, resetConnection, resetLater } from '../http/closing.ts'
 import type { Answer } from './answer.ts'
-import { varyOf } from './request-url.ts'
 
 /** Headers about one connection, which are not passed on: RFC 9110, section 7.6.1. */
 const hopByHop = /^(connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade)$/i
@@ -39,7 +38,7 @@ export function sendResponse(answer: Answer, request: IncomingMessage, response:
   response.emit(answerEvent, answer)
   response.once('close', () => answer.destroy())
   const isPassed = (at: number) => !hopByHop.test(rawHeaders[at] ?? '') && !invalidValue.test(rawHeaders[at + 1] ?? '')
-  const headers = [...rawHeaders.filter((_, at) => isPassed(at - (at % 2))), ...Object.entries(varyOf(request.headers)).flat()]
+  const headers = rawHeaders.filter((_, at) => isPassed(at - (at % 2)))
   response.writeHead(statusCode ?? answer.statusCode, statusCode === undefined ? answer.statusMessage : undefined, headers)
   const breakOff = () => {
     const hasLength = headers.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'content-length')

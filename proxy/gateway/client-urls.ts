@@ -5,24 +5,15 @@ import { encodePath, encodeSegment } from '../../src/sites/paths.ts'
 import type { Site } from './sites.ts'
 import { namespaceOf, type Target } from './target.ts'
 
-/**
- * Kubo marks all content under a CID as immutable, also a 404 page. Under a name a browser must ask again each time, or it would keep the
- * files of an old version. The ETag keeps that cheap.
- */
-export const mutableHeaders = { 'Cache-Control': 'public, max-age=0' } as const
-
 /** Whether the client's URL is the one that Kubo gets. */
 export function isAskedAsIs({ hostKind, root, rootText }: Target): boolean {
   return hostKind === 'path' && root.kind === 'cid' && root.cid === rootText
 }
 
-/**
- * @param rawHeaders of Kubo's response: names and values in turn
- * @param caching the headers for caches under a name, in place of Kubo's
- */
-export function clientHeaders(rawHeaders: readonly string[], target: Target, caching: Readonly<Record<string, string>>): readonly string[] {
+/** @param rawHeaders of Kubo's response: names and values in turn */
+export function clientHeaders(rawHeaders: readonly string[], target: Target): readonly string[] {
   const changes = headerChanges(target)
-  const headers: string[] = target.root.kind === 'cid' ? [] : Object.entries(caching).flat()
+  const headers: string[] = []
   for (let at = 0; at < rawHeaders.length; at += 2) {
     const [name = '', value = ''] = [rawHeaders[at], rawHeaders[at + 1]]
     const change = changes.get(name.toLowerCase())
@@ -48,7 +39,7 @@ function headerChanges(target: Target): ReadonlyMap<string, (value: string) => s
     ]
   ])
   // After a rollback, the date of a file is older than that of the browser's copy.
-  return root.kind === 'cid' ? changes : changes.set('cache-control', drop).set('last-modified', drop)
+  return root.kind === 'cid' ? changes : changes.set('last-modified', drop)
 }
 
 /** Whether the body is a page that Kubo has made: the listing of a folder, or the view of a DAG node. */

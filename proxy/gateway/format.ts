@@ -20,13 +20,29 @@ const byMediaType = new Map<string, Format>([
 export function formatOf(query: string, headers: IncomingHttpHeaders): Format {
   const named = query === '' ? undefined : byParameter.get(new URLSearchParams(query).get('format'))
   if (named !== undefined) return named
-  const [, type] = /(?:^|,)[ \t]*(application\/(?:vnd\.ipld|vnd\.ipfs|x-tar|json|cbor)[^,; \t]*)/.exec(acceptOf(headers) ?? '') ?? []
+  const type = specialTypeOf(headers)
   return type === undefined ? 'web' : (byMediaType.get(type.toLowerCase()) ?? 'other')
+}
+
+/** Kubo answers a request for plain JSON or CBOR with the file as it is. Libraries such as axios ask so for everything. */
+export function wantsFile(query: string, headers: IncomingHttpHeaders): boolean {
+  const named = new URLSearchParams(query).get('format')
+  return /^(application\/)?(json|cbor)$/.test((byParameter.has(named) ? named : specialTypeOf(headers)) ?? '')
+}
+
+/** Whether the URL alone would give another format. */
+export function isChosenByAccept(format: Format, query: string): boolean {
+  return format !== 'web' && formatOf(query, {}) === 'web'
 }
 
 /** The `Accept` header for Kubo. Before version 0.40 it overrides the parameter `format`, so one that contradicts `format` is dropped. */
 export function acceptFor(format: Format, headers: IncomingHttpHeaders): string | undefined {
   return [format, 'web'].includes(formatOf('', headers)) ? acceptOf(headers) : undefined
+}
+
+function specialTypeOf(headers: IncomingHttpHeaders): string | undefined {
+  const [, type] = /(?:^|,)[ \t]*(application\/(?:vnd\.ipld|vnd\.ipfs|x-tar|json|cbor)[^,; \t]*)/.exec(acceptOf(headers) ?? '') ?? []
+  return type
 }
 
 /** One that is not ASCII is dropped, because Go knows more kinds of space. */

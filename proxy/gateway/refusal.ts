@@ -1,7 +1,6 @@
 /** The responses that the gateway gives by itself. */
 import type { FastifyReply } from 'fastify'
-import { begin, refuse, sendError, textErrors } from '../http/reply.ts'
-import { varyOf } from './request-url.ts'
+import { refuse, sendError, textErrors } from '../http/reply.ts'
 
 /** A request that is not served, with a status that only the gateway has. */
 export class Refusal extends Error {
@@ -35,9 +34,4 @@ export function sendRefusal(reply: FastifyReply, error: unknown): void {
 /** For a caller that treats what is not served as absent. A refusal that may pass in a moment is thrown again. */
 export function ignoreFinalRefusal(error: unknown): undefined {
   if (!(error instanceof Refusal) || error.status === 503) throw error
-}
-
-export function sendRedirect(reply: FastifyReply, { status, location }: Redirect, headers: Readonly<Record<string, string>> = {}): void {
-  const vary = varyOf(reply.request.headers)
-  begin(reply, status, { Location: location, 'Access-Control-Allow-Origin': '*', 'Content-Length': 0, ...vary, ...headers }).end()
 }

@@ -14,7 +14,7 @@ import { answerCertificateQuestion, certificatesPath } from './certificates.ts'
 import type { Client } from './clients.ts'
 import { addFollowers } from './followers.ts'
 import { kuboRecordOf, ownRecordOf } from './ipns-records.ts'
-import { ignoreFinalRefusal, Refusal, sendRedirect, sendRefusal } from './refusal.ts'
+import { ignoreFinalRefusal, Refusal, sendRefusal } from './refusal.ts'
 import { Responder } from './responder.ts'
 import { keyOf } from './roots.ts'
 import { Router, type RouterSettings, routerPath } from './router.ts'
@@ -120,7 +120,7 @@ class Gateway {
     if (target.kind === 'other' && request.url?.split('?', 1)[0] === certificatesPath)
       return answerCertificateQuestion(reply, this.#content, { isPinnedOnly: this.#isPinnedOnly, signal })
     if (target.kind === 'other') throw new Refusal(404, 'this gateway shows /ipfs/<cid> and /ipns/<name>, and nothing else')
-    if (target.kind === 'redirect') return sendRedirect(reply, target)
+    if (target.kind === 'redirect') return this.#responder.redirect(target, reply)
     await this.#responder.respond(target, reply, signal)
   }
 }

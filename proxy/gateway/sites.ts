@@ -84,6 +84,7 @@ export class Sites {
       case 'broken':
         throw new Refusal(502, `failed to resolve /ipns/${name}: no valid record was found`)
       case 'unknown':
+        if (resolution.isAmbiguous) throw new Refusal(502, `_dnslink.${name} has more than one dnslink= record: remove all but one`)
         throw new Refusal(503, `/ipns/${name} cannot be resolved at the moment: ask again shortly`)
     }
   }

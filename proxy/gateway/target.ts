@@ -10,6 +10,7 @@ import type { GatewayConfig, GatewayHost, Resolution } from '../../src/api/gatew
 import { invalid } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { encodePath, type Path, withoutDots } from '../../src/sites/paths.ts'
+import type { Address } from '../../src/sites/patterns.ts'
 import { type Format, formatOf } from './format.ts'
 import { type Redirect, Refusal } from './refusal.ts'
 import { type RequestUrl, requestUrlOf } from './request-url.ts'
@@ -19,6 +20,8 @@ export interface Target {
   readonly kind: 'content'
   /** On a subdomain and on a domain the root has an origin of its own. */
   readonly hostKind: 'path' | 'subdomain' | 'domain'
+  /** A domain that also serves other content under `/ipfs`. */
+  readonly sharesOrigin?: boolean
   readonly scheme: RequestUrl['scheme']
   /** With its port. Of a subdomain, the part behind `.ipfs.` or `.ipns.`. */
   readonly host: string
@@ -123,7 +126,8 @@ async function onDomain(
   const mayBeGateway = isContentPath(url.path) || isForRouter
   const resolution = await names.resolveName(root.name, { allowsOldMiss: mayBeGateway, signal })
   if (resolution.kind === 'absent' || (resolution.kind === 'unknown' && mayBeGateway)) return undefined
-  return { hostKind: 'domain', host: url.host.toLowerCase(), root, rootText: root.name, path: below(url.path), resolution }
+  const sharesOrigin = known !== undefined && known.paths.length > 0 && !known.hasSubdomains
+  return { hostKind: 'domain', sharesOrigin, host: url.host.toLowerCase(), root, rootText: root.name, path: below(url.path), resolution }
 }
 
 /** The host, if it is a domain of one of the cluster's names. That needs no DNSLink, and holds whatever Kubo's settings say of them. */
@@ -218,6 +222,12 @@ function isContentPath({ segments, hasTrailingSlash }: Path): boolean {
 
 function isVerifiable(format: Format): boolean {
   return format === 'raw' || format === 'car' || format === 'ipns-record'
+}
+
+/** What the rules of a site are matched against. */
+export function addressOf({ hostKind, host, root, rootText, path }: Target): Address {
+  const whole = hostKind === 'subdomain' ? `${rootText}.${namespaceOf(root)}.${withoutPort(host)}` : rootText
+  return { host: whole.split('.'), path }
 }
 
 export function namespaceOf({ kind }: Root): Namespace {

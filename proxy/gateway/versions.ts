@@ -8,6 +8,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { ContentApi } from '../../src/api/gateway.ts'
 import type { OwnName, SiteVersion } from '../../src/api/gateway-hosts.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
+import { assetKindOf } from './asset-names.ts'
 import { prefixOf } from './client-urls.ts'
 import { Refusal } from './refusal.ts'
 import type { Target } from './target.ts'
@@ -46,8 +47,8 @@ export async function chooseVersion(
   const isPartOfPage = held !== undefined && isOwnOrigin && (!isNavigation(headers) || leavesPageOpen(headers))
   if (isPartOfPage) {
     const known = versionOf(name, held) ? name : await catchUp(name, held, { root: target.root, signal }, parts)
-    const version = versionOf(known, held)
-    // The current version in its place would be the very mix.
+    const version = versionOf(known, held) ?? (assetKindOf(target.path) === 'versioned' ? known.current : undefined)
+    // Unless the name of a file tells its content, the current version in its place would be the very mix.
     if (version === undefined) throw new Refusal(409, 'this page belongs to a version of the site that is no longer kept: reload it')
     return { version, earlier: before.flatMap(tag => versionOf(known, tag) ?? []) }
   }
@@ -58,30 +59,13 @@ export async function chooseVersion(
 }
 
 /**
- * The headers that caches need for a response under an own name. Only a page gets the cookie: a download leaves the previous page open.
+ * The cookie that a response sets. Only a page gets one: a download leaves the previous page open.
  *
- * @param request.contentType of the response; browsers take one without a type for a page if it looks like one
+ * @param contentType of the response; browsers take one without a type for a page if it looks like one
  */
-export function versionHeaders(
-  { cookie }: VersionChoice,
-  {
-    target,
-    headers,
-    contentType = 'text/html'
-  }: { readonly target: Target; readonly headers: IncomingHttpHeaders; readonly contentType: string | undefined }
-): Readonly<Record<string, string>> {
-  const isPage = /^(text\/html|application\/xhtml)/.test(contentType) || isWorkerUpdate(headers)
-  // The Back button shows a stored page without asking, so the cookie would not be set again.
-  if (cookie !== undefined && isPage) return { 'Cache-Control': 'private, no-store', 'Set-Cookie': cookie }
-  // For Back, and for a restored tab, Chromium takes stored scripts and styles without asking, whatever else their headers say.
-  const file = target.path.segments.at(-1) ?? ''
-  return /\.(m?js|css)$/i.test(file) && !fingerprinted.test(file) ? { 'Cache-Control': 'no-store' } : revalidated
+export function cookieFor({ cookie }: VersionChoice, headers: IncomingHttpHeaders, contentType = 'text/html'): string | undefined {
+  return /^(text\/html|application\/xhtml)/.test(contentType) || isWorkerUpdate(headers) ? cookie : undefined
 }
-
-/** A file name that changes with its content: `main.3f9a1c2e.js`, `index-DiwrgTda.js`, `jquery-3.7.1.min.js`. */
-const fingerprinted = /[\da-f]{8}|-(?=[\w-]{1,7}[A-Z\d])[\w-]{8}\.|\d\.\d+\.\d/
-
-export const revalidated = { 'Cache-Control': 'no-cache', Vary: 'Cookie' } as const
 
 /** Browsers send `Sec-Fetch-*` only by HTTPS and to localhost, but the other header with every navigation. */
 function isNavigation(headers: IncomingHttpHeaders): boolean {

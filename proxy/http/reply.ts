@@ -39,7 +39,7 @@ export function sendEmpty(reply: FastifyReply): void {
 }
 
 /** Writes the head of a response and takes it over from Fastify. */
-export function begin(reply: FastifyReply, status: number, headers: OutgoingHttpHeaders = {}): ServerResponse {
+export function begin(reply: FastifyReply, status: number, headers: OutgoingHttpHeaders | string[] = {}): ServerResponse {
   reply.hijack()
   endWithUnreadBody(reply.request.raw, reply.raw)
   return reply.raw.writeHead(status, headers)

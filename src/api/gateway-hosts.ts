@@ -8,8 +8,8 @@ export type Resolution =
   | { readonly kind: 'absent' }
   /** No valid record of an IPNS name was found, or a DNSLink leads to such a name. */
   | { readonly kind: 'broken' }
-  /** The DNS or Kubo did not answer, or too many names are being looked up. */
-  | { readonly kind: 'unknown' }
+  /** The DNS or Kubo did not answer, or too many names are being looked up. `isAmbiguous`: the domain has several DNSLinks. */
+  | { readonly kind: 'unknown'; readonly isAmbiguous?: boolean }
 
 export interface NameValue {
   readonly root: Cid

@@ -63,7 +63,7 @@ export class TakedownSearch {
   /** All paths are resolved before anything is denied, because a rule removes the folders through which the next path may lead. */
   async run(api: Api, targets: readonly (Cid | IpfsPath)[], options: SearchOptions): Promise<void> {
     const { signal, onProgress } = options
-    const cids = new Map<Cid | IpfsPath, Cid>()
+    const cids = new Map<Cid | IpfsPath, readonly Cid[]>()
     await inParallel([...new Set(targets)], async target => {
       await this.#rejecting(target, async () => cids.set(target, await resolveReported(api, target, { signal })))
       this.progress.resolved++
@@ -71,11 +71,10 @@ export class TakedownSearch {
     })
     const byBlock = new Map<string, Finding>()
     for (const target of targets) {
-      const cid = cids.get(target)
-      if (cid !== undefined && !byBlock.has(blockKey(cid))) byBlock.set(blockKey(cid), emptyFinding(target, cid))
+      for (const cid of cids.get(target) ?? []) if (!byBlock.has(blockKey(cid))) byBlock.set(blockKey(cid), emptyFinding(target, cid))
     }
     const findings = [...byBlock.values()]
-    for (const rule of await rulesFor(api, [...cids.values()], { signal })) {
+    for (const rule of await rulesFor(api, [...cids.values()].flat(), { signal })) {
       const finding = byBlock.get(blockKey(rule.cid))
       if (finding) finding.rule = rule
     }
@@ -94,21 +93,40 @@ export class TakedownSearch {
       await work()
       return true
     } catch (error) {
-      if (!isFault(error, 'invalid') && !isFault(error, 'refused')) throw error
+      if (!isAboutAddress(error)) throw error
       this.rejected.push({ target, error })
       return false
     }
   }
 }
 
-/** A path with `[.]` is tried as it is first, because a file name can contain brackets. */
-export async function resolveReported(api: Pick<Api, 'resolve'>, target: Cid | IpfsPath, options: Abortable = {}): Promise<Cid> {
-  if (!isPath(target)) return target
-  const restored = withPlainDots(target) as IpfsPath // its namespace is unchanged
-  return api.resolve(target, options).catch(error => {
-    if (restored === target || !(isFault(error, 'invalid') || isFault(error, 'refused'))) throw error
-    return api.resolve(restored, options)
-  })
+/**
+ * What an address shows. Under a name, `/guide` also stands for `guide.html`, unless it is known to be a file itself.
+ * A path with `[.]` is tried as it is first, because a file name can contain brackets.
+ */
+export async function resolveReported(api: Pick<Api, 'resolve'>, target: Cid | IpfsPath, options: Abortable = {}): Promise<readonly Cid[]> {
+  if (!isPath(target)) return [target]
+  let failure: ClusterError | undefined
+  const resolve = (path: string) =>
+    // The namespace of the path is unchanged.
+    api.resolve(path as IpfsPath, options).catch(error => {
+      if (!isAboutAddress(error)) throw error
+      failure ??= error
+      return undefined
+    })
+  for (const path of new Set([target, withPlainDots(target)])) {
+    failure = undefined
+    const cid = await resolve(path)
+    // A raw block is a file.
+    const mayBePage = /^\/ipns\/[^/]+\/./.test(path) && !(cid && (cid.startsWith('bafk') || path.endsWith('/')))
+    const cids = [cid, mayBePage ? await resolve(path.replace(/\/?$/, '.html')) : undefined].filter(cid => cid !== undefined)
+    if (cids.length > 0) return cids
+  }
+  throw failure
+}
+
+function isAboutAddress(error: unknown): error is ClusterError {
+  return isFault(error, 'invalid') || isFault(error, 'refused')
 }
 
 /** Whether no other pin can contain the CID. */

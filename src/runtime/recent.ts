@@ -8,6 +8,8 @@ export class Recent<K, V extends NonNullable<unknown> | null> {
   #young = new Map<K, V>()
   /** May contain older values of keys in the young map. */
   #old = new Map<K, V>()
+  /** By how much the weights of the young entries exceed their number. */
+  #extraWeight = 0
 
   /** @param max 2 or more */
   constructor(max: number) {
@@ -19,11 +21,14 @@ export class Recent<K, V extends NonNullable<unknown> | null> {
     return young === undefined ? this.#old.get(key) : young
   }
 
-  set(key: K, value: V): void {
-    if (this.#young.size >= this.#half && !this.#young.has(key)) {
+  /** @param weight how many entries this one counts as; far less than `max` */
+  set(key: K, value: V, weight = 1): void {
+    if (this.#young.size + this.#extraWeight >= this.#half && (weight > 1 || !this.#young.has(key))) {
       this.#old = this.#young
       this.#young = new Map()
+      this.#extraWeight = 0
     }
+    this.#extraWeight += weight - 1
     this.#young.set(key, value)
   }
 

@@ -53,6 +53,16 @@ function withoutTimes(tar: Buffer): Buffer {
   return tar
 }
 
+/** Kubo's response as the gateway passes it on: it varies by `Accept`, and is private if that header has replaced a page. */
+function forSharedCaches(told: Told, [method, path, headers = {}]: Question): Told {
+  if (method === 'OPTIONS') return told
+  const isVary = (pair: string) => pair.startsWith('Vary: ')
+  const vary = ['Vary: Accept', ...told.headers.filter(isVary).map(pair => pair.slice('Vary: '.length))].join(', ')
+  const scope = path.endsWith('.html') && 'accept' in headers ? 'private' : 'public'
+  const others = told.headers.filter(pair => !isVary(pair)).map(pair => pair.replace('Cache-Control: public', `Cache-Control: ${scope}`))
+  return { ...told, headers: [...others, vary].sort() }
+}
+
 async function ask(port: number, [method, path, headers = {}]: Question): Promise<Told> {
   // One name for both sides: Kubo repeats it.
   const question = request({ port, host: '127.0.0.1', path, method, headers: { host: '127.0.0.1:9098', ...headers }, agent: false })
@@ -118,7 +128,7 @@ describe('what passes the gateway is what Kubo gives', () => {
   })
   after(() => owned.disposeAsync())
 
-  test('byte for byte, with every header but those of the connection', { timeout: 120_000 }, async () => {
+  test('byte for byte, with every header but those of the connection and those for shared caches', { timeout: 120_000 }, async () => {
     const text = `/ipfs/${site}/folder/a%20%26%20b.txt`
     const [{ headers }] = await Promise.all([ask(kubo.gateway, ['GET', text])])
     const etag = headers.find(pair => pair.startsWith('Etag'))?.slice('Etag: '.length) ?? ''
@@ -158,7 +168,7 @@ describe('what passes the gateway is what Kubo gives', () => {
     const statuses = new Set<number>()
     for (const question of questions) {
       const [direct, passed] = await Promise.all([kubo.gateway, portOf(gateway.addresses[0])].map(port => ask(port, question)))
-      assert.deepEqual(passed, direct, JSON.stringify(question))
+      assert.deepEqual(passed, direct && forSharedCaches(direct, question), JSON.stringify(question))
       statuses.add(Number.parseInt(direct?.status ?? '', 10))
     }
     // The gateway words these itself, or makes them of several answers.

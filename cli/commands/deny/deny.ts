@@ -75,7 +75,7 @@ async function namedRules(
   { items }: InputItems<Cid | IpfsPath>
 ): Promise<{ readonly rules: readonly ListedDenyRule[]; readonly requireAll: () => void }> {
   const cids: Cid[] = []
-  for await (const target of items) cids.push(await resolveReported(client, target))
+  for await (const target of items) cids.push(...(await resolveReported(client, target)))
   const rules = await rulesFor(client, cids)
   const denied = new Set(rules.map(({ cid }) => blockKey(cid)))
   const others = cids.filter(cid => !denied.has(blockKey(cid)))

@@ -334,9 +334,9 @@ test('caches keep a response for a forwarded host apart', async () => {
   await using server = await openTestGateway([kubo.address])
   const varyFor = async (forwarded: string) =>
     (await ask(server, site, { headers: { host: '127.0.0.1', 'x-forwarded-host': forwarded } })).headers.vary
-  assert.equal(await varyFor(`${root}.ipfs.example.com`), 'X-Forwarded-Host')
-  assert.equal(await varyFor('localhost'), 'X-Forwarded-Host', 'a redirect')
-  assert.equal(await varyFor('127.0.0.1'), undefined)
+  assert.equal(await varyFor(`${root}.ipfs.example.com`), 'Accept, X-Forwarded-Host')
+  assert.equal(await varyFor('localhost'), 'Accept, X-Forwarded-Host', 'a redirect')
+  assert.equal(await varyFor('127.0.0.1'), 'Accept')
 })
 
 test('a header of Kubo with a control character is left out', async () => {

@@ -140,11 +140,15 @@ test('caches ask again for every file, and keep neither a page that sets the coo
     const { headers } = await site.get(...call)
     return [headers['cache-control'], headers.vary, headers['set-cookie']?.[0]?.replace(/=[^;]*/, '')]
   }
-  assert.deepEqual(await caching('/', navigation), ['private, no-store', undefined, 'flotilla-version; Path=/; HttpOnly; SameSite=Lax'])
+  assert.deepEqual(await caching('/', navigation), [
+    'private, no-store',
+    'Accept, Cookie',
+    'flotilla-version; Path=/; HttpOnly; SameSite=Lax'
+  ])
   for (const path of ['/', '/book.pdf', '/old', '/main.3f9a1c2e.js', '/index-DiwrgTda.css', '/jquery-3.7.1.min.js'])
-    assert.deepEqual(await caching(path, navigation), ['no-cache', 'Cookie', undefined], path)
+    assert.deepEqual(await caching(path, navigation), ['no-cache', 'Accept, Cookie', undefined], path)
   for (const path of ['/app.js', '/theme-switcher.css', '/bootstrap.bundle.min.mjs'])
-    assert.deepEqual(await caching(path), ['no-store', undefined, undefined], path)
+    assert.deepEqual(await caching(path), ['no-store', 'Accept, Cookie', undefined], path)
   assert.equal((await site.get('/', { ...navigation, 'if-none-match': '"page"' })).status, 304)
   const secure = { ...navigation, 'x-forwarded-proto': 'https' }
   assert.equal((await caching('/', secure))[2], '__Host-flotilla-version; Path=/; HttpOnly; SameSite=Lax; Secure')
