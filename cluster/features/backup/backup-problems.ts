@@ -62,9 +62,14 @@ export function backupNotes(parts: Parts): readonly string[] {
 /** A target that never got a snapshot may be a typing mistake, so it counts only as long as runs keep trying it. */
 function watchedTargets({ pinset, nowMs }: Parts): readonly WatchedTarget[] {
   const common = pinset.table(backupTable)?.expected ?? null
-  const all = Array.from(pinset.table(targetTable), ([id, row]) => {
+  const rows = pinset.table(targetTable)
+  const lastCompleteAt = Math.max(0, ...rows.values().map(({ completeAt }) => completeAt ?? 0))
+  const all = Array.from(rows, ([id, row]) => {
     const name = `the target ${id} (${row.last.target})`
-    return { ...row, id, name, dueAt: dueAfter(row.saved ?? row.last, row.expected ?? common) }
+    const dueAt = dueAfter(row.saved ?? row.last, row.expected ?? common)
+    // A disk that was used once, or a folder for each date, is not expected again while backups go on elsewhere.
+    const isSuperseded = !row.isRepeated && row.expected === null && lastCompleteAt > row.last.endedAt
+    return { ...row, id, name, dueAt: isSuperseded && nowMs() > (dueAt ?? 0) ? null : dueAt }
   })
   return all.filter(({ saved, dueAt }) => saved !== null || nowMs() <= (dueAt ?? 0)).sort((one, other) => (one.id < other.id ? -1 : 1))
 }

@@ -11,6 +11,8 @@ const shape = z.object({
   /** The last run that made a snapshot. */
   saved: z.object({ endedAt: whole, missingPins: whole }).nullable(),
   completeAt: whole.nullable(),
+  /** Whether `create` has run on it more than once. */
+  isRepeated: z.boolean(),
   /** `null`: as for the whole cluster. */
   expected: z.object({ withinMs: whole, since: whole }).nullable(),
   /** The commands whose last run has failed. Commands and causes are any text, so that a later version can add some. */
@@ -40,7 +42,11 @@ export function withReport(row: AgreedTarget | undefined, report: BackupReport, 
   const failure = report.failure ?? (isComplete || missingPins > 0 ? undefined : 'failed')
   const before = row ?? { saved: null, completeAt: null, expected: null, failures: [], damagedSnapshots: 0, heldSnapshots: 0 }
   const saved = failure === undefined ? { endedAt, missingPins } : before.saved
-  return withOutcome({ ...before, last, saved, completeAt: completeAtAfter(before.completeAt, last) }, { ...report, failure }, endedAt)
+  return withOutcome(
+    { ...before, last, saved, isRepeated: row !== undefined, completeAt: completeAtAfter(before.completeAt, last) },
+    { ...report, failure },
+    endedAt
+  )
 }
 
 function withOutcome(row: AgreedTarget, report: BackupReport, endedAt: number): AgreedTarget {

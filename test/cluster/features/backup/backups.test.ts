@@ -478,6 +478,15 @@ test('a check counts only for a known target, is no backup, and its findings out
   assert.deepEqual(cluster.problems, [])
 })
 
+test('a new folder for each night raises one alarm, and only when the backups stop', async () => {
+  await using cluster = await Cluster.empty()
+  for (let night = 0; night < 5; night++, cluster.nowMs += dayMs)
+    await cluster.api.reportBackup({ ...goodRun, targetId: `0000000${night}` })
+  assert.deepEqual(cluster.problems, [])
+  cluster.nowMs += 2 * dayMs
+  assert.deepEqual(cluster.problems, ['backups-stopped'])
+})
+
 test('mistyped targets are limited in number, push out no real one, and stop being problems by themselves', async () => {
   await using cluster = await Cluster.empty()
   await cluster.api.reportBackup({ ...goodRun, targetId: local })
