@@ -37,7 +37,7 @@ export function commandLine(args: readonly string[], version: string) {
     withCommonOptions(withoutUnreadHelp(yargs(escapeArguments(withWholeSizes(args)).map(withWaitValue))))
       .scriptName('flotilla')
       .usage(
-        'flotilla keeps, serves and backs up IPFS content behind the Kubo API.\n\nUsage: $0 <command> [options]   (each command has its own --help)'
+        'flotilla keeps, serves and backs up IPFS content behind the Kubo API.\nUsage: $0 <command> [options]   (each command has its own --help)'
       )
       // yargs cannot group commands, so they are hidden from its own list.
       .epilogue(`${groupedCommands()}\n\n${commonNotes}`)

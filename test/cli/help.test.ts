@@ -41,8 +41,8 @@ test('the help says what flotilla is, and lists each command once under a task, 
 test('an option has the same spellings in every command', () => {
   // The prefix of a token, a pinset or a backup is no filter; `events --before` is a cursor.
   const others = ['token add --prefix', 'publish --prefix', 'backup create --prefix', 'backup restore --prefix', 'events --before']
-  // Only the harmless one has a short form.
-  others.push('init --force')
+  // Only the harmless ones have a short form. ipfs-cluster has `-f` for the import and for the export.
+  others.push('init --force', 'state import --force', 'state export --file')
   const compared = options.filter(({ path, flags }) => !others.includes(`${path} ${flags[0]}`))
   for (const one of compared) {
     for (const other of compared.filter(({ flags }) => flags.some(flag => one.flags.includes(flag))))

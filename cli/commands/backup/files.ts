@@ -21,12 +21,12 @@ interface FilesCall {
 }
 
 export const getCommand = command({
-  command: 'get <target> <path>',
+  command: 'get <target> <content>',
   describe: 'Write verified files or a CAR from a backup, without a cluster',
   builder: parser =>
     withTarget(parser)
-      .positional('path', { type: 'string', demandOption: true, describe: 'A CID in any snapshot, or CID/path' })
-      .option('output', {
+      .positional('content', { type: 'string', demandOption: true, describe: 'A CID in any snapshot, or CID/path' })
+      .option('output-dir', {
         type: 'string',
         alias: 'o',
         path: 'folder',
@@ -39,7 +39,8 @@ export const getCommand = command({
       .epilogue(
         'Nothing is overwritten. A file that is damaged, or exists with other content, is named and left out, and the exit code is 3.'
       ),
-  async handler({ output, car, ...call }) {
+  async handler({ content: path, outputDir: output, car, target, json }) {
+    const call = { target, path, json }
     if (output && output !== '-' && car === undefined) await writeFiles(inHome(output), call)
     else if (car && output === undefined) await writeCar(inHome(car), call)
     else throw invalid('give either -o FOLDER for files, or --car FILE')

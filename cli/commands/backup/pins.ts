@@ -7,7 +7,12 @@ import { command } from '../../command.ts'
 import { counted, momentOf, noteLine, printJson, printLine } from '../../output.ts'
 import { openRepository, withTarget } from './repository.ts'
 
-export const prefixOption = { type: 'string', nargs: 1, describe: 'Only pins with a name that begins with this' } as const
+export const prefixOption = {
+  type: 'string',
+  alias: 'name-prefix',
+  nargs: 1,
+  describe: 'Only pins with a name that begins with this'
+} as const
 
 interface PinsCall {
   readonly target: string
