@@ -15,7 +15,7 @@ const media = /\.(avif|gif|ico|jpe?g|png|svg|webp|mp[34]|webm)$/
 const bundlerFolder = /\/(assets|assets\/(chunks|images)|static\/media)\/[^/]*$/
 /** Paths that only a generator writes, and always with a hash. */
 const generated = [
-  /\/(_astro|_nuxt|_app\/immutable\/\w+)\/([^/]*\.)?[\w-]{8}(_\w{1,8})?\.\w+$/,
+  /\/(_astro|_nuxt|_app\/immutable\/\w+)\/([^/]*\.)?(?![a-z-]{8})[\w-]{8}(_\w{1,8})?\.\w+$/,
   /\/_next\/static\/(chunks|css|media)\/(.*[/.-])?(?=[a-z_~-]{0,20}\d)[\da-z_~-]{8,20}(\.p)?\.\w+$/,
   /\/assets\/(chunks\/(framework|theme)|[^/]*\.md)\.[\w-]{8}(\.lean)?\.js$/
 ]

@@ -80,7 +80,11 @@ export class OwnSites {
 
   async #asIs(site: Site, { question }: Visit): Promise<Found> {
     if (isHeadersFile(question.path)) throw noSuchFile()
-    return { kind: 'found', answer: await this.#parts.reader.askChecked({ ...question, site }), site, role: 'page' }
+    const answer = await this.#parts.reader.askChecked({ ...question, site })
+    if (answer.statusCode !== 404) return { kind: 'found', answer, site, role: 'page' }
+    // Kubo's message would name the whole path.
+    answer.destroy()
+    throw noSuchFile()
   }
 
   #lookup(site: Site, rules: SiteRules, { earlier, cookie }: VersionChoice, visit: Visit): PageLookup {
@@ -108,7 +112,9 @@ export class OwnSites {
   async #siteOf({ root, path }: SiteVersion, { target, question, isOnlyIfCached }: Visit): Promise<Site> {
     const options = { mustBePinned: true, isOnlyIfCached, signal: question.signal }
     const site = await this.#parts.sites.of({ ...target, resolution: { kind: 'found', root, path } }, options)
-    return site.base.length === 0 ? site : this.#parts.files.withoutBase({ ...question, site })
+    // With other codecs, a path may end inside a block.
+    if (site.base.length === 0 || !unixfsCid.test(site.cid)) return site
+    return this.#parts.files.withoutBase({ ...question, site }, { needsType: target.format !== 'raw' && target.format !== 'car' })
   }
 }
 

@@ -44,7 +44,7 @@ export class SiteFiles {
   // Each kind has its own bound, so that made-up paths and CIDs do not evict the rules of the cluster's names.
   readonly #rules: Facts<SiteRules>
   readonly #strictRules: Facts<readonly RedirectRule[] | string>
-  readonly #folders: Facts<readonly Cid[]>
+  readonly #folders: Facts<{ readonly roots: readonly Cid[]; readonly isFolder: boolean }>
   readonly #paths: Facts<NoFile>
 
   constructor(parts: SiteFilesParts) {
@@ -92,25 +92,26 @@ export class SiteFiles {
 
   /**
    * The site by the CID of its own folder. Kubo would name the folders above it in headers, errors and CARs.
+   *
+   * @param options.needsType a single file then keeps its path, because its name gives its type
    * @throws Refusal if one of them is denied
    */
-  async withoutBase(question: Question): Promise<Site> {
+  async withoutBase(question: Question, { needsType }: { readonly needsType: boolean }): Promise<Site> {
     const { site, signal } = question
-    const roots = await this.#folders.learn(keyOf(site), signal, async () => {
+    const { roots, isFolder } = await this.#folders.learn(keyOf(site), signal, async () => {
       const head = async (query: string) =>
         (await this.#parts.reader.ask({ ...ownQuestion(question, []), method: 'HEAD', query })).destroy()
       const [plain, raw] = await Promise.all([head(''), head('?format=raw')])
       const isFolder = noFileOf(plain) === 'folder'
-      const { statusCode } = isFolder ? raw : plain
+      const { statusCode } = isFolder || plain.statusCode === 200 ? raw : plain
       if (statusCode === 410) throw gone()
       if (statusCode !== 200) throw new Refusal(statusCode === 404 ? 404 : 502, 'the content of this name cannot be read at the moment')
-      // A single file keeps its path, because its name gives its type.
-      const value = isFolder ? rootsOf(raw.headers) : []
-      return { value, bytes: value.join().length, isCertain: true }
+      const roots = rootsOf(raw.headers)
+      return { value: { roots, isFolder }, bytes: roots.join().length, isCertain: true }
     })
     if (roots.some(cid => this.#parts.content.isDenied(cid))) throw gone()
     const cid = roots.at(-1)
-    return cid === undefined ? site : { cid, base: [], holders: site.holders }
+    return cid === undefined || (needsType && !isFolder) ? site : { cid, base: [], holders: site.holders }
   }
 
   /** A file that does not exist is empty. */

@@ -22,22 +22,12 @@ import { inline } from '../support/cids.ts'
 import { Daemons } from '../support/daemons.ts'
 import { DnsOverHttp } from '../support/dns-over-http.ts'
 import { type KuboConfig, TestKubo } from '../support/kubo.ts'
+import { addFolder, type Files } from '../support/kubo-folders.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { MemoryContent } from '../support/memory-content.ts'
 import { unlimitedGateway } from '../support/public-gateway.ts'
 import { partsOf, startCluster, type TestCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
-
-type Files = Readonly<Record<string, string | Buffer<ArrayBuffer>>>
-
-/** Adds a folder without a pin. @returns its CID, version 1 */
-async function addFolder(rpc: string, files: Files): Promise<string> {
-  const form = new FormData()
-  for (const [name, content] of Object.entries(files)) form.append('file', new Blob([content]), encodeURIComponent(name))
-  const answer = await fetch(`${rpc}/api/v0/add?pin=false&cid-version=1&wrap-with-directory=true`, { method: 'POST', body: form })
-  const lines = (await answer.text()).trim().split('\n')
-  return (JSON.parse(lines.at(-1) ?? '') as { Hash: string }).Hash
-}
 
 interface Told {
   readonly status: string
@@ -358,6 +348,13 @@ describe('a peer that holds nothing, and shows only what is pinned', () => {
       for (let count = 0; count < 5; count++) assert.equal((await get(`/ipfs/${site}?format=raw`, { host })).status, 200)
     assert.deepEqual(dns.asked, ['plain.example'])
     assert.equal((await get('/', { host: 'plain.example' })).status, 404)
+  })
+
+  test('a domain with two DNSLinks is refused with that cause, and still serves as a gateway', async () => {
+    dns.links.set('twice.example', [`/ipfs/${site}`, `/ipfs/${foreign}`])
+    const { status, body } = await get('/', { host: 'twice.example' })
+    assert.match(`${status} ${body}`, /^502 _dnslink\.twice\.example has more than one/)
+    assert.equal((await get(`/ipfs/${site}/`, { host: 'twice.example' })).body, 'home')
   })
 
   test('a refused request makes no Kubo fetch anything', async () => {

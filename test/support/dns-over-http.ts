@@ -7,7 +7,7 @@ import type { KuboConfig } from './kubo.ts'
 
 export class DnsOverHttp implements AsyncDisposable {
   /** Paths such as `/ipfs/<cid>` by domain. Their TTL is 0. */
-  readonly links = new Map<string, string>()
+  readonly links = new Map<string, string | readonly string[]>()
   /** The domain of each query. */
   readonly asked: string[] = []
   readonly #server = createServer(async (request, response) => {
@@ -39,11 +39,10 @@ export class DnsOverHttp implements AsyncDisposable {
     }
     const domain = labels.slice(1).join('.')
     this.asked.push(domain)
-    const link = this.links.get(domain)
-    const head = Buffer.of(...query.subarray(0, 2), 0x81, link ? 0x80 : 0x83, 0, 1, 0, link ? 1 : 0, 0, 0, 0, 0)
-    const text = Buffer.from(`dnslink=${link}`)
+    const texts = [this.links.get(domain) ?? []].flat().map(link => Buffer.from(`dnslink=${link}`))
+    const head = Buffer.of(...query.subarray(0, 2), 0x81, texts.length > 0 ? 0x80 : 0x83, 0, 1, 0, texts.length, 0, 0, 0, 0)
     // A pointer to the name in the question, type TXT, class IN, the TTL, and the lengths of the data and of its one text.
-    const record = [Buffer.of(0xc0, 12, 0, 16, 0, 1, 0, 0, 0, 0, 0, text.length + 1, text.length), text]
-    return Buffer.concat([head, query.subarray(12, at + 5), ...(link ? record : [])])
+    const records = texts.flatMap(text => [Buffer.of(0xc0, 12, 0, 16, 0, 1, 0, 0, 0, 0, 0, text.length + 1, text.length), text])
+    return Buffer.concat([head, query.subarray(12, at + 5), ...records])
   }
 }

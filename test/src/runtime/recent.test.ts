@@ -42,3 +42,9 @@ test('half of the bound is kept, and never more than all of it, whatever is writ
     for (let key = 0; key < 331; key++) assert.ok([undefined, written.get(key)].includes(recent.get(key)), `key ${key} after step ${step}`)
   }
 })
+
+test('a heavy entry counts as several', () => {
+  const recent = new Recent<number, number>(100)
+  for (let key = 1; key <= 8; key++) recent.set(key, key, 25)
+  assert.deepEqual([...recent.values()], [5, 6, 7, 8])
+})
