@@ -229,7 +229,7 @@ describe('what passes the gateway is what Kubo gives', () => {
       await assert.rejects(ask(port, ['GET', `/ipfs/${site}?format=car`]), { code: 'ECONNRESET' })
     }
     const car: Question = ['GET', `/ipfs/${large}?format=car`]
-    assert.deepEqual(await ask(port, car), await ask(kubo.gateway, car))
+    assert.deepEqual(await ask(port, car), forSharedCaches(await ask(kubo.gateway, car), car))
     await deny('index.html')
     await isGone(`/ipfs/${site}/`)
     await isGone('/', own)
