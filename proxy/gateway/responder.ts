@@ -179,11 +179,11 @@ function send(answer: Answer, reply: FastifyReply, changes?: ResponseChanges): v
 
 /**
  * Whether a cache that ignores `Vary`, as Cloudflare does, could give this response to a browser that asks for the page. The specification
- * demands that a block at `/ipfs/<cid>` is public.
+ * demands that a block at `/ipfs/<cid>/…` is public.
  */
-function mayReplacePage({ format, kuboQuery, hostKind, root, path }: Target): boolean {
-  const isBareCid = hostKind === 'path' && root.kind === 'cid' && path.segments.length === 0 && !path.hasTrailingSlash
-  return !isBareCid && isChosenByAccept(format, kuboQuery)
+function mayReplacePage({ format, kuboQuery, hostKind, root }: Target): boolean {
+  const isIpfsPath = hostKind === 'path' && root.kind === 'cid'
+  return !isIpfsPath && isChosenByAccept(format, kuboQuery)
 }
 
 /** For that header Kubo would resolve the name, and fetch the content along its path. */

@@ -147,6 +147,7 @@ describe('what passes the gateway is what Kubo gives', () => {
       ['GET', `/ipfs/${site}?format=tar`],
       ['GET', `/ipfs/${site}`, { accept: 'application/vnd.ipld.car; version=1; order=dfs; dups=n' }],
       ['GET', `/ipfs/${site}`, { accept: 'application/vnd.ipld.raw' }],
+      ['GET', text, { accept: 'application/vnd.ipld.raw' }],
       ['GET', text, { range: 'lines=1' }],
       ['GET', `/ipns/${name}?format=ipns-record`],
       ['GET', '/', own],
