@@ -8,7 +8,7 @@ import { type CommonOptions, connect } from '../connection.ts'
 import { noteLine, printJson, printLine, printLines, tableOf } from '../output.ts'
 
 const listCommand = command({
-  command: 'ls',
+  command: ['ls', 'list'],
   describe: 'List the keys that can be set, their values, and where each comes from',
   async handler(options) {
     await using client = connect(options)

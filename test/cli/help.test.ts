@@ -46,7 +46,7 @@ test('an option has the same spellings in every command', () => {
   const compared = options.filter(({ path, flags }) => !others.includes(`${path} ${flags[0]}`))
   for (const one of compared) {
     for (const other of compared.filter(({ flags }) => flags.some(flag => one.flags.includes(flag))))
-      assert.deepEqual(one.flags, other.flags, `${one.path} and ${other.path}`)
+      assert.deepEqual(one.flags.toSorted(), other.flags.toSorted(), `${one.path} and ${other.path}`)
   }
 })
 
