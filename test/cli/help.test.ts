@@ -24,7 +24,7 @@ async function commandsBelow(parent: Pick<Command, 'builder'>, above = ''): Prom
 }
 
 const commands = await commandsBelow(allCommands)
-const options = commands.flatMap(({ path, options }) => options.map(option => ({ path, flags: flagsOf(option), ...option[1] })))
+const options = commands.flatMap(({ path, options }) => options.map(option => ({ ...option[1], path, flags: flagsOf(option) })))
 
 test('the help says what flotilla is, and lists each command once under a task, on two screens', async () => {
   const { code, out } = await start(['--help'])
