@@ -24,11 +24,12 @@ export interface PinnedFile {
 }
 
 export interface GatewayCluster extends AsyncDisposable {
-  /** The first has founded the cluster, and leads it. The last has no gateway: it asks its Kubo for the address of that one's. */
+  /** The first has founded the cluster, and leads it. */
   readonly peers: readonly [GatewayPeer, GatewayPeer, GatewayPeer]
 }
 
-export async function startGatewayCluster(): Promise<GatewayCluster> {
+/** @param gateways environment variables of each peer that has a gateway. A peer without one asks its Kubo for the address of that one's */
+export async function startGatewayCluster(gateways: readonly Readonly<Record<string, string>>[]): Promise<GatewayCluster> {
   await using opened = new AsyncDisposableStack()
   const flags = ['--min-semi-space-size=8', '--max-semi-space-size=8', ...(process.env.NODE_FLAGS?.match(/\S+/g) ?? [])]
   // As the second line of bin.js starts a daemon.
@@ -38,13 +39,26 @@ export async function startGatewayCluster(): Promise<GatewayCluster> {
   const start = async (number: 0 | 1 | 2): Promise<GatewayPeer> => {
     const kubo = kubos[number]
     const variables = { CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.address, CLUSTER_MDNSINTERVAL: '0s', MALLOC_ARENA_MAX: '2' }
-    const daemon = await daemons.start(number, variables, number === 2 ? {} : { gateway: `/ip4/127.0.0.1/tcp/${kubo.gateway}` })
+    const daemon = await daemons.start(
+      number,
+      { ...variables, ...gateways[number] },
+      gateways[number] === undefined ? {} : { gateway: `/ip4/127.0.0.1/tcp/${kubo.gateway}` }
+    )
     await daemon.process.logs('ready')
     return { ...daemon, kubo, port: Number(daemon.rest.split('/').at(-1)) + 4 }
   }
   const peers = [await start(0), ...(await Promise.all([start(1), start(2)]))] as const
   const owned = opened.move()
   return { peers, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+}
+
+/** The highest term of Raft, which each election raises. */
+export async function termOf({ peers }: GatewayCluster): Promise<number> {
+  return Math.max(...(await Promise.all(peers.map(async ({ client }) => (await client.overview()).term))))
+}
+
+export function verdict(holds: boolean): string {
+  return holds ? '(holds)' : '(FAILS)'
 }
 
 /** Adds a file of random bytes to the Kubos of `holders`, and pins it on exactly those. */

@@ -2,8 +2,8 @@
  * `npm run bench:gateway`: the gateway through a holder and through a peer that holds nothing, beside nginx in front of the holder's Kubo, in
  * one run. All take turns, round after round; a ratio is the median of the rounds' ratios. The peer that holds nothing is the leader.
  *
- * Environment: KUBO_BIN; CASES, some of `throughput,first-byte,commits,carrier,failover` (default all); ROUNDS (default 5); SCALE, by which
- * the sizes and times are multiplied (default 1: about five minutes, and 2.5 GB of disk); NODE_FLAGS for the peers, to profile them.
+ * Environment: KUBO_BIN; CASES, some of `site,throughput,first-byte,commits,carrier,failover` (default all); ROUNDS (default 5); SCALE, by which
+ * the sizes and times are multiplied (default 1: about seven minutes, and 2.5 GB of disk); NODE_FLAGS for the peers, to profile them.
  */
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -18,11 +18,12 @@ import { killOnExit } from '../test/support/kill-on-exit.ts'
 import { findNginx, Nginx } from '../test/support/nginx.ts'
 import { freePorts } from '../test/support/ports.ts'
 import { carrierCosts } from './gateway-carrier.ts'
-import { type GatewayPeer, type PinnedFile, pinFile, startGatewayCluster } from './gateway-cluster.ts'
+import { type GatewayPeer, type PinnedFile, pinFile, startGatewayCluster, termOf, verdict } from './gateway-cluster.ts'
+import { siteReport } from './gateway-site.ts'
 import { cpuMs, median, settled } from './processes.ts'
 import { growthMiB } from './proxy-servers.ts'
 
-const wanted = process.env.CASES?.split(',') ?? ['throughput', 'first-byte', 'commits', 'carrier', 'failover']
+const wanted = process.env.CASES?.split(',') ?? ['site', 'throughput', 'first-byte', 'commits', 'carrier', 'failover']
 const rounds = Number(process.env.ROUNDS ?? 5)
 const scale = Number(process.env.SCALE ?? 1)
 const downloads = 50
@@ -35,9 +36,14 @@ type Route = (typeof routes)[number]
 type Values = Record<Route, number[]>
 type Bars = Partial<Record<Route, { readonly least: number } | { readonly most: number }>>
 
+// This case has a cluster of its own, with other settings.
+if (wanted.includes('site')) console.log(await siteReport({ rounds, scale }))
+if (wanted.every(name => name === 'site')) process.exit()
+
 const program = findNginx()
 if (program === undefined) throw new Error('nginx is not installed')
-await using cluster = await startGatewayCluster()
+// The cache is off, because nginx has none here.
+await using cluster = await startGatewayCluster([{ CLUSTER_GATEWAY_CACHEBYTES: '0' }, { CLUSTER_GATEWAY_CACHEBYTES: '0' }])
 const [leader, holder, secondHolder] = cluster.peers
 const [nginxPort] = await freePorts()
 // Without temporary files, so that nginx too reads no faster than its client.
@@ -104,8 +110,7 @@ async function commits(): Promise<void> {
     }
     return times
   }
-  const termOf = async () => Math.max(...(await Promise.all(cluster.peers.map(async ({ client }) => (await client.overview()).term))))
-  const firstTerm = await termOf()
+  const firstTerm = await termOf(cluster)
   await timePins(3 * scale)
   const idle = await timePins(3 * scale)
   const loads = await inTurns(async route => {
@@ -132,7 +137,7 @@ async function commits(): Promise<void> {
     mapValues(loads, all => [all.flatMap(({ times }) => times).length]),
     0
   )
-  const elections = (await termOf()) - firstTerm
+  const elections = (await termOf(cluster)) - firstTerm
   lines.push(`commits without downloads: p50 ${quantile(idle, 0.5).toFixed(1)} ms, p99 ${quantile(idle, 0.99).toFixed(1)} ms`)
   lines.push(`elections beside ${downloads} downloads: ${elections} ${verdict(elections === 0)}`)
 }
@@ -246,8 +251,4 @@ function mapValues<T>(results: Record<Route, T[]>, convert: (all: T[]) => number
 
 function quantile(values: readonly number[], part: number): number {
   return values.toSorted((a, b) => a - b)[Math.floor(values.length * part)] ?? Number.NaN
-}
-
-function verdict(holds: boolean): string {
-  return holds ? '(holds)' : '(FAILS)'
 }

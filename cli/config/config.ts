@@ -209,6 +209,12 @@ export const rows = {
         false,
         'Serve every block that the cluster has pinned, and nothing else. Holders then keep an index of their blocks.'
       ),
+      cacheBytes: row(
+        'cache_bytes',
+        integer({ least: 0 }),
+        64 << 20,
+        'Memory for small pinned files that are requested repeatedly; 0 turns the cache off.'
+      ),
       publicUrl: row(
         'public_url',
         publicOrigin,

@@ -29,6 +29,7 @@ export function serverSettings(config: Config, folder: string): DoorSettings {
       listen: gateway.httpListenMultiaddress,
       nodes: gateway.nodeMultiaddress,
       pinnedOnly: gateway.pinnedOnly,
+      cacheBytes: gateway.cacheBytes,
       router: { publicUrl: gateway.publicUrl, listsKubos: gateway.routerListsKubos },
       clients: {
         trustedProxies: gateway.trustedProxies,

@@ -3,10 +3,14 @@ import type { IncomingHttpHeaders } from 'node:http'
 import { Readable, type Writable } from 'node:stream'
 import { recycle } from '../../src/runtime/chunks.ts'
 import { PacedReader } from '../../src/runtime/paced-reader.ts'
+import type { BufferedAnswer } from './buffered-answer.ts'
 import type { Source, SourceKind } from './kubo-gateways.ts'
 import type { KuboRequest, KuboResponse } from './kubo-proxy.ts'
 import { type Resumption, resumptionOf } from './resumption.ts'
 import { watchSilence } from './silence.ts'
+
+/** Its receiver reads it to its end, sends it, or destroys it. */
+export type Answer = StreamedAnswer | BufferedAnswer
 
 interface AnswerParts {
   readonly request: KuboRequest
@@ -22,7 +26,7 @@ interface AnswerParts {
 /** Ends a download whose sources keep failing after a few bytes. */
 const resumesMax = 16
 
-export class Answer extends Readable {
+export class StreamedAnswer extends Readable {
   readonly statusCode: number
   readonly statusMessage: string | undefined
   readonly headers: IncomingHttpHeaders

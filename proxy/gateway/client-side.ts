@@ -1,8 +1,9 @@
 /** What passes between a client's connection and Kubo: the headers of the request, and the response. */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
-import type { Transform } from 'node:stream'
+import { Readable, type Transform } from 'node:stream'
 import { endWithUnreadBody, resetConnection, resetLater } from '../http/closing.ts'
 import type { Answer } from './answer.ts'
+import { BufferedAnswer } from './buffered-answer.ts'
 
 /** Headers about one connection, which are not passed on: RFC 9110, section 7.6.1. */
 const hopByHop = /^(connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade)$/i
@@ -36,7 +37,6 @@ export function sendResponse(answer: Answer, request: IncomingMessage, response:
   // A reset frees the kernel's buffers at once. After an orderly close, a body without a length would look complete.
   response.setTimeout(idleTimeoutMs, () => resetConnection(request.socket))
   response.emit(answerEvent, answer)
-  response.once('close', () => answer.destroy())
   const isPassed = (at: number) => !hopByHop.test(rawHeaders[at] ?? '') && !invalidValue.test(rawHeaders[at + 1] ?? '')
   const headers = rawHeaders.filter((_, at) => isPassed(at - (at % 2)))
   response.writeHead(statusCode ?? answer.statusCode, statusCode === undefined ? answer.statusMessage : undefined, headers)
@@ -45,6 +45,12 @@ export function sendResponse(answer: Answer, request: IncomingMessage, response:
     if (!response.chunkedEncoding && !hasLength && response.socket) resetLater(response.socket)
     else response.destroy()
   }
+  if (answer instanceof BufferedAnswer) {
+    if (filter) Readable.from(answer).pipe(filter).once('error', breakOff).pipe(response)
+    else answer.sendTo(response)
+    return
+  }
+  response.once('close', () => answer.destroy())
   answer.once('error', breakOff)
   answer.once('end', () => {
     const trailers = answer.rawTrailers

@@ -73,7 +73,8 @@ export class ContentReader {
   async ask(question: Question): Promise<Answer> {
     const { site, method, path, query, headers, signal } = question
     const below = encodePath({ ...path, segments: [...site.base, ...path.segments] })
-    const answer = await this.#upstream.ask({ method, path: `/ipfs/${site.cid}${below}${query}`, headers, holders: site.holders }, signal)
+    const { cid, holders, isPinned } = site
+    const answer = await this.#upstream.ask({ method, path: `/ipfs/${cid}${below}${query}`, headers, holders, isPinned }, signal)
     if (answer.statusCode !== 200 || headers['if-range'] === undefined) return answer
     // If the file has changed, Kubo 0.43 announces all of it, but begins at the range. That is a download resumed after a deploy.
     answer.destroy()

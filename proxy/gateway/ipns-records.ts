@@ -44,7 +44,7 @@ export function sendRecord(
  * @returns `undefined` if Kubo finds no record
  * @throws ClusterError `kubo_unreachable`, `kubo_error`
  */
-export async function kuboRecordOf(upstream: Upstream, { name }: Name, signal: AbortSignal): Promise<IpnsAnswer | undefined> {
+export async function kuboRecordOf(upstream: Pick<Upstream, 'ask'>, { name }: Name, signal: AbortSignal): Promise<IpnsAnswer | undefined> {
   const request = { method: 'GET', path: `/ipns/${name}`, headers: { host: '127.0.0.1', accept: ipnsRecordType }, holders: [] }
   const answer = await upstream.ask(request, signal)
   // Kubo accepts no record above 10 KiB.

@@ -16,6 +16,7 @@ import { addFollowers } from './followers.ts'
 import { kuboRecordOf, ownRecordOf } from './ipns-records.ts'
 import { ignoreFinalRefusal, Refusal, sendRefusal } from './refusal.ts'
 import { Responder } from './responder.ts'
+import { ResponseCache } from './response-cache.ts'
 import { keyOf } from './roots.ts'
 import { Router, type RouterSettings, routerPath } from './router.ts'
 import { Sites } from './sites.ts'
@@ -27,6 +28,8 @@ export interface GatewaySettings extends Pick<ApiServerSettings, 'listen' | 'cer
   readonly nodes: readonly string[]
   /** Whether only the blocks of pins are served. */
   readonly pinnedOnly: boolean
+  /** Memory for cached responses; 0 turns the cache off. */
+  readonly cacheBytes: number
   readonly router: Pick<RouterSettings, 'publicUrl' | 'listsKubos'>
   readonly clients: AdmissionSettings
 }
@@ -60,7 +63,9 @@ export async function openGatewayServer(parts: GatewayParts, settings: GatewaySe
     acceptsConnect: true
   } as const
   const upstream = await Upstream.open(settings.nodes, parts.content)
-  const gateway = new Gateway(upstream, parts, settings)
+  const cache = new ResponseCache({ upstream, clock: parts.clock ?? systemClock }, settings.cacheBytes)
+  parts.gatewayMetrics?.watchCache(cache)
+  const gateway = new Gateway(cache, parts, settings)
   const admission = new Admission(parts, settings.clients)
   const serverSettings = {
     ...limits,
@@ -73,6 +78,7 @@ export async function openGatewayServer(parts: GatewayParts, settings: GatewaySe
   return openApiServer(parts, service, serverSettings, app => {
     app.addHook('onClose', async () => upstream[Symbol.dispose]())
     app.addHook('onClose', async () => admission[Symbol.dispose]())
+    app.addHook('onClose', async () => cache[Symbol.dispose]())
     addFollowers(app, parts)
     app.all('/*', (_request, reply) => admission.admit(reply, client => gateway.serve(reply, client)))
   })
@@ -84,7 +90,11 @@ class Gateway {
   readonly #router: Router
   readonly #isPinnedOnly: boolean
 
-  constructor(upstream: Upstream, { content, clock = systemClock }: GatewayParts, { pinnedOnly, basicAuth, router }: GatewaySettings) {
+  constructor(
+    upstream: Pick<Upstream, 'ask'>,
+    { content, clock = systemClock }: GatewayParts,
+    { pinnedOnly, basicAuth, router }: GatewaySettings
+  ) {
     const settings = { pinnedOnly, hasUsers: basicAuth !== null }
     this.#content = content
     this.#isPinnedOnly = pinnedOnly

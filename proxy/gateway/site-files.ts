@@ -111,7 +111,7 @@ export class SiteFiles {
     })
     if (roots.some(cid => this.#parts.content.isDenied(cid))) throw gone()
     const cid = roots.at(-1)
-    return cid === undefined || (needsType && !isFolder) ? site : { cid, base: [], holders: site.holders }
+    return cid === undefined || (needsType && !isFolder) ? site : { ...site, cid, base: [] }
   }
 
   /** A file that does not exist is empty. */

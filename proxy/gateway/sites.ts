@@ -16,6 +16,8 @@ export interface Site {
   readonly base: readonly string[]
   /** In the order in which to ask them. Without any, this peer's Kubo fetches. */
   readonly holders: readonly PeerId[]
+  /** Whether a pin covers the CID and all that it links to. */
+  readonly isPinned: boolean
 }
 
 type Content = Pick<ContentApi, 'resolveName' | 'locate' | 'isDenied' | 'wasTakenDown' | 'hasDenyRules'>
@@ -43,7 +45,7 @@ export class Sites {
     const { root: cid, path: base } = root.kind === 'cid' ? { root: root.cid, path: [] } : await this.resolve(root, target, { signal })
     if (this.#content.isDenied(cid)) throw gone()
     // Clients request it to check a gateway. Any other inline CID could carry a page that nobody has pinned.
-    if (cid === emptyCid) return { cid, base, holders: [] }
+    if (cid === emptyCid) return { cid, base, holders: [], isPinned: false }
     const isPinnedOnly = this.#isPinnedOnly || mustBePinned
     const location = await this.#content.locate(cid, { isPinnedOnly, signal })
     const isOneBlock = target.format === 'raw' && base.length === 0 && target.path.segments.length === 0
@@ -53,10 +55,10 @@ export class Sites {
     // Without `pinned_only`, a Kubo that has the first block is the most likely one to have the rest, and may fetch what it lacks.
     const isBlockEnough = !isPinnedOnly || isOneBlock || target.format === 'ipns-record'
     if (location.kind === 'found' && (location.extent === 'dag' || isBlockEnough))
-      return { cid, base, holders: location.holders.map(({ peer }) => peer) }
+      return { cid, base, holders: location.holders.map(({ peer }) => peer), isPinned: location.extent === 'dag' }
     // Kubo may search the network in spite of this header, so it is not asked.
     if (isOnlyIfCached && location.kind === 'absent') throw new Refusal(412, `the cluster does not have ${cid}`)
-    if (!isPinnedOnly) return { cid, base, holders: [] }
+    if (!isPinnedOnly) return { cid, base, holders: [], isPinned: false }
     if (location.kind === 'unknown') throw new Refusal(503, `it is not known yet whether ${cid} is pinned: ${location.reason}`)
     if (location.kind === 'absent') throw new Refusal(403, `this gateway shows only what the cluster has pinned, and ${cid} is not pinned`)
     const message = `of ${cid} only the block is pinned, not what it links to: ask for /ipfs/${cid}?format=raw`

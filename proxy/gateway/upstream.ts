@@ -2,8 +2,10 @@
 import type { ContentApi } from '../../src/api/gateway.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { gatewayAdvice } from '../../src/kubo/gateway.ts'
+import { recycle } from '../../src/runtime/chunks.ts'
 import type { PeerId } from '../../src/types.ts'
-import { Answer } from './answer.ts'
+import { type Answer, StreamedAnswer } from './answer.ts'
+import { BufferedAnswer } from './buffered-answer.ts'
 import { KuboGateways, type Source } from './kubo-gateways.ts'
 import { KuboProxy, type KuboRequest, type KuboResponse } from './kubo-proxy.ts'
 import { watchSilence } from './silence.ts'
@@ -11,6 +13,8 @@ import { watchSilence } from './silence.ts'
 export interface ContentRequest extends KuboRequest {
   /** In the order in which to ask them. Without any, a configured gateway fetches the content. */
   readonly holders: readonly PeerId[]
+  /** Whether a pin covers all that the path can lead to. Only such content is cached. */
+  readonly isPinned?: boolean
 }
 
 /** Marks a request that failed over to another peer's gateway. That peer then asks none of its fallbacks, so requests cannot loop. */
@@ -19,6 +23,8 @@ const failoverHeader = 'x-flotilla-stands-in'
 const retriedStatuses: ReadonlySet<number | undefined> = new Set([429, 500, 502, 503, 504])
 /** Holders that are asked while they answer with such a status. The content itself may be the cause, and a timeout takes 30 s. */
 const errorAnswersMax = 3
+/** Larger bodies are paced, so that they do not delay consensus. */
+const unpacedBytesMax = 32 << 10
 
 export class Upstream implements Disposable {
   readonly #gateways: KuboGateways
@@ -40,7 +46,8 @@ export class Upstream implements Disposable {
   async ask(request: ContentRequest, signal: AbortSignal): Promise<Answer> {
     const sources = () => this.#gateways.inOrder(request.holders, { isOwnOnly: request.headers[failoverHeader] !== undefined })
     const { response, source } = await this.#firstResponse(request, sources(), signal)
-    return new Answer({ request, response, source, sources, send: (...call) => this.#send(...call), signal })
+    if (hasArrived(response)) return bufferedAnswerOf(response, source)
+    return new StreamedAnswer({ request, response, source, sources, send: (...call) => this.#send(...call), signal })
   }
 
   [Symbol.dispose](): void {
@@ -93,4 +100,15 @@ export class Upstream implements Disposable {
       signal.removeEventListener('abort', abort)
     }
   }
+}
+
+/** A small body usually comes with its head. */
+function hasArrived({ complete, destroyed, readableLength, rawTrailers }: KuboResponse): boolean {
+  return complete && !destroyed && readableLength <= unpacedBytesMax && rawTrailers.length === 0
+}
+
+function bufferedAnswerOf(response: KuboResponse, { kind }: Source): BufferedAnswer {
+  const { statusCode = 502, statusMessage, headers, rawHeaders } = response
+  const body: Buffer = response.read(response.readableLength) ?? Buffer.alloc(0)
+  return new BufferedAnswer({ statusCode, statusMessage, headers, rawHeaders, body }, { source: kind, onSent: () => recycle(body) })
 }

@@ -1,12 +1,12 @@
 /** The metrics of the gateway. They exist only on peers that have one. */
 import { Counter, Gauge, Histogram, type Registry } from 'prom-client'
 
-const sources = ['own', 'holder', 'fetched'] as const
+const sources = ['own', 'holder', 'fetched', 'cache'] as const
 const statuses = ['2xx', '3xx', '4xx', '5xx', 'none'] as const
 const refusalReasons = ['client_requests', 'client_rate', 'busy', 'denied'] as const
 const cutOffReasons = ['source', 'stalled', 'share'] as const
 
-const source = '`own` Kubo, that of another `holder`, or `fetched` by a Kubo that is no holder'
+const source = '`own` Kubo, that of another `holder`, `fetched` by a Kubo that is no holder, or the memory `cache`'
 
 /** The reference page is printed from this table. */
 export const gatewayMetrics = {
@@ -30,6 +30,7 @@ export const gatewayMetrics = {
   },
   flotilla_gateway_open_requests: { kind: 'gauge', help: 'Requests that have a slot', labels: {} },
   flotilla_gateway_waiting_requests: { kind: 'gauge', help: 'Requests that wait for a slot, or for the limit of their client', labels: {} },
+  flotilla_gateway_cache_bytes: { kind: 'gauge', help: 'Memory of cached responses, at most `api.gateway.cache_bytes`', labels: {} },
   flotilla_gateway_resumes_total: { kind: 'counter', help: 'Times that a download was resumed after its source had failed', labels: {} },
   flotilla_gateway_refusals_total: {
     kind: 'counter',
@@ -71,9 +72,11 @@ export class GatewayMetrics {
   readonly #cutOff: Counter
   readonly #open: Gauge
   readonly #waiting: Gauge
+  readonly #cacheBytes: Gauge
   /** What has been counted of each running download. */
   readonly #counted = new Map<Download, Pick<Download, 'bytes' | 'resumes'>>()
   #slots: SlotCounts = { open: 0, waiting: 0 }
+  #cache: { readonly bytes: number } = { bytes: 0 }
 
   constructor(registry: Registry) {
     const described = (name: keyof typeof gatewayMetrics) => {
@@ -85,6 +88,7 @@ export class GatewayMetrics {
     this.#firstByte = new Histogram({ ...described('flotilla_gateway_first_byte_seconds'), buckets: [0.005, 0.025, 0.1, 0.5, 2, 10, 30] })
     this.#open = new Gauge(described('flotilla_gateway_open_requests'))
     this.#waiting = new Gauge(described('flotilla_gateway_waiting_requests'))
+    this.#cacheBytes = new Gauge(described('flotilla_gateway_cache_bytes'))
     this.#resumes = new Counter(described('flotilla_gateway_resumes_total'))
     this.#refusals = new Counter(described('flotilla_gateway_refusals_total'))
     this.#cutOff = new Counter(described('flotilla_gateway_cut_off_total'))
@@ -100,6 +104,10 @@ export class GatewayMetrics {
 
   watchSlots(slots: SlotCounts): void {
     this.#slots = slots
+  }
+
+  watchCache(cache: { readonly bytes: number }): void {
+    this.#cache = cache
   }
 
   beginRequest(): RequestMeter {
@@ -134,6 +142,7 @@ export class GatewayMetrics {
   refresh(): void {
     this.#open.set(this.#slots.open)
     this.#waiting.set(this.#slots.waiting)
+    this.#cacheBytes.set(this.#cache.bytes)
     for (const download of this.#counted.keys()) this.#countProgress(download)
   }
 

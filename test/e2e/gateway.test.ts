@@ -160,6 +160,9 @@ describe('what passes the gateway is what Kubo gives', () => {
     for (const question of questions) {
       const [direct, passed] = await Promise.all([kubo.gateway, portOf(gateway.addresses[0])].map(port => ask(port, question)))
       assert.deepEqual(passed, direct && forSharedCaches(direct, question), JSON.stringify(question))
+      // The second request fills the cache, and the third is a hit.
+      for (const round of question[1].includes(large) ? [] : [2, 3])
+        assert.deepEqual(await ask(portOf(gateway.addresses[0]), question), passed, `request ${round} of ${JSON.stringify(question)}`)
       statuses.add(Number.parseInt(direct?.status ?? '', 10))
     }
     // The gateway words these itself, or makes them of several answers.
@@ -414,6 +417,19 @@ describe('a peer that holds nothing, and shows only what is pinned', () => {
       assert.equal((await get(path)).status, 410, path)
     assert.equal((await get('/', { host: 'denied.example' })).status, 410)
     assert.equal((await get('/docs/', { host: 'site.example' })).body, 'the docs')
+  })
+
+  test('a cached file is gone with its pin, after an unpin and after the takedown of a block inside it', async () => {
+    for (const isTakedown of [false, true]) {
+      const form = new FormData()
+      form.append('file', new Blob([String(isTakedown).repeat(100)]))
+      const file = await pin(parseCid(JSON.parse((await holder.call('add?pin=false&cid-version=1&chunker=size-256', form)).text).Hash))
+      const [, inner = ''] = /"Ref":"(\w+)"/.exec((await holder.call(`refs?arg=${file}`)).text) ?? []
+      for (let round = 0; round < 3; round++) assert.equal((await get(`/ipfs/${file}`)).status, 200)
+      await (isTakedown ? client.deny(parseCid(inner), { reason: 'a test' }) : client.unpin(file))
+      // The entry would live twice as long as this waits.
+      await until('it is refused', async () => (await get(`/ipfs/${file}`)).status === (isTakedown ? 410 : 403), 30_000)
+    }
   })
 
   test('a domain shows its new version, also while the Kubo of the peer is down', async () => {

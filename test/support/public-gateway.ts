@@ -92,7 +92,8 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
 }
 
 /** Settings of a gateway that limits no client, and whose router names only the address that the client has used. */
-export const unlimitedGateway: Pick<GatewaySettings, 'router' | 'clients'> = {
+export const unlimitedGateway: Pick<GatewaySettings, 'router' | 'clients' | 'cacheBytes'> = {
+  cacheBytes: 64 << 20,
   router: { publicUrl: '', listsKubos: false },
   clients: { trustedProxies: [], unlimitedClients: [], clientRequestsMax: 0, clientRequestsPerSecond: 0 }
 }

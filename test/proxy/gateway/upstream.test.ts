@@ -5,6 +5,7 @@ import { createServer, type IncomingHttpHeaders, type ServerResponse } from 'nod
 import { type AddressInfo, connect } from 'node:net'
 import { buffer, text } from 'node:stream/consumers'
 import { test } from 'node:test'
+import { StreamedAnswer } from '../../../proxy/gateway/answer.ts'
 import { watchSilence } from '../../../proxy/gateway/silence.ts'
 import { Upstream } from '../../../proxy/gateway/upstream.ts'
 import type { PeerId } from '../../../src/types.ts'
@@ -182,6 +183,7 @@ test('a reader that stalls stops the holder, and one that leaves ends its respon
   })
   const leaving = new AbortController()
   const answer = await world.ask({ signal: leaving.signal })
+  assert.ok(answer instanceof StreamedAnswer)
   await once(answer, 'readable')
   await until('the holder cannot write more', () => holder.isBlocked)
   assert.ok(answer.bytes < 1 << 20, `${answer.bytes} bytes were read`)

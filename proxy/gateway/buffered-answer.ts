@@ -1,0 +1,59 @@
+/** A response of Kubo whose whole body is in memory. It is no stream, because a stream costs more than sending a small file does. */
+import type { IncomingHttpHeaders } from 'node:http'
+import type { Writable } from 'node:stream'
+import type { SourceKind } from './kubo-gateways.ts'
+
+/** Several answers may share one, so nothing in it may be changed. */
+export interface BufferedResponse {
+  readonly statusCode: number
+  readonly statusMessage: string | undefined
+  readonly headers: IncomingHttpHeaders
+  readonly rawHeaders: readonly string[]
+  readonly body: Buffer
+}
+
+interface Delivery {
+  readonly source: SourceKind | 'cache'
+  readonly resumes?: number
+  /** Called when {@link BufferedAnswer.sendTo} no longer needs the body. */
+  readonly onSent: () => void
+}
+
+export class BufferedAnswer {
+  readonly statusCode: number
+  readonly statusMessage: string | undefined
+  readonly headers: IncomingHttpHeaders
+  readonly rawHeaders: readonly string[]
+  readonly source: SourceKind | 'cache'
+  readonly bytes: number
+  readonly resumes: number
+  readonly errored = null
+  readonly #body: Buffer
+  readonly #onSent: () => void
+
+  constructor(response: BufferedResponse, { source, resumes = 0, onSent }: Delivery) {
+    this.statusCode = response.statusCode
+    this.statusMessage = response.statusMessage
+    this.headers = response.headers
+    this.rawHeaders = response.rawHeaders
+    this.source = source
+    this.bytes = response.body.length
+    this.resumes = resumes
+    this.#body = response.body
+    this.#onSent = onSent
+  }
+
+  /** Writes the body to a destination that keeps no chunk once it has written it, and ends it. */
+  sendTo(destination: Writable): void {
+    destination.end(this.#body, this.#onSent)
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<Buffer> {
+    yield this.#body
+  }
+
+  /** Does nothing, because no connection is held. */
+  destroy(): this {
+    return this
+  }
+}
