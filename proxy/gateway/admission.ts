@@ -9,6 +9,7 @@ import { refuse, textErrors } from '../http/reply.ts'
 import type { GatewayMetrics } from '../metrics/gateway.ts'
 import { onAnswer } from './client-side.ts'
 import { type Client, type ClientSettings, Clients } from './clients.ts'
+import { endOfTurn } from './end-of-turn.ts'
 import { type Refusal, requestsMax, type SlotSettings, Slots } from './slots.ts'
 
 export type AdmissionSettings = ClientSettings & SlotSettings
@@ -58,6 +59,7 @@ export class Admission implements Disposable {
     const outcome = await this.#slots.take(client, new SocketReader(request.socket, run => void done.then(run)))
     if (typeof outcome !== 'string') return this.#refuse(reply, client, outcome)
     if (outcome === 'admitted' && response.socket === null) await Promise.race([done, new Promise(turn => response.once('socket', turn))])
+    await endOfTurn()
     if (outcome === 'gone' || request.socket.destroyed) return void reply.hijack()
     await serve(client)
   }

@@ -7,6 +7,8 @@ import { BufferedAnswer } from './buffered-answer.ts'
 
 /** Headers about one connection, which are not passed on: RFC 9110, section 7.6.1. */
 const hopByHop = /^(connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade)$/i
+/** Kubo gets no body, and the gateway itself decides the host and the format. */
+const notForKubo: ReadonlySet<string> = new Set(['content-length', 'expect', 'x-forwarded-host', 'accept'])
 /** Older Kubos repeat the decoded path in a header, and Node refuses to send control characters. */
 const invalidValue = /[^\t\x20-\x7e\x80-\xff]/
 /** For a client that has stopped reading. Longer than the idle timeout for Kubo. */
@@ -15,9 +17,10 @@ const answerEvent = Symbol('answer')
 
 /** The headers of a client's request that are meant for Kubo. */
 export function headersForKubo(request: IncomingMessage, { hasUsers }: { hasUsers: boolean }): IncomingHttpHeaders {
-  const isForKubo = (name: string) =>
-    !hopByHop.test(name) && !/^(content-length|expect)$/.test(name) && !(hasUsers && name === 'authorization')
-  return Object.fromEntries(Object.entries(request.headers).filter(([name]) => isForKubo(name)))
+  const headers: IncomingHttpHeaders = {}
+  for (const name of Object.keys(request.headers))
+    if (!hopByHop.test(name) && !notForKubo.has(name) && !(hasUsers && name === 'authorization')) headers[name] = request.headers[name]
+  return headers
 }
 
 /** What the client gets in place of Kubo's response. */
@@ -37,8 +40,7 @@ export function sendResponse(answer: Answer, request: IncomingMessage, response:
   // A reset frees the kernel's buffers at once. After an orderly close, a body without a length would look complete.
   response.setTimeout(idleTimeoutMs, () => resetConnection(request.socket))
   response.emit(answerEvent, answer)
-  const isPassed = (at: number) => !hopByHop.test(rawHeaders[at] ?? '') && !invalidValue.test(rawHeaders[at + 1] ?? '')
-  const headers = rawHeaders.filter((_, at) => isPassed(at - (at % 2)))
+  const headers = headersForClient(rawHeaders)
   response.writeHead(statusCode ?? answer.statusCode, statusCode === undefined ? answer.statusMessage : undefined, headers)
   const breakOff = () => {
     const hasLength = headers.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'content-length')
@@ -59,6 +61,16 @@ export function sendResponse(answer: Answer, request: IncomingMessage, response:
   })
   if (filter) answer.pipe(filter).once('error', breakOff).pipe(response)
   else answer.sendTo(response)
+}
+
+function headersForClient(rawHeaders: readonly string[]): string[] {
+  const headers: string[] = []
+  for (let at = 0; at < rawHeaders.length; at += 2) {
+    const name = rawHeaders[at] ?? ''
+    const value = rawHeaders[at + 1] ?? ''
+    if (!hopByHop.test(name) && !invalidValue.test(value)) headers.push(name, value)
+  }
+  return headers
 }
 
 /** Calls `listener` when {@link sendResponse} begins to write `response`. */

@@ -12,34 +12,42 @@ export function isAskedAsIs({ hostKind, root, rootText }: Target): boolean {
 
 /** @param rawHeaders of Kubo's response: names and values in turn */
 export function clientHeaders(rawHeaders: readonly string[], target: Target): readonly string[] {
-  const changes = headerChanges(target)
   const headers: string[] = []
   for (let at = 0; at < rawHeaders.length; at += 2) {
-    const [name = '', value = ''] = [rawHeaders[at], rawHeaders[at + 1]]
-    const change = changes.get(name.toLowerCase())
-    const changed = change ? change(value) : value
+    const name = rawHeaders[at] ?? ''
+    const value = rawHeaders[at + 1] ?? ''
+    // Kubo writes a line for each item of its CORS lists. That doubles the lines of a response, and Node checks each several times.
+    if (target.root.kind !== 'cid' && name === headers.at(-2) && name.startsWith('Access-Control-')) {
+      headers.push(`${headers.pop()}, ${value}`)
+      continue
+    }
+    const changed = clientValueOf(name.toLowerCase(), value, target)
     if (changed !== undefined) headers.push(name, changed)
   }
   return headers
 }
 
-function headerChanges(target: Target): ReadonlyMap<string, (value: string) => string | undefined> {
+/** @returns `undefined` if the client does not get this header */
+function clientValueOf(name: string, value: string, target: Target): string | undefined {
   const { hostKind, root, path, query } = target
-  const drop = () => undefined
-  const own = `${prefixOf(target)}${encodePath(path)}`
-  const slash = path.hasTrailingSlash ? '/' : ''
-  const changes = new Map<string, (value: string) => string | undefined>([
-    // The only redirect left to Kubo adds the slash behind a folder.
-    ['location', () => `${own}${path.hasTrailingSlash ? '' : '/'}${query}`],
-    ['content-location', hostKind === 'domain' ? drop : value => `${own}${value.slice(value.lastIndexOf('?'))}`],
-    ['x-ipfs-path', () => ifAscii(contentPathOf(target))],
-    [
-      'ipfs-uri',
-      value => `${root.kind === 'cid' ? value.split('/', 3).join('/') : `ipns://${root.name}`}${uriPathOf(path.segments)}${slash}`
-    ]
-  ])
-  // After a rollback, the date of a file is older than that of the browser's copy.
-  return root.kind === 'cid' ? changes : changes.set('last-modified', drop)
+  switch (name) {
+    case 'location':
+      // The only redirect left to Kubo adds the slash behind a folder.
+      return `${prefixOf(target)}${encodePath({ ...path, hasTrailingSlash: true })}${query}`
+    case 'content-location':
+      return hostKind === 'domain' ? undefined : `${prefixOf(target)}${encodePath(path)}${value.slice(value.lastIndexOf('?'))}`
+    case 'x-ipfs-path':
+      return ifAscii(contentPathOf(target))
+    case 'ipfs-uri': {
+      const origin = root.kind === 'cid' ? value.split('/', 3).join('/') : `ipns://${root.name}`
+      return `${origin}${uriPathOf(path.segments)}${path.hasTrailingSlash ? '/' : ''}`
+    }
+    case 'last-modified':
+      // After a rollback, the date of a file is older than that of the browser's copy.
+      return root.kind === 'cid' ? value : undefined
+    default:
+      return value
+  }
 }
 
 /** Whether the body is a page that Kubo has made: the listing of a folder, or the view of a DAG node. */

@@ -49,8 +49,8 @@ export class Clients {
       if (address === undefined) break
       client = this.#classify(address)
     }
-    const { isTrusted, ...facts } = client
-    return { ...facts, isUndeclaredProxy: !isTrusted && hops.length > 0 }
+    const { address, key, isLimited, isLocal, isTrusted } = client
+    return { address, key, isLimited, isLocal, isUndeclaredProxy: !isTrusted && hops.length > 0 }
   }
 
   #classify(written: string): Known {

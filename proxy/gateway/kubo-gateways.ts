@@ -46,13 +46,14 @@ export class KuboGateways implements Disposable {
    * @param options.isOwnOnly of the configured gateways, only that of this peer
    */
   inOrder(holders: readonly PeerId[], { isOwnOnly }: { readonly isOwnOnly: boolean }): readonly Source[] {
-    const holding = holders.flatMap(peer => this.#sourceOf(peer) ?? [])
+    const holding = holders.map(peer => this.#sourceOf(peer)).filter(source => source !== undefined)
     const fetching = this.#configured
       .slice(0, isOwnOnly ? 1 : undefined)
       .filter(gateway => !holding.some(source => source.gateway === gateway))
       .map((gateway): Source => ({ kind: 'fetched', gateway }))
     for (const { gateway } of [...holding, ...fetching]) gateway.recheckIfDown()
-    return [holding, fetching].flatMap(group => group.toSorted((a, b) => Number(a.gateway.isDown) - Number(b.gateway.isDown)))
+    const upFirst = (a: Source, b: Source) => Number(a.gateway.isDown) - Number(b.gateway.isDown)
+    return [...holding.sort(upFirst), ...fetching.sort(upFirst)]
   }
 
   /** Whether it is one of the further configured gateways, which may be that of another peer. */

@@ -92,13 +92,13 @@ export class OwnSites {
     const { accept: _, 'cache-control': __, ...headers } = visit.question.headers
     // Status 304 has no type, which tells whether the response is a page that gets the cookie.
     if (cookie !== undefined) delete headers['if-none-match']
-    const question = { ...visit.question, site, headers }
+    const question = { site, ...visit.question, headers }
     const otherVersions = () => this.#servedOf(earlier, visit)
     return new PageLookup({ files: this.#parts.files, target: visit.target, question, rules, otherVersions })
   }
 
   #rulesOf(site: Site, { target, question }: Visit): SiteRules | Promise<SiteRules> {
-    return target.hostKind === 'path' ? noRules : this.#parts.files.rulesOf({ ...question, site })
+    return target.hostKind === 'path' ? noRules : this.#parts.files.rulesOf({ site, ...question })
   }
 
   async *#servedOf(versions: readonly SiteVersion[], visit: Visit): AsyncIterable<Site> {

@@ -149,11 +149,13 @@ export class Responder {
   }
 
   #headersOf({ request }: FastifyReply, format: Format, isMutable: boolean): IncomingHttpHeaders {
-    const { 'x-forwarded-host': _, accept: __, ...headers } = headersForKubo(request.raw, this.#settings)
+    const headers = headersForKubo(request.raw, this.#settings)
     const accept = acceptFor(format, request.raw.headers)
     // The date of a file says nothing about when its name changed.
     if (isMutable) delete headers['if-modified-since']
-    return { ...headers, ...(accept !== undefined && { accept }), host: kuboHost }
+    if (accept !== undefined) headers.accept = accept
+    headers.host = kuboHost
+    return headers
   }
 
   #send({ result, policy }: Outcome, target: Target, reply: FastifyReply): void {

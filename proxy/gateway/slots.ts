@@ -50,7 +50,7 @@ const tickMs = 100
 interface Account {
   readonly key: string
   readonly isLimited: boolean
-  readonly open: Set<Request>
+  readonly open: Request[]
   /** The oldest first. */
   readonly waiting: Request[]
 }
@@ -78,7 +78,8 @@ export class Slots implements Disposable {
   readonly #accounts = new Map<string, Account>()
   readonly #queued = new Set<Account>()
   readonly #rates = new Recent<string, Rate>(ratesMax)
-  readonly #open = new Set<Request>()
+  /** Not a `Set`: V8 chains its discarded tables, which would keep ended requests alive until the next full garbage collection. */
+  readonly #open: Request[] = []
   #waiting = 0
   /** Runs only while there are requests. */
   #ticker: Disposable | undefined
@@ -89,7 +90,7 @@ export class Slots implements Disposable {
   }
 
   get open(): number {
-    return this.#open.size
+    return this.#open.length
   }
 
   get waiting(): number {
@@ -100,7 +101,7 @@ export class Slots implements Disposable {
   take({ key, isLimited }: Pick<Client, 'key' | 'isLimited'>, reader: Reader): Promise<Refusal | 'admitted' | 'gone'> {
     // Addresses of one /64 may differ in whether they are limited.
     const name = isLimited ? key : `unlimited ${key}`
-    const account = this.#accounts.get(name) ?? { key: name, isLimited, open: new Set(), waiting: [] }
+    const account: Account = this.#accounts.get(name) ?? { key: name, isLimited, open: [], waiting: [] }
     this.#accounts.set(name, account)
     this.#ticker ??= this.#parts.clock.every(tickMs, () => this.#tick())
     const { promise, resolve: settle } = Promise.withResolvers<Refusal | 'admitted' | 'gone'>()
@@ -126,15 +127,15 @@ export class Slots implements Disposable {
   }
 
   #admit(): void {
-    while (this.#open.size < requestsMax) {
+    while (this.#open.length < requestsMax) {
       const request = this.#next()?.waiting[0]
       if (request === undefined) return
       const { account } = request
       const rate = this.#rateOf(account)
       if (rate !== undefined) this.#rates.set(account.key, { ...rate, tokens: rate.tokens - 1 })
       request.sinceMs = request.movedMs = this.#parts.clock.monotonicMs()
-      account.open.add(request)
-      this.#open.add(request)
+      account.open.push(request)
+      this.#open.push(request)
       this.#dequeue(request)
       request.settle('admitted')
     }
@@ -143,12 +144,12 @@ export class Slots implements Disposable {
   /** The client that gets the next free slot. */
   #next(): Account | undefined {
     const allowed = this.#queued.values().filter(account => this.#limitReached(account) === undefined)
-    return largest(allowed, ({ open }) => -open.size)
+    return largest(allowed, ({ open }) => -open.length)
   }
 
   #limitReached(account: Account): Refusal['reason'] | undefined {
     const { clientRequestsMax } = this.#settings
-    if (account.isLimited && clientRequestsMax > 0 && account.open.size >= clientRequestsMax) return 'client_requests'
+    if (account.isLimited && clientRequestsMax > 0 && account.open.length >= clientRequestsMax) return 'client_requests'
     return (this.#rateOf(account)?.tokens ?? 1) < 1 ? 'client_rate' : undefined
   }
 
@@ -172,20 +173,19 @@ export class Slots implements Disposable {
   /** Does nothing for a request that has ended before. */
   #end(request: Request): void {
     request.settle('gone')
-    const wasOpen = this.#open.delete(request)
-    request.account.open.delete(request)
+    const wasOpen = remove(this.#open, request)
+    remove(request.account.open, request)
     this.#dequeue(request)
     if (wasOpen) this.#admit()
   }
 
   #dequeue(request: Request): void {
     const { account } = request
-    const at = account.waiting.indexOf(request)
-    if (at !== -1) this.#waiting -= account.waiting.splice(at, 1).length
+    if (remove(account.waiting, request)) this.#waiting--
     if (account.waiting.length > 0) return
     this.#queued.delete(account)
     // The client may have a newer account by now.
-    if (account.open.size === 0 && this.#accounts.get(account.key) === account) this.#accounts.delete(account.key)
+    if (account.open.length === 0 && this.#accounts.get(account.key) === account) this.#accounts.delete(account.key)
   }
 
   #tick(): void {
@@ -205,22 +205,29 @@ export class Slots implements Disposable {
 
   /** Frees a slot for `waiter`. @returns whether there was a response to cut off */
   #cutOffFor(waiter: Account, nowMs: number): boolean {
-    const old = [...this.#open].filter(({ sinceMs }) => nowMs - sinceMs >= stallMs)
+    const old = this.#open.filter(({ sinceMs }) => nowMs - sinceMs >= stallMs)
     const stalled = largest(
       old.filter(({ movedMs }) => nowMs - movedMs >= stallMs),
       ({ movedMs }) => -movedMs
     )
     // An address without a limit may be a proxy with many people behind it.
-    const share = Math.max(shareMin, 2 * (waiter.open.size + 1))
-    const beyondShare = old.filter(({ account }) => account.isLimited && account.open.size > share)
+    const share = Math.max(shareMin, 2 * (waiter.open.length + 1))
+    const beyondShare = old.filter(({ account }) => account.isLimited && account.open.length > share)
     // Of the client with the most, the youngest: it loses the least.
-    const request = stalled ?? largest(beyondShare.toReversed(), ({ account }) => account.open.size)
+    const request = stalled ?? largest(beyondShare.toReversed(), ({ account }) => account.open.length)
     if (request === undefined) return false
     this.#parts.onCutOff(stalled ? 'stalled' : 'share')
     request.reader.giveUp()
     this.#end(request)
     return true
   }
+}
+
+/** @returns whether the list had it */
+function remove(requests: Request[], request: Request): boolean {
+  const at = requests.indexOf(request)
+  if (at !== -1) requests.splice(at, 1)
+  return at !== -1
 }
 
 /** The first of the items with the highest value. */

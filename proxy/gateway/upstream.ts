@@ -6,6 +6,7 @@ import { recycle } from '../../src/runtime/chunks.ts'
 import type { PeerId } from '../../src/types.ts'
 import { type Answer, StreamedAnswer } from './answer.ts'
 import { BufferedAnswer } from './buffered-answer.ts'
+import { endOfTurn } from './end-of-turn.ts'
 import { KuboGateways, type Source } from './kubo-gateways.ts'
 import { KuboProxy, type KuboRequest, type KuboResponse } from './kubo-proxy.ts'
 import { watchSilence } from './silence.ts'
@@ -46,7 +47,11 @@ export class Upstream implements Disposable {
   async ask(request: ContentRequest, signal: AbortSignal): Promise<Answer> {
     const sources = () => this.#gateways.inOrder(request.holders, { isOwnOnly: request.headers[failoverHeader] !== undefined })
     const { response, source } = await this.#firstResponse(request, sources(), signal)
-    if (hasArrived(response)) return bufferedAnswerOf(response, source)
+    if (hasArrived(response)) {
+      const answer = bufferedAnswerOf(response, source)
+      await endOfTurn()
+      return answer
+    }
     return new StreamedAnswer({ request, response, source, sources, send: (...call) => this.#send(...call), signal })
   }
 

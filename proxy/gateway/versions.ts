@@ -33,6 +33,8 @@ export const catchUpMs = 10_000
 const catchUpPollMs = 100
 /** The version's number, and a hash of its content. Without the hash, anybody could page through the versions that were rolled back. */
 const tagPattern = /^\d{1,15}\.[\w-]{16}$/
+/** A version is the same object until its name changes, so it is hashed once and not for each request. */
+const digests = new WeakMap<SiteVersion, string>()
 
 /** @throws Refusal if the request belongs to a page whose version cannot be served */
 export async function chooseVersion(
@@ -110,8 +112,12 @@ function tagOf(version: SiteVersion): string {
   return `${version.number}.${digestOf(version)}`
 }
 
-function digestOf({ root, path }: SiteVersion): string {
-  return hash('sha256', [root, ...path].join('/'), 'base64url').slice(0, 16)
+function digestOf(version: SiteVersion): string {
+  const known = digests.get(version)
+  if (known !== undefined) return known
+  const digest = hash('sha256', [version.root, ...version.path].join('/'), 'base64url').slice(0, 16)
+  digests.set(version, digest)
+  return digest
 }
 
 function digestIn(tag: string): string {
@@ -119,6 +125,7 @@ function digestIn(tag: string): string {
 }
 
 function tagsIn(cookies: string, name: string): readonly string[] {
+  if (!cookies.includes(name)) return []
   const cookie = cookies.split(/;\s*/).find(pair => pair.startsWith(`${name}=`)) ?? ''
   const tags = cookie.slice(name.length + 1).split('~', rememberedVersionsMax)
   return tags.every(tag => tagPattern.test(tag)) ? tags : []

@@ -28,6 +28,7 @@ export function encodePath({ segments, hasTrailingSlash }: Path): string {
 
 /** Escapes the same characters as Kubo, so that its URLs and ours are equal. */
 export function encodeSegment(segment: string): string {
+  if (/^[\w.-]*$/.test(segment)) return segment
   if (segment.isWellFormed()) return encodeURI(segment).replace(/[?#!'()*]/g, escapeCharacter)
   return Array.from(segment, one => (/^[\udc80-\udcff]/.test(one) ? escapeCharacter(one) : encodeSegment(one.toWellFormed()))).join('')
 }

@@ -31,6 +31,12 @@ interface Survey {
   readonly settled: Promise<void>
 }
 
+/** Members that are equally good to ask. */
+interface Rank {
+  readonly own: readonly Holder[]
+  readonly others: readonly Holder[]
+}
+
 const surveysMax = 10_000
 /** How long a survey is used, if it has found a copy and if it has not. */
 const foundMs = 10_000
@@ -39,6 +45,8 @@ const notFoundMs = 1_000
 export class HolderOrder {
   readonly #parts: HolderOrderParts
   readonly #surveys = new Recent<Cid, Survey>(surveysMax)
+  /** Ranking reads the store and every member's report, so concurrent requests for a pin share it. */
+  readonly #rankings = new Map<Pin, Promise<readonly Rank[]>>()
   #turn = 0
 
   constructor(parts: HolderOrderParts) {
@@ -49,7 +57,14 @@ export class HolderOrder {
    * The holders that are alive, and former ones that are known to have a copy still.
    * @param confirmed members that have just said that their copies are complete
    */
-  async of(pin: Pin, confirmed: ReadonlySet<PeerId> = new Set()): Promise<readonly Holder[]> {
+  async of(pin: Pin, confirmed?: ReadonlySet<PeerId>): Promise<readonly Holder[]> {
+    if (confirmed !== undefined) return this.#inTurn(await this.#ranksOf(pin, confirmed))
+    const ranking = this.#rankings.get(pin) ?? this.#ranksOf(pin, new Set()).finally(() => this.#rankings.delete(pin))
+    this.#rankings.set(pin, ranking)
+    return this.#inTurn(await ranking)
+  }
+
+  async #ranksOf(pin: Pin, confirmed: ReadonlySet<PeerId>): Promise<readonly Rank[]> {
     const { self, members, records, isKuboUp } = this.#parts
     const record = await records.get(pin.cid)
     const isOwnComplete = record !== undefined && hasMode(record, pin.mode) && !record.isDamaged
@@ -66,14 +81,14 @@ export class HolderOrder {
     if (!hasCopy) await survey?.settled
     const isComplete = (id: PeerId) => isProven(id) || (survey?.complete.has(id) ?? false)
     const listed = alive.filter(({ id }) => isComplete(id) || holds(id, pin))
-    return this.#ordered(listed, id => (!isKuboUp(id) ? 2 : isComplete(id) ? 0 : 1))
+    return this.#ranked(listed, id => (!isKuboUp(id) ? 2 : isComplete(id) ? 0 : 1))
   }
 
   /** Orders those of `peers` that are alive, for a block of no known pin. */
   among(peers: ReadonlySet<PeerId>): readonly Holder[] {
     const { members, isKuboUp } = this.#parts
     const listed = members().filter(({ id, isAlive }) => isAlive && peers.has(id))
-    return this.#ordered(listed, id => (isKuboUp(id) ? 0 : 2))
+    return this.#inTurn(this.#ranked(listed, id => (isKuboUp(id) ? 0 : 2)))
   }
 
   /** The members that are alive. */
@@ -110,18 +125,28 @@ export class HolderOrder {
     return survey
   }
 
-  /** Orders the members by rank. Within a rank this peer is first, and the others take turns. */
-  #ordered(members: readonly KnownPeer[], rankOf: (peer: PeerId) => 0 | 1 | 2): readonly Holder[] {
+  /** @returns the ranks that have members, the best first */
+  #ranked(members: readonly KnownPeer[], rankOf: (peer: PeerId) => 0 | 1 | 2): readonly Rank[] {
     const { self } = this.#parts
+    return [0, 1, 2]
+      .map(rank => members.filter(({ id }) => rankOf(id) === rank).map(holderOf))
+      .filter(equals => equals.length > 0)
+      .map(equals => ({ own: equals.filter(({ peer }) => peer === self), others: equals.filter(({ peer }) => peer !== self) }))
+  }
+
+  /** Within a rank this peer is first, and the others take turns. */
+  #inTurn(ranks: readonly Rank[]): readonly Holder[] {
     // The counter is hashed: otherwise a client that alternates between two pins would always get the same holder of each.
     const turn = Math.imul(++this.#turn, 0x9e3779b1) >>> 16
-    return [0, 1, 2]
-      .flatMap(rank => {
-        const equals = members.filter(({ id }) => rankOf(id) === rank)
-        const others = equals.filter(({ id }) => id !== self)
-        const first = Math.floor((turn / 2 ** 16) * others.length)
-        return [...equals.filter(({ id }) => id === self), ...others.slice(first), ...others.slice(0, first)]
-      })
-      .map(({ id, ipfsId, ipfsAddresses }) => ({ peer: id, kubo: ipfsId === null ? undefined : { id: ipfsId, addresses: ipfsAddresses } }))
+    const holders: Holder[] = []
+    for (const { own, others } of ranks) {
+      const first = Math.floor((turn / 2 ** 16) * others.length)
+      holders.push(...own, ...others.slice(first), ...others.slice(0, first))
+    }
+    return holders
   }
+}
+
+function holderOf({ id, ipfsId, ipfsAddresses }: KnownPeer): Holder {
+  return { peer: id, kubo: ipfsId === null ? undefined : { id: ipfsId, addresses: ipfsAddresses } }
 }
