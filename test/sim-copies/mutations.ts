@@ -20,16 +20,15 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'takes-an-unreadable-copy-for-whole',
-    file: 'kubo/kubo',
-    // biome-ignore lint/suspicious/noTemplateCurlyInString: source text of the product
-    line: '`${unreadablePrefix}${error.message}`',
-    wrong: 'null'
+    file: 'kubo/copy-checker',
+    line: "item.fault === 'oversized' ? 'unsupported' : item",
+    wrong: "item.fault === 'unreadable' ? { cid: item.cid, links: [] } : item"
   },
   {
     name: 'shows-an-unreadable-copy-as-pinned',
-    file: 'kubo/kubo',
-    line: 'error.hasCommandFailed',
-    wrong: 'false'
+    file: 'kubo/block-faults',
+    line: "patterns.find(([, pattern]) => pattern.test(error.message))?.[0] ?? 'unreadable'",
+    wrong: 'patterns.find(([, pattern]) => pattern.test(error.message))?.[0]'
   },
   {
     name: 'skips-the-lookup-before-a-raw-pin',
