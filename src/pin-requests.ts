@@ -113,6 +113,11 @@ export function isVersion({ key }: Pick<PinRequest, 'key'>): boolean {
   return key.startsWith(versionKeyPrefix)
 }
 
+/** The number of the version that a request pins. `undefined` for the key of any other request. */
+export function versionNumberOf(key: string): number | undefined {
+  return isVersion({ key }) ? Number.parseInt(key.slice(versionKeyPrefix.length), 10) : undefined
+}
+
 /** Whether it is the temporary request of an upload for a name. */
 export function isStaged({ key }: Pick<PinRequest, 'key'>): boolean {
   return key.startsWith(stagedKeyPrefix)

@@ -14,6 +14,7 @@ import {
   rotatedTokenJson,
   tokenJson
 } from '../../src/api/customers.ts'
+import type { Name } from '../../src/api/names.ts'
 import { type Right, rights } from '../../src/api/rights.ts'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
 import { invalid } from '../../src/errors.ts'
@@ -36,6 +37,7 @@ import {
   sizeOf,
   tableOf
 } from '../output.ts'
+import { restorableNames, undoLines, withDomains } from './names/restore.ts'
 import { fateOfContent } from './pin/remove.ts'
 
 const nameArgument = { type: 'string', demandOption: true, describe: 'Name of the token' } as const
@@ -180,7 +182,7 @@ const removeCommand = command({
       .option('with-pins', {
         type: 'boolean',
         default: false,
-        describe: 'Also move its pins into the trash. Repeat it if it is interrupted'
+        describe: 'Also remove its pins and names. Repeat it if it is interrupted'
       })
       .option('yes', { ...yesOption, describe: 'Do not ask for confirmation on a terminal' }),
   async handler({ name, 'with-pins': withPins, yes, ...options }) {
@@ -200,10 +202,13 @@ async function removeWithPins(
   { yes, json }: { readonly yes: boolean } & CommonOptions
 ): Promise<void> {
   requireTokenName(name)
+  // The names are read first, because a removed name no longer shows its domains.
+  const names = await namesOfCustomer(client, name)
   if (!yes && canAsk()) {
     const { warnings = [] } = await client.token(name)
     for await (const { pins, prefix } of client.removeCustomer(name, { isTrial: true })) {
       for (const warning of warnings) noteLine(`Warning: ${warning}`)
+      for (const one of names) noteLine(`${withDomains(one)} goes offline.`)
       await confirm(`Revoke the token ${name}, and remove its pins (${pins} under ${prefix})?`)
     }
   }
@@ -221,12 +226,31 @@ async function removeWithPins(
   if (json) return printJson(customerRemovalJson.write(last))
   printLine(`The token ${name} was removed with ${counted(last.removed, 'pin')}.`)
   if (last.leftOut > 0) noteLine(`Requests of tokens with longer prefixes stay, for ${counted(last.leftOut, 'pin')}.`)
+  for (const one of names) printLine(`${withDomains(one)} is offline.`)
   noteLine(undoOf(last))
+  for (const line of undoLines(await removedNames(client, last, names))) noteLine(line)
   const filter = { namePrefix: last.prefix, since: last.since, until: last.until, limit: 1 }
   // The removal has succeeded, whatever becomes of this lookup.
   const [latest] = await Array.fromAsync(client.trash(filter)).catch(() => [])
   if (latest !== undefined) noteLine(fateOfContent(latest))
   noteUnconfirmed(last, 'may accept the token')
+}
+
+/** The names under the prefix of a token, except those of tokens with longer prefixes. */
+async function namesOfCustomer(client: FlotillaClient, token: string): Promise<readonly Name[]> {
+  const tokens = await client.tokens()
+  const own = tokens.find(({ name }) => name === token)?.prefix
+  if (!own) return []
+  const isInner = (label: string) => tokens.some(({ prefix }) => prefix.length > own.length && label.startsWith(prefix))
+  return (await Array.fromAsync(client.names())).filter(({ label }) => label.startsWith(own) && !isInner(label))
+}
+
+/** Includes the names that an interrupted run has removed. @param before the customer's names when this run began */
+async function removedNames(client: FlotillaClient, { prefix, since }: CustomerRemoval, before: readonly Name[]): Promise<readonly Name[]> {
+  const names = new Map(before.map(name => [name.label, name]))
+  for (const name of await restorableNames(client))
+    if (names.has(name.label) || (name.label.startsWith(prefix) && (name.removedAt ?? 0) >= since)) names.set(name.label, name)
+  return [...names.values()]
 }
 
 /** Without an end, the command would also restore what tokens with longer prefixes remove later. */

@@ -19,13 +19,23 @@ import { buildGateway } from './gateway/gateway-feature.ts'
 import { buildIpns } from './ipns/ipns-feature.ts'
 import { nameTable } from './names/name-table.ts'
 import { buildNames } from './names/names-feature.ts'
+import { removedNameTable } from './names/removed-names.ts'
 import { buildSearch } from './search/search-feature.ts'
 import { denyTable } from './takedown/deny-table.ts'
 import { buildTakedown } from './takedown/takedown-feature.ts'
 import { buildTrash } from './trash/trash-feature.ts'
 
 /** The agreed tables of all features. The list is static, because a stopped peer applies its log without building any feature. */
-export const tables: readonly Table[] = [publicationTable, denyTable, nameTable, backupTable, balanceTable, targetTable, configTable]
+export const tables: readonly Table[] = [
+  publicationTable,
+  denyTable,
+  nameTable,
+  backupTable,
+  balanceTable,
+  targetTable,
+  removedNameTable,
+  configTable
+]
 
 /** Builds each feature after those that it needs. */
 export function buildFeatures(core: Core) {
@@ -39,7 +49,7 @@ export function buildFeatures(core: Core) {
   const takedown = buildTakedown(core, { blockIndex, trash })
   const denials = takedown.hook
   const ipns = buildIpns(core)
-  const names = buildNames(core, { ipns, denials })
+  const names = buildNames(core, { ipns, denials, trash })
   const gateway = buildGateway(core, { blockIndex, names, denials })
   const customers = buildCustomers(core, { config, names })
   const backup = buildBackup(core, { rules: takedown.rules, names: names.names, objectionToRow: config.objectionToRow })

@@ -82,7 +82,7 @@ export class Events {
    *
    * @throws ClusterError `invalid` if `before` is neither the id of an event nor a time
    */
-  async *all({ follow = false, limit, before, signal }: EventsOptions = {}): AsyncIterable<ClusterEvent> {
+  async *all({ follow = false, limit, before, accepts, signal }: EventsOptions = {}): AsyncIterable<ClusterEvent> {
     const { members, clock } = this.#parts
     const cursor = before === undefined ? undefined : parseCursor(before)
     const readers = new Map<PeerId, PeerReader>()
@@ -92,7 +92,7 @@ export class Events {
       return reader
     }
     const pages = await Promise.all(
-      members().map(({ id }) => readerOf(id).newest({ limit: limit ?? pageMax, below: cursor && belowOf(cursor, id) }, { signal }))
+      members().map(({ id }) => readerOf(id).newest({ limit: limit ?? pageMax, below: cursor && belowOf(cursor, id) }, { accepts, signal }))
     )
     const merged = pages.flat().toSorted(byCursor)
     yield* limit === undefined ? merged : merged.slice(Math.max(0, merged.length - limit))
@@ -102,7 +102,7 @@ export class Events {
     let woken = Promise.withResolvers<void>()
     const tail = async (peer: PeerId) => {
       while (!limits.signal.aborted) {
-        pending.push(...(await readerOf(peer).poll(limits)))
+        pending.push(...(await readerOf(peer).poll(limits)).filter(event => accepts?.(event) ?? true))
         woken.resolve()
         // Backpressure from a slow reader.
         while (pending.length >= pageMax) await clock.sleep(pollMs, limits)
@@ -164,9 +164,17 @@ class PeerReader {
   }
 
   /** Empty if the peer is unreachable. */
-  async newest(query: EventsQuery, { signal }: Abortable): Promise<readonly ClusterEvent[]> {
+  async newest(query: EventsQuery, { accepts, signal }: Pick<EventsOptions, 'accepts' | 'signal'>): Promise<readonly ClusterEvent[]> {
     try {
-      return await this.#read(query, { signal })
+      if (accepts === undefined) return await this.#read(query, { signal })
+      const found: ClusterEvent[] = []
+      for (let { below } = query; found.length < query.limit; ) {
+        const page = await this.#read({ limit: pageMax, below }, { signal })
+        found.unshift(...page.filter(accepts))
+        if (page.length < pageMax) break
+        below = parseCursor(page[0]?.id ?? '').number
+      }
+      return found.slice(-query.limit)
     } catch {
       signal?.throwIfAborted()
       return []

@@ -44,7 +44,7 @@ export const genericPrefix = 'T/'
 
 // These limits are part of the format. They keep a page of a backup within one request.
 const keyLengthMax = 500
-const valueBytesMax = 16 << 10
+export const valueBytesMax = 16 << 10
 
 /** Declares a table. List it in `features/features.ts`, read it with `pinset.table`, and change it with `core.rows.change`. */
 export function defineTable<Value extends NonNullable<unknown>>(declaration: TableDeclaration<Value>): GenericTable<Value> {

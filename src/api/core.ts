@@ -383,6 +383,8 @@ export interface EventsOptions extends Abortable {
   readonly limit?: number | undefined
   /** Only events before this one, by its id, or before a time like `2026-05-11T10:17:41Z`. */
   readonly before?: string | undefined
+  /** Selects events before `limit` counts them. It is set by the cluster, and not available over HTTP. */
+  readonly accepts?: ((event: ClusterEvent) => boolean) | undefined
 }
 
 /** Which peers are asked: every member, this one, or all but this one. */

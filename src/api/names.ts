@@ -12,7 +12,7 @@ import type { Cid, IpfsPath, PinProgress } from '../types.ts'
 import type { ReadOptions, Scoped, Signed } from './call-options.ts'
 import type { Declarations } from './declaration.ts'
 import { component, describeFields, doc, serverOnly } from './descriptions.ts'
-import { type Codec, converted, field, object } from './json/fields.ts'
+import { type Codec, converted, field, object, optional } from './json/fields.ts'
 import { pinProgressJson } from './json/pins.ts'
 import { choice, cid, count, flag, integer, list, nullable, orEmpty, parsed, text, texts, time } from './json/values.ts'
 import * as param from './params.ts'
@@ -46,6 +46,14 @@ export interface Name {
   readonly createdBy: string
   /** A removed name has only its key, so that setting it again gives the same IPNS name. */
   readonly removedAt: number | null
+  /** Set if the name is removed, and {@link NamesApi.restoreName} can undo that. */
+  readonly isRestorable?: boolean | undefined
+}
+
+export interface NameRestoration {
+  readonly name: Name
+  /** One sentence for each domain and each version that did not come back. */
+  readonly warnings: readonly string[]
 }
 
 export interface Tracking {
@@ -238,6 +246,13 @@ export interface NamesApi {
    */
   removeName(name: string, options?: { readonly forgetsKey?: boolean | undefined } & NameCall): Promise<Name>
 
+  /**
+   * Undoes a removal of the last 30 days. The name gets its versions back from the trash, and those of its domains that no other name has
+   * taken. If the version that it served has no copy, it comes back without a current one.
+   * @throws ClusterError `unauthorized` if it had domains and an administrator has removed it, unless the caller is one too
+   */
+  restoreName(name: string, options?: NameCall): Promise<NameRestoration>
+
   /** Creates a name with an existing key, and without a version. For a name that has this key, it raises the sequence number. */
   importName(label: string, key: NameKey, options?: ImportNameOptions & NameCall): Promise<Name>
 
@@ -288,7 +303,8 @@ export const nameJson = object<Name>({
   tracking: field('tracking', nullable(trackingJson)),
   createdAt: field('created', time),
   createdBy: field('created_by', text),
-  removedAt: field('removed', orEmpty(time))
+  removedAt: field('removed', orEmpty(time)),
+  isRestorable: optional('restorable', flag)
 })
 component(nameJson, 'Name', 'A name that the cluster keeps, with its versions.', {
   label: "a customer's label begins with its prefix",
@@ -301,8 +317,12 @@ component(nameJson, 'Name', 'A name that the cluster keeps, with its versions.',
   ttl_ms: '`null`: the default',
   replication_factor_min: "copies of each new version; 0: the configuration's",
   tracking: 'the name of somebody else that this one follows',
-  removed: 'when it was removed; only its key is left then'
+  removed: 'when it was removed; only its key is left then',
+  restorable: '`true` if its removal can be undone'
 })
+
+export const nameRestorationJson = object<NameRestoration>({ name: field('name', nameJson), warnings: field('warnings', texts) })
+describeFields(nameRestorationJson, { warnings: 'one for each domain and each version that did not come back' })
 
 const nameProgressJson = object<NameProgress>({
   copies: field('copies', nullable(pinProgressJson)),
@@ -465,6 +485,17 @@ export const namesCalls: Declarations<NamesApi> = {
     options: { forgetsKey: param.flag('delete-key', doc('`true`: also deletes the key, for good', { absent: 'the key is kept' })) },
     isStrict: true,
     returns: nameJson
+  },
+  restoreName: {
+    route: 'POST /names/restore',
+    doc: doc('undoes the removal of a name', { id: 'restore_name', errors: { 409: 'there is no such removal of the last 30 days' } }),
+    right: 'pin',
+    customers: 'scoped',
+    isSigned: true,
+    takesRight: true,
+    args: [label],
+    isStrict: true,
+    returns: nameRestorationJson
   },
   importName: {
     route: 'POST /names/import',

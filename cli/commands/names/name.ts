@@ -13,6 +13,7 @@ import { parseDurationOption, parseSize } from '../../option-values.ts'
 import { ago, counted, momentOf, noteLine, printJson, printLine, printLines, roughly, shellWord, sizeOf, tableOf } from '../../output.ts'
 import { setCommand } from './deploy.ts'
 import { exportCommand, importCommand } from './keys.ts'
+import { restoreCommand, undoLines, withDomains } from './restore.ts'
 import { domainsOf, labelOf, nameArgument, settingsOf, withSettings } from './settings.ts'
 import { newDomains, printSummary } from './summary.ts'
 
@@ -120,6 +121,7 @@ const removeCommand = command({
     const name = await client.removeName(label, { forgetsKey })
     if (options.json) return printJson({ ...nameJson.write(name), key_kept: name.id !== null && !forgetsKey })
     printLine(`${name.label} is removed${name.versions.length > 0 ? ', and its versions are in the trash' : ''}.`)
+    if (!forgetsKey) printLines(undoLines([name]))
     if (name.id === null) return
     if (forgetsKey) printLine(`The key of /ipns/${name.id} is deleted.`)
     else printLine(`Its key is kept: a deploy with --name ${shellWord(name.label)} has the same IPNS name again. --delete-key deletes it.`)
@@ -155,7 +157,7 @@ const trackCommand = command({
 })
 
 export const nameCommand = group('name', [
-  ...[setCommand, listCommand, showCommand, historyCommand, rollbackCommand, editCommand, removeCommand],
+  ...[setCommand, listCommand, showCommand, historyCommand, rollbackCommand, editCommand, removeCommand, restoreCommand],
   ...[importCommand, exportCommand, trackCommand]
 ])
 
@@ -168,7 +170,7 @@ async function existing(client: FlotillaClient, given: string): Promise<Name> {
 
 function stateOf(name: Name): string {
   const version = currentVersion(name)
-  if (version === undefined) return 'no version yet'
+  if (version === undefined) return name.versions.length > 0 ? 'no current version' : 'no version yet'
   return `version ${version.number} ${{ pinned: 'is live', denied: 'was taken down', unpinned: 'is no longer pinned' }[version.state]}`
 }
 
@@ -202,8 +204,7 @@ function removalQuestion(name: Name | null, { label, forgetsKey }: { readonly la
   const lost = 'Its key is deleted permanently: unless you have exported it, nobody can change this IPNS name again.'
   if (name === null) return `${label} is not served. ${lost} Delete it?`
   const key = name.id === null ? '' : forgetsKey ? ` ${lost}` : ' Its key is kept.'
-  const domains = name.domains.length > 0 ? ` (${name.domains.join(', ')})` : ''
-  return `${name.label}${domains} goes offline, and the trash gets its ${counted(name.versions.length, 'version')}.${key} Remove it?`
+  return `${withDomains(name)} goes offline, and the trash gets its ${counted(name.versions.length, 'version')}.${key} Remove it?`
 }
 
 /** @throws ClusterError `invalid` */

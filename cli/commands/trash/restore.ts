@@ -1,9 +1,12 @@
 /** Restores the selected requests, and reports each one that is not back with its content. */
 
+import type { Name } from '../../../src/api/names.ts'
 import { type ContentState, type RestoreOutcome, type RestoreResult, restoreOutcomeJson } from '../../../src/api/trash.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { refused } from '../../../src/errors.ts'
+import { isVersion } from '../../../src/pin-requests.ts'
 import { counted, Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine } from '../../output.ts'
+import { restorableNames, undoLines } from '../names/restore.ts'
 import type { Selection } from './selection.ts'
 
 /** A restored request counts under the state of its content. */
@@ -27,6 +30,7 @@ export async function restore(
   { json, expired }: { readonly json: boolean; readonly expired: boolean }
 ): Promise<void> {
   using report = new RestoreReport({ json })
+  const labels = new Set<string>()
   try {
     for await (const filter of selection.filters) {
       const missing = new Set<string>(filter.cids ?? filter.entries)
@@ -35,6 +39,7 @@ export async function restore(
       for await (const outcome of client.restoreTrash({ ...filter, withExpired: expired })) {
         missing.delete(filter.cids ? outcome.request.cid : outcome.request.entry)
         report.add(outcome, { showsAll })
+        if (outcome.result === 'restored' && isVersion({ key: outcome.request.id })) labels.add(outcome.request.name)
       }
       report.addMissing(missing)
     }
@@ -43,6 +48,7 @@ export async function restore(
     throw error
   }
   if (report.isEmpty) throw refused(nothingSelected(selection))
+  if (labels.size > 0) report.noteRemovedNames((await restorableNames(client)).filter(({ label }) => labels.has(label)))
   report.finish()
 }
 
@@ -80,6 +86,11 @@ class RestoreReport implements Disposable {
       if (this.#json) printJson({ error: { code: 'refused', message } })
       else noteLine(`flotilla: ${message}`)
     }
+  }
+
+  noteRemovedNames(names: readonly Name[]): void {
+    this.#progress.clear()
+    for (const line of undoLines(names)) noteLine(`A removed name stays offline although its pins are restored. ${line}`)
   }
 
   interrupt(): void {

@@ -23,7 +23,7 @@ export interface CustomersFeature extends Feature<CustomersApi> {
 
 export function buildCustomers(
   core: Core,
-  { config: { policy, guard }, names: { names } }: { readonly config: ConfigFeature; readonly names: NamesFeature }
+  { config: { policy, guard }, names: { names, problemsUnder } }: { readonly config: ConfigFeature; readonly names: NamesFeature }
 ): CustomersFeature {
   const { self, clock, network, pinset, pins, changes, owners, ipfs, copies, health, tasks, emit } = core
   const { consensus, requireState } = core.agreed
@@ -67,6 +67,7 @@ export function buildCustomers(
         tokens: () => pinset.tokens,
         owners,
         pinsUnder,
+        nameProblemsUnder: problemsUnder,
         shortages: new OwnShortages({ ...health.holders, pinset, pinsUnder, view: copies.view, tasks, clock }),
         nowMs,
         requireState,

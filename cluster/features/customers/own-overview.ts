@@ -1,13 +1,17 @@
-/** The overview for a token with a prefix. Its problems are those of the owner's pins, and it has no figure that covers other owners. */
+/** The overview for a token with a prefix. Its problems are those of the owner's pins and names, and it has no figure that covers other owners. */
 import type { Overview, PeerHealth, Problem } from '../../../src/types.ts'
 import { type DetectedProblem, detected, idOf } from '../../health/problem.ts'
 import type { OwnCount } from './own-shortage.ts'
 
-/** @param own.count `null` while it is not known */
-export function ownOverview(
-  whole: Overview,
-  own: { readonly pins: number; readonly count: OwnCount | null; readonly nowMs: number }
-): Overview {
+interface OwnState {
+  readonly pins: number
+  /** `null` while it is not known. */
+  readonly count: OwnCount | null
+  readonly nameProblems: readonly DetectedProblem[]
+  readonly nowMs: number
+}
+
+export function ownOverview(whole: Overview, own: OwnState): Overview {
   const { clusterId, answeredBy, leader, term, voters, votersReached } = whole
   const found = problemsOf(whole, own)
   return {
@@ -61,8 +65,9 @@ function visiblePeer(peer: PeerHealth): PeerHealth {
 
 type Dated = DetectedProblem & Pick<Problem, 'since'>
 
-function problemsOf({ peers, problemDetails = [] }: Overview, { count, nowMs }: Parameters<typeof ownOverview>[1]): readonly Dated[] {
-  const problems: Dated[] = []
+function problemsOf({ peers, problemDetails = [] }: Overview, { count, nameProblems, nowMs }: OwnState): readonly Dated[] {
+  const sinceOf = ({ code }: DetectedProblem) => problemDetails.find(problem => problem.code === code)?.since ?? nowMs
+  const problems: Dated[] = nameProblems.map(problem => ({ ...problem, since: sinceOf(problem) }))
   const add = (since: number, ...problem: Parameters<typeof detected>) => problems.push({ ...detected(...problem), since })
   for (const { code, urgency, since } of problemDetails) {
     if (code === 'no-leader' || code === 'not-ready') add(since, code, { urgency }, 'Pins cannot be changed at the moment')

@@ -15,6 +15,7 @@ import { ownRequests, type Requested, requestsOf } from '../../../src/pin-reques
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Cid, ClusterEvent, IpfsPath, Pin, PinFilter, PinQuery, PinStatus, PinsPage, ShownPin } from '../../../src/types.ts'
+import type { DetectedProblem } from '../../health/problem.ts'
 import type { Owners } from '../../pins/owners.ts'
 import { hasExpired, notPinned, shareOf } from '../../pins/request-edits.ts'
 import { withMatched } from '../../state/pin-match.ts'
@@ -28,6 +29,7 @@ export interface OwnPinsParts {
   readonly api: ClusterApi
   readonly owners: Pick<Owners, 'isUnder'>
   readonly pinsUnder: (prefix: string) => Promise<number>
+  readonly nameProblemsUnder: (prefix: string) => readonly DetectedProblem[]
   readonly shortages: Pick<OwnShortages, 'of' | 'candidates' | 'select'>
   /** Cluster time, in Unix milliseconds. */
   readonly nowMs: () => number
@@ -238,9 +240,11 @@ export class OwnPins implements Partial<ClusterApi> {
   }
 
   async overview(options?: Abortable): ReturnType<ClusterApi['overview']> {
-    const { api, shortages, pinsUnder, nowMs } = this.#parts
-    const count = await shortages.of(this.#scope.prefix, options)
-    return ownOverview(await api.overview(options), { pins: await pinsUnder(this.#scope.prefix), count, nowMs: nowMs() })
+    const { api, shortages, pinsUnder, nameProblemsUnder, nowMs } = this.#parts
+    const { prefix } = this.#scope
+    const count = await shortages.of(prefix, options)
+    const whole = await api.overview(options)
+    return ownOverview(whole, { pins: await pinsUnder(prefix), count, nameProblems: nameProblemsUnder(prefix), nowMs: nowMs() })
   }
 
   async shortage(options?: Abortable): ReturnType<ClusterApi['shortage']> {
@@ -260,7 +264,7 @@ export class OwnPins implements Partial<ClusterApi> {
 
   /** Yields only events that tokens of this prefix have caused. */
   async *events(options?: Parameters<ClusterApi['events']>[0]): ReturnType<ClusterApi['events']> {
-    for await (const event of this.#parts.api.events(options)) if (this.#isOwnEvent(event)) yield event
+    yield* this.#parts.api.events({ ...options, accepts: event => this.#isOwnEvent(event) })
   }
 
   #isOwnEvent({ author }: ClusterEvent): boolean {

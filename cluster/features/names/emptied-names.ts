@@ -33,14 +33,22 @@ export class EmptiedNames {
     return listeners
   }
 
-  get problems(): readonly DetectedProblem[] {
+  /** @param prefix of a customer, or empty for the operator, who can leave this to the owner of the name */
+  problemsUnder(prefix: string): readonly DetectedProblem[] {
     for (const [label, key] of this.#missing) if (this.#currentKey(label) !== key) this.#missing.delete(label)
-    const labels = [...this.#missing.keys()].sort()
+    const labels = [...this.#missing.keys(), ...(prefix === '' ? [] : this.#withoutCurrent())].filter(label => label.startsWith(prefix)).sort()
     if (labels.length === 0) return []
     const which = labels.length === 1 ? `the name ${labels[0]}` : `${labels.length} names (${namesOf(labels)})`
     const what = `The current version of ${which} is no longer pinned, so it is not served`
     const advice = ['"flotilla name history" shows whether it was taken down', 'Deploy again, roll back, or remove the name']
-    return [detected('name-without-content', { urgency: 'later', figures: { names: labels.length } }, what, ...advice)]
+    return [
+      detected('name-without-content', { urgency: prefix === '' ? 'later' : 'act', figures: { names: labels.length } }, what, ...advice)
+    ]
+  }
+
+  /** The names that were restored without their current versions. The restore has told the operator, but not the customer. */
+  *#withoutCurrent(): Iterable<string> {
+    for (const { label, current, versions } of this.#parts.pinset.table(nameTable).all()) if (current === null && versions.length > 0) yield label
   }
 
   #changed(changes: readonly PinChange[]): void {

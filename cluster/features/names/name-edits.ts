@@ -6,6 +6,7 @@ import {
   keepMax,
   type NameEdit,
   parseDomain,
+  pathOfVersion,
   type SetNameOptions,
   versionTextMax
 } from '../../../src/api/names.ts'
@@ -118,6 +119,16 @@ export function rollbackTarget({ label, versions, current }: AgreedName, to: num
 
 /** Makes the request of the current version from those that its pin has. @throws ClusterError if it cannot be served */
 export type Serve = (present: readonly PinRequest[], key: string) => { readonly request: PinRequest; readonly replaces?: PinRequest }
+
+/** Serves a kept version by the request that it has. */
+export function servingKept(label: string, version: AgreedVersion): Serve {
+  return (requests, key) => {
+    const request = requests.find(one => one.key === key)
+    if (request) return { request }
+    const ways = `restore it from the trash, or pin it again with "flotilla name set ${label} ${pathOfVersion(version)}"`
+    throw refused(`version ${version.number} of the name ${label} was unpinned: ${ways}`)
+  }
+}
 
 /**
  * For each CID, what happens to its requests when a name changes. With `serve` the pin of the current version is always written: so the

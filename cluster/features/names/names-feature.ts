@@ -6,6 +6,7 @@ import { ClusterError } from '../../../src/errors.ts'
 import type { Cid } from '../../../src/types.ts'
 import { resolvePath } from '../../content/resolve-path.ts'
 import { sizesAtHolders } from '../../copies/holder-sizes.ts'
+import type { DetectedProblem } from '../../health/problem.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
 import type { Hooks, PathHook } from '../../parts/hooks.ts'
@@ -15,12 +16,14 @@ import { allocate } from '../../placement/allocator.ts'
 import type { IpnsFeature } from '../ipns/ipns-feature.ts'
 import { tryIpnsName } from '../ipns/keys.ts'
 import type { KeptRecord } from '../ipns/record-keeper.ts'
+import type { TrashFeature } from '../trash/trash-feature.ts'
 import { EmptiedNames } from './emptied-names.ts'
 import { memberWithKey, serveKuboLabels } from './kubo-labels.ts'
 import { withOwnNames } from './name-paths.ts'
 import { nameTable } from './name-table.ts'
 import { Names } from './names.ts'
 import { OwnNames } from './own-names.ts'
+import { RemovedNames } from './removed-names.ts'
 import { TrackedNames } from './tracked-names.ts'
 import { trackedNamesBehind, trackedNamesSection } from './tracking-problems.ts'
 import { versionHook } from './version-requests.ts'
@@ -28,6 +31,8 @@ import { versionHook } from './version-requests.ts'
 export interface NamesFeature extends Feature<NamesApi> {
   readonly hooks: Pick<Hooks, 'versions' | 'paths' | 'stage'>
   readonly names: Names
+  /** The problems of a customer's names. */
+  readonly problemsUnder: (prefix: string) => readonly DetectedProblem[]
   /** What the gateway may know of the names. */
   readonly directory: Pick<ContentApi, 'ownName' | 'ownKey' | 'hasOwnKeys'>
 }
@@ -35,6 +40,7 @@ export interface NamesFeature extends Feature<NamesApi> {
 interface Needs {
   readonly ipns: IpnsFeature
   readonly denials: DenialHook
+  readonly trash: TrashFeature
 }
 
 export function buildNames(core: Core, needs: Needs): NamesFeature {
@@ -55,12 +61,13 @@ export function buildNames(core: Core, needs: Needs): NamesFeature {
   }
   return {
     names,
+    problemsUnder: prefix => emptied.problemsUnder(prefix),
     directory: directoryOf(core, ownNames),
     api: namesApi(core, names),
     hooks: { versions: versionHook(pinset), paths, stage: (target, staging, options) => names.stage(target, staging, options) },
     health: {
       sections: [trackedNamesSection.from(() => tracked.reportSection)],
-      problems: ({ leaderReport }) => [...emptied.problems, ...trackedNamesBehind(trackedNamesSection.of(leaderReport))]
+      problems: ({ leaderReport }) => [...emptied.problemsUnder(''), ...trackedNamesBehind(trackedNamesSection.of(leaderReport))]
     },
     start(subscriptions) {
       serveKuboLabels({ rpc: network, kubo: ipfs.kubo })
@@ -90,6 +97,7 @@ function namesApi({ lists, agreed: { requireState, requireFresh } }: Core, names
     rollBackName: (name, options) => names.rollBackName(name, options),
     changeName: (name, options) => names.changeName(name, options),
     removeName: (name, options) => names.removeName(name, options),
+    restoreName: (name, options) => names.restoreName(name, options),
     importName: (label, key, options) => names.importName(label, key, options),
     async exportName(name, options) {
       requireState()
@@ -114,7 +122,7 @@ function directoryOf({ pinset, agreed }: Core, ownNames: OwnNames): NamesFeature
   }
 }
 
-function buildNameCalls(core: Core, { ipns, denials }: Needs, paths: PathHook): Names {
+function buildNameCalls(core: Core, { ipns, denials, trash: { trash } }: Needs, paths: PathHook): Names {
   const { clock, settings, network, pinset, pins, owners, agreed, ipfs, peers, copies, emit } = core
   const { lookup } = ipns.records
   const memberKubos = { rpc: network, kubo: ipfs.kubo, members: () => peers.roster.peers }
@@ -123,6 +131,7 @@ function buildNameCalls(core: Core, { ipns, denials }: Needs, paths: PathHook): 
       pinset,
       pins,
       denials,
+      removed: new RemovedNames({ pinset, rows: core.rows, trash, nowMs: peers.nowMs }),
       owners,
       clock,
       emit,

@@ -17,6 +17,7 @@ import {
   type NameEdit,
   type NameKey,
   type NameProgress,
+  type NameRestoration,
   type NamesApi,
   type NameVersion,
   namesMax,
@@ -55,14 +56,17 @@ import {
   requireOptions,
   rollbackTarget,
   type Serve,
+  servingKept,
   withSettings,
   withVersion
 } from './name-edits.ts'
 import { type AgreedName, type AgreedVersion, nameTable, versionKey } from './name-table.ts'
+import type { Removal, RemovedNames } from './removed-names.ts'
 
 export interface NamesParts {
   readonly pinset: Pick<Pinset, 'table' | 'get'>
   readonly pins: Pick<Pins, 'pin' | 'unpin' | 'changeWithTable'>
+  readonly removed: RemovedNames
   readonly denials: Pick<DenialHook, 'requireAllowed' | 'takedownOf'>
   readonly owners: Pick<Owners, 'prefixOf' | 'isUnder'>
   /** Waits until this peer has all agreed changes. @throws ClusterError `no_leader`, `not_ready`, `older_peers` */
@@ -209,15 +213,11 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       const version = rollbackTarget(name, call.to)
       await denials.requireAllowed({ cid: version.cid, mode: 'recursive' })
       await this.#requireCopy(label, version, call)
-      const serve: Serve = (requests, key) => {
-        const request = requests.find(one => one.key === key)
-        if (request) return { request }
-        const ways = `restore it from the trash, or pin it again with "flotilla name set ${label} ${pathOfVersion(version)}"`
-        throw refused(`version ${version.number} of the name ${label} was unpinned: ${ways}`)
-      }
-      return { name: this.#signed({ ...name, current: version.number }, { above }), serve }
+      return { name: this.#signed({ ...name, current: version.number }, { above }), serve: servingKept(label, version) }
     })
-    emit('name rolled back', `the name ${label} went from version ${before?.current} to ${after.current}`, { author: call.author })
+    emit('name rolled back', `the name ${label} went from version ${before?.current ?? 'none'} to ${after.current}`, {
+      author: call.author
+    })
     return this.#shown(after, call)
   }
 
@@ -237,14 +237,72 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const { forgetsKey, author } = call
     const label = await this.#enter(given, call)
     if (forgetsKey) this.#requireKeyRight(label, call, 'delete')
-    const { before = newName(label, this.#created(call)) } = await this.#change(label, call, present => {
+    const { removed } = this.#parts
+    const { before = newName(label, this.#created(call)), after } = await this.#change(label, call, async present => {
       const name = forgetsKey && present ? present : existing(label, present)
       if (forgetsKey || name.key === null) return { name: null }
+      await removed.remember(name, { isByAdministrator: isAdministrator(call), signal: call.signal })
       return { name: { ...name, domains: [], versions: [], current: null, record: null, removedAt: this.#parts.nowMs() } }
     })
     const key = before.key === null ? '' : forgetsKey ? `, and its key ${before.id} deleted` : '; its key is kept'
-    this.#parts.emit('name removed', `the name ${label} was removed${key}`, { author })
-    return this.#shown(before, call)
+    const domains = before.domains.length > 0 ? ` (it had ${before.domains.join(', ')})` : ''
+    this.#parts.emit('name removed', `the name ${label} was removed${key}${domains}`, { author })
+    if (forgetsKey) await removed.forget(label, call)
+    return { ...(await this.#shown(before, call)), ...(removed.removalOf(after) && { isRestorable: true }) }
+  }
+
+  /** The requests come back first and the name last, so the same call finishes an interrupted one. */
+  async restoreName(given: string, call: NameCall = {}): Promise<NameRestoration> {
+    const { pinset, removed, emit } = this.#parts
+    const label = await this.#enter(given, call)
+    const above = await this.#highestOf(pinset.table(nameTable).anyByLabel(label), call)
+    let warnings: readonly string[] = []
+    const { before, after } = await this.#change(label, call, async present => {
+      if (present === undefined) throw noSuchName(label)
+      const removal = this.#undoableRemoval(present, call)
+      const missing = await this.#restoreVersions(present, removal, call)
+      const taken = removal.domains.filter(domain => pinset.table(nameTable).byDomain(domain))
+      warnings = [...taken.map(domain => `the domain ${domain} stays with the name that has taken it meanwhile`), ...missing.values()]
+      const domains = removal.domains.filter(domain => !taken.includes(domain))
+      const current = removal.current !== null && missing.has(removal.current) ? null : removal.current
+      const name = this.#signed({ ...present, domains, versions: removal.versions, current, removedAt: null }, { above })
+      const version = currentVersion(name)
+      return { name, ...(version && { serve: servingKept(label, version) }) }
+    })
+    emit('name restored', `the removal of the name ${label} was undone${describeSettings(before, after)}`, { author: call.author })
+    await removed.forget(label, call)
+    return { name: await this.#shown(after, call), warnings }
+  }
+
+  #undoableRemoval(name: AgreedName, call: NameCall): Removal {
+    const { label, removedAt } = name
+    if (removedAt === null) throw refused(`the name ${label} is not removed: "flotilla name show ${label}" says what it serves`)
+    const removal = this.#parts.removed.removalOf(name)
+    if (removal === undefined)
+      throw refused(`the name ${label} was removed over 30 days ago, or while a member had an older version: deploy it again`)
+    // Otherwise a customer, or the next holder of its prefix, could bind a domain that an administrator has taken away.
+    if (removal.isByAdministrator && removal.domains.length > 0 && !isAdministrator(call))
+      throw unauthorized(`an administrator has removed the name ${label} with its domains, so only an administrator can restore it`)
+    return removal
+  }
+
+  /** @returns a warning for each version that cannot be served, by its number */
+  async #restoreVersions(name: AgreedName, removal: Removal, call: NameCall): Promise<ReadonlyMap<number, string>> {
+    const { label } = name
+    const errors = await this.#parts.removed.restoreRequests(name, removal, call)
+    const { versions } = await this.#shown({ ...name, versions: removal.versions }, call)
+    const missing = new Map<number, string>()
+    for (const { number, state } of versions.filter(version => version.state !== 'pinned')) {
+      const reason = state === 'denied' ? 'it was taken down' : (errors.get(number) ?? 'it was unpinned earlier, or purged from the trash')
+      missing.set(number, `version ${number} of the name ${label} is not pinned: ${reason}`)
+    }
+    const current = currentVersion(removal)
+    if (current === undefined || missing.has(current.number)) return missing
+    await this.#requireCopy(label, current, call).catch(error => {
+      if (!isFault(error, 'refused')) throw error
+      missing.set(current.number, `${error.message}. Once it is back, "flotilla name rollback ${label} ${current.number}" serves it`)
+    })
+    return missing
   }
 
   /** Removes the names of a customer, but not those under a longer prefix. @returns the CIDs of their versions */
@@ -605,7 +663,8 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       tracking,
       createdAt,
       createdBy: seen(name.createdBy),
-      removedAt
+      removedAt,
+      ...(this.#parts.removed.removalOf(name) && { isRestorable: true })
     }
   }
 }

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { test } from 'node:test'
+import type { IpfsPath } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { bin, runner, start } from '../../support/command.ts'
 import { openTestServer } from '../../support/rest.ts'
@@ -79,4 +80,21 @@ test('rm --with-pins asks at a terminal, and removes nothing unless the answer i
     /was removed with 1 pin\..*trash restore --name-prefix 'ann'\\''s ' --since \S+ --until \S+\.\d{3}Z.*deleted by the next garbage collection/s
   )
   assert.deepEqual([(await cluster.pinset()).size, await cluster.tokens()], [0, []])
+})
+
+test('rm --with-pins names the sites that go offline, and the commands that it prints bring them back', async () => {
+  const cluster = await testCluster()
+  await cluster.addToken('ann', { prefix: 'ann/' })
+  await cluster.addToken('bob', { prefix: 'ann/bob/' })
+  for (const label of ['ann/shop', 'ann/bob/shop']) await Array.fromAsync(cluster.setName(label, testCid(label)))
+  await cluster.changeName('ann/shop', { domains: ['shop.example'] })
+  await cluster.trackName('ann/mirror', '/ipns/books.example' as IpfsPath, { domains: ['mirror.example'] })
+  const sites = async () => (await Array.fromAsync(cluster.names())).map(one => [one.label, one.domains, one.current, one.tracking])
+  const before = await sites()
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
+  const { out, err } = await run('token', 'rm', 'ann', '--with-pins')
+  assert.deepEqual(out.match(/.+(?= is offline)/g), ['ann/mirror (mirror.example)', 'ann/shop (shop.example)'])
+  for (const [, words = ''] of err.matchAll(/: flotilla (.*)/g)) await run(...words.replaceAll("'", '').split(' '))
+  assert.deepEqual(await sites(), before)
 })

@@ -135,3 +135,14 @@ test('events survive a restart and a damaged file, and a disk that takes nothing
     await rm(folder, { recursive: true })
   }
 })
+
+test('a limit counts only the selected events, also behind pages of others', async () => {
+  const [a, b] = peersOf(new MemoryNetwork()).values()
+  assert.ok(a && b)
+  for (let number = 0; number < 2_500; number++) b.emit(`topic ${number}`, `${number}`)
+  const events = await collect(a.all({ limit: 3, accepts: ({ text }) => ['1', '2', '1499', '1500'].includes(text) }))
+  assert.deepEqual(
+    events.map(({ text }) => text),
+    ['2', '1499', '1500']
+  )
+})

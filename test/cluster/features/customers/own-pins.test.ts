@@ -24,7 +24,7 @@ test('a customer learns neither the address of a Kubo that is down, nor what the
     yield await api.pin(cid).then(() => assert.fail())
   }
   const shortages = { of: async () => null, candidates: async () => undefined, select: assert.fail as never }
-  const parts = { api, owners: { isUnder: () => false }, pinsUnder: async () => 1, shortages, nowMs: () => 0 }
+  const parts = { api, owners: { isUnder: () => false }, pinsUnder: async () => 1, nameProblemsUnder: () => [], shortages, nowMs: () => 0 }
   const own = new OwnPins(parts, { name: 'a', prefix: 'a/', pinsMax: null, bytesMax: null })
   const seen = await own.overview()
   const reasons = [

@@ -67,6 +67,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       owners: new Owners(() => pinset.tokens),
       nowMs,
       requireState: () => {},
+      nameProblemsUnder: () => [],
       pinsUnder: () => assert.fail('unused'),
       shortages: {} as never,
       allowanceOf: () => assert.fail('unused'),

@@ -272,9 +272,51 @@ for (const engine of ['raft', 'etcd'] as const)
       assert.equal(history(await set(ann, 'site', 'C', { keep: 1 })), '3:C*')
     })
 
-    test('the most versions that a name can keep go into the trash in one step', async () => {
+    test('a restored name has its domains, history and current version, but no domain that was taken meanwhile', async () => {
+      await set(peer(), 'books', 'A', { domains: ['books.example', 'taken.example'], message: 'first' })
+      for (const file of ['B', 'A'] as const) await set(peer(), 'books', file)
+      const was = await peer().rollBackName('books', { to: 1 })
+      assert.equal((await peer().removeName('books')).isRestorable, true)
+      assert.equal(peer().content.ownName('books.example'), undefined)
+      await set(peer(), 'other', 'C', { domains: ['taken.example'] })
+      const { name, warnings } = await peer(1).restoreName('books')
+      assert.deepEqual([name.id, name.versions, name.current, name.domains], [was.id, was.versions, 1, ['books.example']])
+      assert.deepEqual(warnings, ['the domain taken.example stays with the name that has taken it meanwhile'])
+      const { value, sequence } = verifiedRecord(was.id ?? '', peer(1).content.ownName(was.id ?? '')?.record?.bytes ?? Buffer.of())
+      assert.deepEqual([value, sequence], [`/ipfs/${cidOf('A')}`, (was.sequence ?? 0) + 1])
+      await assert.rejects(peer().restoreName('books'), /is not removed/)
+      assert.deepEqual(await trash(), [])
+    })
+
+    test('a customer restores within its quota, the current version first, and not what an administrator has removed', async () => {
+      const [ann, bob] = [await holder('ann', { prefix: 'ann/' }), await holder('bob', { prefix: 'bob/' })]
+      for (const file of ['A', 'B'] as const) await set(peer(), 'ann/shop', file, { domains: ['shop.example'] })
+      const { id } = await ann.removeName('shop')
+      await assert.rejects(bob.restoreName(id ?? ''), /there is no name/)
+      await peer().changeToken('ann', { pinsMax: 1 })
+      const { name, warnings } = await ann.restoreName('shop')
+      assert.deepEqual([history(name), name.domains], ['2:B* 1:A(unpinned)', ['shop.example']])
+      assert.match(warnings.join(), /^version 1 of the name ann\/shop is not pinned: the token ann/)
+      await Array.fromAsync(peer().removeCustomer('ann'))
+      const successor = await holder('anna', { prefix: 'ann/' })
+      await Array.fromAsync(successor.restoreTrash())
+      await assert.rejects(successor.restoreName('shop'), /only an administrator can restore it/)
+      assert.equal(history((await peer().restoreName('ann/shop')).name), '2:B* 1:A')
+    })
+
+    test('a name whose current version was purged comes back with its domains, and serves no other version unasked', async () => {
+      for (const file of ['A', 'B'] as const) await set(peer(), 'books', file, { domains: ['books.example'] })
+      await peer().removeName('books')
+      await Array.fromAsync(peer().emptyTrash({ cids: [cidOf('B')] }))
+      const { name, warnings } = await peer().restoreName('books')
+      assert.deepEqual([history(name), name.domains, name.validUntil, warnings.length], ['2:B(unpinned) 1:A', ['books.example'], null, 1])
+      assert.match((await (await holder('book', { prefix: 'book' })).overview()).problems.join(), /the name books is no longer pinned/)
+      assert.equal(history(await peer().rollBackName('books', { to: 1 })), '2:B(unpinned) 1:A*')
+    })
+
+    test('the most versions that a name can keep go into the trash in one step, and come back', async () => {
       for (let number = 0; number <= keepMax; number++)
-        await Array.fromAsync(peer().setName('books', inline(`version ${number + 1}`), { keep: keepMax }))
+        await Array.fromAsync(peer().setName('books', inline(`version ${number + 1}`), { keep: keepMax, message: 'm'.repeat(200) }))
       const name = await peer().rollBackName('books', { to: 2 })
       assert.deepEqual(
         [name.versions.length, currentVersion(name)?.cid, (await requests()).length],
@@ -282,5 +324,7 @@ for (const engine of ['raft', 'etcd'] as const)
       )
       await peer().removeName('books')
       assert.deepEqual([await requests(), (await trash()).length], [[], keepMax + 1])
+      const restored = await peer().restoreName('books')
+      assert.deepEqual([restored.name.current, restored.name.versions[0]?.number, restored.warnings], [2, keepMax + 1, []])
     })
   })
