@@ -11,6 +11,8 @@ import { live } from './live.ts'
 import { type PinFields, pinFields } from './pin-fields.ts'
 import { type Copies, knownSizes, summarizePin } from './pin-summary.ts'
 
+export const publicText = 'Content is public: anyone who has its CID can read it.'
+
 /** A pin that was added in this tab, or is being uploaded. */
 export interface RecentPin {
   /** Identifies its row. */
@@ -248,6 +250,7 @@ export function addDialog(text = ''): void {
       ),
       field('Or what is on IPFS already: CIDs, links or paths, one per line', area),
       fields.node,
+      h('p.muted', publicText),
       formError.node,
       dialogFooter(box, 'flotilla pin add', button('Add', add, 'primary'))
     ]

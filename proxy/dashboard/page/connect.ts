@@ -4,6 +4,7 @@ import type { ServiceName } from '../../../src/types.ts'
 import { actionButton, codeBlock, highlight, pageHeader } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { sanitize } from './format.ts'
+import { publicUrl } from './gateway-links.ts'
 import { live, type Member, may } from './live.ts'
 import type { Page } from './page.ts'
 import { isLocalPage, ownAddress } from './page-client.ts'
@@ -22,31 +23,42 @@ export function connectPage(): Page {
   let chosen: string | undefined
   return {
     draw() {
-      const { members, source } = live
-      const member = members.find(({ id }) => id === chosen) ?? source ?? members[0]
+      const { isRestricted, source } = live
+      // A customer knows the addresses only of the peer that has answered.
+      const members = live.members.filter(({ info }) => info || !isRestricted)
+      const member = members.find(({ id }) => id === (chosen ?? source?.id)) ?? members[0] ?? source
       if (member === undefined) return null
-      const urls = integrations.flatMap(({ service }) => urlOf(member, service) ?? [])
+      const shown = integrations.filter(({ service }) => !isRestricted || isOpenToCustomer(member, service))
+      const lacksPorts = (['proxy', 'pinning'] as const).some(port => !shown.some(({ service }) => service === port))
+      const urls = shown.flatMap(({ service }) => urlOf(member, service) ?? [])
       const isAllLocal = urls.length > 0 && urls.every(({ isLocal }) => isLocal)
       const choose = (event: Event) => {
         chosen = (event.currentTarget as HTMLSelectElement).value
         live.onChange()
       }
       const options = members.map(({ id, name }) => h('option', { value: id, selected: id === member.id }, sanitize(name, 40)))
-      const examples = integrations.map(integration => integrationItem(integration, member, isAllLocal))
+      const examples = shown.map(integration => integrationItem(integration, member, isAllLocal))
       return [
         pageHeader(
           'Use the cluster from anywhere.',
           [
-            `The highlighted parts are filled in for you.${needsLogin() && createdToken === '' ? ' Programs also need a password or a token.' : ''}`,
+            `The highlighted parts are filled in for you.${needsLogin() && createdToken === '' ? ' Replace TOKEN with your token.' : ''}`,
             isAllLocal && ` For now, only programs on the machine of ${sanitize(member.name, 60)} reach these addresses.`
           ],
           may('administer') && createdToken === '' && actionButton('Create a token', () => tokenDialog(), 'primary'),
           members.length > 1 && h('label.toolbar', 'Addresses of', h('select', { onchange: choose }, options))
         ),
-        h('ul.integrations', examples)
+        h('ul.integrations', examples),
+        lacksPorts && h('p.muted', 'For the ipfs command or remote pinning, ask your operator for the addresses.')
       ]
     }
   }
+}
+
+/** A customer cannot open a port, so it gets only the examples that work from its machine. */
+function isOpenToCustomer(member: Member, service: ServiceName): boolean {
+  const address = urlOf(member, service)
+  return service !== 'metrics' && address !== undefined && (isLocalPage || !address.isLocal)
 }
 
 function needsLogin(): boolean {
@@ -58,10 +70,21 @@ const authorization = (): Child => (needsLogin() ? ['-H "Authorization: Bearer '
 
 const integrations: readonly Integration[] = [
   {
+    title: 'Deploy a site',
+    text: 'Upload a folder, and switch a site to it. The same command works in CI.',
+    service: 'rest',
+    lines: url => [
+      needsLogin() && ['FLOTILLA_TOKEN=', secret(), ' \\\n'],
+      'flotilla deploy ./dist --name books \\\n  --host ',
+      highlight(url)
+    ],
+    setting: 'api.restapi'
+  },
+  {
     title: 'The ipfs command',
     text: 'Any Kubo client can use the IPFS proxy instead. What it pins is replicated across the cluster.',
     service: 'proxy',
-    lines: url => ['ipfs --api ', highlight(multiaddrOf(url)), ' add photo.jpg'],
+    lines: url => ['ipfs --api ', highlight(multiaddrOf(url)), needsLogin() && [' \\\n  --api-auth bearer:', secret()], ' add photo.jpg'],
     setting: 'api.ipfsproxy'
   },
   {
@@ -122,12 +145,15 @@ function integrationItem({ title, text, service, lines, setting }: Integration, 
   return h(
     'li',
     { 'data-key': title },
-    h('div', h('h2', title), h('p', text), hint),
+    h('div', h('h2', title), h('p', text), !live.isRestricted && hint),
     url === undefined ? h('div') : codeBlock(...lines(url.url))
   )
 }
 
 function urlOf({ id, info }: Member, service: ServiceName): { readonly url: string; readonly isLocal: boolean } | undefined {
+  const published = service === 'gateway' && publicUrl()
+  if (published) return { url: published, isLocal: false }
+  if (service === 'rest' && live.isRestricted) return { url: ownAddress, isLocal: isLocalPage }
   const isSource = id === live.overview?.answeredBy && id === live.home
   const endpoint = info && serviceAddressOf(info, service, isSource ? location.hostname : undefined)
   // Behind a reverse proxy, the page's own address is the one that works.

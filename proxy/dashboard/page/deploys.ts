@@ -79,7 +79,8 @@ export function deployDialog(site: Site, { name, others }: { readonly name: Name
       { id: 'labels' },
       others.map(other => !other.tracking && h('option', { value: other.label }))
     ),
-    field('Message, optional', message)
+    field('Message, optional', message),
+    h('p.muted', 'Every file becomes public, also those that no page links to.')
   ]
   const submit = async (box: HTMLDialogElement) => {
     const [chosen, options] = [label.value.trim(), { message: message.value.trim() }]

@@ -1,5 +1,5 @@
 /** What a cluster without pins shows instead of the overview and the pin list. */
-import { addDialog, chooseFiles } from './add-pins.ts'
+import { addDialog, chooseFiles, publicText } from './add-pins.ts'
 import { actionButton, codeBlock, highlight, pageHeader } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { formatBytes, joinNames, plural, sanitize } from './format.ts'
@@ -45,7 +45,7 @@ export function firstSteps(): Child {
       h(
         'div.dropzone',
         h('h2', 'Drop a file here, or anywhere on this page'),
-        h('p', 'You will see it arrive on each peer.'),
+        h('p', 'You will see it arrive on each peer. ', publicText),
         h('div.toolbar', buttons)
       ),
     h(

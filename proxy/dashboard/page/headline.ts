@@ -54,6 +54,8 @@ export function problemLink({ code, removedBy, figures }: Problem, peer: Pick<Pe
       return { text: 'Show all pins that cannot be read, for any reason', href: '#/pins?state=unreachable' }
     case 'pins-unreadable':
       return peer && { text: `Show all failed pins on ${sanitize(peer.name, 40)}`, href: `#/pins?state=failed&peer=${peer.id}` }
+    case 'name-without-content':
+      return { text: 'Show all sites', href: '#/names' }
     case 'mass-removal':
       if (removedBy === undefined) return undefined
       return { text: 'Show them in the trash', href: trashHref({ removedBy, since: figures.since_ms, until: figures.until_ms }) }
@@ -146,6 +148,12 @@ function summarizeOwn({ overview, shortage }: ClusterState): Summary {
     overview.leader === null ? 'Nothing can be changed now.' : refusal !== undefined && sanitize(refusal.text)
   ]
   const some = (n: number, one: string, more: string) => `${formatCount(n)} of your pins ${n === 1 ? one : more}`
+  const offline = overview.problemDetails?.find(({ code }) => code === 'name-without-content')?.figures.names
+  if (offline)
+    return {
+      title: `${formatCount(offline)} of your sites ${offline === 1 ? 'is' : 'are'} offline.`,
+      sentences: ['Deploy again, or roll back to an earlier version.', ...outages]
+    }
   if (unreachable > 0) return { title: `${formatCount(unreachable)} of your pins cannot be read now.`, sentences: outages }
   if (arriving > 0) {
     const why = failed > 0 ? 'The peers keep trying, but some attempts have failed.' : 'The peers are fetching the content.'

@@ -242,8 +242,8 @@ class LiveState {
     void this.#subscribe()
     // Data that only some pages show are polled only while one of those is open.
     const isOverview = /^(#\/?)?$/.test(location.hash)
-    if (!this.isRestricted) void this.#pollIfDue('members', membersMs, () => this.#readMembers())
-    if (isOverview || /^#\/?events/.test(location.hash))
+    void this.#pollIfDue('members', membersMs, () => (this.isRestricted ? this.#readOwnPeer() : this.#readMembers()))
+    if ((isOverview && !this.isRestricted) || /^#\/?events/.test(location.hash))
       void this.#pollIfDue('events', eventsMs[mode], async () => (this.events = await this.#eventsBefore(undefined)))
     const readFailed = async () => (this.failed = await this.#client.findPins({ ...this.failedQuery, limit: failedNamedMax }))
     if (this.overview?.copies.pin_error || this.shortage?.failed) void this.#pollIfDue('failed', failedMs, readFailed)
@@ -353,6 +353,12 @@ class LiveState {
       this.retryMs = Date.now() + Math.min(retryMaxMs, 1_000 * 2 ** this.#failures++)
       this.onChange()
     }
+  }
+
+  /** A customer may not list the peers, but may ask the one that answers for its addresses. */
+  async #readOwnPeer(): Promise<void> {
+    const info = await this.#client.id()
+    this.#infos.set(info.id, info)
   }
 
   async #readMembers(): Promise<void> {

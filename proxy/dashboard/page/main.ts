@@ -3,7 +3,7 @@
 import type { Right } from '../../../src/api/rights.ts'
 import { messageOf } from '../../../src/errors.ts'
 import { accessPage } from './access.ts'
-import { addDialog, addFiles, droppedFiles } from './add-pins.ts'
+import { addDialog, addFiles, droppedFiles, publicText } from './add-pins.ts'
 import { openPalette } from './command-palette.ts'
 import { asSentence, pageHeader, skeleton, toast, undoLast } from './components.ts'
 import { connectPage } from './connect.ts'
@@ -36,7 +36,7 @@ interface Route {
 const routes: readonly Route[] = [
   { path: '/', text: 'Overview', open: overviewPage, note: () => badge(openProblems().length) },
   { path: '/pins', text: 'Pins', open: params => new PinsPage(params), note: () => formatCount(live.overview?.pins ?? 0) },
-  { path: '/names', text: 'Names', open: namesPage },
+  { path: '/names', text: 'Sites', open: namesPage },
   { path: '/trash', text: 'Trash', open: params => new TrashPage(params) },
   { path: '/peers', text: 'Peers', open: peersPage, note: peersNote },
   { path: '/events', text: 'Events', open: eventsPage },
@@ -192,7 +192,7 @@ const hasFiles = ({ dataTransfer }: DragEvent) => dataTransfer?.types.includes('
 addEventListener('dragover', event => {
   if (!hasFiles(event)) return
   event.preventDefault()
-  update(drop, h('p', page?.drop?.text ?? 'Drop to add to the cluster'))
+  update(drop, h('p', page?.drop?.text ?? 'Drop to add to the cluster', h('br'), h('small', publicText)))
   drop.hidden = addButton.hidden
 })
 addEventListener('dragleave', event => {

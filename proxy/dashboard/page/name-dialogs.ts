@@ -1,9 +1,9 @@
-/** Changes a name: rolls it back, edits its settings, removes it, or lets it track another one. */
+/** Changes a name: rolls it back, edits its settings, removes or restores it, or lets it track another one. */
 import { defaultTrackedBytes, keepMax, type Name, type NameVersion, parseDomain } from '../../../src/api/names.ts'
 import { invalid } from '../../../src/errors.ts'
 import { isPath } from '../../../src/text/codec.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
-import { field, formDialog, toast, tryChange } from './components.ts'
+import { asSentence, field, formDialog, toast, tryChange } from './components.ts'
 import { h } from './dom.ts'
 import { formatDateTime, plural, sanitize } from './format.ts'
 import { live, may } from './live.ts'
@@ -63,15 +63,23 @@ export function settingsDialog({ label, keep, domains, versions }: Name, onChang
 
 export function removeDialog({ label, id, versions }: Name): void {
   const submit = async () => {
-    await live.client.removeName(label)
+    const { isRestorable } = await live.client.removeName(label)
     location.hash = '#/names'
-    toast(`${label} is removed.`)
+    toast(`${label} is removed.`, isRestorable ? () => restoreName(label) : undefined)
   }
   const content = [
     h('p', `It is no longer served, and ${plural(versions.length, 'version goes', 'versions go')} into the trash.`),
     id !== null && h('p.muted', 'Its key is kept, so a new deploy under this label gets the same IPNS name.')
   ]
   formDialog(`Remove ${sanitize(label, 60)}`, { content, command: 'flotilla name rm', submitLabel: 'Remove', kind: 'danger', submit })
+}
+
+export function restoreName(label: string): void {
+  void tryChange(async () => {
+    const { warnings } = await live.client.restoreName(label)
+    location.hash = nameHref(label)
+    toast([`${label} is restored.`, ...warnings.map(asSentence)].join(' '), undefined, { isLasting: warnings.length > 0 })
+  })
 }
 
 export function trackDialog(): void {

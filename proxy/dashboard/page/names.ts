@@ -1,48 +1,44 @@
-/** The Names page: all names, or one with its versions. */
+/** The Sites page: all names, or one with its addresses and versions. */
 
 import { currentVersion, type Name, type NameVersion } from '../../../src/api/names.ts'
-import { gatewayAddresses } from '../../../src/client/name-addresses.ts'
-import { serviceAddressOf } from '../../../src/text/service-address.ts'
+import { dnsRecords } from '../../../src/client/name-addresses.ts'
 import { actionButton, codeBlock, copyButton, pageHeader, section, type TableRow, table } from './components.ts'
 import { chooseSite, deployDialog, deployNotices, droppedSite } from './deploys.ts'
 import { type Child, h } from './dom.ts'
 import { formatBytes, formatDateTime, plural, sanitize, shortId, timeAgo } from './format.ts'
+import { nameAddresses, publicPeer } from './gateway-links.ts'
 import { live, may } from './live.ts'
-import { isUnreachable } from './member-state.ts'
-import { nameHref, removeDialog, rollBackDialog, settingsDialog, trackDialog } from './name-dialogs.ts'
+import { nameHref, removeDialog, restoreName, rollBackDialog, settingsDialog, trackDialog } from './name-dialogs.ts'
 import type { Page } from './page.ts'
-import { isLocalPage, isLoopbackUrl } from './page-client.ts'
-import { polled } from './polled.ts'
+import { type Polled, polled } from './polled.ts'
 import { shortList } from './short-list.ts'
 
 /** The list has all versions of all names, so a long one is read less often. */
 const [pollMs, pollMsPerName] = [5_000, 100]
 
+/** Sites on a customer's overview. */
+const overviewMax = 5
+
 export function namesPage(params: URLSearchParams): Page {
   const label = params.get('name')
   let names: readonly Name[] | undefined
-  let dueMs = 0
-  const source = polled<readonly Name[]>({
-    feature: 'names',
-    intervalMs: pollMs,
-    isDue: () => Date.now() >= dueMs,
-    async read() {
-      if (label === null) return Array.fromAsync(live.client.names())
-      const name = await live.client.name(label)
-      return name ? [name] : []
-    },
-    onRead(latest) {
-      dueMs = Date.now() + (latest?.length ?? 0) * pollMsPerName
-      // After a failure, a version that may no longer be the current one must not stay on the page.
-      names = latest
-    }
+  let removed: readonly Name[] = []
+  const source = polledNames(label, latest => {
+    names = latest?.filter(({ removedAt }) => removedAt === null)
+    removed = latest?.filter(({ isRestorable }) => isRestorable) ?? []
   })
   const onChange = () => void source.refresh()
   const list = shortList<Name>({
-    label: 'Find a name by label or domain',
+    label: 'Find a site by label or domain',
     pageSize: 50,
     textOf: ({ label, id, domains }) => `${label} ${id ?? ''} ${domains.join(' ')}`,
-    draw: shown => table(['Name', 'Current version', 'Deployed', ''], shown.map(rowOf), 'trash')
+    draw: siteTable
+  })
+  const removedList = shortList<Name>({
+    label: 'Find a removed site',
+    pageSize: 20,
+    textOf: ({ label }) => label,
+    draw: shown => table(['Name', 'Removed', ''], shown.map(removedRow), 'trash')
   })
   const own = () => (label === null ? undefined : names?.[0])
   const target = () => ({ name: own(), others: names ?? [] })
@@ -52,9 +48,9 @@ export function namesPage(params: URLSearchParams): Page {
     const name = own()
     if (name !== undefined) return [headerOf(name, deployButton(), onChange), deployNotices(onChange), nameView(name, onChange)]
     if (label !== null)
-      return pageHeader(names ? `There is no name ${sanitize(label)}.` : 'Name', source.failure || h('a', { href: '#/names' }, 'All names'))
-    const purpose = 'A name is an address that stays while its content changes. Its last versions stay pinned, so you can roll back.'
-    const title = names === undefined ? 'Names' : names.length === 0 ? 'No names yet.' : `${plural(names.length, 'name')}.`
+      return pageHeader(names ? `There is no site ${sanitize(label)}.` : 'Site', source.failure || h('a', { href: '#/names' }, 'All sites'))
+    const purpose = 'A site has a name, whose address stays while its content changes. Its last versions stay pinned, so you can roll back.'
+    const title = names === undefined ? 'Sites' : names.length === 0 ? 'No sites yet.' : `${plural(names.length, 'site')}.`
     const track = may('administer') && actionButton('Track a name…', () => trackDialog())
     return [
       pageHeader(title, source.failure || purpose, track, deployButton()),
@@ -62,11 +58,55 @@ export function namesPage(params: URLSearchParams): Page {
       names?.length === 0 &&
         may('pin') &&
         h('div.stack', h('p', 'Drop the folder of a site on this page, or run:'), codeBlock('flotilla deploy ./dist --name books')),
-      !!names?.length && list(names)
+      !!names?.length && list(names),
+      removed.length > 0 && section('Removed', h('small', 'A site can be restored for 30 days'), removedList(removed))
     ]
   }
   const take = async (transfer: DataTransfer) => deployDialog(await droppedSite(transfer), target())
   return { end: source.end, draw, drop: { text: 'Drop a folder to deploy it', take } }
+}
+
+/** A part of a customer's overview. Sites that serve nothing come first. */
+export function ownSites(): Required<Pick<Page, 'draw' | 'end'>> {
+  let names: readonly Name[] = []
+  const rank = (name: Name) => Number(currentVersion(name)?.state === 'pinned')
+  const source = polledNames(null, (latest = []) => {
+    names = latest.filter(({ removedAt }) => removedAt === null).sort((one, other) => rank(one) - rank(other))
+  })
+  const draw = () =>
+    names.length > 0 && section('Your sites', h('a', { href: '#/names' }, 'All sites'), siteTable(names.slice(0, overviewMax)))
+  return { draw, end: source.end }
+}
+
+/**
+ * @param label `null` reads all names, also removed ones
+ * @param onRead gets `undefined` after a failure, because a version that may no longer be the current one must not stay on the page
+ */
+function polledNames(label: string | null, onRead: (names: readonly Name[] | undefined) => void): Polled<readonly Name[]> {
+  let dueMs = 0
+  return polled<readonly Name[]>({
+    feature: 'names',
+    intervalMs: pollMs,
+    isDue: () => Date.now() >= dueMs,
+    async read() {
+      if (label === null) return Array.fromAsync(live.client.names({ withRemoved: true }))
+      const name = await live.client.name(label)
+      return name ? [name] : []
+    },
+    onRead(latest) {
+      dueMs = Date.now() + (latest?.length ?? 0) * pollMsPerName
+      onRead(latest)
+    }
+  })
+}
+
+function siteTable(names: readonly Name[]): HTMLElement {
+  return table(['Name', 'Current version', 'Deployed', ''], names.map(rowOf), 'trash')
+}
+
+function removedRow({ label, removedAt }: Name): TableRow {
+  const restore = may('pin') && actionButton('Restore', () => restoreName(label), '', `Restore ${sanitize(label)}`)
+  return { key: label, cells: [h('bdi', sanitize(label)), timeAgo(removedAt ?? 0), h('div.toolbar', restore)] }
 }
 
 function rowOf(name: Name): TableRow {
@@ -80,9 +120,9 @@ function rowOf(name: Name): TableRow {
         domains.length > 0 && h('small', sanitize(domains.join(', '))),
         tracking && h('small', 'tracks ', h('bdi.cid', sanitize(tracking.source)))
       ],
-      version ? versionCell(version) : h('span.muted', 'none yet'),
+      version ? versionCell(version) : h('span.muted', name.versions.length > 0 ? 'none' : 'none yet'),
       version && authorCell(version, timeAgo),
-      h('div.toolbar', openLink(addressesOf(name)[0], label))
+      h('div.toolbar', openLink(siteAddress(name), label))
     ]
   }
 }
@@ -92,28 +132,31 @@ function headerOf(name: Name, deployButton: Child, onChange: () => void): Child 
   const version = currentVersion(name)
   const state =
     version === undefined
-      ? `It has no version yet${tracking ? ': the leader looks for one' : ''}.`
+      ? `It has no ${name.versions.length > 0 ? 'current version' : 'version yet'}${tracking ? ': the leader looks for one' : ''}.`
       : version.state === 'pinned'
         ? `Version ${version.number} is the current one.`
-        : h('b.alarm', `Version ${version.number} is the current one, and was ${stateTexts[version.state]}.`)
+        : [
+            h('b.alarm', `Version ${version.number} is the current one, and was ${stateTexts[version.state]}.`),
+            ' The site is offline until you deploy again or roll back.'
+          ]
   const actions = [
-    openLink(addressesOf(name)[0], label),
+    openLink(siteAddress(name), label),
     may('pin') && [actionButton('Settings…', () => settingsDialog(name, onChange)), actionButton('Remove…', () => removeDialog(name))],
     deployButton
   ]
-  const title = h('div', h('small', h('a', { href: '#/names' }, 'Names')), h('h1', h('bdi', sanitize(label))), h('p', state))
+  const title = h('div', h('small', h('a', { href: '#/names' }, 'Sites')), h('h1', h('bdi', sanitize(label))), h('p', state))
   return h('div.page-header', title, h('div.toolbar', actions))
 }
 
 function nameView(name: Name, onChange: () => void): Child {
   const { id, domains, tracking, validUntil, versions, keep } = name
-  const addresses = addressesOf(name)
+  const addresses = nameAddresses(name)
   const link = (url: string) => h('p', h('a', { href: url, rel: 'noreferrer' }, h('code', url)))
   const entries: readonly (readonly [string, Child])[] = [
+    ['Domains', domains.length > 0 && domains.map(domain => link(`https://${domain}/`))],
     ['IPNS name', id && h('div.address', h('code', `/ipns/${id}`), copyButton(`/ipns/${id}`))],
     ['Tracks', tracking && [h('bdi.cid', sanitize(tracking.source)), `, up to ${formatBytes(tracking.bytesMax)}`]],
-    ['Gateway', versions.length > 0 && (addresses.length > 0 ? addresses.map(link) : 'None that this browser reaches')],
-    ['Domains', domains.length > 0 && domains.map(domain => link(`https://${domain}/`))],
+    ['Gateway', name.current !== null && (addresses.length > 0 ? addresses.map(link) : 'None that this browser reaches')],
     ['Record', validUntil !== null && h(validUntil < Date.now() ? 'span.alarm' : 'span', `valid until ${formatDateTime(validUntil)}`)]
   ]
   const rows = versions.map(version => versionRow(name, version, onChange))
@@ -127,8 +170,24 @@ function nameView(name: Name, onChange: () => void): Child {
         'Versions',
         h('small', `It keeps up to ${plural(keep, 'version')}`),
         table(['Version', 'Deployed', 'Content', ''], rows, 'trash')
-      )
+      ),
+    domains.length > 0 && dnsSection(name)
   ]
+}
+
+function dnsSection(site: Name): Child {
+  const records = site.domains.flatMap(domain => dnsRecords(site, domain, publicPeer() ?? { addresses: [] }))
+  const rows = records.map(({ name, type, value }) => {
+    const shown = value === null ? 'the public IP address of the gateway' : h('div.address', h('code', value), copyButton(value))
+    return { key: name, cells: [h('code', name), type, shown] }
+  })
+  const alias = records.find(({ type }) => type === 'CNAME')?.value
+  return section(
+    'DNS records',
+    h('small', 'They stay the same for every version'),
+    table(['Name', 'Type', 'Value'], rows, 'requests dns'),
+    alias && h('p.muted.placement', `At the top of a zone, which can have no CNAME, copy the A and AAAA records of ${alias}`)
+  )
 }
 
 function versionRow(name: Name, version: NameVersion, onChange: () => void): TableRow {
@@ -141,7 +200,7 @@ function versionRow(name: Name, version: NameVersion, onChange: () => void): Tab
     `${verb}… to version ${number}`
   )
   // Under its CID, because the name shows only the current version.
-  const [address] = addressesOf({ ...name, id: null, current: number })
+  const [address] = nameAddresses({ ...name, id: null, current: number })
   return {
     key: String(number),
     cells: [
@@ -171,13 +230,8 @@ function openLink(href: string | undefined, what: string): Child {
   return href !== undefined && h('a.button', { href, rel: 'noreferrer', 'aria-label': `Open ${sanitize(what)}` }, 'Open')
 }
 
-/** At the first member whose gateway this browser reaches, preferably the one that answers. */
-function addressesOf(name: Name): readonly string[] {
-  for (const member of [live.source, ...live.members.filter(member => !isUnreachable(member))]) {
-    if (member?.info === undefined) continue
-    const host = member.id === live.home ? location.hostname : (serviceAddressOf(member.info, 'gateway')?.host ?? '')
-    const addresses = gatewayAddresses(name, member.info, host).filter(url => isLocalPage || !isLoopbackUrl(new URL(url)))
-    if (addresses.length > 0) return addresses
-  }
-  return []
+/** The address that visitors use. `undefined` while the site serves nothing. */
+function siteAddress(name: Name): string | undefined {
+  if (currentVersion(name)?.state !== 'pinned') return undefined
+  return name.domains.length > 0 ? `https://${name.domains[0]}/` : nameAddresses(name)[0]
 }

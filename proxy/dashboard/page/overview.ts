@@ -12,6 +12,7 @@ import { formatBytes, formatTime, plural } from './format.ts'
 import { type Headline, headlineOf } from './headline.ts'
 import { live } from './live.ts'
 import { freeBytesOf } from './member-state.ts'
+import { ownSites } from './names.ts'
 import type { Page } from './page.ts'
 import { openProblems, problemList } from './problems.ts'
 import { publishedSection } from './published.ts'
@@ -29,17 +30,18 @@ export function currentHeadline(): Headline {
 }
 
 export function overviewPage(): Page {
-  return { draw }
+  const sites = live.isRestricted ? ownSites() : undefined
+  return { draw: () => draw(sites?.draw()), end: () => sites?.end() }
 }
 
-function draw(): Child {
+function draw(sites: Child): Child {
   const { overview, members, events = [], activity = [] } = live
   const problems = openProblems()
-  if (overview?.pins === 0 && recentPins.length === 0 && (problems.length === 0 || live.lastRemoval)) return firstSteps()
+  if (!sites && overview?.pins === 0 && recentPins.length === 0 && (problems.length === 0 || live.lastRemoval)) return firstSteps()
   const { title, text, links } = currentHeadline()
   const top = pageHeader(title, [text, links.map(({ text, href }) => [h('br'), h('a', { href }, text)])])
   // A token with a prefix does not get the numbers of the cluster, which would show as zeros.
-  if (live.isRestricted) return [top, problemList(problems), allowanceSection(live.caller)]
+  if (live.isRestricted) return [top, problemList(problems), sites, allowanceSection(live.caller)]
   const free = freeBytesOf(members)
   const latest = events.filter(({ kind }) => kind !== 'alert_ends').slice(0, latestMax)
   const total = free !== null && h('small', `${formatBytes(free)} free in total`)

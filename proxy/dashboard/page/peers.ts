@@ -32,7 +32,7 @@ export function peersPage(): Page {
       return [
         pageHeader(
           titleOf(members),
-          faultTolerance(members),
+          !live.isRestricted && faultTolerance(members),
           may('administer') && members.length > 1 && !live.overview?.balance && actionButton('Balance disks', offerBalance),
           may('administer') && actionButton('Invite a peer', () => void invite().then(read), 'primary')
         ),
@@ -88,7 +88,7 @@ function rowOf(member: Member): TableRow {
     key: id,
     cells: [
       [h('b', h('bdi', sanitize(name, 60) || 'No name')), tagList !== '' && h('small', h('bdi', sanitize(tagList, 60)))],
-      [state, h('small', roleLabel)],
+      [state, !live.isRestricted && h('small', roleLabel)],
       [
         isOffline ? 'unknown' : space,
         !isOffline &&

@@ -1,11 +1,8 @@
 /** Summarizes the copies of a pin: one label for the pin, and one cell for each peer. */
-import { serviceAddressOf } from '../../../src/text/service-address.ts'
 import type { Cid, PeerId, PeerStatus, Pin, Status } from '../../../src/types.ts'
 import { h } from './dom.ts'
 import { fraction, sanitize } from './format.ts'
-import { live, type Member } from './live.ts'
-import { isUnreachable } from './member-state.ts'
-import { isLocalPage } from './page-client.ts'
+import { live } from './live.ts'
 
 /** `complete`: all copies exist, even if that is one. `short`: a holder is unreachable or missing. `unreachable`: no copy can be reached. */
 type Kind = 'complete' | 'busy' | 'short' | 'failed' | 'unreachable'
@@ -105,15 +102,3 @@ export function copyCells(reported: Copies, isLarge = false): readonly HTMLEleme
 
 /** Sizes in bytes that earlier responses contained, for pages whose own responses lack them. */
 export const knownSizes = new Map<Cid, number>()
-
-/** A gateway URL for the content, preferably on the peer that answers. */
-export function gatewayLink(cid: Cid): string | undefined {
-  const reachable = live.members.filter(member => !isUnreachable(member))
-  const [gateway] = [live.source, ...reachable].flatMap(member => (member && gatewayOf(member)) ?? [])
-  return gateway === undefined ? undefined : `${gateway}/ipfs/${cid}`
-}
-
-function gatewayOf({ info, id }: Member): string | undefined {
-  const gateway = info && serviceAddressOf(info, 'gateway', id === live.overview?.answeredBy ? location.hostname : undefined)
-  return gateway === undefined || (gateway.isLocal && !isLocalPage) ? undefined : gateway.url
-}

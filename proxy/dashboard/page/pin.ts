@@ -1,7 +1,9 @@
 /** The page of one pin: its copies, why they are on these peers, who wants it, and its history. */
 
+import type { Name } from '../../../src/api/names.ts'
 import type { TrashedRequest } from '../../../src/api/trash.ts'
 import { isFault } from '../../../src/errors.ts'
+import { versionNumberOf } from '../../../src/pin-requests.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid, OwnedRequest, PeerStatus, Pin, PinPlacement } from '../../../src/types.ts'
 import { addDialog } from './add-pins.ts'
@@ -22,7 +24,9 @@ import {
   shortId,
   timeAgo
 } from './format.ts'
+import { gatewayLink } from './gateway-links.ts'
 import { live, type Member, may } from './live.ts'
+import { nameHref } from './name-dialogs.ts'
 import { affectsOthers, describeOwners, ownersAmong } from './owners.ts'
 import { type Page, poll } from './page.ts'
 import { changeDialog } from './pin-changes.ts'
@@ -31,7 +35,6 @@ import {
   type CopyState,
   copyStateOf,
   fetchedFraction,
-  gatewayLink,
   knownSizes,
   type PinSummary,
   summarizePin,
@@ -51,6 +54,12 @@ interface PinDetails {
   readonly placement: PinPlacement | undefined
   /** The copies of followers, as text. */
   readonly outside?: string | undefined
+  readonly version?: SiteVersion | undefined
+}
+
+interface SiteVersion {
+  readonly site: Name
+  readonly number: number
 }
 
 /** The latest requests that the history lists. */
@@ -113,12 +122,21 @@ async function readPin(cid: Cid, before: PinPlacement | undefined): Promise<PinD
       before ?? live.client.explain(cid).catch(() => undefined),
       copiesOutside(cid)
     ])
-    return { pin, requests, copies: status.peers, placement, outside }
+    return { pin, requests, copies: status.peers, placement, outside, version: await versionAmong(requests) }
   } catch (error) {
     if (!isFault(error, 'not_pinned')) throw error
     const [removal] = await Array.fromAsync(live.client.trash({ cids: [cid], limit: 1 })).catch(() => [])
     return { pin: null, requests: [], removal, copies: new Map(), placement: undefined }
   }
+}
+
+/** The latest version of a site that these requests pin. A request from the trash may belong to no site. */
+async function versionAmong(requests: readonly OwnedRequest[]): Promise<SiteVersion | undefined> {
+  const request = requests.findLast(({ id }) => versionNumberOf(id) !== undefined)
+  const site = request && (await live.client.name(request.name).catch(() => null))
+  const numbers = site?.versions.flatMap(({ cid, number }) => (cid === request?.cid ? [number] : [])) ?? []
+  const number = numbers.find(one => one === site?.current) ?? numbers[0]
+  return site && number ? { site, number } : undefined
 }
 
 function notPinnedView(cid: Cid, removal: TrashedRequest | undefined): Child {
@@ -143,7 +161,11 @@ interface PinViewParts {
   readonly drawRequests: ReturnType<typeof requestsSection>
 }
 
-function pinView(pin: Pin, { requests, copies: reported, placement, outside }: PinDetails, { reload, drawRequests }: PinViewParts): Child {
+function pinView(
+  pin: Pin,
+  { requests, copies: reported, placement, outside, version }: PinDetails,
+  { reload, drawRequests }: PinViewParts
+): Child {
   const copies = withKuboOutages(reported)
   const { cid, name } = pin
   const summary = summarizePin(copies, pin)
@@ -167,6 +189,8 @@ function pinView(pin: Pin, { requests, copies: reported, placement, outside }: P
     summary.kind === 'busy' ? actionButton('Stop fetching', () => void stop()) : actionButton('Try again', () => void recover())
   const title = h('h1', name === '' ? 'No name' : h('bdi', sanitize(name)))
   const state = h(summary.kind === 'failed' || summary.kind === 'unreachable' ? 'b.alarm' : 'b', `${titleOf(summary)}. `)
+  // The cluster refuses to edit a version of a site, and to unpin the current one.
+  const isServed = version !== undefined && version.number === version.site.current
   const effect = affectsOthers(owners)
     ? `Unpin removes it for ${describeOwners(owners)}`
     : requests.length > 1 && `Unpin removes all ${plural(requests.length, 'request')}`
@@ -177,14 +201,22 @@ function pinView(pin: Pin, { requests, copies: reported, placement, outside }: P
     link !== undefined && h('a', { href: link, rel: 'noreferrer' }, 'Open'),
     may('pin') && [
       summary.kind !== 'complete' && mainAction,
-      only && actionButton('Change…', () => changeDialog(pin, { request: only, requests, onDone: reload })),
-      unpinButton
+      only && !version && actionButton('Change…', () => changeDialog(pin, { request: only, requests, onDone: reload })),
+      !isServed && unpinButton
     ]
   ]
   const breadcrumb = h('small', h('a', { href: '#/pins' }, 'Pins'))
-  const side = h('div.actions', h('div.toolbar', actions), may('pin') && effect && h('small', { id: 'unpin-effect' }, effect))
+  const site =
+    version &&
+    h(
+      'p',
+      `It is version ${version.number} of `,
+      h('a', { href: nameHref(version.site.label) }, h('bdi', sanitize(version.site.label))),
+      isServed ? ', the current one.' : '.'
+    )
+  const side = h('div.actions', h('div.toolbar', actions), may('pin') && !isServed && effect && h('small', { id: 'unpin-effect' }, effect))
   return [
-    h('div.page-header', h('div', breadcrumb, title, h('p', state, explain(summary, copies))), side),
+    h('div.page-header', h('div', breadcrumb, title, h('p', state, explain(summary, copies)), site), side),
     h('section', gaugeList(live.members.map(member => copyGauge(member, copies.get(member.id), size))), placementReasons(placement)),
     drawRequests(pin, requests),
     h('div.columns', detailsSection(pin, { size, outside }), historySection(requests, copies))

@@ -1,6 +1,7 @@
 /** The Pins page: a searchable virtual list of any number of pins, with the recently added ones on top. */
 
 import { messageOf } from '../../../src/errors.ts'
+import { requestsOf, versionNumberOf } from '../../../src/pin-requests.ts'
 import { tryCidPattern } from '../../../src/text/cid-pattern.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid, PeerId, PeerStatus, Pin, PinQuery, ShownPin } from '../../../src/types.ts'
@@ -10,13 +11,14 @@ import { actionButton, asSentence, button, copyButton, tabs } from './components
 import { type Child, h, update } from './dom.ts'
 import { firstSteps } from './first-steps.ts'
 import { formatBytes, formatCount, plural, sanitize, shortId, timeAgo } from './format.ts'
+import { gatewayLink } from './gateway-links.ts'
 import { live, may } from './live.ts'
 import { isUnreachable } from './member-state.ts'
 import { affectsOthers, describeOwners, ownerField, ownersOfRow } from './owners.ts'
 import type { Page } from './page.ts'
 import { copiesDialog, recoverPins } from './pin-changes.ts'
 import { PinList } from './pin-list.ts'
-import { copyCells, gatewayLink, knownSizes, summarizePin } from './pin-summary.ts'
+import { copyCells, knownSizes, summarizePin } from './pin-summary.ts'
 import { failedPins } from './problems.ts'
 import { unpin } from './unpin.ts'
 import { virtualList } from './virtual-list.ts'
@@ -336,6 +338,7 @@ export class PinsPage implements Page {
         'span.name',
         { role: 'gridcell' },
         h('a', { href: `#/pins/${cid}`, tabindex: -1 }, title),
+        versionNote(pin),
         h('span.cid', shortId(cid)),
         ownersCell(pin)
       ),
@@ -436,6 +439,13 @@ export class PinsPage implements Page {
     update(this.#recent, [recentPins.slice(0, recentRowsMax).map(recentPinRow), more])
     this.#recent.hidden = recentPins.length === 0 || this.#isFiltered
   }
+}
+
+/** The versions of a site are pins of the same name, so a number tells them apart. */
+function versionNote(pin: ShownPin): Child {
+  const named = requestsOf(pin).filter(({ name }) => name === pin.name)
+  const numbers = named.flatMap(({ key }) => versionNumberOf(key) ?? [])
+  return numbers.length > 0 && h('span.muted', `v${Math.max(...numbers)}`)
 }
 
 function ownersCell(pin: ShownPin): Child {

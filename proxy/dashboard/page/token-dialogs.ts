@@ -127,7 +127,11 @@ export function removeCustomerDialog({ name, prefix, pins, isRemoving = false }:
   const onlyToken = h('input', { type: 'radio', name: 'removal', checked: !isRemoving })
   const withPins = h('input', { type: 'radio', name: 'removal', checked: isRemoving })
   const under = [pins === null ? 'The pins' : plural(pins, 'pin'), ' under ', h('code', sanitize(prefix, 60))]
-  const effect = h('span', under, ` ${pins === 1 ? 'goes' : 'go'} into the trash. Content that other owners have pinned stays for them.`)
+  const effect = h(
+    'span',
+    under,
+    ` ${pins === 1 ? 'goes' : 'go'} into the trash, and its sites go offline. Content that other owners have pinned stays for them.`
+  )
   const progress = h('p', { role: 'status', hidden: true })
   const check = async () => {
     for await (const _ of live.client.removeCustomer(name, { isTrial: true }));
@@ -160,7 +164,8 @@ function removalDialog(name: string, removal: CustomerRemoval): void {
   const stay = leftOut > 0 && `${plural(leftOut, 'pin stays', 'pins stay')} for a token with a longer prefix. `
   resultDialog(`${sanitize(name, 60)} is removed`, [
     h('p', `${plural(removed, 'pin')} went into the trash. `, stay, unconfirmedText(removal)),
-    removed > 0 && h('a', { href: trashHref({ namePrefix: prefix, since, until }) }, 'Show them in the trash')
+    removed > 0 && h('a', { href: trashHref({ namePrefix: prefix, since, until }) }, 'Show them in the trash'),
+    removed > 0 && h('p.muted', 'Removed sites are restored separately, on ', h('a', { href: '#/names' }, 'Sites'), '.')
   ])
 }
 

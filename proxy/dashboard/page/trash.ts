@@ -40,7 +40,9 @@ export class TrashPage implements Page {
 
   constructor(params: URLSearchParams) {
     this.#filter = filterIn(params)
-    this.#form = filterForm(params)
+    // On a phone, the fields would fill the first screen.
+    const isFolded = params.size === 0 && matchMedia('(max-width: 860px)').matches
+    this.#form = isFolded ? h('details', { 'data-key': 'filters' }, h('summary', 'Filters'), filterForm(params)) : filterForm(params)
     // A filter may read the whole trash, and rows must not move while they are being selected.
     const isDue = () => this.#rows === undefined || (params.size === 0 && this.#cursors.length === 0 && this.#selected.size === 0)
     this.#source = polled({

@@ -1,4 +1,4 @@
-/** The Names page, in a real browser. */
+/** The Sites page, in a real browser. */
 import assert from 'node:assert/strict'
 import { text } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
@@ -39,7 +39,7 @@ describe('names on the dashboard', { skip }, () => {
   after(() => opened.disposeAsync())
 
   test('a drop deploys, and a bad label or a secret file changes nothing', async () => {
-    await dashboard.see('No names yet.')
+    await dashboard.see('No sites yet.')
     await dashboard.drop('.env', 'SECRET=1')
     await dashboard.see('The folder has no files to deploy.')
     await dashboard.drop('index.html', 'one')
@@ -105,7 +105,7 @@ describe('names on the dashboard', { skip }, () => {
     assert.equal(await dashboard.page.getByRole('button', { name: 'Deploy a folder…' }).count(), 0)
     await dashboard.press('Remove…')
     await submit('Remove')
-    await dashboard.see('1 name.')
+    await dashboard.see('1 site.')
     await checkAccessibility()
   })
 
@@ -113,7 +113,7 @@ describe('names on the dashboard', { skip }, () => {
     const token = (await cluster.addToken('ann', { prefix: 'ann/' })).token.reveal()
     await dashboard.page.evaluate(`sessionStorage.setItem('flotilla-login ' + location.origin, '${token}')`)
     await dashboard.page.reload()
-    await dashboard.see('No names yet.')
+    await dashboard.see('No sites yet.')
     assert.equal(await dashboard.page.getByRole('button', { name: 'Track a name…' }).count(), 0)
     await dashboard.drop('index.html', 'of ann')
     await dashboard.page.getByLabel('Name', { exact: true }).fill('books')
@@ -122,6 +122,43 @@ describe('names on the dashboard', { skip }, () => {
     await dashboard.press('Settings…')
     await dashboard.see('An administrator can bind a domain')
     assert.equal(await current(), 2)
+  })
+
+  test('a customer gets the public addresses, the DNS records and examples with a login', async () => {
+    cluster.offer({ public: [parseMultiaddr('/dns/gateway.example/tcp/443/https')], proxy: [parseMultiaddr('/ip4/127.0.0.1/tcp/9095')] })
+    const { id } = await cluster.changeName('ann/books', { domains: ['ann.example'] })
+    const hrefOf = (name: string) => dashboard.page.getByRole('link', { name, exact: true }).getAttribute('href')
+    await dashboard.page.reload()
+    await dashboard.see(`https://gateway.example/ipns/${id}/`)
+    await dashboard.page.getByRole('row', { name: 'ann.example. CNAME gateway.example.' }).waitFor()
+    assert.equal(await hrefOf('Open ann/books'), 'https://ann.example/')
+    await checkAccessibility()
+    await dashboard.goTo('pins')
+    await dashboard.see(/^v1$/)
+    await dashboard.goTo(`pins/${testCid('first')}`)
+    await dashboard.see('It is version 1 of ann/books, the current one.')
+    assert.equal(await hrefOf('Open'), `https://gateway.example/ipfs/${testCid('first')}`)
+    assert.equal(await dashboard.page.getByRole('button', { name: /^(Unpin|Change…)$/ }).count(), 0)
+    await dashboard.goTo('connect')
+    for (const text of ['https://gateway.example/ipfs/CID', '--api-auth bearer:TOKEN', 'flotilla deploy']) await dashboard.see(text)
+  })
+
+  test('a removed site is restored from the list, with its domain', async () => {
+    await dashboard.goTo('names?name=ann/books')
+    await dashboard.press('Remove…')
+    await submit('Remove')
+    await dashboard.press('Restore ann/books')
+    await dashboard.see('https://ann.example/')
+  })
+
+  test("a customer's overview counts their own site that was taken down, and no other", async () => {
+    await cluster.rollBackName('books', { to: 1 })
+    await cluster.deny(testCid('first'), { reason: 'a complaint' })
+    await until('the pin is taken down', async () => !(await cluster.pinset()).has(testCid('first')))
+    await dashboard.goTo('')
+    await dashboard.page.reload()
+    await dashboard.see('1 of your sites is offline.')
+    await dashboard.see('Version 1, taken down')
   })
 
   test('its scripts had no error', () => assert.deepEqual(dashboard.errors, []))
