@@ -66,7 +66,7 @@ export async function siteReport({ rounds, scale }: { readonly rounds: number; r
     for (const route of routes) await visit(route, route === kubo ? 1 : 3 * seconds)
     for (let round = 0; round < rounds; round++) for (const [route, results] of visits) results.push(await visit(route, seconds))
   })
-  // Each query is an entry of its own, so this is twice what the cache holds.
+  // Each query is an entry of its own, so this is twice the size of the cache.
   await load({ port: leader.port, pid: leader.process.pid }, { prefix: `/ipfs/${medium.cid}?`, paths: 1_200, seconds: 5 * seconds })
   const overfullMiB = memoryMiB(leader.process.pid, 'VmHWM') - idleMiB
 
@@ -86,7 +86,7 @@ export async function siteReport({ rounds, scale }: { readonly rounds: number; r
     table.toString(),
     `elections: ${elections} ${verdict(elections === 0)}`,
     `the leader's memory grew by ${siteMiB} MiB for the site ${verdict(siteMiB <= growthMiBMax)}, ` +
-      `and by ${overfullMiB} MiB for twice what the cache holds ${verdict(overfullMiB <= growthMiBMax)}`
+      `and by ${overfullMiB} MiB for twice the size of the cache ${verdict(overfullMiB <= growthMiBMax)}`
   ].join('\n')
 }
 

@@ -2,6 +2,7 @@
 import { Transform } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
 import { encodePath, encodeSegment } from '../../src/sites/paths.ts'
+import type { Answer } from './answer.ts'
 import type { Site } from './sites.ts'
 import { namespaceOf, type Target } from './target.ts'
 
@@ -10,8 +11,24 @@ export function isAskedAsIs({ hostKind, root, rootText }: Target): boolean {
   return hostKind === 'path' && root.kind === 'cid' && root.cid === rootText
 }
 
-/** @param rawHeaders of Kubo's response: names and values in turn */
-export function clientHeaders(rawHeaders: readonly string[], target: Target): readonly string[] {
+/** The last result for each cached response, which is nearly always requested under one URL. It ends with the entry of the cache. */
+const rewritten = new WeakMap<readonly string[], { readonly url: string; readonly headers: readonly string[] }>()
+/** Keeps a result within what the cache charges for an entry. */
+const rewrittenUrlLengthMax = 256
+
+/** @returns names and values in turn */
+export function clientHeaders({ rawHeaders, source }: Pick<Answer, 'rawHeaders' | 'source'>, target: Target): readonly string[] {
+  if (source !== 'cache') return rewriteHeaders(rawHeaders, target)
+  // Only `Location` has the query, and redirects are not cached.
+  const url = `${target.hostKind} ${contentPathOf(target)}`
+  const last = rewritten.get(rawHeaders)
+  if (last?.url === url) return last.headers
+  const headers = rewriteHeaders(rawHeaders, target)
+  if (url.length <= rewrittenUrlLengthMax) rewritten.set(rawHeaders, { url, headers })
+  return headers
+}
+
+function rewriteHeaders(rawHeaders: readonly string[], target: Target): readonly string[] {
   const headers: string[] = []
   for (let at = 0; at < rawHeaders.length; at += 2) {
     const name = rawHeaders[at] ?? ''

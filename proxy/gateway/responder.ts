@@ -163,7 +163,7 @@ export class Responder {
     const { answer, site, statusCode } = result
     const isAsIs = isAskedAsIs(target)
     const audience = { request: reply.request.headers, isPrivate: this.#settings.hasUsers || mayReplacePage(target) }
-    const rawHeaders = responseHeaders(isAsIs ? answer.rawHeaders : clientHeaders(answer.rawHeaders, target), policy, audience)
+    const rawHeaders = responseHeaders(isAsIs ? answer.rawHeaders : clientHeaders(answer, target), policy, audience)
     const hasBody = answer.statusCode === 200 && reply.request.method === 'GET'
     const isCar = answer.headers['content-type']?.startsWith('application/vnd.ipld.car') && target.format !== 'web'
     if (hasBody && isCar && this.#content.hasDenyRules())

@@ -30,7 +30,8 @@ export function responseHeaders(rawHeaders: readonly string[], policy: HeaderPol
   const vary = ['Accept', ...(policy.dependsOnCookie ? ['Cookie'] : []), ...Object.values(varyOf(audience.request))]
   let { cacheControl } = policy
   for (let at = 0; at < rawHeaders.length; at += 2) {
-    const [name = '', value = ''] = [rawHeaders[at], rawHeaders[at + 1]]
+    const name = rawHeaders[at] ?? ''
+    const value = rawHeaders[at + 1] ?? ''
     const key = name.toLowerCase()
     if (key === 'vary') vary.push(value)
     else if (key === 'cache-control') cacheControl ??= value

@@ -15,6 +15,8 @@ interface Entry {
 export const lifetimeMs = 60_000
 /** Charged for the objects of an entry, with the room that the garbage collector keeps around them. */
 const overheadBytes = 8 << 10
+/** While entries are replaced all the time, the allocator keeps gaps, and the buffers of the reads await the garbage collector. */
+const bodyFactor = 1.5
 
 export class ResponseStore implements Disposable {
   readonly #clock: Pick<Clock, 'monotonicMs' | 'every'>
@@ -48,7 +50,7 @@ export class ResponseStore implements Disposable {
    */
   add(key: string, response: BufferedResponse, origin: Origin): BufferedAnswer {
     const textLength = response.rawHeaders.reduce((sum, { length }) => sum + length, key.length)
-    const bytes = response.body.length + 2 * textLength + overheadBytes
+    const bytes = Math.ceil(bodyFactor * response.body.length) + 2 * textLength + overheadBytes
     const entry = { key, response, bytes, expiresMs: this.#clock.monotonicMs() + lifetimeMs, readers: 0 }
     const answer = lend(entry, origin)
     if (bytes > this.#bytesMax) return answer

@@ -68,6 +68,17 @@ test('the third request is answered from memory, as the first was, and the metri
   assert.ok((await gateway.metric('cache_bytes')) > 210_000)
 })
 
+test('names with the same content share an entry, and each gets its own headers', async () => {
+  await using gateway = await openGateway()
+  gateway.state.headers = { 'X-Ipfs-Path': file, 'Access-Control-Allow-Methods': ['GET', 'HEAD'] }
+  assert.ok(await gateway.getsCached(file))
+  for (const host of ['one.example', 'one.example', 'other.example']) {
+    const { headers } = await gateway.ask('/a.txt', { host })
+    assert.deepEqual([headers['x-ipfs-path'], headers['access-control-allow-methods']], [`/ipns/${host}/a.txt`, 'GET, HEAD'])
+  }
+  assert.equal(gateway.state.reads, 2)
+})
+
 test('a size of 0 turns the cache off', async () => {
   await using gateway = await openGateway({ cache_bytes: 0 })
   assert.equal(await gateway.getsCached(file), false)
