@@ -34,7 +34,13 @@ import { type Keys, openKeys, sealKeys } from './sealed-keys.ts'
 /** A state with rows has a later format, because 0.3.0 would restore it without them, and say nothing. */
 const versions = { withoutRows: 1, withRows: 2 }
 type Noun = SavedKind | 'row'
-const nouns: Readonly<Record<Noun, string>> = { token: 'token', deny_rule: 'deny rule', list: 'published pinset', name: 'name', row: 'row' }
+const nouns: Readonly<Record<Noun, string>> = {
+  token: 'token',
+  deny_rule: 'deny rule',
+  list: 'published pinset',
+  name: 'name',
+  row: 'settings row'
+}
 
 export interface Saved {
   /** The state as the snapshot stores it. `null` if the state could not be read. */

@@ -534,16 +534,19 @@ test('a generic table is saved and restored if it says so, and only its rows cha
   assert.partialDeepStrictEqual(document, { version: 2 })
   assert.partialDeepStrictEqual(await old.save({ prefix: 'k' }), { version: 1 })
 
-  assert.equal((await next.restore(document, { isTrial: true })).text, 'Would restore: 120 rows.')
-  assert.deepEqual(await next.restore(document), { text: 'Restored: 120 rows.', isWhole: true })
+  assert.equal((await next.restore(document, { isTrial: true })).text, 'Would restore: 120 settings rows.')
+  assert.deepEqual(await next.restore(document), { text: 'Restored: 120 settings rows.', isWhole: true })
   assert.deepEqual(next.pinset.table(counterTable), old.pinset.table(counterTable))
   assert.equal(next.pinset.table(scratchTable).size, 0)
 
   for (const cluster of [old, next]) {
     await cluster.rows.change(counterTable, 'k1', () => undefined)
     await cluster.rows.change(counterTable, 'k2', () => ({ count: -2 }))
-    assert.match((await cluster.restore(document)).text, /^Already there: 118 rows.\n.*counters\/k1 was left out.*\n.*k2 has another value/)
-    assert.match((await cluster.restore(document, { bringBackRemoved: true })).text, /^Restored: 1 row\./)
+    assert.match(
+      (await cluster.restore(document)).text,
+      /^Already there: 118 settings rows.\n.*counters\/k1 was left out.*\n.*k2 has another value/
+    )
+    assert.match((await cluster.restore(document, { bringBackRemoved: true })).text, /^Restored: 1 settings row\./)
     assert.deepEqual(
       ['k1', 'k2'].map(key => cluster.pinset.table(counterTable).get(key)?.count),
       [1, -2]
@@ -567,5 +570,5 @@ test('a row that is damaged, or whose table the cluster does not know, fails the
     assert.equal(isWhole, false)
   }
   next.api.restoreState = restoreState
-  assert.equal((await next.restore(document)).text, 'Restored: 1 row.')
+  assert.equal((await next.restore(document)).text, 'Restored: 1 settings row.')
 })
