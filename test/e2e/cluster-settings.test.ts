@@ -53,7 +53,10 @@ for (const engine of ['Raft', 'etcd']) {
 
     for (const { process } of [founder, rescued, returned]) await process.kill()
     await etcd?.kill(0)
-    assert.deepEqual(await firstAnswers(await start(2)), refusals, 'there is no majority')
+    const alone = await start(2)
+    assert.deepEqual(await firstAnswers(alone), refusals, 'there is no majority')
+    await alone.process.logs('ready')
+    assert.match(alone.process.output, /serving with the stored settings.*"REST API open"/s, 'the ports open only after the wait')
   })
 }
 

@@ -22,7 +22,7 @@ export interface ConfigFeature extends Feature<ConfigApi> {
 }
 
 export function buildConfig(core: Core): ConfigFeature {
-  const { clock, pinset, network, rows, emit } = core
+  const { clock, log, pinset, network, rows, emit } = core
   const { consensus, engine } = core.agreed
   const { capabilities, nowMs } = core.peers
   const settings = core.settings.policy
@@ -43,7 +43,7 @@ export function buildConfig(core: Core): ConfigFeature {
     // The restore has checked the value against the shape of its table.
     objectionToRow: (table, value, author) =>
       table === configTable ? guard.objectionToRestore(readConfig(value as StoredConfig, keys).policy, author) : undefined,
-    awaitPolicy: options => awaitPolicy({ consensus, hasState: () => engine.consensus.hasState, clock }, options),
+    awaitPolicy: options => awaitPolicy({ consensus, hasState: () => engine.consensus.hasState, clock, log }, options),
     health: {
       sections: [configSection.from(report)],
       problems: ({ answering, checkEach }) => checkEach(answering, ignoredSettings(current().stored)),

@@ -2,6 +2,7 @@
 import { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
+import type { Log } from '../../../src/runtime/log.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
 
 export interface PolicyWaitParts {
@@ -9,6 +10,7 @@ export interface PolicyWaitParts {
   /** Whether this peer has ever had the whole state. */
   readonly hasState: () => boolean
   readonly clock: Clock
+  readonly log: Pick<Log, 'warn'>
 }
 
 const attemptMs = 5_000
@@ -21,13 +23,13 @@ const retryMs = 20
  * @param options.untilMs the monotonic time until which a member looks for a majority
  */
 export async function awaitPolicy(
-  { consensus, hasState, clock }: PolicyWaitParts,
+  { consensus, hasState, clock, log }: PolicyWaitParts,
   { untilMs, signal }: { readonly untilMs: number } & Abortable
 ): Promise<void> {
   for (;;) {
     const { isAvailable, removedAt } = consensus.status()
     const isCutOff = removedAt !== null || (!isAvailable && clock.monotonicMs() >= untilMs)
-    if (isCutOff && hasState()) return
+    if (isCutOff && hasState()) return log.warn({}, 'serving with the stored settings, which no majority has confirmed')
     if (isAvailable && (await passesBarrier(consensus, deadline(attemptMs, signal)))) return
     await clock.sleep(retryMs, { signal })
   }

@@ -566,7 +566,7 @@ test('a row that is damaged, or whose table the cluster does not know, fails the
   next.api.restoreState = (page, options) => restoreState({ ...page, rows: undefined }, options)
   for (const cluster of [unaware, next]) {
     const { text, isWhole } = await cluster.restore(document)
-    assert.match(text, /^The row counters\/a was left out, .*: upgrade the cluster/)
+    assert.match(text, /^The settings row counters\/a was left out, .*: upgrade the cluster/)
     assert.equal(isWhole, false)
   }
   next.api.restoreState = restoreState

@@ -198,7 +198,7 @@ test('a start ends after a read barrier; without a majority, only a peer with a 
       readBarrier: async () => void seen.barriers++
     }
     await awaitPolicy(
-      { consensus, hasState: () => hasState, clock: { ...systemClock, sleep, monotonicMs: () => seen.nowMs } },
+      { consensus, hasState: () => hasState, log: { warn() {} }, clock: { ...systemClock, sleep, monotonicMs: () => seen.nowMs } },
       { untilMs: 5_000 }
     )
     return seen
