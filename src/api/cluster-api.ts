@@ -18,7 +18,7 @@ import { type CustomersApi, customersCalls, type TokenAllowance } from './custom
 import type { Declaration } from './declaration.ts'
 import { type FeedApi, feedCalls } from './feed.ts'
 import { type FollowersApi, followersCalls } from './followers.ts'
-import { type NamesApi, namesCalls } from './names.ts'
+import { type NamesApi, namesCalls, type RemovedNamesApi } from './names.ts'
 import type { Right } from './rights.ts'
 import { type SearchApi, searchCalls } from './search.ts'
 import { type TakedownApi, takedownCalls } from './takedown.ts'
@@ -42,6 +42,7 @@ export interface ClusterApi
     TrashApi,
     TakedownApi,
     NamesApi,
+    RemovedNamesApi,
     BackupApi,
     BalanceApi,
     ConfigApi,

@@ -46,7 +46,7 @@ export interface Name {
   readonly createdBy: string
   /** A removed name has only its key, so that setting it again gives the same IPNS name. */
   readonly removedAt: number | null
-  /** Set if the name is removed, and {@link NamesApi.restoreName} can undo that. */
+  /** Set if the name is removed, and {@link RemovedNamesApi.restoreName} can undo that. */
   readonly isRestorable?: boolean | undefined
 }
 
@@ -246,13 +246,6 @@ export interface NamesApi {
    */
   removeName(name: string, options?: { readonly forgetsKey?: boolean | undefined } & NameCall): Promise<Name>
 
-  /**
-   * Undoes a removal of the last 30 days. The name gets its versions back from the trash, and those of its domains that no other name has
-   * taken. If the version that it served has no copy, it comes back without a current one.
-   * @throws ClusterError `unauthorized` if it had domains and an administrator has removed it, unless the caller is one too
-   */
-  restoreName(name: string, options?: NameCall): Promise<NameRestoration>
-
   /** Creates a name with an existing key, and without a version. For a name that has this key, it raises the sequence number. */
   importName(label: string, key: NameKey, options?: ImportNameOptions & NameCall): Promise<Name>
 
@@ -261,6 +254,16 @@ export interface NamesApi {
 
   /** Creates or changes a name whose versions the leader takes from `source`, which is `/ipns/…`. Returns before the first version. */
   trackName(label: string, source: IpfsPath, options?: TrackNameOptions & NameCall): Promise<Name>
+}
+
+/** This call is apart from {@link NamesApi}, which programs for 0.3.0 may implement. */
+export interface RemovedNamesApi {
+  /**
+   * Undoes a removal of the last 30 days. The name gets its versions back from the trash, and those of its domains that no other name has
+   * taken. If the version that it served has no copy, it comes back without a current one.
+   * @throws ClusterError `unauthorized` if it had domains and an administrator has removed it, unless the caller is one too
+   */
+  restoreName(name: string, options?: NameCall): Promise<NameRestoration>
 }
 
 // ---- JSON ----
@@ -403,7 +406,7 @@ const parseSource = serverOnly((given: string): IpfsPath => {
   return source
 })
 
-export const namesCalls: Declarations<NamesApi> = {
+export const namesCalls: Declarations<NamesApi & RemovedNamesApi> = {
   names: { route: null, optionsAt: 0, right: 'read', customers: 'scoped' },
   name: { route: null, optionsAt: 1, right: 'read', customers: 'scoped' },
   setName: {

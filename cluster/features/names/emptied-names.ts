@@ -36,7 +36,9 @@ export class EmptiedNames {
   /** @param prefix of a customer, or empty for the operator, who can leave this to the owner of the name */
   problemsUnder(prefix: string): readonly DetectedProblem[] {
     for (const [label, key] of this.#missing) if (this.#currentKey(label) !== key) this.#missing.delete(label)
-    const labels = [...this.#missing.keys(), ...(prefix === '' ? [] : this.#withoutCurrent())].filter(label => label.startsWith(prefix)).sort()
+    const labels = [...this.#missing.keys(), ...(prefix === '' ? [] : this.#withoutCurrent())]
+      .filter(label => label.startsWith(prefix))
+      .sort()
     if (labels.length === 0) return []
     const which = labels.length === 1 ? `the name ${labels[0]}` : `${labels.length} names (${namesOf(labels)})`
     const what = `The current version of ${which} is no longer pinned, so it is not served`
@@ -48,7 +50,8 @@ export class EmptiedNames {
 
   /** The names that were restored without their current versions. The restore has told the operator, but not the customer. */
   *#withoutCurrent(): Iterable<string> {
-    for (const { label, current, versions } of this.#parts.pinset.table(nameTable).all()) if (current === null && versions.length > 0) yield label
+    for (const { label, current, versions } of this.#parts.pinset.table(nameTable).all())
+      if (current === null && versions.length > 0) yield label
   }
 
   #changed(changes: readonly PinChange[]): void {

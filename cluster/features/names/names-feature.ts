@@ -1,7 +1,7 @@
 /** Names: labels with versions, IPNS keys and domains. Each version is a pin request. */
 
 import type { ContentApi } from '../../../src/api/gateway.ts'
-import type { NamesApi } from '../../../src/api/names.ts'
+import type { NamesApi, RemovedNamesApi } from '../../../src/api/names.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Cid } from '../../../src/types.ts'
 import { resolvePath } from '../../content/resolve-path.ts'
@@ -28,7 +28,7 @@ import { TrackedNames } from './tracked-names.ts'
 import { trackedNamesBehind, trackedNamesSection } from './tracking-problems.ts'
 import { versionHook } from './version-requests.ts'
 
-export interface NamesFeature extends Feature<NamesApi> {
+export interface NamesFeature extends Feature<NamesApi & RemovedNamesApi> {
   readonly hooks: Pick<Hooks, 'versions' | 'paths' | 'stage'>
   readonly names: Names
   /** The problems of a customer's names. */
@@ -81,7 +81,7 @@ export function buildNames(core: Core, needs: Needs): NamesFeature {
   }
 }
 
-function namesApi({ lists, agreed: { requireState, requireFresh } }: Core, names: Names): NamesApi {
+function namesApi({ lists, agreed: { requireState, requireFresh } }: Core, names: Names): NamesFeature['api'] {
   return {
     names: ({ reader: _, ...options } = {}) =>
       lists.of('pins', { signal: options.signal }, async () => {
