@@ -380,7 +380,7 @@ export const rows = {
     ),
     scrubIntervalMs: row(
       'scrub_interval',
-      duration({ leastMs: 1_000 }),
+      duration({ leastMs: 1_000, mostMs: 400 * 86_400_000 }),
       86_400_000,
       'Time between the starts of two scrubs, in which a peer hashes all blocks of its copies. A scrub works a tenth of the time, so it may take longer than this.',
       rare

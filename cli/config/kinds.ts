@@ -65,12 +65,12 @@ export function decimal({ least, most }: { least?: number; most?: number } = {})
   return numeric(`a number${rangeOf(least, most)}`, value => Number.isFinite(value) && isWithin(value, { least, most }))
 }
 
-/** Reads durations as Go writes them, and days and weeks. @returns a type in milliseconds, at most 24 days */
-export function duration({ leastMs = 0 }: { leastMs?: number } = {}): Kind<number> {
+/** Reads durations as Go writes them, and days and weeks. @returns a type in milliseconds, by default at most what a timer takes */
+export function duration({ leastMs = 0, mostMs = longestMs }: { leastMs?: number; mostMs?: number } = {}): Kind<number> {
   const parse = (value: unknown) => {
     const ms = typeof value === 'string' ? tryParse(() => parseDuration(value)) : undefined
     // Timers take whole milliseconds.
-    return ms !== undefined && ms >= leastMs ? Math.min(Math.ceil(ms), longestMs) : undefined
+    return ms !== undefined && ms >= leastMs ? Math.min(Math.ceil(ms), mostMs) : undefined
   }
   const least = leastMs > 0 ? `, ${formatDuration(leastMs)} or more` : ''
   return {
@@ -78,7 +78,7 @@ export function duration({ leastMs = 0 }: { leastMs?: number } = {}): Kind<numbe
     fromJson: parse,
     fromText: value => parse(value.trim()),
     toJson: formatDuration,
-    doubt: ms => (ms === longestMs ? 'a longer duration than the limit, and counts as 24 days' : undefined),
+    doubt: ms => (ms === mostMs ? `a longer duration than the limit, and counts as ${Math.floor(mostMs / 86_400_000)} days` : undefined),
     keepsOnEmptyText: true
   }
 }

@@ -18,7 +18,7 @@ export function configurationPage(): string {
     '## Rules for the file',
     [
       '- `null`, an empty text and 0 mean the default for those keys for which they do in ipfs-cluster.',
-      '- Durations are texts such as `30s`, `1h30m` or `7d`. A longer one than 24 days counts as that, with a warning.',
+      '- Durations are texts such as `30s`, `1h30m` or `7d`. A longer one than 24 days counts as that, with a warning; only the scrub may have an interval of up to 400 days.',
       '- A path may begin with `~`. A list with one item may be written without brackets.',
       '- If the file has a section `api`, only the ports that this section contains are opened.',
       '- An unknown key or an invalid value is an error, which names the file, the key and what is expected.',

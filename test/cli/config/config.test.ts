@@ -102,6 +102,7 @@ test('the IPFS proxy takes the Kubo of the peer, unless it has one of its own', 
 })
 
 test('a duration longer than any timer counts as the longest there is', () => {
+  assert.equal(load({ flotilla: { scrub_interval: '90d' } }).config.flotilla.scrubIntervalMs, 90 * 86_400_000)
   assert.equal(load({ ipfs_connector: { ipfshttp: { pin_timeout: '9000h' } } }).config.ipfsConnector.ipfshttp.pinTimeoutMs, 2 ** 31 - 1)
 })
 
