@@ -5,8 +5,9 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { connect, type IncomingHttpHeaders } from 'node:http2'
 import { join } from 'node:path'
-import { text } from 'node:stream/consumers'
+import { buffer } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
+import { gunzipSync } from 'node:zlib'
 import type { Resolution } from '../../src/api/gateway-hosts.ts'
 import { Caddy, findCaddy } from '../support/caddy.ts'
 import { certificates } from '../support/certificates.ts'
@@ -18,6 +19,7 @@ const page = readFileSync(join(import.meta.dirname, '../../docs/serving.md'), 'u
 const blocksOf = (language: string) => [...page.matchAll(new RegExp(`\`\`\`${language}\n([^\`]*)`, 'g'))].map(([, block = '']) => block)
 const program = findCaddy() ?? ''
 const [pinned, foreign, denied] = [testCid(1), testCid(2), testCid(3)]
+const script = 'console.log(1)\n'.repeat(200)
 const dnsLinks: Readonly<Record<string, Resolution>> = {
   'books.example': { kind: 'found', root: pinned, path: [] },
   'foreign.example': { kind: 'found', root: foreign, path: [] },
@@ -30,12 +32,15 @@ function hidesTruncation(): boolean {
   return /^v?2\.[0-7]\./.test(spawnSync(program, ['version'], { encoding: 'utf8' }).stdout)
 }
 
-function openGateway() {
+function openGateway(section: object = {}) {
   const [first, behindProxy] = blocksOf('json').map(block => JSON.parse(block))
   return openPublicGateway({
-    section: { ...first.api.gateway, trusted_proxies: behindProxy.trusted_proxies },
+    section: { ...first.api.gateway, trusted_proxies: behindProxy.trusted_proxies, ...section },
     kubo: ({ url = '', headers }, response) => {
-      if (url.endsWith('/cut')) response.write('half', () => response.destroy())
+      response.setHeader('Content-Type', 'text/javascript')
+      if (url.endsWith('/cut')) response.write(script, () => response.destroy())
+      else if (headers.range) response.writeHead(206, { 'Content-Range': `bytes 0-999/${script.length}` }).end(script.slice(0, 1000))
+      else if (url.endsWith('.js')) response.end(script)
       else response.end(`${url} for ${headers['x-forwarded-for']}`)
     },
     content: {
@@ -53,10 +58,18 @@ async function get({ port, caddy }: { port: number; caddy: Caddy }, host: string
   try {
     const stream = session.request({ ':authority': host, ':path': path, ...headers })
     const [head] = (await once(stream, 'response')) as [IncomingHttpHeaders]
-    return { status: Number(head[':status']), body: await text(stream) }
+    const [status, bytes] = [Number(head[':status']), await buffer(stream)]
+    return head['content-encoding'] === 'gzip' ? { status, gzipped: String(gunzipSync(bytes)) } : { status, body: String(bytes) }
   } finally {
     session.destroy()
   }
+}
+
+/** The Caddyfile with the page's list of peers, in which `otherPorts` stand for the other machines. */
+function withPeers(file: string, otherPorts: readonly [number, number]): string {
+  const peers = (blocksOf('caddyfile')[0] ?? '').replaceAll(/10\.0\.0\.(\d):9098/g, (_, host) => `127.0.0.1:${otherPorts[host - 2]}`)
+  assert.match(peers, /^reverse_proxy (127\.0\.0\.1:\d+ ){3}\{/)
+  return file.replace(/reverse_proxy [^}]*\}/, peers)
 }
 
 describe('the Caddyfile', { skip: program === '' && 'Caddy is not installed' }, () => {
@@ -88,14 +101,36 @@ describe('the Caddyfile', { skip: program === '' && 'Caddy is not installed' }, 
 
   test('a response that breaks off does not look complete', { skip: hidesTruncation() && 'Caddy before 2.8 hides that' }, async () => {
     await assert.rejects(get(front, 'example.net', `/ipfs/${pinned}/cut`))
+    await assert.rejects(get(front, 'example.net', `/ipfs/${pinned}/cut`, { 'accept-encoding': 'gzip' }))
   })
 
-  test('with several peers, every request is answered although some are down', async () => {
+  test('text is compressed, but a range of it is not', async () => {
+    const headers = { 'accept-encoding': 'gzip' }
+    assert.deepEqual(await get(front, 'books.example', '/a.js', headers), { status: 200, gzipped: script })
+    const range = await get(front, 'books.example', '/a.js', { ...headers, range: 'bytes=0-999' })
+    assert.deepEqual(range, { status: 206, body: script.slice(0, 1000) })
+  })
+
+  test('with several peers, a domain is served although Caddy restarts while the first peer is down', async () => {
+    const [ports, [deadPort]] = [await freePorts(), await freePorts()]
+    await using firstPeer = new AsyncDisposableStack()
+    const { port } = firstPeer.use(await openGateway())
+    await using caddy = await Caddy.start(program, { ports, gatewayPort: port, edit: file => withPeers(file, [deadPort, gatewayPort]) })
+    const visit = async () => (await get({ port: ports[0], caddy }, 'books.example', '/a')).status
+    assert.equal(await visit(), 200)
+    await firstPeer.disposeAsync()
+    await caddy.restart()
+    for (let count = 0; count < 6; count++) assert.equal(await visit(), 200)
+  })
+
+  test('with the lines for a password, a domain gets its certificate, and visitors must log in', async () => {
+    await using gateway = await openGateway({ basic_auth_credentials: { USER: 'PASSWORD' } })
+    const [, ask = '', health = ''] = /`(ask http[^`]*)`.*`(health_status \d+)`/.exec(page) ?? []
+    const edit = (file: string) => withPeers(file, [gateway.port, gateway.port]).replace(/ask http.*/, ask).replace(/health_uri.*/, `$&\n${health}`)
     const ports = await freePorts()
-    const peers = (blocksOf('caddyfile')[0] ?? '').replaceAll(/10\.0\.0\.\d:9098/g, `127.0.0.1:${ports[2]}`)
-    assert.match(peers, /^reverse_proxy (127\.0\.0\.1:\d+ ){3}\{/)
-    await using caddy = await Caddy.start(program, { ports, gatewayPort, edit: file => file.replace(/reverse_proxy [^}]*\}/, peers) })
-    for (let count = 0; count < 6; count++)
-      assert.equal((await get({ port: ports[0], caddy }, 'example.net', `/ipfs/${pinned}`)).status, 200)
+    await using caddy = await Caddy.start(program, { ports, gatewayPort: gateway.port, edit })
+    const visit = async (headers = {}) => (await get({ port: ports[0], caddy }, 'books.example', '/a', headers)).status
+    assert.equal(await visit(), 401)
+    assert.equal(await visit({ authorization: `Basic ${btoa('USER:PASSWORD')}` }), 200)
   })
 })

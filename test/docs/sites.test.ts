@@ -24,7 +24,7 @@ test('from an empty machine to a site with HTTPS', {
   const workFolder = await mkdtemp(join(tmpdir(), 'flotilla-sites-'))
   owned.defer(() => rm(workFolder, { recursive: true, force: true, maxRetries: 5 }))
   const port = await freeBase(1)
-  const [gatewayPort, httpsPort, httpPort] = [port + 4, port + 6, port + 7]
+  const [gatewayPort, httpsPort, httpPort, askPort] = [port + 4, port + 6, port + 7, port + 8]
   process.env.IPFS_NS_MAP = `library.example:/ipfs/${emptyFolder}`
   const kubo = owned.use(await TestKubo.start())
   const host = owned.use(await TestHost.open('a', { workFolder, port }))
@@ -48,7 +48,7 @@ test('from an empty machine to a site with HTTPS', {
   for (const [, isCaddy, language, words = '', text = ''] of steps) {
     if (isCaddy) {
       const edit = (file: string) => file.replaceAll(/^\S*example\.net.*\{\n[^}]*\}/gm, '')
-      const caddy = owned.use(await Caddy.start(caddyProgram, { ports: [httpsPort, httpPort], gatewayPort, name: 'books.example', edit }))
+      const caddy = owned.use(await Caddy.start(caddyProgram, { ports: [httpsPort, httpPort, askPort], gatewayPort, name: 'books.example', edit }))
       const options = [`connect-to = "::127.0.0.1:${httpsPort}"`, `cacert = "${caddy.authorityFile}"`, 'noproxy = "*"', 'fail']
       await writeFile(join(workFolder, '.curlrc'), `${options.join('\n')}\n`)
     } else if (language === 'output') {

@@ -56,7 +56,7 @@ export async function startProxies(folder: string, peerPorts: readonly number[])
   const balancing = ['lb_policy round_robin', 'health_uri /ipfs/bafkqaaa', 'health_interval 5s']
   const gateways = opened.use(
     await Caddy.start(caddy, {
-      ports: [base + offsets.gateway, base + 4],
+      ports: [base + offsets.gateway, base + 4, base + 5],
       gatewayPort: (peerPorts[0] ?? 0) + offsets.gateway,
       name: '127.0.0.1',
       edit: file => file.replace(/reverse_proxy .*/, [`reverse_proxy ${peersAt(offsets.gateway).join(' ')} {`, ...balancing].join('\n'))

@@ -16,8 +16,8 @@ export function findCaddy(): string | undefined {
 }
 
 interface CaddySettings {
-  /** For HTTPS, and for the redirects from HTTP. */
-  readonly ports: readonly [https: number, http: number, ...unused: number[]]
+  /** For HTTPS, for the redirects from HTTP, and for the site that `ask` names. */
+  readonly ports: readonly [https: number, http: number, ask: number]
   readonly gatewayPort: number
   /** In place of the main name of the file. */
   readonly name?: string
@@ -27,16 +27,17 @@ interface CaddySettings {
 
 export class Caddy implements AsyncDisposable {
   readonly #folder: string
-  readonly #process: ChildProcess
+  readonly #launch: () => Promise<ChildProcess>
+  #process: ChildProcess | undefined
 
-  private constructor(folder: string, process: ChildProcess) {
+  private constructor(folder: string, launch: () => Promise<ChildProcess>) {
     this.#folder = folder
-    this.#process = process
+    this.#launch = launch
   }
 
   static async start(program: string, { ports, gatewayPort, name = 'example.net', edit = file => file }: CaddySettings): Promise<Caddy> {
     const folder = await mkdtemp(join(tmpdir(), 'caddy-'))
-    const [port, httpPort] = ports
+    const [port, httpPort, askPort] = ports
     const options = [
       'admin off',
       'local_certs',
@@ -49,22 +50,13 @@ export class Caddy implements AsyncDisposable {
       .replace(/^\{$/m, ['{', ...options].join('\n\t'))
       .replace(/^example\.net /m, `${name} `)
       .replaceAll('127.0.0.1:9098', `127.0.0.1:${gatewayPort}`)
+      .replaceAll('127.0.0.1:9099', `127.0.0.1:${askPort}`)
       .replaceAll('/etc/caddy', folder)
     await writeFile(join(folder, 'Caddyfile'), file)
     await writeFile(join(folder, 'wildcard.pem'), certificates.wildcard.cert)
     await writeFile(join(folder, 'wildcard.key'), certificates.wildcard.key)
-    const env = { HOME: folder, XDG_DATA_HOME: folder, XDG_CONFIG_HOME: folder }
-    const child = killOnExit(spawn(program, ['run', '--config', 'Caddyfile'], { cwd: folder, env, stdio: ['ignore', 'ignore', 'pipe'] }))
-    let log = ''
-    child.stderr?.on('data', chunk => (log = `${log}${chunk}`.slice(-4_000)))
-    const caddy = new Caddy(folder, child)
-    await until('Caddy has its certificate', () => {
-      if (child.exitCode !== null) throw new Error(`Caddy does not start: ${log}`)
-      const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false, ...(name !== '127.0.0.1' && { servername: name }) })
-      return once(socket, 'secureConnect')
-        .then(Boolean, () => false)
-        .finally(() => socket.destroy())
-    })
+    const caddy = new Caddy(folder, () => launch(program, { folder, port, name }))
+    await caddy.restart()
     return caddy
   }
 
@@ -73,12 +65,39 @@ export class Caddy implements AsyncDisposable {
     return join(this.#folder, 'caddy/pki/authorities/local/root.crt')
   }
 
+  /** The new process finds the stored certificates. */
+  async restart(): Promise<void> {
+    await this.#kill()
+    this.#process = await this.#launch()
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
-    if (this.#process.exitCode === null) {
-      const ended = once(this.#process, 'exit')
-      this.#process.kill('SIGKILL')
-      await ended
-    }
+    await this.#kill()
     await rm(this.#folder, { recursive: true, force: true })
   }
+
+  async #kill(): Promise<void> {
+    if (this.#process?.kill('SIGKILL')) await once(this.#process, 'exit')
+  }
+}
+
+async function launch(program: string, { folder, port, name }: { folder: string; port: number; name: string }): Promise<ChildProcess> {
+    const env = { HOME: folder, XDG_DATA_HOME: folder, XDG_CONFIG_HOME: folder }
+    const child = killOnExit(spawn(program, ['run', '--config', 'Caddyfile'], { cwd: folder, env, stdio: ['ignore', 'ignore', 'pipe'] }))
+    let log = ''
+    let isServing = false
+    child.stderr?.on('data', chunk => {
+isServing ||= `${log}${chunk}`.includes('serving initial configuration')
+log = `${log}${chunk}`.slice(-4_000)
+})
+    await until('Caddy has its certificate', () => {
+      if (child.exitCode !== null) throw new Error(`Caddy does not start: ${log}`)
+      // The HTTPS port may open before the one for `ask`.
+      if (!isServing) return false
+      const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false, ...(name !== '127.0.0.1' && { servername: name }) })
+      return once(socket, 'secureConnect')
+        .then(Boolean, () => false)
+        .finally(() => socket.destroy())
+    })
+return child
 }
