@@ -17,7 +17,8 @@ const bundlerFolder = /\/(assets|assets\/(chunks|images)|static\/media)\/[^/]*$/
 const generated = [
   /\/(_astro|_nuxt|_app\/immutable\/\w+)\/([^/]*\.)?(?![a-z-]{8})[\w-]{8}(_\w{1,8})?\.\w+$/,
   /\/_next\/static\/(chunks|css|media)\/(.*[/.-])?(?=[a-z_~-]{0,20}\d)[\da-z_~-]{8,20}(\.p)?\.\w+$/,
-  /\/assets\/(chunks\/(framework|theme)|[^/]*\.md)\.[\w-]{8}(\.lean)?\.js$/
+  /\/assets\/(chunks\/(framework|theme)|[^/]*\.md)\.[\w-]{8}(\.lean)?\.js$/,
+  /\/assets\/inter-(roman|italic)-[a-z-]+\.(?=[\w-]+[A-Z\d])[\w-]{8}\.woff2$/
 ]
 const ending = String.raw`(?:\.(?:min|chunk|bundle))?\.\w+(?:\.map)?$`
 const hexToken = new RegExp(String.raw`(?:[.-]|^(?=\w{16}))([\da-f]{8,128})${ending}`)

@@ -90,7 +90,7 @@ describe('the Caddyfile', { skip: program === '' && 'Caddy is not installed' }, 
     assert.deepEqual(await get(front, 'example.net', `/ipfs/${pinned}/a`, forged), served)
     assert.deepEqual(await get(front, `${pinned}.ipfs.example.net`, '/a'), served)
     assert.equal((await get(front, 'example.net', `/ipfs/${foreign}`)).status, 403)
-    assert.match((await get(front, 'example.net', `/routing/v1/providers/${pinned}`)).body, /"\/dns\/example.net\/tcp\/443\/tls\/http"/)
+    assert.match((await get(front, 'example.net', `/routing/v1/providers/${pinned}`)).body ?? '', /"\/dns\/example.net\/tcp\/443\/tls\/http"/)
   })
 
   test('only a domain whose DNSLink leads to served content gets a certificate', async () => {
@@ -126,7 +126,10 @@ describe('the Caddyfile', { skip: program === '' && 'Caddy is not installed' }, 
   test('with the lines for a password, a domain gets its certificate, and visitors must log in', async () => {
     await using gateway = await openGateway({ basic_auth_credentials: { USER: 'PASSWORD' } })
     const [, ask = '', health = ''] = /`(ask http[^`]*)`.*`(health_status \d+)`/.exec(page) ?? []
-    const edit = (file: string) => withPeers(file, [gateway.port, gateway.port]).replace(/ask http.*/, ask).replace(/health_uri.*/, `$&\n${health}`)
+    const edit = (file: string) =>
+      withPeers(file, [gateway.port, gateway.port])
+        .replace(/ask http.*/, ask)
+        .replace(/health_uri.*/, `$&\n${health}`)
     const ports = await freePorts()
     await using caddy = await Caddy.start(program, { ports, gatewayPort: gateway.port, edit })
     const visit = async (headers = {}) => (await get({ port: ports[0], caddy }, 'books.example', '/a', headers)).status

@@ -48,7 +48,9 @@ test('from an empty machine to a site with HTTPS', {
   for (const [, isCaddy, language, words = '', text = ''] of steps) {
     if (isCaddy) {
       const edit = (file: string) => file.replaceAll(/^\S*example\.net.*\{\n[^}]*\}/gm, '')
-      const caddy = owned.use(await Caddy.start(caddyProgram, { ports: [httpsPort, httpPort, askPort], gatewayPort, name: 'books.example', edit }))
+      const caddy = owned.use(
+        await Caddy.start(caddyProgram, { ports: [httpsPort, httpPort, askPort], gatewayPort, name: 'books.example', edit })
+      )
       const options = [`connect-to = "::127.0.0.1:${httpsPort}"`, `cacert = "${caddy.authorityFile}"`, 'noproxy = "*"', 'fail']
       await writeFile(join(workFolder, '.curlrc'), `${options.join('\n')}\n`)
     } else if (language === 'output') {

@@ -82,22 +82,22 @@ export class Caddy implements AsyncDisposable {
 }
 
 async function launch(program: string, { folder, port, name }: { folder: string; port: number; name: string }): Promise<ChildProcess> {
-    const env = { HOME: folder, XDG_DATA_HOME: folder, XDG_CONFIG_HOME: folder }
-    const child = killOnExit(spawn(program, ['run', '--config', 'Caddyfile'], { cwd: folder, env, stdio: ['ignore', 'ignore', 'pipe'] }))
-    let log = ''
-    let isServing = false
-    child.stderr?.on('data', chunk => {
-isServing ||= `${log}${chunk}`.includes('serving initial configuration')
-log = `${log}${chunk}`.slice(-4_000)
-})
-    await until('Caddy has its certificate', () => {
-      if (child.exitCode !== null) throw new Error(`Caddy does not start: ${log}`)
-      // The HTTPS port may open before the one for `ask`.
-      if (!isServing) return false
-      const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false, ...(name !== '127.0.0.1' && { servername: name }) })
-      return once(socket, 'secureConnect')
-        .then(Boolean, () => false)
-        .finally(() => socket.destroy())
-    })
-return child
+  const env = { HOME: folder, XDG_DATA_HOME: folder, XDG_CONFIG_HOME: folder }
+  const child = killOnExit(spawn(program, ['run', '--config', 'Caddyfile'], { cwd: folder, env, stdio: ['ignore', 'ignore', 'pipe'] }))
+  let log = ''
+  let isServing = false
+  child.stderr?.on('data', chunk => {
+    isServing ||= `${log}${chunk}`.includes('serving initial configuration')
+    log = `${log}${chunk}`.slice(-4_000)
+  })
+  await until('Caddy has its certificate', () => {
+    if (child.exitCode !== null) throw new Error(`Caddy does not start: ${log}`)
+    // The HTTPS port may open before the one for `ask`.
+    if (!isServing) return false
+    const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false, ...(name !== '127.0.0.1' && { servername: name }) })
+    return once(socket, 'secureConnect')
+      .then(Boolean, () => false)
+      .finally(() => socket.destroy())
+  })
+  return child
 }
