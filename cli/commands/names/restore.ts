@@ -58,12 +58,11 @@ export function undoLines(names: readonly Name[]): readonly string[] {
 function recreationLines(name: Name): readonly string[] {
   const { label, tracking, domains, keep } = name
   const version = currentVersion(name)
-  const words = tracking
-    ? ['track', tracking.source, '--name', label, '--max-bytes', `${tracking.bytesMax}`, '--keep', `${keep}`]
-    : version && ['set', label, pathOfVersion(version)]
-  if (words === undefined) return []
-  const line = [...words, ...domains.flatMap(domain => ['--domain', domain])].map(shellWord).join(' ')
-  return [`To bring ${label} back, without its history: flotilla name ${line}`]
+  const call = tracking
+    ? `track ${shellWord(tracking.source)} --name ${shellWord(label)} --max-bytes ${tracking.bytesMax} --keep ${keep}`
+    : version && `set ${shellWord(label)} ${shellWord(pathOfVersion(version))}`
+  if (call === undefined) return []
+  return [`To bring ${label} back, without its history: flotilla name ${[call, ...domains].join(' --domain ')}`]
 }
 
 /** The removed names that can be restored. It never fails, because it only adds advice to a change that has been made. */
