@@ -4,6 +4,7 @@
  */
 
 import { readFileSync } from 'node:fs'
+import type { ClientSettings } from '../src/client/calls.ts'
 import { FlotillaClient } from '../src/client/node-client.ts'
 import { invalid, messageOf } from '../src/errors.ts'
 import { withoutLogin } from '../src/secret.ts'
@@ -24,7 +25,11 @@ const hostAlone = /^(localhost|[\w-]+(?:\.[\w-]+)+|\[[0-9a-f:.]+\])$/i
 
 /** The password is not an option, because every process list shows arguments. */
 export function connect(options: Pick<CommonOptions, 'host'>): FlotillaClient {
-  return new FlotillaClient({ address: addressOf(options), ...loginIn(environment()) })
+  return new FlotillaClient(clientSettings(options))
+}
+
+export function clientSettings(options: Pick<CommonOptions, 'host'>): ClientSettings {
+  return { address: addressOf(options), ...loginIn(environment()) }
 }
 
 /** The machine that {@link connect} contacts, as in a URL. */

@@ -34,7 +34,7 @@ export interface DenialHook {
    */
   requireAllowed(content: Content, contained?: Cid): Promise<void>
   /** The same check as {@link requireAllowed}, for callers that go on with other pins. */
-  refusalOf(content: Content): Promise<ClusterError | undefined>
+  refusalOf(content: Content, contained?: Cid): Promise<ClusterError | undefined>
   /**
    * Is called before Kubo removes a copy. If its pin was taken down, the rest of its content is first pinned under another CID.
    * @returns whether that was needed, and so may have taken long
@@ -79,6 +79,8 @@ export interface Addition {
   readonly size: number | null
   /** A CID of the owner that this one replaces, and that is therefore not counted. It is `cid` if a direct pin becomes recursive. */
   readonly replaces?: Cid | undefined
+  /** Instead of `replaces`, for a new version of a name: the CIDs of the versions that it pushes out. */
+  readonly drops?: readonly Cid[] | undefined
 }
 
 /** Permission for one log entry. The next call under the same prefix waits until it is disposed of. */

@@ -31,7 +31,7 @@ import type { Table } from '../state/table.ts'
 import { authorOfRemoval, type Removal, type TrashRow } from '../state/trash.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 import { placed } from './holders.ts'
-import type { Addition, PinHooks, RemovalCause } from './pin-hooks.ts'
+import type { Addition, DenialHook, PinHooks, RemovalCause } from './pin-hooks.ts'
 import {
   asSeen,
   capped,
@@ -425,7 +425,7 @@ export class Pins {
     const asked = call.pinUpdate ? (await pinset.get(call.pinUpdate))?.mode : call.mode
     const mode = pin?.mode === 'recursive' ? pin.mode : (asked ?? (isOwn && call.existing === 'renew' ? pin.mode : 'recursive'))
     // Kubo would fetch the root to measure it.
-    await hooks().denials.requireAllowed({ cid, mode })
+    await requireAllowed(hooks().denials, { cid, mode }, call)
     return isOwn && mode === pin.mode ? null : hooks().quotas.sizeOf(scope, { cid, mode }, { earlier, signal })
   }
 
@@ -442,9 +442,10 @@ export class Pins {
     const wallMs = this.#parts.clock.wallMs()
     const nowMs = () => this.#parts.agreedTimeMs() ?? wallMs
     const edit = pinned(call, { cid, before, source, nowMs, wallMs, defaults, size, prefixOf, isListed: versions.isListed })
-    if (denials.hasRules) await denials.requireAllowed({ cid, mode: edit.mode })
+    if (denials.hasRules) await requireAllowed(denials, { cid, mode: edit.mode }, call)
     const operation = { type: 'pin', pin: this.#compose(cid, call, { edit, before, source }), basedOn: before?.version ?? 0 } as const
-    const addition = scope && additionOf({ cid, size, replaces: pinUpdate ?? service?.replaces?.cid }, { ...edit, before })
+    const addition =
+      scope && additionOf({ cid, size, replaces: pinUpdate ?? service?.replaces?.cid, drops: service?.drops }, { ...edit, before })
     return { operation, before, addition }
   }
 
@@ -540,6 +541,14 @@ const newPin: Omit<Pin, 'cid' | 'mode' | 'maxDepth'> = {
   version: 0
 }
 
+/** @throws ClusterError `refused`, with the path of the denied file if the call knows it */
+async function requireAllowed(denials: DenialHook, content: Pick<Pin, 'cid' | 'mode'>, { uploadedPaths }: PinCall): Promise<void> {
+  const [denied, path] = (denials.hasRules && uploadedPaths?.entries().find(([cid]) => denials.isDenied(cid))) || []
+  const refusal = denied && (await denials.refusalOf(content, denied))
+  if (refusal) throw new ClusterError(refusal.fault, `${refusal.message}: remove ${JSON.stringify(path)} from the site`)
+  await denials.requireAllowed(content)
+}
+
 function depthOf(mode: Pin['mode']): Pick<Pin, 'mode' | 'maxDepth'> {
   return { mode, maxDepth: mode === 'direct' ? 0 : -1 }
 }
@@ -549,7 +558,11 @@ function additionOf(
   addition: Addition,
   { isNew, before, mode }: Pick<PinEdit, 'isNew' | 'mode'> & Pick<Prepared, 'before'>
 ): Addition | undefined {
-  return isNew ? addition : before?.mode === 'direct' && mode === 'recursive' ? { ...addition, replaces: addition.cid } : undefined
+  return isNew
+    ? addition
+    : before?.mode === 'direct' && mode === 'recursive'
+      ? { ...addition, replaces: addition.cid, drops: undefined }
+      : undefined
 }
 
 /** How often a change is tried. Many owners may change one pin, and many calls may share one quota. */

@@ -20,6 +20,8 @@ export interface AddOptions {
   readonly kubo: URLSearchParams
   /** `null` stores the content without a pin. */
   readonly pin: (PinOptions & Pick<PinCall, 'staging'>) | null
+  /** The body is a delta against this version of a name. */
+  readonly base?: { readonly label: string; readonly number: number }
   readonly isWrapped: boolean
   /** Sends a line for each file when it is stored, instead of one array at the end. */
   readonly isStream: boolean
@@ -60,6 +62,10 @@ const addOptions = lazy(() =>
       absent: 'the name keeps its settings',
       isOurs: true
     }),
+    'staging-base': count().meta({
+      description: 'with `staging`: the body is a delta against the version with this number, see `GET /names/files`',
+      isOurs: true
+    }),
     // These change nothing here, but wrong values are refused. Content always comes to this peer first, as `local` demands.
     local: goBoolean(),
     recursive: goBoolean(),
@@ -95,7 +101,12 @@ export function readAddOptions(query: Query): AddOptions {
   }
   const isWrapped = given['wrap-with-directory'] ?? false
   const isPinned = !given['no-pin']
-  const common = { pin: isPinned ? { ...pin, ...stagingOf(given) } : null, isWrapped, isStream: given['stream-channels'] ?? true }
+  const common = {
+    pin: isPinned ? { ...pin, ...stagingOf(given) } : null,
+    ...baseOf(given),
+    isWrapped,
+    isStream: given['stream-channels'] ?? true
+  }
   const unixfs = unixfsOptions(given)
   if (given.format === 'car') {
     if (isWrapped) throw invalid('cannot wrap a CAR file upload: leave out wrap-with-directory')
@@ -104,6 +115,12 @@ export function readAddOptions(query: Query): AddOptions {
   const kubo = new URLSearchParams({ ...unixfs, 'wrap-with-directory': String(isWrapped), pin: String(isPinned) })
   if (isPinned && pin.name !== undefined && Buffer.byteLength(pin.name) <= kuboNameBytesMax) kubo.set('pin-name', pin.name)
   return { ...common, command: 'add', kubo }
+}
+
+function baseOf({ 'staging-name': label, 'staging-base': number }: OutputOf<typeof addOptions>): Pick<AddOptions, 'base'> {
+  if (number === undefined) return {}
+  if (label === undefined) throw invalid('parameter staging-base needs staging and staging-name: give all three')
+  return { base: { label, number } }
 }
 
 function stagingOf({ staging: id, 'staging-name': label, 'staging-keep': keep }: OutputOf<typeof addOptions>): Pick<PinCall, 'staging'> {

@@ -1,15 +1,19 @@
 /** `POST /add`: pins the files, folders and CAR archives of a multipart form, with the requests and responses of ipfs-cluster. */
+
 import type { IncomingMessage } from 'node:http'
+import { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import type { Json } from '../../src/api/json/fields.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
+import { decodeDelta, deltaType } from '../../src/sites/delta.ts'
 import type { Callers } from '../http/callers.ts'
 import { addPath, withRawBodies } from '../http/paths.ts'
 import { asksForList, sendJson, sendLines } from '../http/reply.ts'
 import { Upstream } from '../kubo/http/upstream.ts'
 import { type AddOptions, readAddOptions } from './add-options.ts'
+import { BaseVersion } from './base-version.ts'
 import { requireRight } from './routes.ts'
-import { type Added, type UploadParts, upload } from './upload.ts'
+import { type Added, type UploadCall, type UploadParts, upload } from './upload.ts'
 
 /** The Kubo that gets the uploads. */
 export interface KuboSettings {
@@ -48,16 +52,46 @@ export function addUploads(
         requireRight(caller, 'pin')
         if (options.kubo.get('nocopy') === 'true') requireRight(caller, 'administer')
         const body = reply.request.raw
-        const type = body.headers['content-type'] ?? ''
-        if (!/^multipart\/form-data\s*;.*boundary=/i.test(type))
-          throw invalid("request Content-Type isn't multipart/form-data: expected a form with the files to add")
-        const limit = await caller.beginUpload?.({ signal })
-        const answered = answer(reply, upload({ ...parts, api: caller.api }, { options, body, type, signal, limit }), options)
+        const type = formTypeOf(body, options)
+        const { base, pin } = options
+        const version = base && (await BaseVersion.open({ api: caller.api, blocks: api }, base.label, base.number, { signal }))
+        const limit = await caller.beginUpload?.({ isDeploy: pin?.staging !== undefined, signal })
+        const [own, call] = [
+          { ...parts, api: caller.api },
+          { options, body, type, signal, limit }
+        ]
+        const answered = answer(reply, version ? uploadDelta(own, call, version) : upload(own, call), options)
         running.add(answered)
         await answered.finally(() => running.delete(answered))
       }
     })
   })
+}
+
+/** The content type for Kubo. @throws ClusterError `invalid` */
+function formTypeOf({ headers }: IncomingMessage, { base }: AddOptions): string {
+  const given = headers['content-type'] ?? ''
+  if (base && !given.startsWith(deltaType)) throw invalid(`parameter staging-base needs a body of the type ${deltaType}`)
+  const type = base ? given.replace(deltaType, 'multipart/form-data') : given
+  if (/^multipart\/form-data\s*;.*boundary=/i.test(type)) return type
+  throw invalid("request Content-Type isn't multipart/form-data: expected a form with the files to add")
+}
+
+/** If the form cannot be restored, the upload ends as if its client had left, so Kubo never takes a part for the whole. */
+async function* uploadDelta(parts: UploadParts, call: UploadCall, base: BaseVersion): AsyncIterable<Added> {
+  const failed = new AbortController()
+  // The connection has to outlive a failure, to carry the error.
+  const delta = decodeDelta(call.body.iterator({ destroyOnReturn: false }))
+  const body = Readable.from(base.expand(delta), { objectMode: false }).on('error', error => failed.abort(error))
+  try {
+    yield* upload(parts, { ...call, body, signal: AbortSignal.any([call.signal, failed.signal]) })
+  } catch (error) {
+    call.signal.throwIfAborted()
+    failed.signal.throwIfAborted()
+    throw error
+  } finally {
+    body.destroy()
+  }
 }
 
 async function answer(reply: FastifyReply, lines: AsyncIterable<Added>, { isStream }: AddOptions): Promise<void> {

@@ -10,6 +10,8 @@ import type { Method, RouteCall } from '../http/paths.ts'
 export interface RestCall<Query extends z.ZodObject = z.ZodObject> extends RouteCall {
   /** The cluster, as this caller may see and change it. */
   readonly api: ClusterApi
+  /** It is not restricted to the caller: see `BaseVersion`. */
+  readonly blocks: Pick<ClusterApi, 'readBlocks'>
   readonly caller: CallerRights & Pick<Caller, 'allowance'>
   /** The query, parsed by the route's `query` schema. Empty without a schema. */
   readonly options: z.output<Query>

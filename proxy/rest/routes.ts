@@ -57,7 +57,7 @@ export function addRoutes(app: FastifyInstance, { api, callers }: { api: Cluster
       if (isStrict) refuseIgnored(query && schemaOf(query), call.query)
       const options = query ? readOptions(schemaOf(query), call.query) : {}
       const document = await answer(
-        { ...call, api: caller?.api ?? api, caller: { name, may, prefix, ...(allowance && { allowance }) }, options },
+        { ...call, api: caller?.api ?? api, blocks: api, caller: { name, may, prefix, ...(allowance && { allowance }) }, options },
         reply
       )
       if (answers === undefined) sendEmpty(reply)

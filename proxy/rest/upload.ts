@@ -2,7 +2,7 @@
  * One upload through the REST API. This peer's Kubo builds the content, and the roots become pins of the cluster; if one fails, all are
  * rolled back. Until then Kubo pins each root itself, so that no garbage collection removes the content.
  */
-import type { IncomingMessage } from 'node:http'
+import type { Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterApi, UploadLimit } from '../../src/api/cluster-api.ts'
 import type { AgreedPin, PinCall } from '../../src/api/core.ts'
@@ -44,9 +44,9 @@ export interface UploadParts {
   readonly pinTimeoutMs: number
 }
 
-interface UploadCall {
+export interface UploadCall {
   readonly options: AddOptions
-  readonly body: IncomingMessage
+  readonly body: Readable
   /** The content type of the body. */
   readonly type: string
   /** Aborts when the client leaves. */
@@ -66,6 +66,9 @@ type UploadStep = { readonly line: Added } | { readonly root: Root }
 const sizeTimeoutMs = 2_000
 /** How long Kubo may work on an upload whose client has left. Enough to walk some ten million blocks. */
 const finishTimeoutMs = 600_000
+/** Paths of a deploy that are remembered, and their length. Denied files beyond these are found once the pin is indexed. */
+const uploadedPathsMax = 100_000
+const uploadedPathLengthMax = 300
 
 /**
  * Lines of files come when Kubo has stored them. Lines of roots come last, when the cluster has their pins.
@@ -76,19 +79,22 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
   const roots: Root[] = []
   const pins: AgreedPin[] = []
   const uploaded = { isUploaded: true, uploadBegan: Date.now() }
+  const uploadedPaths = new Map<Cid, string>()
   let isDone = false
   const storage = new KuboStorage(parts, call)
   try {
     for (let step = await storage.next(); step !== null; step = await storage.next()) {
       if ('root' in step) roots.push(step.root)
       // A deploy needs only the root. nginx may stop sending the body once the response has begun.
-      else if (!signal.aborted && !options.pin?.staging) yield step.line
+      else if (options.pin?.staging) rememberPath(uploadedPaths, step.line)
+      else if (!signal.aborted) yield step.line
     }
     if (roots.length === 0) throw invalid('the form has nothing to add: expected at least one file')
+    const paths = roots.length === 1 && uploadedPaths.size > 0 && { uploadedPaths }
     for (const { cid } of options.pin === null ? [] : roots) {
       signal.throwIfAborted()
       // Not aborted when the client leaves: a pin can only be removed again if it is known whether it was agreed.
-      pins.push(await parts.api.pin(cid, { ...options.pin, mode: 'recursive', ...uploaded, signal: parts.closing }))
+      pins.push(await parts.api.pin(cid, { ...options.pin, mode: 'recursive', ...uploaded, ...paths, signal: parts.closing }))
     }
     signal.throwIfAborted()
     isDone = true
@@ -104,6 +110,10 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
     storage[Symbol.dispose]()
     if (!isDone && options.pin !== null) await rollBack(parts, roots, pins, { ...options.pin, ...uploaded })
   }
+}
+
+function rememberPath(paths: Map<Cid, string>, { cid, name }: Added): void {
+  if (cid !== null && paths.size < uploadedPathsMax && name.length <= uploadedPathLengthMax) paths.set(cid, name)
 }
 
 /** Kubo's errors for options that it does not know, or that its configuration forbids. */

@@ -74,8 +74,8 @@ export interface Caller {
   readonly api: ClusterApi
   /** Absent for a caller without a token. */
   readonly allowance?: () => Promise<TokenAllowance>
-  /** Only for a token with a quota of bytes. A server calls it before each upload, pinned or not. */
-  readonly beginUpload?: (options?: Abortable) => Promise<UploadLimit>
+  /** Only for a token with a quota of bytes. A server calls it before each upload, pinned or not. A deploy may replace many pins. */
+  readonly beginUpload?: (options?: { readonly isDeploy?: boolean } & Abortable) => Promise<UploadLimit>
 }
 
 /** What one upload may have. */

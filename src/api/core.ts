@@ -317,6 +317,8 @@ export interface PinCall extends PinOptions, RequestCall, Scoped, Abortable {
   readonly timestamp?: number | undefined
   /** A pin that this one replaces. Each Kubo removes the old pin when it has the new one. */
   readonly replaces?: Cid | undefined
+  /** The files and folders in an upload, so that a denied one is refused at once, and by its path. Not available over HTTP. */
+  readonly uploadedPaths?: ReadonlyMap<Cid, string> | undefined
   /** The Kubo of the answering peer does not provide the root to the DHT after pinning it. The other Kubos use their own settings. */
   readonly isQuiet?: boolean | undefined
   /** The caller, who is recorded as the pin's author. */
@@ -346,6 +348,8 @@ export interface ServiceRequest {
   readonly user: string
   /** The request that it replaces. If that is for another CID, the caller removes it afterwards, and it is not counted for quotas. */
   readonly replaces?: { readonly cid: Cid; readonly key: string } | undefined
+  /** For a new version of a name: the CIDs of the versions that it pushes out, each once. They are not counted for quotas. */
+  readonly drops?: readonly Cid[] | undefined
 }
 
 /** A pin that was just agreed. */

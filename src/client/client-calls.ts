@@ -50,6 +50,7 @@ import { ClusterError, invalid, isFault } from '../errors.ts'
 import { exportBytes } from '../pin-files/lines.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import { Secret } from '../secret.ts'
+import { refusePasswords } from '../sites/passwords.ts'
 import { utf8Bytes } from '../text/bytes.ts'
 import { isPath } from '../text/codec.ts'
 import { formatTime } from '../text/time.ts'
@@ -95,12 +96,18 @@ export interface UploadOptions extends AddOptions, Abortable {
   readonly onProgress?: ((progress: UploadProgress) => void) | undefined
 }
 
+/** Uploads only what a version of the name lacks. @returns the root, or `undefined` if all files have to be sent */
+type UploadChanges = (name: Name | null, files: readonly FileToAdd[], options: UploadOptions) => Promise<AddedFile | undefined>
+
 export class ClientCalls extends DeclaredClient implements AsyncDisposable {
   readonly #calls: HttpCalls
+  readonly #uploadChanges: UploadChanges | undefined
 
-  constructor(calls: HttpCalls) {
+  /** @param uploadChanges browsers have none */
+  constructor(calls: HttpCalls, uploadChanges?: UploadChanges) {
     super(calls)
     this.#calls = calls
+    this.#uploadChanges = uploadChanges
   }
 
   override async setDuty(
@@ -282,6 +289,7 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
 
   /**
    * Uploads files as a site, waits for the minimum of copies, and then switches the name to it. A missing name is created.
+   * In Node.js, only what has changed is sent. A password in `_headers` is refused as `invalid`.
    *
    * @param files all that is published, with paths below the top of the site, such as `index.html`
    * @throws ClusterError as {@link setName} and {@link add}. The name is then unchanged, unless the code is `outcome_unknown`
@@ -290,8 +298,12 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     // Kubo needs the files of a folder in a row.
     const sorted = [...files].sort((one, other) => (one.path < other.path ? -1 : 1))
     if (sorted.length === 0) throw invalid('the site has no files: build it first, or choose another folder')
+    await refusePasswords(sorted, async ({ content }) => new Uint8Array(await content.arrayBuffer()))
     const onProgress = (sent: UploadProgress) => options.onProgress?.({ step: 'upload', ...sent })
-    const upload = async (staged: UploadOptions) => (await this.upload(sorted, { ...staged, isWrapped: true, onProgress })).at(-1)
+    const upload = async (staged: UploadOptions, before: Name | null) => {
+      const call = { ...staged, isWrapped: true, onProgress }
+      return (await this.#uploadChanges?.(before, sorted, call)) ?? (await this.upload(sorted, call)).at(-1)
+    }
     return deploy(this, name, { bytes: sorted.reduce((sum, { content }) => sum + content.size, 0), upload }, options)
   }
 

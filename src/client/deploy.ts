@@ -31,7 +31,7 @@ export interface DeploySource {
   /** Of all files. */
   readonly bytes: number
   /** Sends the files with these options. @returns the last item of the upload, which is its root */
-  upload(options: AddOptions & Abortable): Promise<AddedFile | undefined>
+  upload(options: AddOptions & Abortable, before: Name | null): Promise<AddedFile | undefined>
 }
 
 export interface DeployClient extends Pick<ClusterApi, 'checkName' | 'setName' | 'name' | 'unpin'> {
@@ -43,15 +43,13 @@ const afterFailureMs = 10_000
 
 /** @throws ClusterError as `ClusterApi.setName` and an upload. The name is then unchanged, unless the code is `outcome_unknown` */
 export async function deploy(client: DeployClient, label: string, source: DeploySource, options: DeployOptions = {}): Promise<Deployed> {
-  const { onProgress: _, ...call } = options
   const { signal } = options
-  const [before, caller] = await Promise.all([client.checkName(label, call), client.caller({ signal })])
-  requireQuota(caller, source)
+  const before = await checkDeploy(client, label, source, options)
   const { keep = before?.keep, replicationMin = before?.replicationMin, replicationMax = before?.replicationMax } = options
   const staging = { label: before?.label ?? label, id: newStagingId(), keep }
   const copies = { ...(replicationMin && { replicationMin }), ...(replicationMax && { replicationMax }) }
   // Version 1, because it fits into a host name.
-  const root = await source.upload({ ...copies, cidVersion: 1, staging, signal }).catch(error => {
+  const root = await source.upload({ ...copies, cidVersion: 1, staging, signal }, before).catch(error => {
     // Whatever became of the upload, the name is unchanged.
     if (!isFault(error, 'outcome_unknown')) throw error
     throw new ClusterError({ code: 'peer_unreachable', peer: null }, error.message, { cause: error })
@@ -64,6 +62,18 @@ export async function deploy(client: DeployClient, label: string, source: Deploy
     await client.unpin(root.cid, { request: stagingKey(staging.id), signal: AbortSignal.timeout(afterFailureMs) }).catch(() => {})
     throw error
   }
+}
+
+/** Refuses what can be refused before an upload. @returns the name as it is; `null` if it would be created */
+export async function checkDeploy(
+  client: DeployClient,
+  label: string,
+  source: DeploySource,
+  { onProgress: _, ...call }: DeployOptions
+): Promise<Name | null> {
+  const [before, caller] = await Promise.all([client.checkName(label, call), client.caller({ signal: call.signal })])
+  requireQuota(caller, source)
+  return before
 }
 
 /**

@@ -23,6 +23,11 @@ export function siteWarnings(paths: readonly string[]): readonly string[] {
     const hint = similar ? `: rename ${similar}` : built ? `: did you mean its folder ${built.split('/')[0]}?` : ''
     warnings.push(`the folder has no index.html, so visitors see a list of its files${hint}`)
   }
+  const modules = paths.filter(path => /(^|\/)node_modules\//.test(path)).length
+  if (modules > 0) warnings.push(`node_modules is published too (${modules} of ${paths.length} files): a built site rarely needs it`)
+  // Bytes that are not UTF-8 have become the replacement character.
+  const garbled = paths.find(path => path.includes('\ufffd'))
+  if (garbled !== undefined) warnings.push(`the name "${garbled}" is not UTF-8, so links do not find it: rename it`)
   // macOS finds such a file under either spelling, and a gateway does not.
   const decomposed = paths.find(path => path !== path.normalize('NFC'))
   if (decomposed !== undefined)

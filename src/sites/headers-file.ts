@@ -4,9 +4,10 @@
  *
  * @see https://developers.cloudflare.com/pages/configuration/headers/
  */
+import { password, passwordsIn } from './passwords.ts'
 import { encodeSegment } from './paths.ts'
 import { type Address, expand, matches, type Pattern, parsePattern } from './patterns.ts'
-import { linesOf, type RuleFile, type RuleProblem, ruleLinesOf } from './rule-files.ts'
+import { type RuleFile, ruleLinesOf } from './rule-files.ts'
 
 export interface HeaderRule {
   readonly line: number
@@ -51,8 +52,6 @@ const forbiddenValues = new Map<string, readonly [values: RegExp, what: string]>
 ])
 /** A list of these is invalid, so the last rule wins. */
 const singleValued = /^(content-(type|encoding|disposition)|access-control-allow-origin|strict-transport-security|x-frame-options|expires)$/
-/** A comment is published too. */
-const password = /^(basic-auth|(proxy-)?authorization)\s*:\s*\S|^#[#\s]*basic-auth\s*:\s*[^\s:]+:\S/i
 
 export function parseHeaders(file: Uint8Array): RuleFile<HeaderRule> {
   const { lines, excess } = ruleLinesOf(file)
@@ -94,11 +93,6 @@ export function headersFor(rules: readonly HeaderRule[], address: Address): Site
     }
   }
   return headers
-}
-
-function passwordsIn(file: Uint8Array): RuleProblem[] {
-  const message = 'a password protects nothing here, and anybody who has the CID can read it: remove the line, and what it should protect'
-  return linesOf(file).flatMap(({ line, text }) => (password.test(text) ? ({ line, kind: 'password', message } as const) : []))
 }
 
 /** Also a path that lacks its slash. Indentation does not count, as on Cloudflare Pages. */

@@ -8,6 +8,7 @@ import { randomUUID } from 'node:crypto'
 import { createReadStream, readFileSync, type Stats } from 'node:fs'
 import { lstat, readdir, readlink, stat } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
+import { escapedName } from '../../../src/client/redeploy.ts'
 import { invalid, messageOf } from '../../../src/errors.ts'
 import { withoutLogin } from '../../../src/secret.ts'
 import { codeOf } from '../../files.ts'
@@ -90,7 +91,7 @@ export class UploadForm {
     for await (const { kind, name, source, bytes } of this.#entries()) {
       const head = [
         `--${this.#boundary}`,
-        `Content-Disposition: form-data; name="file"; filename="${escaped(name)}"`,
+        `Content-Disposition: form-data; name="file"; filename="${escapedName(name)}"`,
         `Content-Type: ${contentTypes[kind]}`
       ]
       append(Buffer.from(`${head.join('\r\n')}\r\n\r\n`))
@@ -196,12 +197,6 @@ function nameOf(source: Source): Buffer {
   }
 }
 
-/** As `encodeURIComponent`, also for names that are no UTF-8. */
-function escaped(name: Buffer): string {
-  if (isUtf8(name)) return encodeURIComponent(name.toString())
-  return [...name].map(byte => `%${byte.toString(16).padStart(2, '0')}`).join('')
-}
-
 async function chunksOf(source: Source, connections: AsyncDisposableStack): Promise<AsyncIterable<Uint8Array>> {
   if (Buffer.isBuffer(source)) return createReadStream(source, { highWaterMark: chunkBytes })
   if (source === '-') {
@@ -225,7 +220,7 @@ export function reading<T>(source: Buffer, read: () => T): T {
   }
 }
 
-function unreadable(source: Source): (error: unknown) => never {
+export function unreadable(source: Source): (error: unknown) => never {
   const name = source === '-' ? 'stdin' : `"${source}"`
   return error => {
     if (codeOf(error) !== 'ENOENT') throw invalid(`${name} cannot be read: ${messageOf(error)}`)

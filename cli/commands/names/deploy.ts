@@ -1,23 +1,20 @@
 /** `flotilla deploy` and `flotilla name set`: give a name a new version. */
 
-import type { AddedFile } from '../../../src/api/json/add.ts'
-import { type Deployed, type DeployOptions, type DeploySource, deploy, switchName } from '../../../src/client/deploy.ts'
-import type { FlotillaClient } from '../../../src/client/node-client.ts'
+import { checkDeploy, type Deployed, type DeployOptions, deploy, switchName } from '../../../src/client/deploy.ts'
+import { type FlotillaClient, openCalls } from '../../../src/client/node-client.ts'
 import { siteWarnings } from '../../../src/client/site-files.ts'
 import { refused } from '../../../src/errors.ts'
+import { refusePasswords } from '../../../src/sites/passwords.ts'
+import { ruleWarnings } from '../../../src/sites/rule-warnings.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import { command } from '../../command.ts'
-import { type CommonOptions, connect } from '../../connection.ts'
-import { counted, noteLine, ProgressLine, sizeOf } from '../../output.ts'
-import { UploadForm } from '../add/upload-form.ts'
+import { type CommonOptions, clientSettings, connect } from '../../connection.ts'
 import { CopiesDisplay } from '../pin/wait.ts'
 import { labelOf, messageOf, messageOption, nameArgument, settingsOf, withSettings } from './settings.ts'
-import { readSite, type Site } from './site-folder.ts'
+import { readSite, readWhole, type Site } from './site-folder.ts'
+import { SiteUpload } from './site-upload.ts'
 import { newDomains, printSummary } from './summary.ts'
 
-/** Intervals of the progress of an upload: on a terminal, and in the log of a script. */
-const progressMs = 200
-const loggedProgressMs = 10_000
 /** Paths in the note about what is left out. */
 const namedMax = 5
 const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
@@ -32,6 +29,7 @@ export const deployCommand = command({
     )
       .option('hidden', { type: 'boolean', alias: 'H', default: false, describe: 'Include files whose names begin with a dot' })
       .option('follow-links', { type: 'boolean', default: false, describe: 'Also follow symbolic links that lead out of the folder' })
+      .option('dry-run', { type: 'boolean', default: false, describe: 'Check the site, list the files that differ, and change nothing' })
       .example('$0 deploy ./dist --name books --domain books.example', 'also prints the DNS records to set')
       .epilogue(
         'A deploy that fails changes nothing, and unchanged content adds no version. .well-known is always included; .git and .env files never are.'
@@ -40,8 +38,14 @@ export const deployCommand = command({
     const label = labelOf(options.name)
     const settings = { ...settingsOf(options), message: messageOf(options.message) }
     const site = readSite(options.folder, options)
+    await refusePasswords(site.files, readWhole)
     await using client = connect(options)
-    await runAndPrint(client, options, call => deploy(client, label, sourceOf(client, site, options), { ...settings, ...call }))
+    await using calls = openCalls(clientSettings(options))
+    const upload = new SiteUpload({ client, calls, site, notes: await notesOn(site), isJson: options.json === true })
+    if (!options.dryRun) return await runAndPrint(client, options, call => deploy(client, label, upload, { ...settings, ...call }))
+    const before = await checkDeploy(client, label, upload, settings)
+    const domains = settings.domains?.filter(domain => !before?.domains.includes(domain)) ?? []
+    await upload.printChanges(before?.label ?? label, before, domains)
   }
 })
 
@@ -88,38 +92,12 @@ async function runAndPrint(client: FlotillaClient, options: CommonOptions, run: 
   await printSummary(client, { name, title, domains: newDomains(name, before), fields: { new_version: isNewVersion } }, options)
 }
 
-function sourceOf(client: FlotillaClient, site: Site, { json }: CommonOptions): DeploySource {
-  const form = UploadForm.ofFiles(site.files)
-  const { totalBytes } = form
-  return {
-    bytes: totalBytes,
-    async upload(options) {
-      // Only now, so that a deploy which is refused prints nothing else.
-      for (const note of notesOn(site)) noteLine(note)
-      if (!json) noteLine(`uploading ${counted(site.files.length, 'file')}, ${sizeOf(totalBytes)}`)
-      let last: AddedFile | undefined
-      using line = new ProgressLine()
-      const isShown = process.stderr.isTTY
-      const showProgress = () => {
-        const text =
-          form.sentBytes < totalBytes
-            ? `${sizeOf(form.sentBytes)} of ${sizeOf(totalBytes)} sent`
-            : 'everything is sent, and the peer stores it'
-        if (isShown) line.show(text)
-        else if (!json) noteLine(text)
-      }
-      using _timer = setInterval(showProgress, isShown ? progressMs : loggedProgressMs)
-      for await (last of client.add(form.bytes(), { ...options, type: form.type, isWrapped: site.isFolder }));
-      return last
-    }
-  }
-}
-
-function notesOn({ files, isFolder, leftOut }: Site): readonly string[] {
+async function notesOn({ files, isFolder, leftOut }: Site): Promise<readonly string[]> {
   if (!isFolder) return ['this is a single file, so the name leads to that file, and to nothing beside it']
   const more = leftOut.length > namedMax ? ` and ${leftOut.length - namedMax} more` : ''
   return [
     ...(leftOut.length > 0 ? [`left out: ${leftOut.slice(0, namedMax).join(', ')}${more}`] : []),
-    ...siteWarnings(files.map(({ name }) => name.toString()))
+    ...siteWarnings(files.map(({ path }) => path)),
+    ...(await ruleWarnings(files, readWhole))
   ]
 }

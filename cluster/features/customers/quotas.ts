@@ -26,6 +26,8 @@ export interface QuotasParts {
   readonly clock: Pick<Clock, 'monotonicMs'>
 }
 
+type Counts = Pick<Use, 'pins' | 'bytes'>
+
 /** Pins of unknown size that one call asks their holders about, and the timeout for that. */
 const measureMax = 20
 const measureMs = 1_000
@@ -70,11 +72,11 @@ export class Quotas implements QuotaHook {
   /** The limit for one upload. */
   async beginUpload(
     { name, prefix, bytesMax }: Pick<TokenScope, 'name' | 'prefix' | 'bytesMax'>,
-    { signal }: Abortable = {}
+    { isDeploy = false, signal }: { readonly isDeploy?: boolean } & Abortable = {}
   ): Promise<UploadLimit> {
     await this.#parts.expire({ prefix, signal })
     const use = await this.#parts.usage.of(prefix, { signal })
-    return this.#uploads.begin({ name, prefix, bytesMax: bytesMax ?? Number.MAX_SAFE_INTEGER }, use)
+    return this.#uploads.begin({ name, prefix, bytesMax: bytesMax ?? Number.MAX_SAFE_INTEGER }, use, { isDeploy })
   }
 
   /** Notes that an upload has repeated a pin of the owner, and so has left nothing unpinned. */
@@ -93,13 +95,14 @@ export class Quotas implements QuotaHook {
       await usage.measure(prefix, { max: measureMax, signal: deadline(measureMs, signal) }).catch(() => signal?.throwIfAborted())
       use = await usage.of(prefix, { signal })
     }
-    const replaced = additions.flatMap(({ replaces }) => replaces ?? [])
+    const replaced = additions.flatMap(replacedBy)
     const sizes = replaced.length === 0 ? [] : await usage.bytesOf(prefix, replaced)
     let { pins, bytes } = use
-    const refusals = additions.map(({ cid, size, replaces }) => {
-      const freed = replaces && sizes[replaced.indexOf(replaces)]
-      const rest = { pins: pins - Number(freed !== undefined), bytes: bytes - (freed ?? 0) }
-      const refusal = refusalOf(rest, scope, size)
+    const refusals = additions.map(addition => {
+      const { cid, size, replaces } = addition
+      const freed = replacedBy(addition).flatMap(old => sizes[replaced.indexOf(old)] ?? [])
+      const rest = without({ pins, bytes }, freed, scope)
+      const refusal = refusalOf({ used: { pins, bytes }, rest }, scope, addition)
       // Another pin that is replaced stays until its owner removes it. So it makes room once, and repeating that gains nothing.
       const counted = replaces === cid ? rest : { pins, bytes }
       if (refusal === undefined) [pins, bytes] = [counted.pins + 1, counted.bytes + (size ?? 0)]
@@ -109,12 +112,31 @@ export class Quotas implements QuotaHook {
   }
 }
 
-function refusalOf({ pins, bytes }: Pick<Use, 'pins' | 'bytes'>, scope: TokenScope, size: number | null): ClusterError | undefined {
-  const { name, pinsMax, bytesMax } = scope
-  if (pinsMax !== null && pins >= pinsMax)
-    return refused(`the token ${name} allows ${pinsMax} pins, and there are ${pins}: remove some first`)
-  if (bytesMax === null || (bytes < bytesMax && bytes + (size ?? 0) <= bytesMax)) return undefined
+function replacedBy({ replaces, drops }: Addition): readonly Cid[] {
+  return drops ?? (replaces ? [replaces] : [])
+}
+
+/**
+ * A client can announce that it will drop versions, and then keep them. So above a limit only one pin makes room, or that could be repeated.
+ * @param freed the bytes of each pin that is to go
+ */
+function without({ pins, bytes }: Counts, freed: readonly number[], { pinsMax, bytesMax }: TokenScope): Counts {
+  const credited = pins > (pinsMax ?? pins) || bytes > (bytesMax ?? bytes) ? freed.slice(0, 1) : freed
+  return { pins: pins - credited.length, bytes: credited.reduce((left, size) => left - size, bytes) }
+}
+
+/** @param counts.rest what is used without the pins that the addition replaces */
+function refusalOf(
+  { used, rest }: { readonly used: Counts; readonly rest: Counts },
+  { name, pinsMax, bytesMax }: TokenScope,
+  { size, drops }: Addition
+): ClusterError | undefined {
+  const remedy = `remove some first${drops ? ', or keep fewer versions with --keep of "flotilla deploy" or "flotilla name edit"' : ''}`
+  const shown = (unit: keyof Counts) => `${used[unit]}${rest[unit] < used[unit] ? ` (${rest[unit]} without what this one replaces)` : ''}`
+  if (pinsMax !== null && rest.pins >= pinsMax)
+    return refused(`the token ${name} allows ${pinsMax} pins, and there are ${shown('pins')}: ${remedy}`)
+  if (bytesMax === null || (rest.bytes < bytesMax && rest.bytes + (size ?? 0) <= bytesMax)) return undefined
   const more = size === null ? '' : `, and this one has ${size}`
-  const way = (size ?? 0) > bytesMax ? 'ask for a higher limit' : 'remove some first'
-  return refused(`the token ${name} allows ${bytesMax} bytes, and its pins have ${bytes}${more}: ${way}`)
+  const way = (size ?? 0) > bytesMax ? 'ask for a higher limit' : remedy
+  return refused(`the token ${name} allows ${bytesMax} bytes, and its pins have ${shown('bytes')}${more}: ${way}`)
 }

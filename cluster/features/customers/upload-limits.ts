@@ -1,7 +1,7 @@
 /**
  * Ends uploads of tokens with a quota of bytes. What an upload adds is known only at its end: it may repeat a pin, or be about to replace
- * one. So a file or folder may have what the token has left plus its largest pin, and a whole upload may have the quota. The pin is then
- * checked exactly.
+ * one. So a file or folder may have what the token has left plus its largest pin, and a whole upload may have the quota. So may a
+ * deploy, which can replace many versions. The pin is then checked exactly.
  *
  * Uploaded bytes that do not become pins stay in Kubo until it collects garbage. A leaky bucket for each prefix bounds them on this peer.
  */
@@ -33,12 +33,16 @@ export class UploadLimits {
     this.#clock = clock
   }
 
-  begin({ name, prefix, bytesMax }: Pick<TokenScope, 'name' | 'prefix'> & { readonly bytesMax: number }, use: Use): UploadLimit {
+  begin(
+    { name, prefix, bytesMax }: Pick<TokenScope, 'name' | 'prefix'> & { readonly bytesMax: number },
+    use: Use,
+    { isDeploy = false } = {}
+  ): UploadLimit {
     const bucket = this.#buckets.get(prefix) ?? { bytes: 0, atMs: this.#clock.monotonicMs(), addedBytes: use.addedBytes }
     this.#buckets.set(prefix, bucket)
     this.credit(prefix, Math.max(0, use.addedBytes - bucket.addedBytes))
     bucket.addedBytes = use.addedBytes
-    const entryBytesMax = bytesMax - use.bytes + use.largestBytes
+    const entryBytesMax = isDeploy ? bytesMax : bytesMax - use.bytes + use.largestBytes
     const allows = `the token ${name} allows ${bytesMax} bytes`
     let [uploadBytes, entryBytes] = [0, 0]
     return {

@@ -31,6 +31,7 @@ import {
   stagingKey,
   type TrackNameOptions
 } from '../../../src/api/names.ts'
+import { partsOf } from '../../../src/blocks/cids.ts'
 import { ClusterError, invalid, isFault, refused } from '../../../src/errors.ts'
 import { isPlacedByHand, type PinRequest, requestsOf } from '../../../src/pin-requests.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
@@ -46,7 +47,7 @@ import type { Pins } from '../../pins/pins.ts'
 import { capped } from '../../pins/request-edits.ts'
 import { type Factors, factorsOf } from '../../placement/replication.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import { type RecordOptions, sequenceByClock, signName } from '../ipns/ipns-record.ts'
+import { ownRecord, type RecordOptions, sequenceByClock, signName } from '../ipns/ipns-record.ts'
 import { SigningKey, tryIpnsName } from '../ipns/keys.ts'
 import {
   contentOf,
@@ -102,6 +103,13 @@ interface Decision {
   readonly serve?: Serve
 }
 
+interface SignOptions extends RecordOptions {
+  readonly above?: number | undefined
+  readonly sequence?: number | undefined
+  /** It is needed whenever the current version changes. Default: that of the last record. */
+  readonly value?: string | undefined
+}
+
 /** With `source`, the call adds a version to a name that still tracks it. The caller checks the size. */
 type SetCall = SetNameOptions & NameCall & { readonly source?: IpfsPath }
 
@@ -111,6 +119,7 @@ export const stagedMs = 3_600_000
 const attemptsMax = 200
 /** How long a rollback waits for a copy of its version. */
 const copyMs = 10_000
+const dagPbCodec = 0x70
 
 export class Names implements Omit<NamesApi, 'names' | 'name'> {
   readonly #parts: NamesParts
@@ -154,20 +163,20 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const name = pinset.table(nameTable).anyByLabel(label)
     const current = name && currentVersion(name)
     const held = current && (await pinset.get(current.cid))
-    // The version that this one pushes out makes room under a quota.
+    // The versions that this one pushes out make room under a quota.
     const kept =
       name &&
       withVersion({ ...name, keep: keep ?? name.keep }, { cid: cid as Cid, path: '', message: '', createdAt: 0, createdBy: '' }).versions
-    const dropped = name?.versions.find(version => !kept?.some(one => one.cid === version.cid))
-    const replaces = dropped && { cid: dropped.cid, key: versionKey(label, dropped.number) }
+    const drops = name && [...new Set(name.versions.map(version => version.cid))].filter(old => !kept?.some(one => one.cid === old))
     const stored = keep === undefined ? name : undefined
-    const { scope, author, signal, isUploaded, uploadBegan, isQuiet, origins = [] } = call
+    const { scope, author, signal, isUploaded, uploadBegan, uploadedPaths, isQuiet, origins = [] } = call
     return pins.pin(cid, {
       scope,
       author,
       signal,
       isUploaded,
       uploadBegan,
+      uploadedPaths,
       isQuiet,
       origins,
       name: label,
@@ -176,7 +185,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       replicationMax: call.replicationMax || (stored?.replicationMax ?? 0),
       userAllocations: call.userAllocations?.length ? call.userAllocations : (held?.allocations ?? []),
       isPlacedByHand: !!call.userAllocations?.length || (!!held && isPlacedByHand(held)),
-      service: { key: stagingKey(id), user: scope?.name ?? author?.name ?? '', replaces }
+      service: { key: stagingKey(id), user: scope?.name ?? author?.name ?? '', drops }
     })
   }
 
@@ -191,8 +200,8 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       const highest = this.#highestOf(pinset.table(nameTable).anyByLabel(label), call)
       for await (const copies of this.#replicate(content, { label, id }, call))
         yield { copies, name: null, isNewVersion: false, done: false }
-      if (content.path !== '') await resolve(pathOfVersion(content) as IpfsPath, { signal }) // it begins with /ipfs/
-      switched = await this.#switch(label, { ...content, request, above: await highest }, call)
+      const value = await this.#recordValueOf(content, call)
+      switched = await this.#switch(label, { ...content, request, value, above: await highest }, call)
     } finally {
       // The unpin does not get the signal, whose abort may have caused the failure. If the unpin fails too, the request expires.
       if (switched === undefined) await pins.unpin(content.cid, { request, isRollback: true, scope, author }).catch(() => {})
@@ -213,7 +222,8 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       const version = rollbackTarget(name, call.to)
       await denials.requireAllowed({ cid: version.cid, mode: 'recursive' })
       await this.#requireCopy(label, version, call)
-      return { name: this.#signed({ ...name, current: version.number }, { above }), serve: servingKept(label, version) }
+      const value = await this.#recordValueOf(version, call)
+      return { name: this.#signed({ ...name, current: version.number }, { above, value }), serve: servingKept(label, version) }
     })
     emit('name rolled back', `the name ${label} went from version ${before?.current ?? 'none'} to ${after.current}`, {
       author: call.author
@@ -265,8 +275,9 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       warnings = [...taken.map(domain => `the domain ${domain} stays with the name that has taken it meanwhile`), ...missing.values()]
       const domains = removal.domains.filter(domain => !taken.includes(domain))
       const current = removal.current !== null && missing.has(removal.current) ? null : removal.current
-      const name = this.#signed({ ...present, domains, versions: removal.versions, current, removedAt: null }, { above })
-      const version = currentVersion(name)
+      const restored = { ...present, domains, versions: removal.versions, current, removedAt: null }
+      const version = currentVersion(restored)
+      const name = this.#signed(restored, { above, value: version && (await this.#recordValueOf(version, call)) })
       return { name, ...(version && { serve: servingKept(label, version) }) }
     })
     emit('name restored', `the removal of the name ${label} was undone${describeSettings(before, after)}`, { author: call.author })
@@ -403,7 +414,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       // The name has the saved version but no current one if an earlier restore lacked the content.
       if (present?.current === null && present.versions.some(({ number, cid }) => number === wanted?.number && cid === wanted.cid)) {
         restored = { result: 'served', leftOutDomains: [] }
-        return this.#serving({ ...present, current: saved.current, sequence })
+        return this.#serving({ ...present, current: saved.current, sequence }, call)
       }
       if (present !== undefined && !(call.revives && present.removedAt !== null)) {
         const isRaised = (saved.sequence ?? -1) > (present.sequence ?? -1)
@@ -415,7 +426,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       restored = { result: 'created', leftOutDomains }
       const domains = saved.domains.filter(domain => !leftOutDomains.includes(domain))
       const lastNumber = Math.max(saved.lastNumber, present?.lastNumber ?? 0)
-      return this.#serving({ ...saved, domains, lastNumber, sequence, record: null, revision: 0 })
+      return this.#serving({ ...saved, domains, lastNumber, sequence, record: null, revision: 0 }, call)
     }
     await decide(pinset.table(nameTable).anyByLabel(label))
     if (call.isTrial || restored.result === 'kept') return restored
@@ -425,11 +436,12 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
   }
 
   /** Signs a restored name, and keeps its current version pinned. */
-  async #serving(restored: AgreedName): Promise<Decision> {
-    const name = this.#signed(restored, {})
-    const current = currentVersion(name)
-    if (current === undefined) return { name }
+  async #serving(restored: AgreedName, call: { readonly isTrial?: boolean | undefined } & Abortable): Promise<Decision> {
+    const current = currentVersion(restored)
+    if (current === undefined) return { name: restored }
     await this.#parts.denials.requireAllowed({ cid: current.cid, mode: 'recursive' })
+    // A trial has restored no content in which a path could be resolved.
+    const name = this.#signed(restored, { value: call.isTrial ? undefined : await this.#recordValueOf(current, call) })
     const { min: replicationMin, max: replicationMax } = factorsOf(name, this.#defaults)
     const made = {
       name: name.label,
@@ -504,7 +516,13 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
 
   #switch(
     label: string,
-    { cid, path, request, above }: Pick<AgreedVersion, 'cid' | 'path'> & { readonly request: string; readonly above: number | undefined },
+    {
+      cid,
+      path,
+      request,
+      value,
+      above
+    }: Pick<AgreedVersion, 'cid' | 'path'> & { readonly request: string; readonly value: string; readonly above: number | undefined },
     call: SetCall
   ) {
     const { denials } = this.#parts
@@ -520,7 +538,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
         const { user, created } = requests.find(({ key }) => key === versionKey) ?? staged
         return { request: { ...staged, user, created }, replaces: staged }
       }
-      return { name: this.#signed(name, { ...call, above }), serve }
+      return { name: this.#signed(name, { ...call, above, value }), serve }
     })
   }
 
@@ -542,17 +560,27 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     throw new ClusterError({ code: 'conflict' }, `the name ${label} was changed by others ${attemptsMax} times while this change was tried`)
   }
 
+  /**
+   * A record is public, so it names a folder by its own CID: a path would reveal the root, and with it everything beside the folder.
+   * @throws ClusterError `refused` if the path leads nowhere
+   */
+  async #recordValueOf(version: Pick<AgreedVersion, 'cid' | 'path'>, { signal }: Abortable): Promise<string> {
+    const path = pathOfVersion(version) as IpfsPath // it begins with /ipfs/
+    if (version.path === '') return path
+    const cid = await this.#parts.resolve(path, { signal })
+    // In other codecs a path can end inside a block, where nothing has a CID.
+    return partsOf(version.cid).codec === dagPbCodec ? `/ipfs/${cid}` : path
+  }
+
   /** Returns the name with a new record, if it has a key and a version. */
-  #signed(
-    name: AgreedName,
-    { above, sequence: given, lifetimeMs, isV1Compatible }: { above?: number | undefined; sequence?: number | undefined } & RecordOptions
-  ): AgreedName {
+  #signed(name: AgreedName, { above, sequence: given, value, lifetimeMs, isV1Compatible }: SignOptions): AgreedName {
     const version = currentVersion(name)
     if (name.key === null || version === undefined) return name
     const last = Math.max(name.sequence ?? -1, above ?? -1)
     if (given !== undefined && given <= last) throw sequenceTooLow(name.label, last)
     const sequence = given ?? last + 1
-    const data = { value: pathOfVersion(version), sequence, nowMs: this.#parts.nowMs(), ttlMs: name.ttlMs ?? undefined }
+    value ??= version.path !== '' && name.record ? ownRecord(name.record.bytes).value : pathOfVersion(version)
+    const data = { value, sequence, nowMs: this.#parts.nowMs(), ttlMs: name.ttlMs ?? undefined }
     return { ...name, sequence, record: signName(new SigningKey(name.key.reveal()), { ...data, lifetimeMs, isV1Compatible }) }
   }
 

@@ -82,4 +82,6 @@ test('the owner is warned of a missing index.html, and of names that links would
   assert.match(siteWarnings(['package.json', 'dist/index.html']).join(), /no index\.html.*did you mean its folder dist\?$/)
   assert.match(siteWarnings(['Index.HTM']).join(), /rename Index\.HTM$/)
   assert.match(siteWarnings(['index.html', 'cafe\u0301.html']).join(), /NFD/)
+  assert.match(siteWarnings(['index.html', 'node_modules/a/b.js', 'my_node_modules/c']).join(), /^node_modules .*1 of 3 files/)
+  assert.match(siteWarnings(['index.html', Buffer.of(0x61, 0xe9).toString()]).join(), /is not UTF-8/)
 })
