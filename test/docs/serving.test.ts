@@ -90,7 +90,10 @@ describe('the Caddyfile', { skip: program === '' && 'Caddy is not installed' }, 
     assert.deepEqual(await get(front, 'example.net', `/ipfs/${pinned}/a`, forged), served)
     assert.deepEqual(await get(front, `${pinned}.ipfs.example.net`, '/a'), served)
     assert.equal((await get(front, 'example.net', `/ipfs/${foreign}`)).status, 403)
-    assert.match((await get(front, 'example.net', `/routing/v1/providers/${pinned}`)).body ?? '', /"\/dns\/example.net\/tcp\/443\/tls\/http"/)
+    assert.match(
+      (await get(front, 'example.net', `/routing/v1/providers/${pinned}`)).body ?? '',
+      /"\/dns\/example.net\/tcp\/443\/tls\/http"/
+    )
   })
 
   test('only a domain whose DNSLink leads to served content gets a certificate', async () => {
