@@ -22,6 +22,7 @@ const [pinned, foreign, denied] = [testCid(1), testCid(2), testCid(3)]
 const script = 'console.log(1)\n'.repeat(200)
 const dnsLinks: Readonly<Record<string, Resolution>> = {
   'books.example': { kind: 'found', root: pinned, path: [] },
+  'new.example': { kind: 'found', root: pinned, path: [] },
   'foreign.example': { kind: 'found', root: foreign, path: [] },
   'denied.example': { kind: 'found', root: denied, path: [] },
   'slow.example': { kind: 'unknown' }
@@ -124,6 +125,8 @@ describe('the Caddyfile', { skip: program === '' && 'Caddy is not installed' }, 
     await firstPeer.disposeAsync()
     await caddy.restart()
     for (let count = 0; count < 6; count++) assert.equal(await visit(), 200)
+    // Caddy 2.6 asks only before it gets a new certificate.
+    assert.equal((await get({ port: ports[0], caddy }, 'new.example', '/a')).status, 200)
   })
 
   test('with the lines for a password, a domain gets its certificate, and visitors must log in', async () => {
