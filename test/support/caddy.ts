@@ -50,7 +50,7 @@ export class Caddy implements AsyncDisposable {
       .replace(/^\{$/m, ['{', ...options].join('\n\t'))
       .replace(/^example\.net /m, `${name} `)
       .replaceAll('127.0.0.1:9098', `127.0.0.1:${gatewayPort}`)
-      .replaceAll('127.0.0.1:9099', `127.0.0.1:${askPort}`)
+      .replaceAll('127.0.0.1:9089', `127.0.0.1:${askPort}`)
       .replaceAll('/etc/caddy', folder)
     await writeFile(join(folder, 'Caddyfile'), file)
     await writeFile(join(folder, 'wildcard.pem'), certificates.wildcard.cert)
