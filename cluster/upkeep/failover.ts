@@ -70,6 +70,8 @@ export class Failover {
   readonly #recent = new Recent<Cid, RecentPin>(recentPinsMax)
   /** The members that were sick at the last run. One must be sick at two runs in a row, because a broken connection is restored sooner. */
   #sickBefore: ReadonlySet<PeerId> = new Set()
+  /** For each member, the log index up to which it had applied when it last reported that it had nothing to fetch. */
+  #idleIndexes: ReadonlyMap<PeerId, number> = new Map()
 
   constructor(parts: FailoverParts) {
     this.#parts = parts
@@ -129,10 +131,17 @@ export class Failover {
 
   async #work(options: Abortable): Promise<void> {
     const { members, isLeader } = this.#parts
+    this.#idleIndexes = new Map(members().map(({ id }) => [id, this.#idleIndexOf(id)]))
     const sick = members().filter(mayFailPins)
     const stillSick = sick.filter(({ id }) => this.#sickBefore.has(id))
     this.#sickBefore = new Set(sick.map(({ id }) => id))
     if (isLeader()) await Promise.all(stillSick.map(({ id }) => this.#relieve(id, options)))
+  }
+
+  #idleIndexOf(peer: PeerId): number {
+    const report = this.#parts.lastReport(peer)?.report
+    const isIdle = report !== undefined && report.recordsAgeMs !== null && report.counts.queued + report.counts.pinning === 0
+    return isIdle ? report.applied : (this.#idleIndexes.get(peer) ?? 0)
   }
 
   async #relieve(peer: PeerId, options: Abortable): Promise<void> {
@@ -171,7 +180,9 @@ export class Failover {
     const { applied, counts, missing = [] } = last.report
     const reportedMs = this.#parts.clock.monotonicMs() - last.ageMs
     const wasBusy = counts.queued + counts.pinning > 0
-    const isTooRecent = ({ version, atMs }: Assignment) => version > applied || (wasBusy && reportedMs - atMs < reportedWithinMs)
+    const idleIndex = this.#idleIndexes.get(peer) ?? 0
+    const isTooRecent = ({ version, atMs }: Assignment) =>
+      version > applied || (wasBusy && version > idleIndex && reportedMs - atMs < reportedWithinMs)
     // A sole holder may have the only copy. Without it the pin would look as if it were arriving, and no alert would call it unreachable.
     const mayLack = ({ allocations, pending }: RecentPin) =>
       allocations.length > 1 && pending.some(one => one.peer === peer && isTooRecent(one))

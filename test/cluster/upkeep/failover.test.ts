@@ -99,6 +99,19 @@ test('an unreachable holder keeps a pin that it had at its last report, even if 
   assert.equal(await lead(), 'a,c')
 })
 
+test('a holder that fails while it is busy keeps a recent pin, if it had been idle since it got that', async () => {
+  for (const [wasIdle, holders] of [
+    [true, 'a,b'],
+    [false, 'a,c']
+  ]) {
+    const { states, report, lead } = cluster()
+    if (wasIdle) await lead()
+    report.counts.queued = 1
+    states.set(b, { isAlive: false })
+    assert.equal(await lead(), holders)
+  }
+})
+
 test('a pin that makes each of its holders sick stops moving', async () => {
   const { world, states, lead } = cluster()
   const seen = []
