@@ -99,11 +99,13 @@ for (const [type, format] of [
     const path = `/ipfs/${await added(second, type)}/index.html`
     await until('the other peer has the name', () => second.client.name(type))
     assert.equal(await ipfs(second.proxy, 'name', 'publish', `--key=${type}`, path), `Published to ${id}: ${path}`)
-    assert.equal((await resolved(id, path)).sequence, 5_001n)
+    // The record names the file by its own CID, and so does not reveal the folder.
+    const target = await ipfs(second.proxy, 'resolve', path)
+    assert.equal((await resolved(id, target)).sequence, 5_001n)
 
     await publishOutside(6_000)
     assert.equal((await create({ url: first.url }).name.publish(path, { key: id, ttl: '7s' })).name, id)
-    const { sequence, ttl } = await resolved(id, path)
+    const { sequence, ttl } = await resolved(id, target)
     assert.deepEqual([sequence, ttl], [6_001n, 7_000_000_000n])
 
     const form = new FormData()
