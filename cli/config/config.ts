@@ -213,7 +213,8 @@ export const rows = {
         'cache_bytes',
         integer({ least: 0 }),
         64 << 20,
-        'Memory for small pinned files that are requested repeatedly; 0 turns the cache off.'
+        'Memory for small pinned files that are requested repeatedly; 0 turns the cache off.',
+        rare
       ),
       publicUrl: row(
         'public_url',
