@@ -62,7 +62,7 @@ function valuesOf(words: readonly string[]): Readonly<Record<string, string>> {
   const values = new Map<string, string>()
   for (const word of words) {
     const [, key, value = ''] = /^([^=]+)=(.*)$/s.exec(word) ?? []
-    if (key === undefined) throw invalid('expected KEY=VALUE without blanks, such as unpin_delay=7d')
+    if (key === undefined) throw invalid(`"${word}" has no value: expected KEY=VALUE without blanks, such as unpin_delay=7d`)
     if (values.has(key)) throw invalid(`${key} is given twice: give each key once`)
     values.set(key, value)
   }

@@ -92,7 +92,8 @@ suite('every command', () => {
     const before = Array.from({ length: needed - 1 }, () => a)
     test(`flotilla ${path.join(' ')} -`, async () => {
       const { code, err, out, isRead } = await run([...path, ...before, '-'], `${a}\n${b}\n`)
-      if (code === 0) assert.ok(isRead && out.includes(a) && out.includes(b), `the list is not read: ${out}${err}`)
+      const hasBoth = name.join(' ') === 'state import' ? out.startsWith('2 pins:') : out.includes(a) && out.includes(b)
+      if (code === 0) assert.ok(isRead && hasBoth, `the list is not read: ${out}${err}`)
       else assert.match(err, /^flotilla: [^\n]{5,}\n$/)
       const empty = await run([...path, ...before, '-'], '')
       assert.notEqual(empty.code, 0, 'an empty list is no order to take everything')

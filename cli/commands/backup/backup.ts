@@ -1,6 +1,7 @@
 /** `flotilla backup`, and `backup ls`. The code of the repository is loaded only by a command that needs it. */
 
 import { invalid } from '../../../src/errors.ts'
+import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
 import { command, group } from '../../command.ts'
 import { counted, momentOf, noteLine, printJson, printLines, sizeOf, tableOf } from '../../output.ts'
@@ -33,7 +34,7 @@ const listCommand = command({
     if (options.recursive && (isSnapshot || what === undefined)) throw invalid('--recursive lists files: name a CID')
     if (what === undefined) await listSnapshots(options)
     else if (isSnapshot) await listPins(what, options)
-    else await listFiles({ ...options, path: what })
+    else await listFiles({ ...options, path: typedTarget(what) })
   }
 })
 

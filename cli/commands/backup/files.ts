@@ -5,6 +5,7 @@ import { invalid, refused } from '../../../src/errors.ts'
 import { writeAtomically } from '../../../src/runtime/files.ts'
 import { isPath, parseCid } from '../../../src/text/codec.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
+import type { Cid, IpfsPath } from '../../../src/types.ts'
 import type { ReaderOptions } from '../../backup/files/block-reader.ts'
 import type { Entry, FileTree, Link, UnreadableEntry } from '../../backup/files/file-tree.ts'
 import type { StoredBlocks } from '../../backup/repository/stored-blocks.ts'
@@ -16,7 +17,7 @@ import { openRepository, type Session, withTarget } from './repository.ts'
 
 interface FilesCall {
   readonly target: string
-  readonly path: string
+  readonly path: Cid | IpfsPath
   readonly json: boolean
 }
 
@@ -39,8 +40,8 @@ export const getCommand = command({
       .epilogue(
         'Nothing is overwritten. A file that is damaged, or exists with other content, is named and left out, and the exit code is 3.'
       ),
-  async handler({ content: path, outputDir: output, car, target, json }) {
-    const call = { target, path, json }
+  async handler({ content, outputDir: output, car, target, json }) {
+    const call = { target, path: typedTarget(content), json }
     if (output && output !== '-' && car === undefined) await writeFiles(inHome(output), call)
     else if (car && output === undefined) await writeCar(inHome(car), call)
     else throw invalid('give either -o FOLDER for files, or --car FILE')
@@ -129,8 +130,7 @@ interface OpenPath extends Session {
 }
 
 async function openPath({ target, path }: FilesCall, ahead: ReaderOptions['ahead']): Promise<OpenPath> {
-  const typed = typedTarget(path)
-  const [namespace, root = '', ...names] = (isPath(typed) ? typed : `/ipfs/${typed}`).split('/').filter(Boolean)
+  const [namespace, root = '', ...names] = (isPath(path) ? path : `/ipfs/${path}`).split('/').filter(Boolean)
   if (namespace === 'ipns') throw invalid('a backup is read by CID, not by name: flotilla backup ls TARGET latest lists its pins')
   const { FileTree, resolvePath } = await import('../../backup/files/file-tree.ts')
   await using stack = new AsyncDisposableStack()
