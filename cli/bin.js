@@ -15,6 +15,8 @@ import { setFlagsFromString } from 'node:v8'
 const source = new URL('./main.ts', import.meta.url)
 const isCheckout = existsSync(source)
 const isBundled = !isCheckout || isBundleCurrent()
+/** Exported for the tests, which run further commands in the same process. */
+export const mainUrl = isBundled ? bundled('main.js') : source.href
 /** The arguments without options and their values. Before the command, only `--json` and `--no-json` have none. */
 const command = process.argv
   .slice(2)
@@ -82,7 +84,7 @@ async function run() {
   // that others can write to would run as this user. V8 refuses what was compiled with other options.
   const cache = `../node_modules/.cache/flotilla-${isLong ? 'long' : 'short'}-${process.execArgv.length}`
   if (isCheckout) nodeModule.enableCompileCache?.(fileURLToPath(new URL(cache, import.meta.url)))
-  const { main } = await import(isBundled ? bundled('main.js') : source.href)
+  const { main } = await import(mainUrl)
   // Now, and not at the end, so that daemons that "flotilla up" starts find it.
   if (isCheckout) nodeModule.flushCompileCache?.()
   await main(process.argv.slice(2))

@@ -1,6 +1,7 @@
 /** `flotilla daemon`: runs a peer until it gets a signal, leaves the cluster or fails. */
 
 import { mkdir } from 'node:fs/promises'
+import { flushCompileCache } from 'node:module'
 import { join } from 'node:path'
 import type { Peer } from '../../cluster/peer.ts'
 import { messageOf } from '../../src/errors.ts'
@@ -190,6 +191,8 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
       import('../../cluster/peer.ts'),
       import('../../proxy/servers.ts')
     ])
+    // Node.js would write the cache only at a regular exit, so every start until then would compile the peer again.
+    flushCompileCache()
     const { notifyUrl } = config.flotilla
     const notify = notifyUrl ? new Webhook(notifyUrl) : undefined
     const parts = { io: systemIo, clock: systemClock, log, onFatal, onLeft, onWait, strayError: () => uncaught.sentence, notify }

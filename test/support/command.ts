@@ -1,22 +1,33 @@
-/** Runs the command line as a process, and collects its output and exit code. */
+/** Runs the command line in a child process, and collects its output and exit code. */
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { type Outcome, runInSharedProcess } from './command-process.ts'
 
 export const bin = fileURLToPath(new URL('../../cli/bin.js', import.meta.url))
 
-export interface Outcome {
-  readonly code: number
-  readonly out: string
-  readonly err: string
-}
+export type { Outcome }
+
+/** Commands that handle signals, and run until they get one. */
+const lasting = ['daemon', 'follow', 'up']
+/** Variables that Node.js or its libraries read only once. */
+const readAtStart = /^(NODE_|SSL_|UV_|LC_|LANG$|TZ$)/
 
 /** Runs commands against the peer at `url`. */
 export function runner(url: string): (...words: string[]) => Promise<Outcome> {
   return (...words) => start([...words, '--host', url])
 }
 
-export function start(
+/** Runs a command, if possible in a process that has run others before. */
+export async function start(words: readonly string[], variables: Readonly<Record<string, string>> = {}, node?: string): Promise<Outcome> {
+  const needsOwnProcess = node !== undefined || lasting.includes(words[0] ?? '') || Object.keys(variables).some(name => readAtStart.test(name))
+  if (needsOwnProcess) return startOwnProcess(words, variables, node)
+  const { code, out, err } = await runInSharedProcess({ words, env: { PATH: process.env.PATH ?? '', ...variables } })
+  return { code, out, err }
+}
+
+/** Runs a command in a new process. */
+export function startOwnProcess(
   words: readonly string[],
   variables: Readonly<Record<string, string>> = {},
   node = process.execPath

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { ensureKubo } from '../../cli/up/kubo-binary.ts'
-import { kuboIsUp, prepareKubo, setSetting } from '../../cli/up/local-kubo.ts'
+import { prepareKubo, setSetting } from '../../cli/up/local-kubo.ts'
 import { recommendedSettings } from '../../src/kubo/recommended-settings.ts'
 import { killOnExit } from './kill-on-exit.ts'
 import { freePorts } from './ports.ts'
@@ -115,9 +115,12 @@ export class TestKubo implements AsyncDisposable {
     )
     this.#process = child
     child.stderr?.on('data', chunk => (complaint = `${complaint}${chunk}`.slice(-2_000)))
-    const failed = new AbortController()
-    child.once('exit', code => failed.abort(new Error(`Kubo ended with ${code}: ${complaint}`)))
-    this.id = await kuboIsUp(this.rpc, AbortSignal.any([failed.signal, AbortSignal.timeout(60_000)]), headers)
+    const id = async () => {
+      if (child.exitCode !== null || child.signalCode !== null) throw new Error(`Kubo ended with ${child.exitCode}: ${complaint}`)
+      const answer = await fetch(`${this.url}/api/v0/id`, { method: 'POST', headers }).catch(() => undefined)
+      return answer?.ok ? ((await answer.json()) as { ID: string }).ID : undefined
+    }
+    this.id = await until('Kubo answers', id, 60_000)
   }
 
   freeze(): void {

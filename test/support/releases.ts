@@ -1,6 +1,7 @@
 /** Earlier releases and commits, which run beside this one. */
 import { execFile } from 'node:child_process'
-import { mkdtemp, readFile, rm, symlink } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { cp, mkdtemp, readFile, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -34,11 +35,15 @@ export async function isKnown(commit: string): Promise<boolean> {
 
 /** The path of `bin.js` of a release. It is installed once, and kept in the cache beside Kubo. */
 export async function releasedProgram(commit: string): Promise<string> {
-  const cached = join(cache, 'releases', commit)
+  const cached = join(cache, 'bundled-releases', commit)
   await buildOnce(cached, async folder => {
     await run('bash', ['-o', 'pipefail', '-c', 'git archive "$0" | tar -x -C "$1"', commit, folder], { cwd: root })
     await run('npm', ['ci', '--ignore-scripts', '--omit=dev'], { cwd: folder })
+    // The only development dependency that is needed.
+    for (const name of ['node_modules/esbuild', 'node_modules/@esbuild']) await cp(join(root, name), join(folder, name), { recursive: true })
   })
+  // The release runs from its bundle, as its package does; 0.1.0 has none. Checked every time, because copying the cache outdates a bundle.
+  if (existsSync(join(cached, 'cli/bundle.js'))) await run(process.execPath, ['cli/bundle.js'], { cwd: cached })
   return join(cached, 'cli/bin.js')
 }
 

@@ -1,0 +1,37 @@
+/** The program of a `CommandProcess`. Written in JavaScript, because loading the type stripper takes longer than many commands. */
+import { Readable } from 'node:stream'
+import { fileURLToPath } from 'node:url'
+
+const bin = new URL('../../cli/bin.js', import.meta.url)
+const [endMarker] = process.argv.slice(2)
+const ownStdin = Object.getOwnPropertyDescriptor(process, 'stdin')
+/** The exit code of Node.js for a program that waits for a promise which nothing can settle. */
+const unsettledCode = 13
+let main
+
+process.on('message', async ({ words, env, stdin }) => {
+  for (const name of Object.keys(process.env)) delete process.env[name]
+  Object.assign(process.env, env)
+  process.argv = [process.execPath, fileURLToPath(bin), ...words]
+  const input = stdin === undefined ? undefined : Readable.from([Buffer.from(stdin)])
+  Object.defineProperty(process, 'stdin', input ? { value: input, configurable: true } : ownStdin)
+  let hasReturned = false
+  // A command ends when its own process would end, so one that leaves a socket or a timer behind hangs here too.
+  process.channel.unref()
+  process.once('beforeExit', () => report({ code: hasReturned ? (process.exitCode ?? 0) : unsettledCode, isRead: input?.readableEnded }))
+  // Importing `bin.js` runs the first command.
+  if (main === undefined) ({ main } = await import((await import(bin)).mainUrl))
+  else await main(words)
+  hasReturned = true
+})
+
+function report({ code, isRead = false }) {
+  process.exitCode = undefined
+  // Each command listens for the end of its reader.
+  process.stdout.removeAllListeners('error')
+  if (!process.connected) return
+  process.channel.ref()
+  process.stdout.write(endMarker)
+  process.stderr.write(endMarker)
+  process.send({ code, isRead })
+}
