@@ -8,6 +8,7 @@ import type { AddedFile, AddOptions } from '../api/json/add.ts'
 import { currentVersion, type Name, type NameSettings, newStagingId, type SetNameOptions, stagingKey } from '../api/names.ts'
 import { ClusterError, invalid, isFault, refused } from '../errors.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
+import { formatSize } from '../text/size.ts'
 import type { Cid, IpfsPath, PinProgress } from '../types.ts'
 
 export type DeployProgress =
@@ -109,5 +110,7 @@ export async function switchName(
 /** Only what is certain: content that the owner has already needs no more space. */
 function requireQuota({ name, bytesMax }: CallerRights, { bytes }: DeploySource): void {
   if (bytesMax != null && bytes > bytesMax)
-    throw refused(`the token ${name} allows ${bytesMax} bytes, and this site has ${bytes}: send less, or ask for a higher limit`)
+    throw refused(
+      `the token ${name} allows ${formatSize(bytesMax)}, and this site has ${formatSize(bytes - bytesMax)} more: send less, or ask for a higher limit`
+    )
 }

@@ -276,7 +276,7 @@ test('all versions that a deploy drops make room for it, but versions that are k
   await using cy = new FlotillaClient({ address: cluster.peer(0).rest, token })
   const site = (text: string, bytes: number) => blobs({ 'index.html': text, photo: noise('cy', bytes) })
   for (const text of ['1', '2', '3']) await cy.deploy('shop', site(text, 300_000))
-  await assert.rejects(cy.deploy('shop', site('4', 500_000), { keep: 3 }), /its pins have 900\d{3} \(600\d{3} without.*--keep/)
+  await assert.rejects(cy.deploy('shop', site('4', 500_000), { keep: 3 }), /its pins have 90[01]\.\d kB \(60[01]\.\d kB without.*--keep/)
   assert.equal((await cy.deploy('shop', site('4', 500_000), { keep: 1 })).name.versions.length, 1)
   const keepAfterAll = async (text: string) => {
     const staging = { label: 'shop', id: newStagingId(), keep: 1 }
@@ -284,7 +284,7 @@ test('all versions that a deploy drops make room for it, but versions that are k
     await Array.fromAsync(cy.setName('shop', root?.cid ?? assert.fail(), { staging: staging.id, keep: 9 }))
   }
   await keepAfterAll('5')
-  await assert.rejects(keepAfterAll('6'), /allows 1000000 bytes, and its pins have/)
+  await assert.rejects(keepAfterAll('6'), /allows 1\.0 MB, and its pins have/)
 })
 
 test('a dry run names the files and the rules, a password is refused, and neither changes anything', async () => {

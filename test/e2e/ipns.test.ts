@@ -191,8 +191,7 @@ test('a tracked name follows its source, but not to a version whose root underst
   )
   // Each change of the limit has the source resolved at once.
   await track(root, 2_000)
-  const isReported = async () =>
-    /mirror cannot follow its source: .* more than the 2000 bytes/.test((await client.overview()).problems.join())
+  const isReported = async () => /mirror cannot follow its source: .* more than the 2\.0 kB/.test((await client.overview()).problems.join())
   await until('health names the version', isReported, 90_000)
   assert.deepEqual(await versions(), [`${small} pinned`])
   await assert.rejects(client.allocation(parseCid(String(root))), /not (part of|pinned)/)

@@ -107,11 +107,11 @@ describe('quotas of a running cluster', () => {
 
   test('a root that understates its size is refused if its content is here, and blocks further pins once it was fetched', async () => {
     const { client, uses } = await customer('liar', limit)
-    await assert.rejects(client.pin((await dagIn(0, 'dag-pb', 2 * limit)).cid), /allows 1000000 bytes.*this one has 200/)
+    await assert.rejects(client.pin((await dagIn(0, 'dag-pb', 2 * limit)).cid), /allows 1\.0 MB.*this one has 2\.0 MB/)
     const elsewhere = await dagIn(1, 'dag-pb', 2 * limit)
     await client.pin(elsewhere.cid)
     await uses(1, elsewhere.size)
-    await assert.rejects(client.pin((await dagIn(0, 'dag-cbor', 10)).cid), /its pins have 200/)
+    await assert.rejects(client.pin((await dagIn(0, 'dag-cbor', 10)).cid), /its pins have 2\.0 MB/)
   })
 
   test('every command that stores bytes ends at the limit, says why, and leaves no pin in Kubo', async () => {
@@ -135,7 +135,7 @@ describe('quotas of a running cluster', () => {
     for (const [at, [what, upload]] of Object.entries(uploads).entries()) {
       const before = await storedBytes()
       const said = await upload(await customer(`large-${at}`, limit)).catch(error => error.stderr)
-      assert.match(said, /allows 1000000 bytes, and this upload has more/, what)
+      assert.match(said, /allows 1\.0 MB, and this upload has more/, what)
       const grown = (await storedBytes()) - before
       assert.ok(grown < 2 * limit, `${what} has stored ${grown} bytes`)
       await noStrayPin(what)
@@ -145,7 +145,10 @@ describe('quotas of a running cluster', () => {
   test('the roots after one that the quota refuses do not stay pinned in Kubo', async () => {
     const { ipfs } = await customer('several', limit)
     await ipfs('add', await fileOf(0.9 * limit))
-    await assert.rejects(ipfs('add', await fileOf(0.2 * limit), await fileOf(10), await fileOf(10), await fileOf(10)), /this one has 200/)
+    await assert.rejects(
+      ipfs('add', await fileOf(0.2 * limit), await fileOf(10), await fileOf(10), await fileOf(10)),
+      /this one has 2\.0 MB/
+    )
     await noStrayPin('the refusal')
   })
 

@@ -68,7 +68,7 @@ describe('tokens of a running cluster', () => {
 
     const listed = await flotilla(['token', 'ls'])
     assert.match(listed, /^a +pin +a\/ +0 +0 B of 1\.0 MB /m)
-    await assert.rejects(ipfs(a, 'add', '--quieter', program), /allows 1000000 bytes/)
+    await assert.rejects(ipfs(a, 'add', '--quieter', program), /allows 1\.0 MB/)
     assert.ok(!listed.includes(a) && !listed.includes('flotilla_'))
   })
 

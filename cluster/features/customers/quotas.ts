@@ -9,6 +9,7 @@ import { type ClusterError, refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../../src/runtime/mutexes.ts'
+import { formatSize } from '../../../src/text/size.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { Sizes } from '../../copies/sizes.ts'
 import { type Addition, hasQuota, type Permit, type QuotaHook } from '../../pins/pin-hooks.ts'
@@ -132,11 +133,12 @@ function refusalOf(
   { size, drops }: Addition
 ): ClusterError | undefined {
   const remedy = `remove some first${drops ? ', or keep fewer versions with --keep of "flotilla deploy" or "flotilla name edit"' : ''}`
-  const shown = (unit: keyof Counts) => `${used[unit]}${rest[unit] < used[unit] ? ` (${rest[unit]} without what this one replaces)` : ''}`
+  const shown = (unit: keyof Counts, format: (count: number) => string) =>
+    `${format(used[unit])}${rest[unit] < used[unit] ? ` (${format(rest[unit])} without what this one replaces)` : ''}`
   if (pinsMax !== null && rest.pins >= pinsMax)
-    return refused(`the token ${name} allows ${pinsMax} pins, and there are ${shown('pins')}: ${remedy}`)
+    return refused(`the token ${name} allows ${pinsMax} pins, and there are ${shown('pins', String)}: ${remedy}`)
   if (bytesMax === null || (rest.bytes < bytesMax && rest.bytes + (size ?? 0) <= bytesMax)) return undefined
-  const more = size === null ? '' : `, and this one has ${size}`
+  const more = size === null ? '' : `, and this one has ${formatSize(size)}`
   const way = (size ?? 0) > bytesMax ? 'ask for a higher limit' : remedy
-  return refused(`the token ${name} allows ${bytesMax} bytes, and its pins have ${shown('bytes')}${more}: ${way}`)
+  return refused(`the token ${name} allows ${formatSize(bytesMax)}, and its pins have ${shown('bytes', formatSize)}${more}: ${way}`)
 }

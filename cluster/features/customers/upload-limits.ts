@@ -10,6 +10,7 @@ import type { TokenScope } from '../../../src/api/call-options.ts'
 import type { UploadLimit } from '../../../src/api/cluster-api.ts'
 import { refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
+import { formatSize } from '../../../src/text/size.ts'
 import type { Use } from './usage.ts'
 
 /** The capacity of a bucket, in quotas. It is above 2, so that an upload which fits still works after two that were too large. */
@@ -43,7 +44,7 @@ export class UploadLimits {
     this.credit(prefix, Math.max(0, use.addedBytes - bucket.addedBytes))
     bucket.addedBytes = use.addedBytes
     const entryBytesMax = isDeploy ? bytesMax : bytesMax - use.bytes + use.largestBytes
-    const allows = `the token ${name} allows ${bytesMax} bytes`
+    const allows = `the token ${name} allows ${formatSize(bytesMax)}`
     let [uploadBytes, entryBytes] = [0, 0]
     return {
       nextEntry: () => {
@@ -58,11 +59,11 @@ export class UploadLimits {
         if (uploadBytes > bytesMax) return refused(`${allows}, and this upload has more: send less, or ask for a higher limit`)
         if (entryBytes > entryBytesMax)
           return refused(
-            `${allows}, its pins have ${use.bytes}, and this upload has more than is left: remove some, or ask for a higher limit`
+            `${allows}, its pins have ${formatSize(use.bytes)}, and this upload has more than is left: remove some, or ask for a higher limit`
           )
         if (bucket.bytes + bytes > unpinnedQuotasMax * bytesMax)
           return refused(
-            `${allows}, and has uploaded ${Math.round(bucket.bytes)} lately that are not pinned: pin them, or try again in an hour`
+            `${allows}, and has uploaded ${formatSize(Math.round(bucket.bytes))} lately that are not pinned: pin them, or try again in an hour`
           )
         bucket.bytes += bytes
         return undefined

@@ -9,6 +9,7 @@ import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import { versionsOf } from '../../../src/text/codec.ts'
+import { formatSize } from '../../../src/text/size.ts'
 import type { Cid, IpfsPath, PinProgress } from '../../../src/types.ts'
 import type { Kubo } from '../../kubo/kubo.ts'
 import type { NameView } from './name-table.ts'
@@ -144,7 +145,7 @@ export class TrackedNames {
     const requireWithinLimit = (bytes: number, how = '') => {
       if (bytes <= bytesMax) return
       entry.tooLarge = cid
-      throw refused(`its new version ${cid} has more than the ${bytesMax} bytes that are allowed${how}`)
+      throw refused(`its new version ${cid} has more than the ${formatSize(bytesMax)} that are allowed${how}`)
     }
     if (entry.tooLarge === cid) requireWithinLimit(Number.POSITIVE_INFINITY)
     entry.tooLarge = undefined

@@ -188,7 +188,7 @@ describe('a proxy whose Kubo is down', { timeout: 300_000 }, () => {
     test('a customer keeps its prefix and its quotas', async () => {
       const { token } = await peer(0).client.addToken('shop', { may: 'pin', prefix: 'shop/', pinsMax: 1, bytesMax: 1_000_000 })
       const auth = `--api-auth=bearer:${token.reveal()}`
-      await assert.rejects(ipfs([auth, 'add'], { input: randomBytes(1_100_000) }), /allows 1000000 bytes/)
+      await assert.rejects(ipfs([auth, 'add'], { input: randomBytes(1_100_000) }), /allows 1\.0 MB/)
       const cid = await ipfs([auth, 'add', '-Q'], { input: 'of the shop' })
       assert.match((await peer(0).client.allocation(parseCid(cid))).name, /^shop\//)
       await assert.rejects(ipfs([auth, 'add', '-r', 'tree/inner']), /allows 1 pins/)

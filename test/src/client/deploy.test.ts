@@ -50,7 +50,9 @@ test('nothing is uploaded if the name is refused, or the site exceeds the whole 
   const taken = failing(lost, assert.fail, { checkName: () => Promise.reject(refused('taken')) })
   await assert.rejects(deploy(taken.client, 'books', taken.source), { message: 'taken' })
   const full = failing(lost, assert.fail)
-  await assert.rejects(deploy(full.client, 'books', { ...full.source, bytes: 101 }), { message: /allows 100 bytes, and this site has 101/ })
+  await assert.rejects(deploy(full.client, 'books', { ...full.source, bytes: 101 }), {
+    message: /allows 100 B, and this site has 1 B more/
+  })
   assert.deepEqual([...taken.calls, ...full.calls], [])
 })
 

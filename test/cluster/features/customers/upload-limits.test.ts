@@ -11,13 +11,13 @@ test('each entry may have what is left plus the largest pin, and all together th
   const use = { ...empty, bytes: 900, largestBytes: 100 }
   const large = limits.begin(token, use)
   assert.equal(large.charge(200), undefined)
-  assert.match(String(large.charge(1)), /its pins have 900, and this upload has more than is left/)
+  assert.match(String(large.charge(1)), /its pins have 900 B, and this upload has more than is left/)
   const several = limits.begin(token, use)
   for (let entry = 0; entry < 10; entry++) {
     assert.equal(several.charge(100), undefined)
     several.nextEntry()
   }
-  assert.match(String(several.charge(1)), /allows 1000 bytes, and this upload has more:/)
+  assert.match(String(several.charge(1)), /allows 1\.0 kB, and this upload has more:/)
 })
 
 test('unpinned uploads of a prefix end at three quotas, until time has passed or they have become pins', async () => {

@@ -113,7 +113,7 @@ for (const [size, fetches] of [
     world.track()
     await world.clock.advance(10 * minuteMs)
     assert.deepEqual([world.versions, world.fetches, world.fetching], [[], fetches, 0])
-    assert.match(world.reasons, /has more than the 100 bytes/)
+    assert.match(world.reasons, /has more than the 100 B /)
 
     world.track('wiki', 101)
     await world.clock.advance(2_000)
