@@ -23,6 +23,8 @@ import { Sites } from './sites.ts'
 import { targetOf } from './target.ts'
 import { Upstream } from './upstream.ts'
 
+const otherPorts = 'The APIs have other ports, by default 9094 (REST and dashboard), 9095 (IPFS proxy) and 9097 (pinning service)'
+
 export interface GatewaySettings extends Pick<ApiServerSettings, 'listen' | 'certificate' | 'basicAuth' | 'closeTimeoutMs'> {
   /** Multiaddresses of Kubo's gateways. The first is that of this peer. The others are used while it does not answer. */
   readonly nodes: readonly string[]
@@ -123,13 +125,14 @@ class Gateway {
     if (isForRouter) return this.#router.serve({ reply, client, signal })
     if (!readMethods.includes(request.method ?? '')) {
       reply.raw.setHeader('Allow', readMethods.join(', '))
-      throw new Refusal(405, 'this gateway is for reading: nothing can be changed here')
+      throw new Refusal(405, `this gateway is for reading: nothing can be changed here. ${otherPorts}`)
     }
     if (request.method === 'OPTIONS') return this.#responder.respondToOptions(reply, signal)
     const target = await targetOf(request, this.#content, { signal })
     if (target.kind === 'other' && request.url?.split('?', 1)[0] === certificatesPath)
       return answerCertificateQuestion(reply, this.#content, { isPinnedOnly: this.#isPinnedOnly, signal })
-    if (target.kind === 'other') throw new Refusal(404, 'this gateway shows /ipfs/<cid> and /ipns/<name>, and nothing else')
+    if (target.kind === 'other')
+      throw new Refusal(404, `this gateway shows only /ipfs/<cid>, /ipns/<name> and the domains of sites. ${otherPorts}`)
     if (target.kind === 'redirect') return this.#responder.redirect(target, reply)
     await this.#responder.respond(target, reply, signal)
   }

@@ -269,7 +269,10 @@ function createApp(
     else if (isAllowed !== false) void isAllowed.then(isAllowed => isAllowed && proceed(), done)
   })
   app.setErrorHandler((error, _request, reply) => sendError(reply, error, errors))
-  app.setNotFoundHandler((_request, reply) => refuse(reply, errors, 404, 'not found'))
+  app.setNotFoundHandler(({ url }, reply) => {
+    const hint = /^\/ip[fn]s\/./.test(url) ? ': content is served by the gateway, which has another port, by default 9098' : ''
+    refuse(reply, errors, 404, `not found${hint}`)
+  })
   // `POST /token` gives a user a token to use instead of the password.
   if (service.hasTokens)
     app.post('/token', async ({ raw }, reply) => {

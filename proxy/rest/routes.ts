@@ -2,12 +2,13 @@
 
 import type { FastifyInstance } from 'fastify'
 import type { Caller, ClusterApi } from '../../src/api/cluster-api.ts'
+import { errorToJson } from '../../src/api/json/fault.ts'
 import type { Json } from '../../src/api/json/fields.ts'
 import { allows, type Right } from '../../src/api/rights.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Callers } from '../http/callers.ts'
 import { addPath, type Handler, type Method, withRawBodies } from '../http/paths.ts'
-import { sendEmpty, sendJson } from '../http/reply.ts'
+import { type ErrorForm, restErrors, sendEmpty, sendJson } from '../http/reply.ts'
 import { uploadRoute } from './add-options.ts'
 import { declaredRoutes } from './declared-routes.ts'
 import { readOptions, refuseIgnored } from './options/read-options.ts'
@@ -67,7 +68,16 @@ export function addRoutes(app: FastifyInstance, { api, callers }: { api: Cluster
     const sorted = ofPath.toSorted((one, other) => methodOrder.indexOf(one.method) - methodOrder.indexOf(other.method))
     const handlers = Object.fromEntries(sorted.map(route => [route.method, handlerOf(route)]))
     if (ofPath.some(({ body }) => body !== undefined)) withRawBodies(app, scope => addPath(scope, path, handlers))
-    else addPath(app, path, handlers)
+    else addPath(app, path, handlers, path === '/pins' ? wrongPortErrors : restErrors)
+  }
+}
+
+/** `POST /pins` belongs to the pinning service. Its clients, such as `ipfs pin remote`, show only the field `error`. */
+const wrongPortErrors: ErrorForm = {
+  type: restErrors.type,
+  body(status, message) {
+    const details = 'This is the REST API: the pinning service has another port, by default 9097'
+    return `${JSON.stringify({ ...errorToJson(status, `${message}. ${details}`), error: { reason: 'WRONG_PORT', details } })}\n`
   }
 }
 

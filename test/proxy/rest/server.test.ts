@@ -278,6 +278,12 @@ suite('failures', () => {
     assert.deepEqual(lines(verbose), [line(20, good, '/id', 200), line(50, loud, '/allocations', 500)])
   })
 
+  test('a call for the pinning service or the gateway is told of that port', async () => {
+    await using server = await openTestServer(await testCluster())
+    assert.match(await (await fetch(`${server.url}/pins`, { method: 'POST' })).text(), /"error":.*"details":".*9097"/)
+    assert.match(await (await fetch(`${server.url}/ipns/books.example`)).text(), /gateway.*9098/)
+  })
+
   test('unknown paths are 404, wrong methods 405 with what is allowed, both in JSON', async () => {
     await using server = await openTestServer(await testCluster())
     const unknown = await fetch(`${server.url}/nope`)
