@@ -34,7 +34,7 @@ const setCommand = command({
   describe: 'Set keys for all peers, without a restart',
   builder: parser =>
     parser
-      .positional('settings', { type: 'string', array: true, demandOption: true, describe: 'KEY=VALUE; a key may lack its section' })
+      .positional('settings', { type: 'string', array: true, demandOption: true, describe: 'KEY=VALUE; the section of a key is optional' })
       .example('$0 config set replication_factor_min=2 replication_factor_max=3', 'copies of new pins; existing pins keep their factors')
       .example('$0 config set allocate_by=tag:region,tag:zone', 'a list')
       .epilogue('All keys change, or none. A value wins over the file and the variables of every peer, also of one that joins later.'),

@@ -9,7 +9,7 @@ import { counted, Failed, noteLine, ProgressLine, printJson, printLine } from '.
 
 const collectCommand = command({
   command: 'gc',
-  describe: 'Run garbage collection in the Kubos of all peers: it removes blocks that are not pinned',
+  describe: 'Delete unpinned blocks from the Kubos of all peers',
   builder: parser =>
     parser
       .option('local', { type: 'boolean', default: false, describe: 'Only in the Kubo of the contacted peer' })

@@ -14,6 +14,7 @@ const listCommand = command({
   async handler(options) {
     await using client = connect(options)
     const publications = await client.publications()
+    if (publications.length === 0 && !options.json) noteLine('There are no published pinsets: "flotilla publish NAME" creates one.')
     for (const publication of publications) {
       if (options.json) printJson(publicationJson.write(publication))
       else printLines(described(publication))

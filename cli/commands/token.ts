@@ -90,8 +90,9 @@ const listCommand = command({
     await using client = connect(options)
     const tokens = await client.tokens()
     if (options.json) for (const token of tokens) printJson(tokenJson.write(token))
-    else if (tokens.length > 0) {
-      printLines(tableOf(['NAME', 'MAY', 'PREFIX', 'PINS', 'BYTES', 'MADE', 'BY', 'UNTIL', 'LAST USED', 'COPIES'], tokens.map(rowOf)))
+    else if (tokens.length === 0) noteLine('There are no tokens: "flotilla token add" creates one.')
+    else {
+      printLines(tableOf(['NAME', 'MAY', 'PREFIX', 'PINS', 'BYTES', 'ADDED', 'BY', 'EXPIRES', 'LAST USED', 'COPIES'], tokens.map(rowOf)))
       if (tokens.some(({ unsizedPins }) => unsizedPins)) noteLine('+: the size of some pins is not known yet, and they are not counted.')
       noteRemarks(tokens)
     }
@@ -100,8 +101,8 @@ const listCommand = command({
 
 const showCommand = command({
   command: 'show [name]',
-  describe: 'Show the limits of a token and what it uses; without a name, of the one that you use',
-  builder: parser => parser.positional('name', { type: 'string', describe: 'Name of the token [default: that in FLOTILLA_TOKEN]' }),
+  describe: 'Show the limits of a token and what it uses; without a name, of your own',
+  builder: parser => parser.positional('name', { type: 'string', describe: 'Name of the token [default: the one in FLOTILLA_TOKEN]' }),
   async handler({ name, ...options }) {
     if (name !== undefined) requireTokenName(name)
     await using client = connect(options)
@@ -182,9 +183,9 @@ const removeCommand = command({
       .option('with-pins', {
         type: 'boolean',
         default: false,
-        describe: 'Also remove its pins and names. Repeat it if it is interrupted'
+        describe: 'Also remove its pins and names. If it is interrupted, run it again'
       })
-      .option('yes', { ...yesOption, describe: 'Do not ask for confirmation on a terminal' }),
+      .option('yes', { ...yesOption, describe: 'Do not ask for confirmation of --with-pins' }),
   async handler({ name, 'with-pins': withPins, yes, ...options }) {
     await using client = connect(options)
     if (withPins) return await removeWithPins(client, name, { ...options, yes })
@@ -211,6 +212,9 @@ async function removeWithPins(
       for (const one of names) noteLine(`${withDomains(one)} goes offline.`)
       await confirm(`Revoke the token ${name}, and remove its pins (${pins} under ${prefix})?`)
     }
+  } else if (!yes && names.length > 0) {
+    // COMPAT(0.3.0): its scripts need no --yes here, so they get a warning where `name rm` refuses.
+    noteLine(`Warning: this takes ${counted(names.length, 'name')} offline without a confirmation. Add --yes, as for "flotilla name rm".`)
   }
   using progress = new ProgressLine()
   let last: CustomerRemoval | undefined
@@ -283,7 +287,7 @@ function describeToken(token: CallerRights & Partial<ListedToken>): readonly str
     ...(prefix === '' ? [] : usage),
     ['Valid', isRemoving ? 'no, it is being removed' : validity],
     ...(graceUntil ? [['Previous secret', `valid until ${momentOf(graceUntil)}`]] : []),
-    ...(createdAt === undefined ? [] : [['Made', `${momentOf(createdAt)}${createdBy ? ` by ${createdBy}` : ''}`]]),
+    ...(createdAt === undefined ? [] : [['Added', `${momentOf(createdAt)}${createdBy ? ` by ${createdBy}` : ''}`]]),
     ...(lastUsedAt ? [['Last used', ago(lastUsedAt)]] : [])
   ])
 }

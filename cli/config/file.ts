@@ -15,11 +15,16 @@ import { type ParsedConfig, parseConfig, put } from './parse.ts'
 
 /** The folder of a peer: $FLOTILLA_PATH, else $IPFS_CLUSTER_PATH, else ~/.flotilla. */
 export function peerFolder(variables: Variables = environment()): string {
-  const name = ['FLOTILLA_PATH', 'IPFS_CLUSTER_PATH'].find(name => textIn(variables, name) !== undefined)
+  const name = folderVariable(variables)
   if (name === undefined) return join(homedir(), '.flotilla')
   // The folder of a peer may really have quotes or a `~` in its name.
   const literal = resolve(variables[name] ?? '')
   return existsSync(configFileOf(literal)) ? literal : (pathIn(variables, name) ?? literal)
+}
+
+/** The name of the variable that chooses the folder, if one is set. */
+export function folderVariable(variables: Variables): string | undefined {
+  return ['FLOTILLA_PATH', 'IPFS_CLUSTER_PATH'].find(name => textIn(variables, name) !== undefined)
 }
 
 export function configFileOf(folder: string): string {

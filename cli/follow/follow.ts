@@ -31,7 +31,7 @@ const folderOption = {
 
 const listCommand = command({
   command: ['ls', 'list'],
-  describe: 'Show what you hold and for whom, the space that it takes, and what you do not hold and why',
+  describe: 'List the pinsets that you follow, the space that they take, and why pins are left out',
   builder: parser => parser.option('dir', folderOption),
   async handler({ dir, json }) {
     const folder = followFolder(dir)

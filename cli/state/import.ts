@@ -26,7 +26,7 @@ interface ImportCall extends CommonOptions {
   readonly contentTimeout?: string | undefined
   readonly dryRun?: boolean | undefined
   readonly offline: boolean
-  readonly keep: boolean
+  readonly keepExisting: boolean
   readonly replaceAll?: boolean | undefined
   readonly replicationMin?: number | undefined
   readonly replicationMax?: number | undefined
@@ -65,7 +65,7 @@ export const importCommand = command({
         default: false,
         describe: 'Import into the folder of a stopped peer that is new, or the only member of its cluster'
       })
-      .option('keep', { type: 'boolean', default: false, describe: 'Do not change existing pins' })
+      .option('keep-existing', { type: 'boolean', alias: 'keep', default: false, describe: 'Do not change existing pins' })
       .option('replace-all', {
         type: 'boolean',
         default: false,
@@ -123,8 +123,8 @@ export const importCommand = command({
   }
 })
 
-function importOptionsOf({ keep, replaceAll, replicationMin, replicationMax, dryRun = false }: ImportCall): ImportOptions {
-  if (keep && replaceAll) throw invalid('--keep and --replace-all exclude each other: give one of them')
+function importOptionsOf({ keepExisting, replaceAll, replicationMin, replicationMax, dryRun = false }: ImportCall): ImportOptions {
+  if (keepExisting && replaceAll) throw invalid('--keep-existing and --replace-all exclude each other: give one of them')
   for (const factor of [replicationMin, replicationMax]) {
     if (factor !== undefined && (!Number.isSafeInteger(factor) || factor < -1 || factor === 0)) {
       throw invalid('a replication factor (--rmin, --rmax) is a whole number from 1, or -1 for every peer')
@@ -134,7 +134,7 @@ function importOptionsOf({ keep, replaceAll, replicationMin, replicationMax, dry
     throw invalid('--rmin and --rmax go together: give both or none')
   }
   return {
-    existing: keep ? 'keep' : replaceAll ? 'replace-all' : 'replace',
+    existing: keepExisting ? 'keep' : replaceAll ? 'replace-all' : 'replace',
     isTrial: dryRun,
     ...(replicationMin !== undefined && { replicationMin }),
     ...(replicationMax !== undefined && { replicationMax })

@@ -58,7 +58,7 @@ export const upCommand = command({
       .option('ipfs', {
         type: 'string',
         path: 'file',
-        describe: 'Path of the Kubo program. Default: $KUBO_BIN, ipfs on PATH, or an official build that is fetched once'
+        describe: 'Path of the Kubo program [default: $KUBO_BIN, ipfs on PATH, or an official build that is fetched once]'
       })
       .option('build-kubo', {
         type: 'boolean',
@@ -67,7 +67,7 @@ export const upCommand = command({
       })
       .option('consensus', {
         choices: ['raft', 'etcd'] as const,
-        describe: 'Consensus engine; for etcd, a server is started too. Default: as in the folder, else raft'
+        describe: 'Consensus engine: raft, or etcd, whose server is started too [default: as in the folder, else raft]'
       })
       .option('open', { type: 'boolean', default: false, describe: 'Open the dashboard in the browser when all peers are ready' })
       .hide('host')

@@ -81,7 +81,7 @@ test('an invitation lets in one of two newcomers, ends in its time, and is liste
   await until('the short one has expired', async () => /expired/.test((await inside.run('flotilla peers invitations')).out))
   await until('both vote', async () => (await votersSeenBy(a)) === 2)
   const { out: list } = await inside.run('flotilla peers invitations')
-  assert.match(list, new RegExp(`^ID +STATE +UNTIL +FOR +USED BY\\n\\w+ +used .* any peer +${id}\\n\\w+ +expired .*\\n\\w+ +open .*\\n$`))
+  assert.match(list, new RegExp(`^ID +STATE +EXPIRES +FOR +USED BY\\n\\w+ +used .* any peer +${id}\\n\\w+ +expired .*\\n\\w+ +open .*\\n$`))
   const [, open = ''] = /^(\w+) +open/m.exec(list) ?? []
   assert.equal((await inside.run(`flotilla peers revoke ${open}`)).code, 0)
   assert.match((await a.run(`flotilla peers revoke ${open}`)).err, new RegExp(`there is no invitation ${open}`))

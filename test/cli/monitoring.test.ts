@@ -67,6 +67,17 @@ for (const [content, unpinDelayMs, expected] of [
     assert.match(await answeredOnTerminal(server.url, 'flotilla ipfs gc', 'n'), expected)
   })
 
+test('events --since leaves out earlier events', async () => {
+  let nowMs = Date.parse('2026-05-11T10:00:00Z')
+  const cluster = await testCluster({ wallMs: () => nowMs })
+  await using server = await openTestServer(cluster)
+  await cluster.addToken('early-bird', {})
+  nowMs += 1_000
+  await cluster.addToken('late-comer', {})
+  const { out } = await runner(server.url)('events', '--since', '2026-05-11 10:00:01 UTC')
+  assert.deepEqual(out.match(/early-bird|late-comer/g), ['late-comer'])
+})
+
 test('metrics are listed by name, and those of a silent peer are alerts', async () => {
   const cluster = await testCluster({ peers: 3 })
   changeOverview(cluster, {}, [{ freeBytes: 12_345_678_901 }, {}, { role: 'unreachable', silentMs: 60_000 }])

@@ -21,7 +21,7 @@ export const addCommand = command({
           path: 'file',
           array: true,
           demandOption: true,
-          describe: 'Files, folders or web addresses, or - for a file on stdin; each becomes a pin with the same options'
+          describe: 'Files, folders or URLs, or - for a file on stdin; each becomes a pin with the same options'
         })
         .option('recursive', { type: 'boolean', alias: 'r', default: false, describe: 'Upload folders with everything in them' })
         .option('hidden', {

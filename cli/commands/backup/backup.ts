@@ -20,6 +20,7 @@ const listCommand = command({
   describe: 'List the snapshots of a backup, the pins of a snapshot, or the files below a CID',
   builder: parser =>
     withTarget(parser)
+      .hide('host')
       .positional('what', { type: 'string', describe: 'For pins: the id of a snapshot, latest, or a time. For files: a CID or CID/path' })
       .option('prefix', prefixOption)
       .option('recursive', { type: 'boolean', alias: 'r', default: false, describe: 'Also list the files in subfolders' })
@@ -69,7 +70,7 @@ async function listSnapshots({ target, json }: { readonly target: string; readon
     ...(hasPrefixes ? [snapshot.prefix || '-'] : []),
     `${describeState(snapshot)}${snapshot.erasedPins > 0 ? `, except for erased content in ${counted(snapshot.erasedPins, 'pin')}` : ''}`
   ]
-  const head = ['SNAPSHOT', 'TIME', 'PINS', 'ADDED', ...(hasClusters ? ['CLUSTER'] : []), ...(hasPrefixes ? ['PREFIX'] : []), 'STATE']
+  const head = ['SNAPSHOT', 'TIME', 'PINS', 'NEW DATA', ...(hasClusters ? ['CLUSTER'] : []), ...(hasPrefixes ? ['PREFIX'] : []), 'STATE']
   printLines(tableOf(head, snapshots.map(rowOf)))
   if (snapshots.some(({ state }) => state !== 'complete' && state !== 'incomplete'))
     noteLine('flotilla backup check names what is damaged, and the next flotilla backup create repairs what the cluster still has.')

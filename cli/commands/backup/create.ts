@@ -22,7 +22,7 @@ export const createCommand = command({
       .option('max-drop', {
         type: 'string',
         nargs: 1,
-        describe: 'If more of the pins go, prune keeps the snapshot before; 100% turns that off [default: 20%]',
+        describe: 'If the number of pins drops by more than this, prune keeps the previous snapshot; 100% turns that off [default: 20%]',
         coerce: parseMaxDrop
       })
       .example('$0 backup create /mnt/backup --passphrase-file pass.txt', 'stores only new blocks; resumes after an interruption')

@@ -19,13 +19,14 @@ export const eraseCommand = command({
   describe: 'Delete content from all snapshots, as after a takedown, and keep the snapshots',
   builder: parser =>
     withTarget(parser)
+      .hide('host')
       .positional('cids', {
         type: 'string',
         array: true,
         demandOption: true,
         describe: 'CIDs of files or folders; - reads a list from stdin'
       })
-      .option('dry-run', { type: 'boolean', default: false, describe: 'List the pins that contain the CIDs, and erase nothing' })
+      .option('dry-run', { type: 'boolean', default: false, describe: 'List the pins that contain the CIDs, and change nothing' })
       .option('yes', yesOption)
       .example('$0 deny ls --json | $0 backup erase /mnt/backup - --yes', 'everything that is denied')
       .epilogue(

@@ -18,7 +18,11 @@ export const expectCommand = command({
         describe: 'A duration, such as 8d for weekly backups, or never. Until it is set: 2d, from the first backup on',
         coerce: (text: string) => ({ ms: text === 'never' ? null : parseDurationOption(text) })
       })
-      .option('target', { type: 'string', nargs: 1, describe: 'Only for this target, or its id in "flotilla health"; never forgets it' })
+      .option('target', {
+        type: 'string',
+        nargs: 1,
+        describe: 'Only for this target, or its id in "flotilla health"; with "never", the cluster forgets the target'
+      })
       .example('$0 backup expect never --target /mnt/old', 'after you have retired one target')
       .example('$0 backup expect never', 'after you have stopped making backups'),
   async handler({ within: { ms }, target, ...options }) {

@@ -26,6 +26,7 @@ export const getCommand = command({
   describe: 'Write verified files or a CAR from a backup, without a cluster',
   builder: parser =>
     withTarget(parser)
+      .hide('host')
       .positional('content', { type: 'string', demandOption: true, describe: 'A CID in any snapshot, or CID/path' })
       .option('output-dir', {
         type: 'string',

@@ -11,7 +11,7 @@ export const prefixOption = {
   type: 'string',
   alias: 'name-prefix',
   nargs: 1,
-  describe: 'Only pins with a name that begins with this'
+  describe: 'Only pins whose names begin with this text'
 } as const
 
 interface PinsCall {
@@ -42,6 +42,7 @@ export const diffCommand = command({
   describe: 'List the pins that were added, removed or changed between two snapshots',
   builder: parser =>
     withTarget(parser)
+      .hide('host')
       .positional('earlier', {
         type: 'string',
         describe: 'A snapshot by its id, or the last one up to a time [default: the one before the latest]'

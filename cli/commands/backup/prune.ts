@@ -28,7 +28,7 @@ export const pruneCommand = command({
         default: false,
         describe: 'Leave no unused block. Otherwise only packs that are less than half used are rewritten'
       })
-      .option('dry-run', { type: 'boolean', default: false, describe: 'Show what would be removed, and remove nothing' })
+      .option('dry-run', { type: 'boolean', default: false, describe: 'Show what would be removed, and change nothing' })
       .option('yes', yesOption)
       .example('$0 backup prune /mnt/backup --keep daily=7,monthly=12', 'the last snapshot of each of 7 days and 12 months')
       .epilogue(

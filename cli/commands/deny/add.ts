@@ -44,9 +44,13 @@ export const denyAddCommand = command({
       .positional('targets', {
         ...targetsOption,
         demandOption: true,
-        describe: 'CIDs, paths or gateway addresses; a path means the CID to which it leads; - reads a list from stdin'
+        describe: 'CIDs, paths or gateway URLs; a path means the CID to which it leads; - reads a list from stdin'
       })
-      .option('reason', { type: 'string', nargs: 1, describe: 'Reason, such as a case number; only administrators see it' })
+      .option('reason', {
+        type: 'string',
+        nargs: 1,
+        describe: 'Reason, such as a case number; only administrators see it [required, except with --dry-run]'
+      })
       .option('dry-run', { type: 'boolean', default: false, describe: 'List the pins and their owners, and change nothing' })
       .option('yes', yesOption)
       .option('search-timeout', {

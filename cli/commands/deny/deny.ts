@@ -25,7 +25,7 @@ const listCommand = command({
   describe: 'List the deny rules, the newest first, and the peers that still have blocks',
   builder: parser =>
     parser
-      .positional('targets', { ...targetsOption, describe: 'Only the rules for these CIDs or addresses; - reads a list from stdin' })
+      .positional('targets', { ...targetsOption, describe: 'Only the rules for these CIDs or URLs; - reads a list from stdin' })
       .epilogue('With CIDs, the exit code is 0 only if each has a rule, and its blocks are removed from all peers: see "deny add".'),
   async handler({ targets = [], json, ...options }) {
     await using input = await reportedTargets(targets)

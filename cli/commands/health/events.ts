@@ -5,7 +5,7 @@ import { formatTime } from '../../../src/text/time.ts'
 import type { ClusterEvent } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
-import { parsePastTime } from '../../option-values.ts'
+import { parsePastTime, pastTimeFormats } from '../../option-values.ts'
 import { momentOf, printJson, printLine } from '../../output.ts'
 
 export const eventsCommand = command({
@@ -13,15 +13,18 @@ export const eventsCommand = command({
     parser
       .option('follow', { type: 'boolean', default: false, describe: 'Print new events as they come, until Ctrl-C' })
       .option('limit', { type: 'number', describe: 'Maximum number of events to list, the newest ones' })
+      .option('since', { type: 'string', alias: 'after', describe: `Only events at this time or later: ${pastTimeFormats}` })
       .option('before', {
         type: 'string',
-        describe: 'Print only events before a time (2026-05-11 10:17:41 UTC), a date, a duration before now (2h), or the event with this id'
+        describe: 'Only events before this time, or before the event with this id'
       })
       .example('$0 events --follow', 'moving pins, and problems as they begin and end'),
   async handler(options) {
     const before = options.before === undefined ? undefined : cursorOf(options.before)
+    const since = options.since === undefined ? 0 : parsePastTime('--since', options.since, 'start')
     await using client = connect(options)
     for await (const event of client.events({ follow: options.follow, limit: options.limit, before })) {
+      if (event.timestamp < since) continue
       if (options.json) printJson(eventJson.write(event))
       else printLine(describe(event))
     }

@@ -24,7 +24,7 @@ export const deployCommand = command({
     withSettings(
       parser
         .positional('folder', { type: 'string', path: 'file', demandOption: true, describe: 'The built site, or a single file' })
-        .option('name', { ...nameArgument, describe: 'Label of the name, such as books; the first deploy creates it' })
+        .option('name', { ...nameArgument, alias: 'label', describe: 'Label of the name, such as books; the first deploy creates it' })
         .option('message', messageOption)
     )
       .option('hidden', { type: 'boolean', alias: 'H', default: false, describe: 'Include files whose names begin with a dot' })
@@ -58,7 +58,9 @@ export const setCommand = command({
         .positional('name', { ...nameArgument, describe: 'Label of the name, such as books; it is created if it is missing' })
         .positional('cid', { type: 'string', demandOption: true, describe: 'A CID, or a path below one' })
         .option('message', messageOption)
-    ).example('$0 name set books bafybei…', 'after another tool has uploaded the site'),
+    )
+      .example('$0 name set books bafybei…', 'after another tool has uploaded the site')
+      .epilogue('Unlike "deploy", this does not check _redirects and _headers.'),
   async handler(options) {
     const label = labelOf(options.name)
     const target = typedTarget(options.cid)

@@ -49,7 +49,9 @@ export const importCommand = command({
     const name = await client.importName(label, key, settings)
     await printSummary(client, { name, title: `imported, at sequence number ${name.sequence}`, domains: name.domains }, options)
     if (options.sequence === undefined && Math.abs((name.sequence ?? 0) - Date.now() / 1_000) < daySeconds)
-      noteLine('The number is the current time in seconds, which is above any that a Kubo has counted to.')
+      noteLine(
+        'A number this high is normal: if no record of a name is found, its numbers start at the Unix time, above those of any Kubo.'
+      )
     if (name.current === null) noteLine(`It has no version yet: flotilla name set ${shellWord(name.label)} CID, or flotilla deploy`)
     noteLine('Remove the key from the old Kubo with "ipfs key rm", or that Kubo may take the name back. Keep the key file secret.')
   }

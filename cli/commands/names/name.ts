@@ -1,8 +1,17 @@
 /** `flotilla name`: lists, rolls back, changes, removes and tracks names. */
 
-import { currentVersion, defaultTrackedBytes, type Name, nameJson, nameVersionJson, noSuchName } from '../../../src/api/names.ts'
+import { requireTokenName } from '../../../src/api/customers.ts'
+import {
+  currentVersion,
+  defaultTrackedBytes,
+  type Name,
+  nameJson,
+  nameVersionJson,
+  noSuchName,
+  parseDomain
+} from '../../../src/api/names.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { invalid } from '../../../src/errors.ts'
+import { invalid, refused, tryParse } from '../../../src/errors.ts'
 import { isPath } from '../../../src/text/codec.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { IpfsPath } from '../../../src/types.ts'
@@ -20,23 +29,32 @@ import { newDomains, printSummary } from './summary.ts'
 const listCommand = command({
   command: ['ls', 'list'],
   describe: 'List the names, with their current versions',
-  builder: parser => parser.option('removed', { type: 'boolean', default: false, describe: 'Also removed names, whose keys are kept' }),
-  async handler(options) {
+  builder: parser =>
+    parser
+      .option('owner', { type: 'string', nargs: 1, describe: 'Only names under the prefix of this token; for administrators' })
+      .option('removed', { type: 'boolean', default: false, describe: 'Also list removed names, whose keys are kept' })
+      .option('long', { type: 'boolean', default: false, describe: 'Also show the CID, and the IPNS name or tracked source' }),
+  async handler({ owner, long, ...options }) {
+    if (owner !== undefined) requireTokenName(owner)
     await using client = connect(options)
-    const names = await Array.fromAsync(client.names({ withRemoved: options.removed }))
+    const prefix = owner === undefined ? '' : (await client.token(owner)).prefix
+    if (owner !== undefined && prefix === '') throw refused(`the token ${owner} has no prefix, so it owns no names: leave out --owner`)
+    const names = (await Array.fromAsync(client.names({ withRemoved: options.removed }))).filter(({ label }) => label.startsWith(prefix))
     if (options.json) for (const name of names) printJson(nameJson.write(name))
-    else if (names.length === 0) noteLine('There are no names: "flotilla deploy" creates one.')
-    else printLines(tableOf(['NAME', 'VERSION', 'MADE', 'CID', 'IPNS', 'DOMAINS'], names.map(rowOf)))
+    else if (names.length === 0) noteLine(owner ? `${owner} has no names.` : 'There are no names: "flotilla deploy" creates one.')
+    else printLines(tableOf(['NAME', 'VERSION', 'ADDED', 'DOMAINS', ...(long ? ['CID', 'IPNS'] : [])], names.map(rowOf)))
   }
 })
+
+const nameOrDomainArgument = { ...nameArgument, describe: 'Label of the name, or one of its domains' } as const
 
 const showCommand = command({
   command: 'show <name>',
   describe: 'Show a name with its addresses, settings and DNS records',
-  builder: parser => parser.positional('name', nameArgument),
+  builder: parser => parser.positional('name', nameOrDomainArgument),
   async handler(options) {
     await using client = connect(options)
-    const name = await existing(client, options.name)
+    const name = await byLabelOrDomain(client, options.name)
     await printSummary(client, { name, title: stateOf(name), domains: name.domains, rows: settingRows(name) }, options)
   }
 })
@@ -44,17 +62,17 @@ const showCommand = command({
 const historyCommand = command({
   command: 'history <name>',
   describe: 'List the versions that a name keeps, the newest first',
-  builder: parser => parser.positional('name', nameArgument),
+  builder: parser => parser.positional('name', nameOrDomainArgument),
   async handler(options) {
     await using client = connect(options)
-    const { label, versions, current } = await existing(client, options.name)
+    const { label, versions, current } = await byLabelOrDomain(client, options.name)
     const rows = versions.map(({ number, state, createdAt, createdBy, cid, path, message }) => {
       const shown = state === 'pinned' ? (number === current ? 'current' : 'kept') : number === current ? `current, ${state}` : state
       return [number, shown, momentOf(createdAt), createdBy || '-', `${cid}${path}`, message]
     })
     if (options.json) for (const version of versions) printJson({ ...nameVersionJson.write(version), current: version.number === current })
     else if (versions.length === 0) noteLine(`${label} has no version yet.`)
-    else printLines(tableOf(['VERSION', 'STATE', 'MADE', 'BY', 'CID', 'MESSAGE'], rows))
+    else printLines(tableOf(['VERSION', 'STATE', 'ADDED', 'BY', 'CID', 'MESSAGE'], rows))
   }
 })
 
@@ -112,7 +130,7 @@ const removeCommand = command({
         describe: 'Also delete the key permanently; works on a name that was removed earlier'
       })
       .option('yes', yesOption)
-      .epilogue('Without --delete-key the cluster keeps the key, so a later deploy under the same label has the same IPNS name.'),
+      .epilogue('Unless the key is deleted, "name restore" undoes this, and a later deploy under the same label has the same IPNS name.'),
   async handler({ name: given, deleteKey: forgetsKey, yes, ...options }) {
     const label = labelOf(given)
     if (!yes && !canAsk()) throw invalid(`this takes ${label} offline: add --yes to do it`)
@@ -136,7 +154,11 @@ const trackCommand = command({
     withSettings(
       parser
         .positional('source', { type: 'string', demandOption: true, describe: '/ipns/KEY, or a domain with a DNSLink' })
-        .option('name', { type: 'string', describe: 'Label under which it is kept [default: the domain, or the end of the key]' })
+        .option('name', {
+          type: 'string',
+          alias: 'label',
+          describe: 'Label under which it is kept [default: the domain, or the end of the key]'
+        })
         .option('max-bytes', { type: 'string', describe: `Larger versions are not pinned (initially ${sizeOf(defaultTrackedBytes)})` })
     )
       .example('$0 name track docs.ipfs.tech --max-bytes 2GB', 'a mirror of that site')
@@ -168,6 +190,16 @@ async function existing(client: FlotillaClient, given: string): Promise<Name> {
   return name
 }
 
+/** A label wins over a domain with the same text. @throws ClusterError `refused` if there is neither */
+async function byLabelOrDomain(client: FlotillaClient, given: string): Promise<Name> {
+  const text = labelOf(given)
+  const labelled = await client.name(text)
+  if (labelled !== null) return labelled
+  const domain = tryParse(() => parseDomain(URL.parse(text)?.hostname ?? text))
+  if (domain) for await (const name of client.names()) if (name.domains.includes(domain)) return name
+  throw noSuchName(given)
+}
+
 function stateOf(name: Name): string {
   const version = currentVersion(name)
   if (version === undefined) return name.versions.length > 0 ? 'no current version' : 'no version yet'
@@ -178,8 +210,14 @@ function rowOf(name: Name): readonly string[] {
   const { label, id, tracking, domains, removedAt } = name
   const version = currentVersion(name)
   const state = version?.state === 'pinned' ? '' : ` (${version?.state})`
-  const shown = version ? [`${version.number}${state}`, ago(version.createdAt), `${version.cid}${version.path}`] : ['-', '-', '-']
-  return [label, ...(removedAt === null ? shown : shown.with(0, 'removed')), id ?? `tracks ${tracking?.source}`, domains.join(' ')]
+  return [
+    label,
+    removedAt !== null ? 'removed' : version ? `${version.number}${state}` : '-',
+    version ? ago(version.createdAt) : '-',
+    domains.join(' ') || '-',
+    version ? `${version.cid}${version.path}` : '-',
+    id ?? `tracks ${tracking?.source}`
+  ]
 }
 
 function settingRows({

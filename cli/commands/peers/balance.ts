@@ -35,7 +35,7 @@ export const balanceCommand = command({
   describe: 'Move copies from full peers to empty ones, until all disks are equally full',
   builder: parser =>
     parser
-      .option('dry-run', { type: 'boolean', default: false, describe: 'Only show the plan, or the running balance' })
+      .option('dry-run', { type: 'boolean', default: false, describe: 'Show the plan or the running balance, and change nothing' })
       .option('yes', yesOption)
       .option('wait', { type: 'boolean', default: true, describe: 'Show progress until it is done; --no-wait returns at once' })
       .option('include-older', {

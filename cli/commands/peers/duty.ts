@@ -1,12 +1,13 @@
 /** `flotilla peers cordon|drain|maintenance|uncordon <peer>`: sets the duty of a member. */
 
 import { planJson } from '../../../src/api/json/placement.ts'
+import { formatDuration } from '../../../src/text/codec.ts'
 import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
 import { type Command, command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
-import { counted, momentOf, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { counted, printJson, printLine, printLines, tableOf } from '../../output.ts'
 
 interface DutyOptions extends CommonOptions {
   readonly peer: string
@@ -25,7 +26,7 @@ const duties: readonly { readonly name: string; readonly duty: MachineDuty; read
     duty: 'drained',
     describe: 'Move all pins of a peer to others; each copy stays until the new ones are complete',
     confirmation:
-      'is being drained: it is empty when "flotilla status" shows 0 under PINNED. Pins that no other peer can take stay: "flotilla peers plan" counts them'
+      'is being drained: "flotilla status" shows "draining" while it has pins. Held content of removed pins stays, and so do pins that no other peer can take: "flotilla peers plan" counts those'
   },
   {
     name: 'maintenance',
@@ -58,7 +59,7 @@ export const dutyCommands: readonly Command[] = duties.map(({ name, duty, descri
       const id = await memberNamed(client, peer)
       await client.setDuty(id, duty, { forMs })
       if (options.json) printJson({ peer: id, duty })
-      else printLine(`${peer} ${confirmation}${forMs === undefined ? '' : `, until ${momentOf(Date.now() + forMs)}`}`)
+      else printLine(`${peer} ${confirmation}${forMs === undefined ? '' : `, for ${formatDuration(Math.ceil(forMs / 1_000) * 1_000)}`}`)
     }
   })
 )

@@ -3,7 +3,7 @@ import { refused } from '../../../src/errors.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { environment, textIn, type Variables } from '../../config/environment.ts'
-import { peerFolder } from '../../config/file.ts'
+import { folderVariable, peerFolder } from '../../config/file.ts'
 import { connect } from '../../connection.ts'
 import { identityOf } from '../../folder/peer-folder.ts'
 import { printJson, printLine } from '../../output.ts'
@@ -30,8 +30,7 @@ export const leaveCommand = command({
  * @throws ClusterError `refused` if the variables name no address, and the folder of another peer than `answering`
  */
 export async function refuseOtherPeer(answering: PeerId, variables: Variables): Promise<void> {
-  const isSet = (name: string) => textIn(variables, name) !== undefined
-  if (isSet('FLOTILLA_HOST') || !(isSet('FLOTILLA_PATH') || isSet('IPFS_CLUSTER_PATH'))) return
+  if (textIn(variables, 'FLOTILLA_HOST') !== undefined || folderVariable(variables) === undefined) return
   const folder = peerFolder(variables)
   // The folder may belong to another user.
   const meant = await identityOf(folder, variables).catch(() => undefined)

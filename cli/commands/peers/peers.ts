@@ -1,6 +1,5 @@
 /** `flotilla peers`: lists members, makes invitations, and removes members. */
 
-import { existsSync } from 'node:fs'
 import type { InviteOptions } from '../../../src/api/core.ts'
 import { formatInvitation, reachable } from '../../../src/api/json/invitation-line.ts'
 import { invitationJson } from '../../../src/api/json/invitations.ts'
@@ -44,7 +43,7 @@ const removeCommand = command({
       .option('force', { type: 'boolean', default: false, describe: 'Remove it even if the majority or the only copy of a pin is lost' })
       .epilogue(
         'The removed peer keeps its data, and answers 503. It cannot rejoin with the secret alone: "peers add --peer" prints an invitation for it. ' +
-          'Without --force, a removal that loses the majority or the only copy of a pin is refused.'
+          '--force reports the pins that are lost, but not content that only the trash holds.'
       ),
   async handler({ peer, force, ...options }) {
     await using client = connect(options)
@@ -90,8 +89,11 @@ const addCommand = command({
       ...(peer !== undefined && { peer: parsePeerId(peer) })
     }
     const file = configFileOf(peerFolder())
-    if (!existsSync(file)) throw invalid(`${file} does not exist: run this on a member of the cluster, with its folder in FLOTILLA_PATH`)
-    const { config } = await loadConfig(file)
+    const { config } = await loadConfig(file).catch((error: { readonly cause?: NodeJS.ErrnoException }) => {
+      // The advice of `loadConfig` is "flotilla init", which would found another cluster.
+      if (error.cause?.code !== 'ENOENT' || error.cause.path !== file) throw error
+      throw invalid(`${file} does not exist: run this on a member of the cluster, with its folder in FLOTILLA_PATH`)
+    })
     await using client = connect(options)
     const made = await inviteOrWarn(client, asked, { isNeeded: config.flotilla.admission === 'invitation' })
     const [info, { clusterId }] = [await client.id(), await client.overview()]
@@ -128,7 +130,8 @@ const invitationsCommand = command({
     await using client = connect(options)
     const invitations = await client.invitations()
     if (options.json) for (const invitation of invitations) printJson(invitationJson.write(invitation))
-    else if (invitations.length > 0) printLines(tableOf(['ID', 'STATE', 'UNTIL', 'FOR', 'USED BY'], invitations.map(rowOf)))
+    else if (invitations.length === 0) noteLine('There are no invitations: "flotilla peers add" creates one.')
+    else printLines(tableOf(['ID', 'STATE', 'EXPIRES', 'FOR', 'USED BY'], invitations.map(rowOf)))
   }
 })
 
@@ -140,7 +143,7 @@ const revokeCommand = command({
   command: 'revoke <id>',
   describe: 'Revoke an unused invitation',
   builder: parser =>
-    parser.positional('id', { type: 'string', demandOption: true, describe: 'Id of the invitation, from "flotilla peers invitations"' }),
+    parser.positional('id', { type: 'string', demandOption: true, describe: 'Id of the invitation, from "peers invitations"' }),
   async handler({ id, ...options }) {
     await using client = connect(options)
     await client.revokeInvitation(id)

@@ -78,7 +78,7 @@ const awaitedMax = 10_000
 
 const listCommand = command({
   command: ['ls [cids..]', 'list [cids..]'],
-  describe: 'List pins. For the copies on each peer: flotilla status',
+  describe: 'List pins; "status" shows their copies',
   builder: parser =>
     parser
       .positional('cids', {
@@ -86,7 +86,7 @@ const listCommand = command({
         array: true,
         describe: 'List only these pins, with all details on a terminal; - reads a list from stdin'
       })
-      .option('owner', { type: 'string', describe: 'Only the pins under the prefix of this token' })
+      .option('owner', { type: 'string', describe: 'Only pins under the prefix of this token' })
       .option('name', { type: 'string', describe: 'Only pins with exactly this name' })
       .option('name-prefix', { type: 'string', alias: 'prefix', describe: 'Only pins whose names begin with this text, sorted by name' })
       .option('search', {

@@ -36,7 +36,7 @@ export const pinRemoveCommand = command({
       .conflicts('owner', 'request')
       .option('yes', {
         ...yesOption,
-        describe: "On a terminal, do not ask before removing other owners' requests"
+        describe: "Do not ask before removing other owners' requests"
       })
       .example('$0 pin rm --owner alice bafybei…', 'the CID stays pinned if others want it')
       .example('$0 pin ls --name-prefix b/ --json | $0 pin rm -', 'removes only the listed requests')
@@ -65,7 +65,7 @@ export const pinRemoveCommand = command({
           return { pin, isPartial: (ids ?? owner) !== undefined }
         },
         show: ({ pin, isPartial }) =>
-          options.json ? printJson(pinToJson(pin)) : printLine(`${pin.cid}  unpinned${isPartial && pin.name ? `  ${pin.name}` : ''}`),
+          options.json ? printJson(pinToJson(pin)) : printLine(`${pin.cid}  ${isPartial ? removedRequests(pin) : 'unpinned'}`),
         label: ({ target }) => target,
         json: options.json
       })
@@ -77,6 +77,11 @@ export const pinRemoveCommand = command({
     }
   }
 })
+
+/** It does not say "unpinned", because other requests may keep the CID pinned. */
+function removedRequests(pin: Pin): string {
+  return `${counted(requestsIn(pin).length, 'request')} removed${pin.name && `  ${pin.name}`}`
+}
 
 function removalOf(argument: string): Removal {
   const target = typedTarget(argument)

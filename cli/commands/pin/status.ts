@@ -7,6 +7,7 @@ import { pinStatusToJson } from '../../../src/api/json/pins.ts'
 import { hasAllCopies } from '../../../src/api/json/shortage.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError, invalid } from '../../../src/errors.ts'
+import { dutyLabel } from '../../../src/text/duty-label.ts'
 import { recordsAgeMs } from '../../../src/text/records-age.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
 import {
@@ -114,7 +115,8 @@ function showRestricted({ overview, summary }: RestrictedView, { json }: CommonO
     printJson(overviewJson.write({ ...overview, notes: [...notes, summary] }))
     return
   }
-  const rows = peers.toSorted(byName).map(peer => peerRow(peer).slice(0, 2))
+  // The hidden counts are 0, which must not look like the end of a drain.
+  const rows = peers.toSorted(byName).map(peer => peerRow({ ...peer, recordsAgeMs: null }).slice(0, 2))
   printLines([
     ...tableOf(['PEER', 'ROLE'], rows),
     '',
@@ -208,7 +210,7 @@ function byName(one: PeerHealth, other: PeerHealth): number {
 
 function peerRow(peer: PeerHealth): readonly (string | number)[] {
   const state = peer.role === 'unreachable' ? `silent ${roughly(peer.silentMs)}` : roleOf(peer)
-  const role = peer.duty === undefined || peer.duty === 'full' ? state : `${state}, ${peer.duty}`
+  const role = [state, dutyLabel(peer)].filter(Boolean).join(', ')
   const { queued, pinning, pinned, failed } = peer
   // The last known counts of a silent peer would look like current ones.
   const counts = peer.role === 'unreachable' ? ['-', '-', '-', '-'] : [queued, pinning, pinned, failed]

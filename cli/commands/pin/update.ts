@@ -15,7 +15,7 @@ export const pinUpdateCommand = command({
       parser
         .positional('from', { type: 'string', demandOption: true, describe: 'Pinned CID of the old version' })
         .positional('to', { type: 'string', demandOption: true, describe: 'CID or path of the new version' })
-        .option('name', { type: 'string', describe: 'Name of the new pin [default: that of the old one]' })
+        .option('name', { type: 'string', describe: 'Name of the new pin [default: the old name]' })
     )
       .option('wait', waitOption)
       .example('$0 pin update --wait bafyold… bafynew…', 'then "pin rm bafyold…" unpins the old version'),

@@ -37,7 +37,11 @@ const restoreCommand = command({
   describe: 'Restore removed requests, and report those whose content is gone',
   builder: parser =>
     withExplicitFilters(parser)
-      .option('expired', { type: 'boolean', default: false, describe: 'Also restore requests whose expiry has passed, without an expiry' })
+      .option('expired', {
+        type: 'boolean',
+        default: false,
+        describe: 'Also restore requests whose expiry has passed; they come back without one'
+      })
       .example('$0 trash restore --by cleanup-job --since 1h', 'undoes what one token has removed')
       .example('$0 trash restore --owner alice --dry-run', 'shows what would come back for one customer')
       .epilogue('The exit code is 1 if nothing could be restored, and 3 if only a part was, or if content is gone.'),

@@ -1,8 +1,10 @@
 /** A gauge for one peer. Its fill level is the used part of the disk, or the fetched part of a pin; its width is the size of the disk. */
+
+import { dutyLabel } from '../../../src/text/duty-label.ts'
 import { type Child, h } from './dom.ts'
 import { formatBytes, formatCount, formatDuration, formatTransfer, fraction, sanitize } from './format.ts'
 import { live, type Member } from './live.ts'
-import { dutyLabel, isDown, isNearlyFull, isUnreachable, queueLabel, spaceOf } from './member-state.ts'
+import { isDown, isNearlyFull, isUnreachable, queueLabel, spaceOf } from './member-state.ts'
 
 export interface GaugeOptions {
   readonly key: string

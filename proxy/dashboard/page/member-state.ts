@@ -1,4 +1,4 @@
-/** What the pages derive from a member's health report: reachability, space, duty and queue. */
+/** What the pages derive from a member's health report: reachability, space and queue. */
 import { formatCount } from './format.ts'
 import type { Member } from './live.ts'
 
@@ -28,11 +28,6 @@ export function spaceOf(member: Member): { readonly used: number; readonly free:
 export function isNearlyFull(member: Member): boolean {
   const { free, max } = spaceOf(member)
   return free !== null && max !== null && free < max * 0.1
-}
-
-/** Empty for a member in normal operation. */
-export function dutyLabel({ duty = 'full' }: Member): string {
-  return duty === 'full' ? '' : duty
 }
 
 export function queueLabel({ pinning, queued, failed }: Member): string {

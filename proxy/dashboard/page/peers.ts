@@ -1,4 +1,6 @@
 /** The Peers page: state, space and queue of each member. */
+
+import { dutyLabel } from '../../../src/text/duty-label.ts'
 import type { ListedInvitation } from '../../../src/types.ts'
 import { balanceSection, offerBalance } from './balance.ts'
 import { movesLine } from './capacity-gauge.ts'
@@ -7,7 +9,7 @@ import { h } from './dom.ts'
 import { formatBytes, formatCount, formatDone, formatDuration, formatEstimate, fraction, numberWord, plural, sanitize } from './format.ts'
 import { invitationList, invite } from './invitations.ts'
 import { live, type Member, may } from './live.ts'
-import { dutyLabel, isDown, isNearlyFull, isUnreachable, queueLabel, spaceOf } from './member-state.ts'
+import { isDown, isNearlyFull, isUnreachable, queueLabel, spaceOf } from './member-state.ts'
 import { type Page, poll } from './page.ts'
 import { changePeer } from './peer-change.ts'
 

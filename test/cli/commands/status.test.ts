@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { describeHealth, describeScrubs } from '../../../cli/commands/pin/status.ts'
+import { dutyLabel } from '../../../src/text/duty-label.ts'
 import type { PeerId } from '../../../src/types.ts'
 
 const overview = { pins: 9, copies: { pinned: 18 }, problems: [] }
@@ -36,4 +37,11 @@ test('running scrubs and the ends of the last ones are shown for the peers that 
     peer('older')
   ])
   assert.deepEqual(lines, ['a is scrubbing: 1 pin checked, 2 pins left, 500 B read', 'The last scrub ended 2h ago on b'])
+})
+
+test('a peer is "draining" until it has counted its pins and found none', () => {
+  const empty = { duty: 'drained', role: 'follower', kuboError: '', recordsAgeMs: 0, queued: 0, pinning: 0, pinned: 0, failed: 0 } as const
+  assert.equal(dutyLabel(empty), 'drained')
+  for (const doubt of [{ pinned: 1 }, { failed: 1 }, { kuboError: 'down' }, { recordsAgeMs: null }, { role: 'unreachable' }] as const)
+    assert.equal(dutyLabel({ ...empty, ...doubt }), 'draining', JSON.stringify(doubt))
 })

@@ -94,6 +94,7 @@ test('rm --with-pins names the sites that go offline, and the commands that it p
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   const { out, err } = await run('token', 'rm', 'ann', '--with-pins')
+  assert.match(err, /^Warning: this takes 2 names offline without a confirmation/)
   assert.deepEqual(out.match(/.+(?= is offline)/g), ['ann/mirror (mirror.example)', 'ann/shop (shop.example)'])
   for (const [, words = ''] of err.matchAll(/: flotilla (.*)/g)) await run(...words.replaceAll("'", '').split(' '))
   assert.deepEqual(await sites(), before)

@@ -106,6 +106,11 @@ test('pin rm removes only the requests of the owner, with the id, or in the list
   }
 })
 
+test('pin rm does not call a CID unpinned that other requests keep', async () => {
+  await using subject = await open()
+  assert.equal((await subject.run('pin', 'rm', '--owner', 'b', shared)).out, `${shared}  1 request removed  b/logo\n`)
+})
+
 test('in a script, pin rm names the owners, goes on, and prints a command that undoes exactly this', async () => {
   let behindMs = 600_000
   await using subject = await open({ wallMs: () => Date.now() - behindMs })

@@ -351,7 +351,7 @@ test('many CIDs without types are named, as "ipfs pin ls -q" gives blocks for pi
 test('to replace all contradicts to keep, and a list of CIDs', async () => {
   await using folder = await peerFolder()
   const both = await folder.run('state', 'import', '--keep', '--replace-all', '--file', goExport)
-  assert.deepEqual([both.code, both.err], [2, 'flotilla: --keep and --replace-all exclude each other: give one of them\n'])
+  assert.deepEqual([both.code, both.err], [2, 'flotilla: --keep-existing and --replace-all exclude each other: give one of them\n'])
   const list = await folder.run('state', 'import', '--replace-all', { stdin: `${inline('a')}\n` })
   assert.deepEqual([list.code, list.err], [2, 'flotilla: a list of CIDs has no expiry times: leave out --replace-all\n'])
 })

@@ -38,6 +38,20 @@ test('DNS records are printed for new domains only, and by show', async () => {
   assert.deepEqual((await world.cluster.name('a/b'))?.versions.length, 1)
 })
 
+test('ls fits 80 columns and selects by owner, and show finds a name by its domain', async () => {
+  await using world = await open()
+  await world.cluster.addToken('ann', { prefix: 'ann/' })
+  await world.cluster.addToken('job', {})
+  await world.run('set', 'ann/shop', first, '--domain', 'shop.example,books.example')
+  await world.run('set', 'books.example', second)
+  assert.match(await world.run('ls'), /^(.{1,80}\n){3}$/)
+  assert.match(await world.run('ls', '--owner', 'ann', '--long'), new RegExp(`^NAME .*\\nann/shop .* ${first} +k51\\w+\\n$`))
+  for (const owner of ['', 'job', 'nobody']) assert.match((await world.pipe('', 'ls', '--owner', owner)).err, /^flotilla: .*token/)
+  for (const domain of ['Shop.example', 'https://shop.example/cart']) assert.match(await world.run('show', domain), /^ann\/shop: /)
+  assert.match(await world.run('show', 'books.example'), /^books\.example: /)
+  assert.match((await world.pipe('', 'show', 'other.example')).err, /there is no name/)
+})
+
 test('a lower --keep names the versions that it drops', async () => {
   await using world = await open()
   for (const cid of [first, second]) await world.run('set', 'books', cid)
