@@ -14,16 +14,25 @@ export interface Declarations {
   readonly hidden: string[]
   readonly examples: (readonly [string, string])[]
   readonly epilogues: string[]
+  /** The command does nothing without one of its subcommands. */
+  isGroup: boolean
 }
+
+/** Options that yargs adds by itself. */
+export const builtInOptions: readonly (readonly [string, Parameter])[] = [
+  ['help', { type: 'boolean', describe: 'Show help' }],
+  ['version', { type: 'boolean', describe: 'Show the version of this program' }]
+]
 
 /** Calls the builder with a stand-in for yargs, whose methods record their arguments. */
 export async function declarationsOf({ builder }: Pick<Command, 'builder'>): Promise<Declarations> {
-  const found: Declarations = { commands: [], positionals: [], options: [], hidden: [], examples: [], epilogues: [] }
+  const found: Declarations = { commands: [], positionals: [], options: [], hidden: [], examples: [], epilogues: [], isGroup: false }
   const recorders: Readonly<Record<string, (...given: never[]) => unknown>> = {
     command: (commands: Command | Command[]) => found.commands.push(...[commands].flat()),
     positional: (name: string, parameter: Parameter) => found.positionals.push([name, parameter]),
     option: (name: string, parameter: Parameter) => found.options.push([name, parameter]),
     options: (all: Record<string, Parameter>) => found.options.push(...Object.entries(all)),
+    demandCommand: () => (found.isGroup = true),
     hide: (name: string) => found.hidden.push(name),
     example: (call: string, effect: string) => found.examples.push([call, effect]),
     epilogue: (text: string) => found.epilogues.push(text)
@@ -47,5 +56,9 @@ export function namesOf({ command = [] }: Pick<Command, 'command'>): readonly st
 
 /** `--replication-min`, followed by its aliases. */
 export function flagsOf([name, { alias = [] }]: readonly [string, Parameter]): readonly string[] {
-  return [name, alias].flat().map(flag => (flag.length === 1 ? `-${flag}` : `--${flag}`))
+  return [name, alias].flat().map(flagOf)
+}
+
+export function flagOf(name: string): string {
+  return name.length === 1 ? `-${name}` : `--${name}`
 }

@@ -6,42 +6,54 @@
 import type { Argv } from 'yargs'
 import yargs from 'yargs'
 import { ClusterError, invalid, isFault, messageOf } from '../src/errors.ts'
-import { withoutLogin } from '../src/secret.ts'
-import { endOfOptions, escapeArguments, optionsIn, unescapeText, unescapeValues, withWaitValue, withWholeSizes } from './arguments.ts'
+import { endOfOptions, escapeArguments, optionsIn, unescapeValues, withWaitValue, withWholeSizes } from './arguments.ts'
 import type { Command } from './command.ts'
 import { environment } from './config/environment.ts'
 import type { CommonOptions } from './connection.ts'
-import { namesOf } from './declarations.ts'
-import { Failed, noteLine, printJson } from './output.ts'
+import { helpOf, type Program } from './help.ts'
+import { Failed, noteLine, printJson, printLines } from './output.ts'
 import { ownVersion } from './own-version.ts'
+import { type FailedCall, usageError } from './usage-errors.ts'
 
 /** @param args the arguments after the program name */
 export async function main(args: readonly string[]): Promise<void> {
   endQuietlyWithoutReader()
   const isJson = optionsIn(args).includes('--json')
   try {
-    await commandLine(args, ownVersion()).parseAsync()
-  } catch (error) {
+    let helpPath: readonly string[] | undefined
+    await commandLine(args, ownVersion(), path => (helpPath = path)).parseAsync()
+    if (helpPath !== undefined) printLines(await helpOf(allCommands, helpPath, process.stdout.columns || 80))
+  } catch (thrown) {
+    // yargs throws the errors of its tokenizer past its own `fail`.
+    const error = thrown instanceof Error && thrown.name === 'YError' ? usageError(thrown.message, { args }) : thrown
     if (error instanceof Failed) {
       process.exitCode = error.exitCode
       return
     }
-    const isUsageError = (error instanceof Error && error.name === 'YError') || (error instanceof ClusterError && error.code === 'invalid')
-    process.exitCode = isUsageError ? 2 : 1
-    report(error, { isJson, isUsageError })
+    process.exitCode = isFault(error, 'invalid') ? 2 : 1
+    report(error, { isJson })
   }
 }
 
-export function commandLine(args: readonly string[], version: string) {
+/** The parts of yargs that its types lack. */
+interface Internals {
+  getContext(): Required<Omit<FailedCall, 'args'>>
+  getUsageInstance(): { cacheHelpMessage(): void; showHelp(): void }
+}
+
+/** @param onHelp is called in place of a command whose help is asked for */
+export function commandLine(args: readonly string[], version: string, onHelp?: (path: readonly string[]) => void) {
+  const parser = yargs(escapeArguments(withWholeSizes(args)).map(withWaitValue))
+  const internals = (parser as unknown as { getInternalMethods(): Internals }).getInternalMethods()
+  const usage = internals.getUsageInstance()
+  // yargs would render its own help in advance, which takes longer than many commands.
+  usage.cacheHelpMessage = () => {}
+  usage.showHelp = () => onHelp?.([...internals.getContext().commands])
   return (
-    withCommonOptions(withoutUnreadHelp(yargs(escapeArguments(withWholeSizes(args)).map(withWaitValue))))
-      .scriptName('flotilla')
-      .usage(
-        'flotilla keeps, serves and backs up IPFS content behind the Kubo API.\nUsage: $0 <command> [options]   (each command has its own --help)'
-      )
-      // yargs cannot group commands, so they are hidden from its own list.
-      .epilogue(`${groupedCommands()}\n\n${commonNotes}`)
-      .command(commands.map(command => ({ ...command, describe: false as const })))
+    withCommonOptions(parser)
+      // `usageError` reads the English messages.
+      .detectLocale(false)
+      .command(commands)
       .option(endOfOptions, { type: 'boolean', hidden: true, global: true })
       .middleware(argv => void Object.assign(argv, unescapeValues(argv)), true)
       .demandCommand(1, 'which command? See flotilla --help')
@@ -51,25 +63,16 @@ export function commandLine(args: readonly string[], version: string) {
       .strictCommands()
       .strictOptions()
       .version(version)
-      .wrap(Math.min(100, process.stdout.columns || 80))
       // Usage errors are thrown, and printed by `main`.
       .fail((message, error) => {
-        throw error ?? Object.assign(new Error(withoutLogins(sentenceOf(unescapeText(message), args), args)), { name: 'YError' })
+        throw error ?? usageError(message, { ...internals.getContext(), args })
       })
       .exitProcess(false)
   )
 }
 
-/** Stops yargs from rendering its help in advance, which takes longer than many commands and is never used here. */
-function withoutUnreadHelp(parser: Argv): Argv {
-  // Not in the types of yargs.
-  const { getInternalMethods } = parser as unknown as { getInternalMethods(): { getUsageInstance(): { cacheHelpMessage(): void } } }
-  getInternalMethods.call(parser).getUsageInstance().cacheHelpMessage = () => {}
-  return parser
-}
-
 /** All commands by task, in the order of the help. A description fits on its line there. */
-export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
+const commandGroups: Readonly<Record<string, readonly Command[]>> = {
   'Set up': [
     lazy('up', 'Run a private cluster with its own Kubos on this machine', () => import('./up/up.ts')),
     lazy('init', 'Create the configuration and the identity of a peer', () => import('./commands/init.ts')),
@@ -114,27 +117,23 @@ export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
 
 const commands = Object.values(commandGroups).flat()
 
-export const commonNotes =
-  'To log in, set FLOTILLA_TOKEN, or FLOTILLA_BASIC_AUTH=user:password.\nExit codes: 0 done, 1 failed, 2 usage error, 3 done in part.'
-
 /** The whole command line, as one command. */
-export const allCommands: Pick<Command, 'builder'> = { builder: parser => withCommonOptions(parser).command(commands) }
+export const allCommands: Program = {
+  summary: 'flotilla keeps, serves and backs up IPFS content behind the Kubo API.',
+  groups: commandGroups,
+  notes:
+    'To log in, set FLOTILLA_TOKEN, or FLOTILLA_BASIC_AUTH=user:password.\nExit codes: 0 done, 1 failed, 2 usage error, 3 done in part.',
+  builder: parser => withCommonOptions(parser).command(commands)
+}
 
 function withCommonOptions(parser: Argv): Argv<CommonOptions> {
   return parser
     .option('host', {
       type: 'string',
       global: true,
-      describe: 'REST API of the peer to contact: multiaddress, URL or host:port [default: $FLOTILLA_HOST or /ip4/127.0.0.1/tcp/9094]'
+      describe: 'REST API of the peer to contact: multiaddress, URL or host:port [default: $FLOTILLA_HOST or 127.0.0.1:9094]'
     })
     .option('json', { type: 'boolean', default: false, global: true, describe: 'Print JSON, one document per line' })
-}
-
-function groupedCommands(): string {
-  const lineOf = (member: Command) => `  ${namesOf(member).join().padEnd(12)}${member.describe}`
-  return Object.entries(commandGroups)
-    .map(([task, members]) => [`${task}:`, ...members.map(lineOf)].join('\n'))
-    .join('\n\n')
 }
 
 /** Refuses an option that is given twice, which yargs turns into an array. @param known yargs' option table, which its types describe wrongly */
@@ -160,28 +159,6 @@ function requirePlainNumbers(args: readonly string[], known: unknown): true {
   return true
 }
 
-/** Rewrites an error of yargs as one line that says how to correct the call. */
-function sentenceOf(message: string, args: readonly string[]): string {
-  if (message.startsWith('Not enough non-option arguments')) return 'an argument is missing: --help names them'
-  const unknown = /^Unknown commands?: (.*)/.exec(message)?.[1]?.split(', ')
-  if (unknown !== undefined) {
-    const known = args.slice(0, args.indexOf(unknown[0] ?? '')).filter(arg => /^[a-z]+$/.test(arg))
-    if (known.length === 0) return `${message.toLowerCase()}: see flotilla --help`
-    return `${unknown.join(' ')}: neither a command nor an argument here, see flotilla ${known.slice(0, 2).join(' ')} --help`
-  }
-  if (message.startsWith('Did you mean')) return `unknown command: ${message.replace('Did', 'did')}`
-  const line = message.replace(/\s*\n\s*/g, ' ')
-  return `${line.charAt(0).toLowerCase()}${line.slice(1)}`
-}
-
-/** yargs echoes unknown arguments, and one of them may be a URL with a password. */
-function withoutLogins(message: string, args: readonly string[]): string {
-  const values = args.map(arg => arg.replace(/^--[\w-]+=/, '')).filter(value => withoutLogin(value) !== value)
-  return values
-    .flatMap(value => [value, value.toLowerCase()])
-    .reduce((text, value) => text.replaceAll(value, () => withoutLogin(value)), message)
-}
-
 /** `add <paths..>` is exported as `addCommand`. The names must differ, because `bundle.js` joins the modules. */
 type ExportName<Usage extends string> = `${Usage extends `${infer Name} ${string}` ? Name : Usage}Command`
 
@@ -193,25 +170,24 @@ function lazy<Usage extends string>(command: Usage, describe: string, load: () =
     describe,
     builder: async parser => {
       const { builder } = await definition()
-      parser.usage(`$0 ${command}\n\n${describe}`)
       return typeof builder === 'function' ? builder(parser) : parser
     },
     handler: async options => (await definition()).handler(options)
   }
 }
 
-function report(error: unknown, { isJson, isUsageError }: { isJson: boolean; isUsageError: boolean }): void {
+function report(error: unknown, { isJson }: { isJson: boolean }): void {
   const isLoginMissing = isFault(error, 'unauthorized') && !error.fault.isKnown
   const hasToken = ['FLOTILLA_TOKEN', 'FLOTILLA_TOKEN_FILE'].some(name => environment()[name])
   const login = hasToken ? 'ask the operator for a current token' : 'set FLOTILLA_BASIC_AUTH=user:password to log in, or FLOTILLA_TOKEN'
   const message = `${messageOf(error)}${isLoginMissing ? `: ${login}` : ''}`
   if (isJson) {
-    const code = error instanceof ClusterError ? error.code : isUsageError ? 'invalid' : 'failed'
+    const code = error instanceof ClusterError ? error.code : 'failed'
     return printJson({ error: { code, message } })
   }
   noteLine(`flotilla: ${message}`)
   // Any other error is a bug, and its stack trace is needed for a report.
-  if (!isUsageError && !(error instanceof ClusterError) && error instanceof Error) stackFramesOf(error).forEach(noteLine)
+  if (!(error instanceof ClusterError) && error instanceof Error) stackFramesOf(error).forEach(noteLine)
 }
 
 /** The stack trace without the message, which was already printed and may contain line breaks. */

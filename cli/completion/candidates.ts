@@ -1,7 +1,7 @@
 /** What may come next on a command line. It reads only the declarations of the commands: no handler runs, and no peer is contacted. */
 import { withWaitValue } from '../arguments.ts'
 import type { Command } from '../command.ts'
-import { declarationsOf, flagsOf, namesOf, type Parameter } from '../declarations.ts'
+import { builtInOptions, declarationsOf, flagsOf, namesOf, type Parameter } from '../declarations.ts'
 
 export interface Candidates {
   /** The shell adds the names of files or folders. */
@@ -10,18 +10,12 @@ export interface Candidates {
   readonly words: readonly (readonly [word: string, description: string])[]
 }
 
-/** Options that yargs adds by itself. */
-const builtIn: readonly (readonly [string, Parameter])[] = [
-  ['help', { type: 'boolean', describe: 'Show help' }],
-  ['version', { type: 'boolean', describe: 'Show version number' }]
-]
-
 /** @param line the command as it was typed, from the name of the program up to the cursor */
 export async function candidatesFor(root: Pick<Command, 'builder'>, line: string): Promise<Candidates> {
   const words = wordsOf(line)
   const typed = words.pop() ?? ''
   let declared = await declarationsOf(root)
-  let options = [...declared.options, ...builtIn]
+  let options = [...declared.options, ...builtInOptions]
   const optionFor = (flag: string) => options.find(option => flagsOf(option).includes(flag))?.[1]
   let position = 0
   let isAfterOptions = false

@@ -104,7 +104,7 @@ suite('every command', () => {
       assert.deepEqual(await run([...path, '--', ...before, b]), plain)
       const { code, err } = await run([...path, ...before, '--', '--help'])
       assert.notEqual(code, 0)
-      assert.match(err, /^flotilla: (.*--help|missing required argument)/, 'what stands behind it is no option')
+      assert.match(err, /^flotilla: .*--help/, 'what stands behind it is no option')
     })
   }
 })

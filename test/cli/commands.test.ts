@@ -200,7 +200,8 @@ test('the status screen fits into 80 columns and says what is wrong', async () =
   assert.match(out, /peer-0 {2}voter +0 {3}12.3 GB/)
   assert.deepEqual(out.match(/^peer-\d(?= {2})/gm), ['peer-0', 'peer-1', 'peer-2'])
   assert.match(out, /Problems:\n- peer-2 has been silent/)
-  assert.ok(out.split('\n').every(line => line.length <= 80))
+  // An example stays on one line, so that it can be pasted.
+  assert.ok(out.split('\n').every(line => line.length <= 80 || line.startsWith('  flotilla ')))
 })
 
 test('health prints nothing if all is well, and fails when something is wrong', async () => {
@@ -278,14 +279,14 @@ suite('a mistake in the call is exit code 2 and one sentence', () => {
     [['stats'], /^flotilla: unknown command: did you mean status\?\n$/],
     [['pin'], /^flotilla: which command\?/],
     [['state', 'export', 'pins.json'], /^flotilla: pins.json: neither a command nor an argument here, see flotilla state export --help\n$/],
-    [['pin', 'add'], /^flotilla: an argument is missing: --help names them\n$/],
+    [['pin', 'add'], /^flotilla: <targets\.\.> is missing: see flotilla pin add --help\n$/],
     [['pin', 'add', 'nope'], /^flotilla: "nope" is neither a CID nor a path/],
     [['pin', 'add', '--rmin', '0', cid], /^flotilla: a replication factor is/],
     [['pin', 'add', '--meta', 'x', cid], /^flotilla: --meta takes key=value/],
     [['pin', 'add', '--expire-in', 'soon', cid], /^flotilla: "soon" is not a duration/],
-    [['pin', 'add', '--wait=some', cid], /^flotilla: invalid values: .*"min", "all"\n$/],
+    [['pin', 'add', '--wait=some', cid], /^flotilla: --wait takes one of "min", "all", not "some"\n$/],
     [['status', 'nope'], /^flotilla: "nope" is not a CID/],
-    [['id', '--loud'], /^flotilla: unknown argument: loud\n$/],
+    [['id', '--loud'], /^flotilla: unknown option --loud: see flotilla id --help\n$/],
     [['id', '--host', 'nope'], /^flotilla: "nope" is not a multiaddress, URL or host:port: expected text like 127.0.0.1:9094/],
     [['daemon', '--bootstrap', 'nope'], /^flotilla: "nope" is not a multiaddress/],
     [['up', '--peers', '0'], /^flotilla: expected --peers from 1 to 9/],
@@ -334,7 +335,8 @@ suite('the help of every command says what it is for, and what is its own', () =
       assert.match(out, new RegExp(`^flotilla ${command}.*\n\n[A-Z].{10,}\n`))
       assert.match(out, /--json/)
       assert.equal(/--host/.test(out), !local.includes(command))
-      assert.ok(out.split('\n').every(line => line.length <= 80))
+      // An example stays on one line, so that it can be pasted.
+      assert.ok(out.split('\n').every(line => line.length <= 80 || line.startsWith('  flotilla ')))
     })
   }
 })

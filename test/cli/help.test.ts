@@ -5,6 +5,7 @@ import { resolve } from 'node:path'
 import { test } from 'node:test'
 import type { Command } from '../../cli/command.ts'
 import { type Declarations, declarationsOf, flagsOf, namesOf } from '../../cli/declarations.ts'
+import { helpOf } from '../../cli/help.ts'
 import { allCommands, commandLine } from '../../cli/main.ts'
 import { start } from '../support/command.ts'
 
@@ -38,11 +39,49 @@ test('the help says what flotilla is, and lists each command once under a task, 
   assert.deepEqual(listed.toSorted(), parser.getInternalMethods().getCommandInstance().getCommands().toSorted())
 })
 
+test('the help of a command has its own options and examples first, loses no word, and fits the width', async () => {
+  for (const { path, options, examples } of commands) {
+    const calls = examples.map(([call]) => `  ${call.replaceAll('$0', 'flotilla')}`)
+    for (const columns of [60, 80, 160]) {
+      const lines = await helpOf(allCommands, path.split(' '), columns)
+      assert.deepEqual(
+        lines.filter(line => line.length > columns && !calls.includes(line)),
+        [],
+        path
+      )
+      const own = lines.slice(0, lines.indexOf('Common options:') + 1)
+      for (const call of calls) assert.ok(own.includes(call), call)
+      const text = own.join(' ').replace(/ +/g, ' ')
+      for (const [name, { hidden, describe = '' }] of options)
+        assert.ok(hidden || (text.includes(`--${name}`) && text.includes(describe)), `${path} --${name}`)
+    }
+  }
+  assert.ok((await helpOf(allCommands, ['pin', 'add'], 160)).some(line => line.length > 140))
+})
+
+test('a usage error names an option once, as it was typed, and without its value', async () => {
+  for (const [call, message] of [
+    ['pin add x --no-status', 'unknown option --no-status: see flotilla pin add --help'],
+    ['id --dry-run', 'unknown option --dry-run: see flotilla id --help'],
+    ['id --basic-auth=ann:hunter2', 'unknown option --basic-auth: see flotilla id --help'],
+    ['id -x', 'unknown option -x: see flotilla id --help'],
+    ['deploy site', '--name is required: see flotilla deploy --help'],
+    ['name set books', '<cid> is missing: see flotilla name set --help'],
+    ['status x --filter error', '--filter and <cid> exclude each other: give one of them']
+  ] as const) {
+    const parser = commandLine(call.split(' '), '').middleware(() => assert.fail('the command would run'))
+    await assert.rejects(async () => parser.parseAsync(), { message })
+  }
+  assert.deepEqual(await start(['backup', 'ls', 'x', '--prefix']), { code: 2, out: '', err: 'flotilla: --prefix needs a value\n' })
+})
+
 test('an option has the same spellings in every command', () => {
   // The prefix of a token, a pinset or a backup is no filter; `events --before` is a cursor.
   const others = ['token add --prefix', 'publish --prefix', 'backup create --prefix', 'backup restore --prefix', 'events --before']
   // Only the harmless ones have a short form. ipfs-cluster has `-f` for the import and for the export.
   others.push('init --force', 'state import --force', 'state export --file')
+  // These commands also have a spelling that means only one thing.
+  others.push('state import --keep-existing', 'deploy --name', 'name track --name')
   const compared = options.filter(({ path, flags }) => !others.includes(`${path} ${flags[0]}`))
   for (const one of compared) {
     for (const other of compared.filter(({ flags }) => flags.some(flag => one.flags.includes(flag))))

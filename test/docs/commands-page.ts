@@ -1,19 +1,18 @@
 /** The reference page of the commands, printed from their definitions: `docs/reference/commands.md`. */
-import type { Options } from 'yargs'
 import type { Command } from '../../cli/command.ts'
 import { type Declarations, declarationsOf, flagsOf, namesOf } from '../../cli/declarations.ts'
-import { allCommands, commandGroups, commonNotes } from '../../cli/main.ts'
+import { meaningOf, usageOf } from '../../cli/help.ts'
+import { allCommands } from '../../cli/main.ts'
 import { rowsOf } from './table.ts'
 
 export async function commandsPage(): Promise<string> {
   const main = await declarationsOf(allCommands)
-  const sections = await Promise.all(main.commands.map(command => sectionsOf(command, [])))
   return `${[
     '# Commands',
-    'Printed from the help of the commands; a test holds it to the code. `flotilla COMMAND --help` shows the same.',
+    'This page is generated from the help. It describes a shared option once; `flotilla COMMAND --help` describes all of them.',
     rowsOf(
       ['task', 'commands'],
-      Object.entries(commandGroups).map(([task, members]) => [
+      Object.entries(allCommands.groups).map(([task, members]) => [
         task,
         members
           .flatMap(namesOf)
@@ -22,66 +21,67 @@ export async function commandsPage(): Promise<string> {
       ])
     ),
     'Options of all commands; `--host` is for those that contact a running peer:',
-    optionTable(main),
-    commonNotes,
-    '`-` as an argument reads a list from stdin, or a file for `add`. `--` ends the options.',
-    ...sections.flat()
+    listOf(parametersOf(main)),
+    allCommands.notes,
+    '`-` as an argument reads a list from stdin, or a file for `add`. `--` ends the options. Every `ls` is also `list`, and every `rm` but `publish rm` is also `remove`.',
+    ...(await Array.fromAsync(sectionsOf(main.commands, [], new Map())))
   ].join('\n\n')}\n`
 }
 
-/** The section of a command, followed by those of its own commands. */
-async function sectionsOf(definition: Command, above: readonly string[]): Promise<readonly string[]> {
-  const { command, describe } = definition
-  const [usage = '', ...others] = [command ?? []].flat()
-  const [name = ''] = usage.split(' ')
-  const path = [...above, name]
-  const help = await declarationsOf(definition)
-  const inner = await Promise.all(help.commands.map(command => sectionsOf(command, path)))
-  const alias = others.map(other => `Also \`${['flotilla', ...above, other.split(' ')[0]].join(' ')}\`.`)
-  const isGroup = help.commands.length > 0 && help.options.length === 0
+interface Described {
+  readonly name: string
+  readonly line: string
+}
+
+/** A link would be as long as a line that is shorter than this. */
+const sharedLengthMin = 50
+
+/** The section of each command, followed by those of its subcommands. @param firstUses the command under which each line was printed */
+async function* sectionsOf(commands: readonly Command[], above: readonly string[], firstUses: Map<string, string>): AsyncIterable<string> {
+  for (const command of commands) {
+    const path = [...above, namesOf(command)[0] ?? '']
+    const help = await declarationsOf(command)
+    const parameters = parametersOf(help)
+    const own = parameters.filter(({ line }) => !firstUses.has(line))
+    const shared = Map.groupBy(parameters, ({ line }) => firstUses.get(line))
+    const links = [...shared].flatMap(([first, same]) => (first === undefined ? [] : [linkTo(first, same)]))
+    for (const { line } of own) if (line.length >= sharedLengthMin) firstUses.set(line, path.join(' '))
+    yield `${'#'.repeat(path.length + 1)} ${path.join(' ')}`
+    if (help.positionals.length > 0) yield `\`${usageOf(above, command, help)}\``
+    yield `${sentence(`${command.describe}`)}.`
+    if (parameters.length > 0) yield listOf([...own, ...links])
+    yield* help.epilogues.map(sentence)
+    if (help.examples.length > 0) yield* ['Examples:', help.examples.map(exampleOf).join('\n')]
+    yield* sectionsOf(help.commands, path, firstUses)
+  }
+}
+
+function parametersOf({ positionals, options }: Declarations): readonly Described[] {
+  const described = (names: readonly string[], meaning: string): Described => ({
+    name: code(names[0] ?? ''),
+    line: `${names.map(code).join(', ')}: ${sentence(meaning)}`
+  })
   return [
-    `${'#'.repeat(path.length + 1)} ${path.join(' ')}`,
-    [`${sentence(`${describe}`)}.`, ...alias].join(' '),
-    ...(isGroup
-      ? []
-      : [
-          `\`\`\`\n${['flotilla', ...above, usage].join(' ')}${help.options.some(([, { hidden }]) => !hidden) ? ' [options]' : ''}\n\`\`\``
-        ]),
-    ...(help.positionals.length + help.options.length > 0 ? [optionTable(help)] : []),
-    ...(help.epilogues.length > 0 ? [help.epilogues.map(sentence).join('\n\n')] : []),
-    ...(help.examples.length > 0 ? ['Examples:', help.examples.map(exampleOf).join('\n')] : []),
-    ...inner.flat()
+    ...positionals.map(([name, { describe = '' }]) => described([name], describe)),
+    ...options.filter(([, { hidden }]) => !hidden).map(option => described(flagsOf(option), meaningOf(option[1], code)))
   ]
 }
 
-function optionTable({ positionals, options, hidden }: Declarations): string {
-  const shown = options.filter(([name, { hidden: isHidden }]) => !isHidden && !hidden.includes(name))
-  return rowsOf(
-    ['argument or option', 'meaning'],
-    [
-      ...positionals.map(([name, { describe = '' }]) => [`\`${name}\``, sentence(describe)]),
-      ...shown.map(([name, option]) => [
-        flagsOf([name, option])
-          .map(flag => `\`${flag}\``)
-          .join(', '),
-        meaningOf(option)
-      ])
-    ]
-  )
+function linkTo(command: string, parameters: readonly Described[]): Pick<Described, 'line'> {
+  return { line: `${parameters.map(({ name }) => name).join(', ')}: see [${command}](#${command.replaceAll(' ', '-')})` }
 }
 
-function meaningOf({ describe = '', choices, default: initial, demandOption }: Options): string {
-  const notes = [
-    ...(choices === undefined ? [] : [`one of ${choices.map(choice => `\`${choice}\``).join(', ')}`]),
-    ...(demandOption ? ['required'] : []),
-    ...(initial === undefined || initial === false || `${initial}` === '' ? [] : [`default: \`${initial}\``])
-  ]
-  return `${sentence(describe)}${notes.length === 0 ? '' : ` (${notes.join('; ')})`}`
+function listOf(items: readonly Pick<Described, 'line'>[]): string {
+  return items.map(({ line }) => `- ${line}`).join('\n')
+}
+
+function code(text: string): string {
+  return `\`${text}\``
 }
 
 /** A sentence of the help in Markdown, where `<` begins a tag. */
 function sentence(text: string): string {
-  return text.replaceAll('<', '\\<').replace(/\[(default: .*)\]$/, '($1)')
+  return text.replaceAll('<', '\\<').replace(/\[([^[]*)\]$/, '($1)')
 }
 
 function exampleOf([call, does]: readonly [string, string]): string {

@@ -51,7 +51,7 @@ test('every metric that a peer serves is on the page', async () => {
 
 test('every command and option says what it does', async () => {
   const page = await commandsPage()
-  assert.doesNotMatch(page, /undefined|\| {2}\|/)
+  assert.doesNotMatch(page, /undefined|`: ( |$)/m)
   assert.match(page, /^### pin add$/m)
-  assert.match(page, /^\| `--wait` \| .*`all`/m)
+  assert.match(page, /^- `--wait`: .*`all`/m)
 })
