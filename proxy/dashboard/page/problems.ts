@@ -46,10 +46,10 @@ function failedRow(): readonly HTMLElement[] {
   if (failed === undefined || failed.total === 0) return []
   const { pins, total, isTotalExact } = failed
   const named = pins.map(({ cid, name }, at) => [at > 0 && ', ', pinLink(cid, name)])
-  // Unreadable copies have the same status, but retries do not repair them.
+  // Unreadable copies have the same status. They stay unreadable if no member has the block, or Kubo cannot overwrite it.
   const hasUnreadable = openProblems().some(({ code }) => code === 'pins-unreadable')
   const what = hasUnreadable ? 'could not be fetched or read' : 'could not be fetched'
-  const outlook = hasUnreadable ? 'A copy that Kubo cannot read stays so until you repair it.' : 'The peers keep trying.'
+  const outlook = hasUnreadable ? 'The peers have not been able to replace some bad blocks.' : 'The peers keep trying.'
   const title = h('h2', `${isTotalExact ? '' : 'At least '}${plural(failedPins(), 'pin')} ${what}: `, named, total > pins.length && ', …')
   const actions = [
     h('a.button', { href: '#/pins?state=failed' }, 'Show them'),

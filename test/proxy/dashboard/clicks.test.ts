@@ -269,7 +269,7 @@ describe('the dashboard', { skip }, () => {
     await using _failed = await addFailedPin('letters/moved.jpg', 'open /data/moved.jpg: no such file or directory')
     await dashboard.goTo('')
     await page.reload()
-    await dashboard.see('A copy that Kubo cannot read stays so until you repair it.')
+    await dashboard.see('The peers have not been able to replace some bad blocks.')
     for (const [code, name, option] of problems) {
       await dashboard.goTo('')
       await dashboard.see(`Fix ${code}.`)
