@@ -243,7 +243,7 @@ export interface Shortage {
   readonly arriving: number
   /** Of the unreachable pins: those that once were complete, and that all their holders now lack. Absent if none is known. */
   readonly lost?: number | undefined
-  /** Of the arriving pins: those whose content the holders have looked for in vain. Absent if none is known. */
+  /** Of the arriving pins: those whose content the holders could not find. Absent if none is known. */
   readonly neverArrived?: number | undefined
   /** Only for a token with a prefix: those of the short pins that have a copy in the status `pin_error`. */
   readonly failed?: number

@@ -63,12 +63,7 @@ export const rows = {
       ['/ip4/0.0.0.0/tcp/9096' as Multiaddr],
       'Addresses at which this peer listens for other peers; TCP only.'
     ),
-    announceMultiaddress: row(
-      'announce_multiaddress',
-      peerAddresses,
-      [],
-      'Addresses that other peers get, instead of those at which this peer listens.'
-    ),
+    announceMultiaddress: row('announce_multiaddress', peerAddresses, [], 'Addresses to announce instead of the listen addresses.'),
     peerAddresses: row(
       'peer_addresses',
       addressesOfPeers,
@@ -82,12 +77,7 @@ export const rows = {
       'How often this peer announces its address on its private networks by multicast DNS. New peers with the same secret then form one cluster without further settings. 0s turns it off. A peer that listens on or announces only loopback addresses never does it.'
     ),
     dialPeerTimeoutMs: inert('dial_peer_timeout', duration({ leastMs: 1 }), 3_000, 'Time limit for connecting to a peer.'),
-    stateSyncIntervalMs: row(
-      'state_sync_interval',
-      duration({ leastMs: 1_000 }),
-      300_000,
-      'How often expired pins are searched and removed.'
-    ),
+    stateSyncIntervalMs: row('state_sync_interval', duration({ leastMs: 1_000 }), 300_000, 'How often expired pins are removed.'),
     pinRecoverIntervalMs: row(
       'pin_recover_interval',
       duration({ leastMs: 1_000 }),
@@ -121,7 +111,7 @@ export const rows = {
         'heartbeat_timeout',
         duration({ leastMs: 100 }),
         1_000,
-        'A follower that has no message from the leader for this time, or up to twice as long, starts an election. The same on every peer; "init --profile wan" sets 5s.'
+        'A voter starts an election after the leader has been silent for one to two times this duration. The same on every peer; "init --profile wan" sets 5s.'
       ),
       trailingLogs: row(
         'trailing_logs',
@@ -409,7 +399,7 @@ export const rows = {
       'repin_bytes_per_second',
       integer({ least: 0 }),
       0,
-      'Bytes that all peers together copy per second for these reasons, on average; 0 means no limit.'
+      'Average rate limit for that copying, across all peers; 0 means no limit.'
     ),
     proposeTimeoutMs: row(
       'propose_timeout',
@@ -433,7 +423,7 @@ export const rows = {
       'take_over_pins',
       flag,
       false,
-      'Whether pins that the Kubo of this peer had before are removed when the cluster unpins them. Set true if ipfs-cluster made these pins. By default they stay, because another program may need them.'
+      'Whether an unpin also removes a pin that Kubo had before the cluster pinned it. Set true if ipfs-cluster made these pins. By default they stay, because another program may need them.'
     ),
     checkKuboDisk: row(
       'check_kubo_disk',
@@ -470,7 +460,7 @@ export const rows = {
       'require_token',
       flag,
       false,
-      'Whether ports 9094, 9095 and 9097 refuse callers without a token (flotilla token add). A port with passwords also accepts these, and the IPFS proxy the secrets of flotilla.door_access. Without it, callers without a token may do everything at a port without passwords.'
+      'Whether ports 9094, 9095 and 9097 refuse callers without a token (flotilla token add). Passwords and the secrets of flotilla.door_access still work. If false, a port without passwords lets anyone do everything.'
     ),
     hostNames: row(
       'host_names',

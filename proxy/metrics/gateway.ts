@@ -25,7 +25,7 @@ export const gatewayMetrics = {
   },
   flotilla_gateway_first_byte_seconds: {
     kind: 'histogram',
-    help: 'Time from a request to the head of the response of a Kubo, with the wait for a slot',
+    help: 'Time until Kubo sends the response headers, including the wait for a slot',
     labels: { source: 'as above' }
   },
   flotilla_gateway_open_requests: { kind: 'gauge', help: 'Requests that have a slot', labels: {} },

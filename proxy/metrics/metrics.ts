@@ -53,12 +53,12 @@ export const gauges: Readonly<Record<string, GaugeRow>> = {
   },
   flotilla_pins_short: {
     unit: 'pins',
-    help: 'Pins of the cluster with fewer copies that can be reached than asked for; absent while they are being counted',
+    help: 'Pins with fewer reachable copies than requested; absent while they are being counted',
     read: (_, shortage) => shortage?.short
   },
   flotilla_pins_unreachable: {
     unit: 'pins',
-    help: 'Pins of the cluster that had a copy, or may have one, and of which none can be reached; absent while they are being counted',
+    help: 'Pins that had a copy, or may have one, but have no reachable copy now; absent while they are being counted',
     read: (_, shortage) => shortage?.unreachable
   },
   flotilla_trash_removals: {
@@ -68,7 +68,7 @@ export const gauges: Readonly<Record<string, GaugeRow>> = {
   },
   flotilla_mass_removed_requests: {
     unit: 'requests',
-    help: 'Pin requests of the present problems mass-removal that are neither restored nor purged',
+    help: 'Requests in current mass-removal problems that are neither restored nor purged',
     read: ({ problemDetails = [] }) =>
       problemDetails.reduce((sum, { code, figures }) => sum + (code === 'mass-removal' ? (figures.requests ?? 0) : 0), 0)
   },

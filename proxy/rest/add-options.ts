@@ -33,7 +33,7 @@ const kuboNameBytesMax = 255
 const addOptions = lazy(() =>
   pinOptions().extend({
     'wrap-with-directory': goBoolean().meta({
-      description: '`true`: a folder around everything becomes the only pin',
+      description: '`true`: wraps everything in a folder, and pins only that',
       absent: 'each file and folder is a pin'
     }),
     format: enumeration('format', ['unixfs', 'car']).meta({
@@ -42,7 +42,7 @@ const addOptions = lazy(() =>
     }),
     'cid-version': z.enum(['0', '1']).optional().meta({ description: 'as for `ipfs add`, like the next five', absent: '0' }),
     hash: text().meta({ description: 'the hash function', absent: '`sha2-256`', examples: ['sha2-256'] }),
-    'raw-leaves': goBoolean().meta({ description: '`true`: blocks of files without a frame', absent: '`true` for version 1' }),
+    'raw-leaves': goBoolean().meta({ description: '`true`: stores file data in raw blocks', absent: '`true` for version 1' }),
     chunker: parsed(chunker).meta({ description: 'how files are cut into blocks', absent: '`size-262144`', examples: ['size-262144'] }),
     layout: enumeration('layout', ['balanced', 'trickle']).meta({ description: '`balanced` or `trickle`', absent: '`balanced`' }),
     nocopy: goBoolean().meta({ description: '`true`: Kubo refers to the files instead of copying them' }),

@@ -390,7 +390,7 @@ export const backupCalls: Declarations<BackupApi> = {
       completes: param.list(
         'completes',
         parseKind,
-        doc('kinds of which this is the last page: one that the cluster lacks later counts as removed', { absent: 'none' })
+        doc('the kinds of item that this page completes. If such an item is missing later, it counts as removed', { absent: 'none' })
       )
     },
     isStrict: true,

@@ -103,10 +103,7 @@ component(lastBalanceJson, 'LastBalance', 'The running balance, or else the last
 
 // ---- calls ----
 
-const includesOlder = param.flag(
-  'include-older',
-  doc('`true`: also imported pins and those of flotilla 0.2.0, which may have been placed by hand')
-)
+const includesOlder = param.flag('include-older', doc('`true`: also imported and older pins, which may have been placed by hand'))
 
 export const balanceCalls: Declarations<BalanceApi> = {
   balance: {

@@ -21,7 +21,7 @@ import { list } from './json/values.ts'
 import * as param from './params.ts'
 
 const cid = param.path('cid', parseCid)
-const force = param.flag('force', doc('`true`: also if the majority or the last copy of a pin is lost'))
+const force = param.flag('force', doc('`true`: even if that loses the majority, or the last copy of a pin'))
 const which = param.oneOf(
   'which',
   ['all', 'local', 'others'],
@@ -270,7 +270,7 @@ export const coreCalls: Declarations<CoreApi> = {
     doc: doc('counts the pins that are about to move'),
     right: 'administer',
     customers: 'refused',
-    options: { drained: param.parsed('drained', parsePeerId, doc('the id of a peer: as if it were drained', { absent: 'as things are' })) },
+    options: { drained: param.parsed('drained', parsePeerId, doc('the id of a peer: as if it were drained', { absent: 'none' })) },
     returns: planJson,
     client: { isRecent: false, isLong: true }
   },

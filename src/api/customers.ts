@@ -239,11 +239,11 @@ component(tokenJson, 'Token', 'A token, without its secret.', {
   bytes: 'bytes of these pins, as far as they are known',
   max_copies: 'most copies of each new pin',
   unsized_pins: 'those of the pins whose size is not known yet',
-  grace_until: 'until when the secret before the last rotation is valid too; empty: it is not',
+  grace_until: 'when the previous secret expires; empty if none is valid',
   removing: 'the token has ended, and the removal of its pins is running or was interrupted',
   warnings: 'who else can see and remove its pins, or whose pins it can, in sentences',
-  notes: 'what is worth knowing but no cause for concern, in sentences',
-  last_used: 'about when, as far as the peers that answer know; empty: not since they started'
+  notes: 'remarks that need no action',
+  last_used: 'approximate; empty if unused since the reachable peers started'
 })
 
 /** Contains the secret, so it is only for the caller that created the token. */
@@ -359,15 +359,15 @@ export const customersCalls: Declarations<CustomersApi> = {
     isSigned: true,
     args: [tokenName],
     options: {
-      may: param.oneOf('may', rights, doc('what the token allows', { absent: 'it stays' })),
+      may: param.oneOf('may', rights, doc('what the token allows', { absent: 'unchanged' })),
       forMs: param.query(
         'for',
         param.nullAs('unlimited', param.durationFormat),
-        doc('validity from now on, such as `720h`, or `unlimited`', { absent: 'it stays' })
+        doc('validity from now on, such as `720h`, or `unlimited`', { absent: 'unchanged' })
       ),
-      pinsMax: param.query('max-pins', limitFormat, doc('most pins under the prefix, or `unlimited`', { absent: 'it stays' })),
-      bytesMax: param.query('max-bytes', limitFormat, doc('most bytes of these pins, or `unlimited`', { absent: 'it stays' })),
-      copiesMax: param.query('max-copies', limitFormat, doc('most copies of each new pin, or `unlimited`', { absent: 'it stays' })),
+      pinsMax: param.query('max-pins', limitFormat, doc('most pins under the prefix, or `unlimited`', { absent: 'unchanged' })),
+      bytesMax: param.query('max-bytes', limitFormat, doc('most bytes of these pins, or `unlimited`', { absent: 'unchanged' })),
+      copiesMax: param.query('max-copies', limitFormat, doc('most copies of each new pin, or `unlimited`', { absent: 'unchanged' })),
       endsGrace: param.flag('end-grace', doc('`true` ends the previous secret before its grace period is over'))
     },
     isStrict: true,

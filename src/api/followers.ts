@@ -194,7 +194,7 @@ describeFields(followerCopiesJson, {
   proven: 'those that have recently passed a random block check: only their copies count',
   silent: 'others that had passed it, but have not reported for an hour: their copies do not count',
   failed: 'those that failed it',
-  space: 'bytes that they all give, as they say',
+  space: 'total bytes that they claim to donate',
   least: 'copies of the pin with the fewest',
   alone: 'pins of which no follower has a copy',
   alone_named: 'the first few of these',
@@ -230,7 +230,7 @@ component(publicationJson, 'Publication', 'A published pinset.', {
   pins: 'pins in the present list',
   waiting: 'pins that are left out until their sizes are known',
   error: 'why the list cannot be renewed now; empty: it can',
-  progress: 'how many of all pins are done, while a list is made from all of them',
+  progress: 'pins processed so far, while the whole list is built',
   copies: 'copies that followers hold, as far as the answering peer knows'
 })
 

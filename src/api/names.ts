@@ -374,14 +374,14 @@ const commonSettings = {
   replicationMin: param.query(
     'replication-min',
     copiesFormat,
-    doc("copies of each new version; -1 for every peer, 0 for the configuration's", { absent: 'it stays' })
+    doc("copies of each new version; -1 for every peer, 0 for the configuration's", { absent: 'unchanged' })
   ),
-  replicationMax: param.query('replication-max', copiesFormat, doc('the most copies, likewise', { absent: 'it stays' }))
+  replicationMax: param.query('replication-max', copiesFormat, doc('the most copies, likewise', { absent: 'unchanged' }))
 }
 
 const settings = {
   ...commonSettings,
-  ttlMs: param.duration('ttl', doc('how long resolvers may cache a record', { absent: 'it stays', examples: ['1m'] }))
+  ttlMs: param.duration('ttl', doc('how long resolvers may cache a record', { absent: 'unchanged', examples: ['1m'] }))
 }
 
 const versionOptions = {
@@ -550,7 +550,7 @@ export const namesCalls: Declarations<NamesApi & RemovedNamesApi> = {
     ],
     options: {
       ...commonSettings,
-      bytesMax: param.query('max-bytes', largeCountFormat, doc('larger versions are not pinned', { absent: 'it stays; at first 10 GB' }))
+      bytesMax: param.query('max-bytes', largeCountFormat, doc('larger versions are not pinned', { absent: 'unchanged, initially 10 GB' }))
     },
     isStrict: true,
     returns: nameJson,

@@ -53,10 +53,10 @@ export const pinsPageJson = object<PinsPage & Partial<Readonly<Record<'shortage'
 component(pinsPageJson, 'PinsPage', 'A part of the pins that match, as a table shows them.', {
   total: 'number of all pins that match, on all pages',
   total_is_exact: '`false`: there are at least `total`',
-  next: 'the `cursor` of the next page; `null` behind the last one',
-  shortage: 'the option of this name; a peer of version 0.2.0 ignores it, and leaves it out',
-  cid: 'the option of this name, likewise',
-  owner: 'the option of this name, likewise'
+  next: 'the `cursor` of the next page; `null` on the last page',
+  shortage: 'repeats the option',
+  cid: 'repeats the option',
+  owner: 'repeats the option'
 })
 
 export function writePinQuery(query: PinQuery): URLSearchParams {

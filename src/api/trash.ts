@@ -99,7 +99,7 @@ export const trashedJson = object<TrashedRequest>({
   deniedCid: optional('denied_cid', cid)
 })
 component(trashedJson, 'TrashedRequest', 'A request that was removed or has expired.', {
-  entry: 'unique in the trash, where a CID can be many times',
+  entry: 'a unique id, since a CID can be in the trash several times',
   denied_cid: 'the CID of the deny rule that took the pin down, or ended its hold',
   removed: 'the time of the removal',
   removed_by: 'who removed it, from which address and through which port',

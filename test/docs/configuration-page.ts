@@ -1,15 +1,35 @@
 /** The reference page of the configuration, printed from the rows: `docs/reference/configuration.md`. */
 
+import assert from 'node:assert/strict'
 import { configKeys } from '../../cli/config/config.ts'
 import { refused, unusedKeys } from '../../cli/config/foreign.ts'
+import { duration, integer } from '../../cli/config/kinds.ts'
+import { rowsOf } from './table.ts'
+
+type Row = (typeof configKeys)[number]['row']
+
+const rows = configKeys.map(({ row }) => row)
+const sections = Map.groupBy(
+  rows.filter(row => !row.isInert),
+  ({ path }) => path.slice(0, path.lastIndexOf('.'))
+)
+/** The page explains these once, because several keys have them. */
+const types = {
+  boolean: kindOf('flotilla.require_token'),
+  integer: integer(),
+  duration: duration(),
+  list: kindOf('flotilla.host_names'),
+  address: kindOf('ipfs_connector.ipfshttp.node_multiaddress'),
+  addresses: kindOf('cluster.peer_addresses'),
+  sockets: kindOf('api.restapi.http_listen_multiaddress'),
+  networks: kindOf('api.gateway.trusted_proxies'),
+  secret: kindOf('cluster.secret'),
+  users: kindOf('api.restapi.basic_auth_credentials')
+}
 
 export function configurationPage(): string {
-  const used = configKeys.filter(({ row }) => !row.isInert)
-  const waiting = configKeys.filter(({ row }) => row.isInert)
-  const sections = [...new Set(used.map(({ row }) => sectionOf(row.path)))]
   return `${[
     '# Configuration',
-    'Printed from `cli/config/config.ts`; a test holds it to the code.',
     [
       'A peer reads `service.json` in its folder: `$FLOTILLA_PATH`, else `$IPFS_CLUSTER_PATH`, else `~/.flotilla`.',
       '`flotilla init` writes the file. Every key may be left out.',
@@ -17,12 +37,11 @@ export function configurationPage(): string {
     ].join('\n'),
     '## Rules for the file',
     [
-      '- `null`, an empty text and 0 mean the default for those keys for which they do in ipfs-cluster.',
-      '- Durations are texts such as `30s`, `1h30m` or `7d`. A longer one than 24 days counts as that, with a warning; only the scrub may have an interval of up to 400 days.',
+      '- `null`, `""` and 0 select the default wherever they do in ipfs-cluster.',
+      '- Durations may use days, as in `7d`. They are capped at 24 days, with a warning; the scrub interval at 400.',
       '- A path may begin with `~`. A list with one item may be written without brackets.',
       '- If the file has a section `api`, only the ports that this section contains are opened.',
-      '- An unknown key or an invalid value is an error, which names the file, the key and what is expected.',
-      '- A valid value that is probably a mistake, such as a password in quotes, causes a warning in the log at the start.',
+      '- An unknown key or an invalid value is an error. A likely mistake, such as a password in quotes, is logged as a warning.',
       '- After the signal `SIGUSR2` a running peer reads `heartbeat_timeout`, `propose_timeout` and `log_level` again. All other keys need a restart, unless they are [set for the whole cluster](cluster-settings.md).'
     ].join('\n'),
     '## Rules for variables',
@@ -33,46 +52,63 @@ export function configurationPage(): string {
       '- An empty `CLUSTER_SECRET` has an effect only on `flotilla init`: any peer can then join the cluster, as in ipfs-cluster.',
       '- Quotes around the whole value, line ends and a byte-order mark are ignored.',
       '- Items of a list are separated by commas, blanks, semicolons or line ends. Pairs are written as `name:value,name2:value2`. The JSON of the file works too.',
-      '- Passwords keep their blanks, quotes and semicolons. Users are separated by commas or line ends. If a password has a comma, write JSON: `{"ann": "a,b"}`.',
-      '- With `_FILE` after its name, a variable names a file that contains the value, as Docker and Kubernetes provide secrets: `CLUSTER_SECRET_FILE` for `CLUSTER_SECRET`.',
+      '- Passwords keep their blanks, quotes and semicolons. Users are separated by commas or line ends.',
+      '- To read a value from a file, such as a Docker secret, append `_FILE`: `CLUSTER_SECRET_FILE`.',
       '- `CLUSTER_ID` and `CLUSTER_PRIVATEKEY` override `identity.json`. Set both or none.',
       '- An unknown variable `CLUSTER_*` causes a warning, not an error, because another program may use it.'
     ].join('\n'),
-    ...sections.map(section => `## ${section}\n\n${table(used.filter(({ row }) => sectionOf(row.path) === section))}`),
-    '## Checked, but without effect yet',
-    'Their values are checked. If one is not the default, a warning names its key.',
-    table(waiting),
+    '## Types',
+    rowsOf(
+      ['type', 'value'],
+      Object.entries(types).map(([name, { expected }]) => [name, expected])
+    ),
+    ...[...sections].map(([section, own]) => `## ${section}\n\n${section === 'api.pinsvcapi' ? pinningServiceKeys(own) : table(own)}`),
     '## Keys of ipfs-cluster without effect',
-    'Files of any version since 0.4 may contain them. If a value is not what ipfs-cluster generates, the same warning names the key and the reason.',
-    [['key', 'reason'], ...Object.entries(unusedKeys).map(([path, { because }]) => [`\`${path}\``, because])]
-      .map(line)
-      .toSpliced(1, 0, rule(2))
-      .join('\n'),
+    'A file from any version since 0.4 is accepted. If you have changed one of these keys, a warning names it.',
+    reasonTable(unusedKeys),
+    `These are validated, but have no effect either: ${codeList(rows.filter(row => row.isInert).map(row => row.path))}.`,
     '## Keys of ipfs-cluster that are refused',
-    'Their values protect something that a peer would not protect. It therefore refuses to start if one of these keys, or its variable, has an effective value.',
-    [['key', 'reason'], ...Object.entries(refused).map(([path, { because }]) => [`\`${path}\``, because])]
-      .map(line)
-      .toSpliced(1, 0, rule(2))
-      .join('\n')
+    'These keys protect something in a way that flotilla does not. A peer refuses to start if the file or a variable enables one.',
+    reasonTable(refused)
   ].join('\n\n')}\n`
 }
 
-function table(some: typeof configKeys): string {
-  const cells = some.map(({ row }) => {
-    const initial = row.shownDefault ?? `\`${JSON.stringify(row.kind.toJson(row.default))}\``
-    return [`\`${row.path}\``, initial, `\`${row.variable}\``, row.kind.expected, row.help]
-  })
-  return [['key', 'default', 'variable', 'value', 'what it does'], ...cells].map(line).toSpliced(1, 0, rule(5)).join('\n')
+function table(some: readonly Row[]): string {
+  const cells = some.map(row => [`\`${row.path}\``, defaultOf(row), `\`${row.variable}\``, typeOf(row), row.help])
+  return rowsOf(['key', 'default', 'variable', 'type', 'what it does'], cells)
 }
 
-function line(cells: readonly string[]): string {
-  return `| ${cells.map(cell => cell.replaceAll('|', '\\|')).join(' | ')} |`
+/** Prints only the rows that differ from those of the REST API. */
+function pinningServiceKeys(own: readonly Row[]): string {
+  const summaryOf = (row: Row) => [row.path.replace('pinsvcapi', 'restapi'), defaultOf(row), typeOf(row), row.help].join()
+  const ofRestApi = new Set(sections.get('api.restapi')?.map(summaryOf))
+  const { same = [], different = [] } = Object.groupBy(own, row => (ofRestApi.has(summaryOf(row)) ? 'same' : 'different'))
+  const variables = codeList(same.map(row => row.variable))
+  return `${table(different)}\n\nThe other keys are the same as in [\`api.restapi\`](#apirestapi). Their variables are ${variables}.`
 }
 
-function rule(columns: number): string {
-  return `|${'---|'.repeat(columns)}`
+function reasonTable(keys: Readonly<Record<string, { readonly because: string }>>): string {
+  const byReason = Map.groupBy(Object.entries(keys), ([, { because }]) => because)
+  return rowsOf(
+    ['keys', 'reason'],
+    [...byReason].map(([reason, entries]) => [codeList(entries.map(([path]) => path)), reason])
+  )
 }
 
-function sectionOf(path: string): string {
-  return path.slice(0, path.lastIndexOf('.'))
+/** A type that the page has explained is only named, followed by its range if it has one. */
+function typeOf({ kind }: Row): string {
+  const [name, type] = Object.entries(types).find(([, { expected }]) => kind.expected.startsWith(expected)) ?? []
+  return type === undefined ? kind.expected : `${name}${kind.expected.slice(type.expected.length)}`
+}
+
+function defaultOf(row: Row): string {
+  return row.shownDefault ?? `\`${JSON.stringify(row.kind.toJson(row.default))}\``
+}
+
+function kindOf(path: string): Row['kind'] {
+  return rows.find(row => row.path === path)?.kind ?? assert.fail(`there is no key ${path}`)
+}
+
+function codeList(words: readonly string[]): string {
+  return words.map(word => `\`${word}\``).join(', ')
 }

@@ -7,14 +7,12 @@ import { rowsOf } from './table.ts'
 export function metricsPage(): string {
   return `${[
     '# Metrics for Prometheus',
-    'Printed from the tables in `proxy/metrics`; a test holds it to the code.',
     [
       'Set `observations.metrics.enable_stats` to `true`, and a peer serves its metrics at `http://127.0.0.1:8888/metrics`.',
       'The address is [`observations.metrics.prometheus_endpoint`](configuration.md#observationsmetrics).',
       'Names that begin with `ipfscluster_` are those of ipfs-cluster, so its dashboards work.'
     ].join('\n'),
     '## Gauges',
-    'They are read when Prometheus asks for them.',
     rowsOf(
       ['metric', 'unit', 'meaning'],
       [
@@ -24,12 +22,13 @@ export function metricsPage(): string {
     ),
     '### Problems',
     [
-      `\`${problemGauge.name}\` and \`${problemAges.name}\` know each problem of \`flotilla health\` by the label \`code\`, which never changes.`,
-      'The label `severity` is `critical` if a person has to act, `warning` if the cluster repairs it, and `info` if it can wait.'
+      `\`${problemGauge.name}\` and \`${problemAges.name}\` identify each problem of \`flotilla health\` by the label \`code\`, which never changes.`,
+      'The label `severity` is `critical` if a person has to act, `warning` if the cluster repairs it, and `info` if it can wait.',
+      `Each code has [an alert](../production/flotilla.rules.yml) named after it, such as \`${alertNameOf('kubo-full')}\`.`
     ].join('\n'),
     rowsOf(
-      ['code', 'problem', 'alert'],
-      problemCodes.map(code => [`\`${code}\``, problemTitles[code], `\`${alertNameOf(code)}\``])
+      ['code', 'problem'],
+      problemCodes.map(code => [`\`${code}\``, problemTitles[code]])
     ),
     '## Counters',
     'They begin at 0 when the peer starts.',

@@ -12,59 +12,57 @@ import { type RouteDescription, schemaOf } from '../../proxy/rest/route.ts'
 import { described } from '../../proxy/rest/routes.ts'
 import { rowsOf } from './table.ts'
 
+type Row = readonly [name: string, meaning: string]
+
 const routes = new Map(described.map(route => [`${route.method} ${shownPath(route.path)}`, route]))
 
 /** @param page as it is now. The printed parts stay where they are, and new ones come where they belong */
 export function restApiPage(page: string): string {
   const [head = '', ...sections] = page.split(/^(?=### )/m)
-  const printedTables = new PrintedTables()
-  return [withPart(head, 'status', errorTable(), 'end'), ...sections.map(section => printed(section, printedTables))].join('')
+  const explained: Explained = new Map()
+  return [
+    withPart(head, /^\| status \|.*\n(\|.*\n)*\n?/m, errorTable(), 'end'),
+    ...sections.map(section => printed(section, explained))
+  ].join('')
 }
 
-/** What earlier sections have explained. */
-class PrintedTables {
-  readonly #seen = new Set<unknown>()
+/** For each option and field that is explained already, the route under which it is. */
+type Explained = Map<string, string>
 
-  /** @returns whether `what` is new */
-  add(what: unknown): boolean {
-    const isNew = !this.#seen.has(what)
-    this.#seen.add(what)
-    return isNew
-  }
-}
+/** Many routes have these causes of errors, so the head of the page names them once. */
+const commonCause = /(^|,? or )(a member (has|runs) a version [^;]*|`owner` is no token with a prefix)/
 
-function printed(section: string, printedTables: PrintedTables): string {
+function printed(section: string, explained: Explained): string {
   const [, name = ''] = /^### `([^`]+)`/.exec(section) ?? []
   const route = routes.get(name)
   if (route === undefined) return section
   // "The same for a path" needs no second table.
   const isSame = /^The same for /m.test(section)
-  const options = isSame ? '' : optionTable(route, printedTables)
+  const options = isSame ? '' : optionsOf(name, route, explained)
   // Fields are explained beside an example.
-  const fields = route.answers && section.includes('```json') ? fieldTable(bodySchemaOf(route.answers), printedTables) : ''
-  const withTables = withPart(withPart(section, 'option', options, 'before example'), 'field', fields, 'end')
-  return withErrors(withTables, isSame ? {} : (route.errors ?? {}))
+  const fields = route.answers && section.includes('```json') ? fieldTable(name, bodySchemaOf(route.answers), explained) : ''
+  const withOptions = withPart(section, /^((\| option \||Option `|Shared options: ).*\n(\|.*\n)*\n?)+/m, options, 'before example')
+  const withFields = withPart(withOptions, /^(\| field \||Field `).*\n(\|.*\n)*\n?/m, fields, 'end')
+  return withPart(withFields, /^Errors: .*\n\n?/m, isSame ? '' : errorLine(route), 'end')
 }
 
-/** Replaces the table whose first column is `kind`. */
-function withPart(text: string, kind: string, table: string, position: 'before example' | 'end'): string {
-  const old = new RegExp(`^\\| ${kind} \\|.*\\n(\\|.*\\n)*\\n?`, 'm')
-  if (old.test(text)) return text.replace(old, () => (table === '' ? '' : `${table}\n\n`))
-  if (table === '') return text
+/** Replaces what `old` matches, or inserts the part if the text has none yet. */
+function withPart(text: string, old: RegExp, part: string, position: 'before example' | 'end'): string {
+  if (old.test(text)) return text.replace(old, () => (part === '' ? '' : `${part}\n\n`))
+  if (part === '') return text
   const example = position === 'before example' ? text.indexOf('```json') : -1
   // A heading may follow, of the next part of the page.
   const at = example >= 0 ? example : (/^## /m.exec(text)?.index ?? text.length)
-  return `${text.slice(0, at).trimEnd()}\n\n${table}\n\n${text.slice(at)}`
+  return `${text.slice(0, at).trimEnd()}\n\n${part}\n\n${text.slice(at)}`
 }
 
-function withErrors(text: string, errors: Readonly<Record<string, string>>): string {
-  const reasons = Object.entries(errors).map(([status, reason]) => `${status} if ${reason}`)
-  const line = reasons.length === 0 ? '' : `Errors: ${reasons.join('; ')}.`
-  const old = /^Errors: .*\n\n?/m
-  if (old.test(text)) return text.replace(old, () => (line === '' ? '' : `${line}\n\n`))
-  if (line === '') return text
-  const at = /^## /m.exec(text)?.index ?? text.length
-  return `${text.slice(0, at).trimEnd()}\n\n${line}\n\n${text.slice(at)}`
+function errorLine({ errors = {} }: RouteDescription): string {
+  const reasons = Object.entries(errors).flatMap(([status, causes]) => {
+    // A list that loses its last cause needs "or" before the one that is now last.
+    const own = commonCause.test(causes) ? causes.replace(commonCause, '').replace(/, (?=[^,]*$)/, ', or ') : causes
+    return own === '' ? [] : [`${status} if ${own}`]
+  })
+  return reasons.length === 0 ? '' : `Errors: ${reasons.join('; ')}.`
 }
 
 function errorTable(): string {
@@ -72,46 +70,58 @@ function errorTable(): string {
   return rowsOf(['status', 'meaning', 'what to do'], rows)
 }
 
-/** Of many options, those that an earlier section has are left out: the text names that section. */
-function optionTable({ query }: RouteDescription, printedTables: PrintedTables): string {
+/** An option that an earlier route has too is only a link to that route. */
+function optionsOf(routeName: string, { query }: RouteDescription, explained: Explained): string {
   const shape: Readonly<Record<string, z.ZodType>> = query ? schemaOf(query).shape : {}
-  const explained = Object.entries(shape).filter(([, option]) => notesOf(option).description !== undefined && !notesOf(option).isGeneral)
-  const options = explained
-    .filter(([, option]) => printedTables.add(option) || explained.length === 1)
-    .map(([name, option]) => [name, notesOf(option)] as const)
-  if (options.length === 0) return ''
-  const hasDefaults = options.some(([, { absent }]) => absent !== undefined)
-  const rows = options.map(([name, notes]) => {
-    const known = notes.prefix === undefined ? name : `${notes.prefix}KEY`
-    return [`\`${known}\``, meaningOf(notes), ...(hasDefaults ? [notes.absent ?? ''] : [])]
-  })
-  return rowsOf(['option', 'value', ...(hasDefaults ? ['without it'] : [])], rows)
+  const rows: Row[] = []
+  const links: string[] = []
+  for (const [name, option] of Object.entries(shape)) {
+    const notes = notesOf(option)
+    if (notes.description === undefined || notes.isGeneral) continue
+    const row: Row = [notes.prefix === undefined ? name : `${notes.prefix}KEY`, meaningOf(notes)]
+    const earlier = explainedUnder(`option ${row}`, routeName, explained)
+    if (earlier === undefined) rows.push(row)
+    else links.push(`[\`${row[0]}\`](#${anchorOf(earlier)})`)
+  }
+  return [tableOrLine('Option', rows), links.length > 0 && `Shared options: ${links.join(', ')}.`].filter(Boolean).join('\n\n')
 }
 
-function meaningOf({ description = '', isOurs }: OptionNotes): string {
-  return isOurs ? `${description}. *flotilla*` : description
+function meaningOf({ description = '', absent, isOurs }: OptionNotes): string {
+  return [description, absent && `Default: ${absent}`, isOurs && '*flotilla*'].filter(Boolean).join('. ')
 }
 
-/** Without the fields that mean the same in an earlier table. */
-function fieldTable(schema: z.ZodType, printedTables: PrintedTables): string {
+/** Leaves out the fields that mean the same in an earlier table. */
+function fieldTable(routeName: string, schema: z.ZodType, explained: Explained): string {
   const { byKey, components } = jsonSchemasOf({ schema })
-  const fields = fieldsOf(byKey.schema ?? {}, components, '').filter(([name, meaning]) =>
-    printedTables.add(`${name.split('.').at(-1)}: ${meaning}`)
-  )
-  return fields.length === 0
-    ? ''
-    : rowsOf(
-        ['field', 'meaning'],
-        fields.map(([name, meaning]) => [`\`${name}\``, meaning])
-      )
+  const isNew = ([name, meaning]: Row) => !explainedUnder(`field ${name.split('.').at(-1)}: ${meaning}`, routeName, explained)
+  return tableOrLine('Field', fieldsOf(byKey.schema ?? {}, components, '').filter(isNew))
+}
+
+/** @returns the route that has explained `what`. If there is none, `routeName` is recorded as that route. */
+function explainedUnder(what: string, routeName: string, explained: Explained): string | undefined {
+  const earlier = explained.get(what)
+  if (earlier === undefined) explained.set(what, routeName)
+  return earlier
+}
+
+function tableOrLine(kind: 'Option' | 'Field', rows: readonly Row[]): string {
+  if (rows.length > 1)
+    return rowsOf(
+      [kind.toLowerCase(), 'meaning'],
+      rows.map(([name, meaning]) => [`\`${name}\``, meaning])
+    )
+  return rows.map(([name, meaning]) => `${kind} \`${name}\`: ${meaning}.`.replace('`: `true`:', '=true`:').replace(/\*\.$/, '*')).join('')
+}
+
+function anchorOf(routeName: string): string {
+  return routeName
+    .toLowerCase()
+    .replace(' ', '-')
+    .replace(/[^\w-]/g, '')
 }
 
 /** Fields that need an explanation. Those of a map are below `ID`. */
-function fieldsOf(
-  schema: JsonSchema,
-  components: Readonly<Record<string, JsonSchema>>,
-  path: string
-): readonly (readonly [string, string])[] {
+function fieldsOf(schema: JsonSchema, components: Readonly<Record<string, JsonSchema>>, path: string): readonly Row[] {
   const { $ref, properties = {}, items, additionalProperties } = schema
   if ($ref !== undefined) return fieldsOf(components[$ref.split('/').at(-1) ?? ''] ?? {}, components, path)
   const inner = Object.entries(properties).flatMap(([name, field]) => {

@@ -187,7 +187,7 @@ const newKey: NameCommand = {
 
 const changedKeys: NameCommand = {
   ...ofKuboKeys,
-  does: 'Never changes a name of the cluster. If the Kubo behind the proxy still has a key with its label, that key is meant.',
+  does: 'Never changes a name of the cluster. If Kubo still has a key with that label, the call applies to that key.',
   isOwn: ({ args }, names) => args.some(label => names.isLabel(label)),
   run: changeKuboKeys
 }
@@ -226,7 +226,7 @@ export const nameCommands: Readonly<Record<string, NameCommand>> = {
   'key/gen': newKey,
   'key/import': { ...newKey, does: 'The same as `key/gen`. `flotilla name import` moves a key into the cluster.' },
   'key/rm': changedKeys,
-  'key/rename': { ...changedKeys, does: 'The same as `key/rm`. The label of a name is refused as the new one.' }
+  'key/rename': { ...changedKeys, does: 'The same as `key/rm`. A key cannot be renamed to the label of a name.' }
 }
 
 /** Commands that touch pins or storage and always pass to Kubo, with what a user should know of them. */

@@ -29,7 +29,10 @@ export const errorStatuses: Readonly<Record<number, ErrorStatus>> = {
     meaning: 'there is no leader, or this peer cannot serve: it is starting, catching up or stopping, was removed, or its disk is full',
     advice: 'call another peer; the message has the reason'
   },
-  504: { meaning: 'it was not known in time whether the change was made', advice: 'repeat the call, which is always safe' }
+  504: {
+    meaning: 'it was not known in time whether the change was made',
+    advice: 'repeat a pin or an unpin. For other changes, check the state first: a repeated rollback goes back one more version'
+  }
 }
 
 /** A route has these only if it declares them. */

@@ -32,14 +32,14 @@ export const pinOptions = lazy(() =>
     'expire-in': parsed(parseDuration)
       .transform(requireOneSecond)
       .meta({
-        description: 'time after which the pin ends, such as `48h30m`',
-        absent: 'the pin stays',
+        description: 'time until the pin expires, such as `48h30m`',
+        absent: 'never',
         unless: 'expire-at',
         examples: ['48h30m']
       }),
     'expire-at': option(parseTimestamp).meta({
-      description: 'the end of the pin, such as `2027-05-11T10:17:41Z`',
-      absent: 'the pin stays',
+      description: 'when the pin expires, such as `2027-05-11T10:17:41Z`',
+      absent: 'never',
       otherNames: ['expire_at'],
       format: 'date-time'
     }),

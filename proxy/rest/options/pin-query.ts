@@ -21,7 +21,7 @@ export const pinQuery = lazy(() =>
     }),
     shortage: oneOf(shortageFilters).meta({
       description:
-        'only the pins that `GET /health/pins` counts under this name, or those of the problems `pins-cannot-move` (`stuck`) and `too-few-peers-for-pins` (`unplaced`); in the order of their CIDs; a token with a prefix gets its own, in any order, and not the last two'
+        'only the pins that `GET /health/pins` counts under this name, or those of the problems `pins-cannot-move` (`stuck`) and `too-few-peers-for-pins` (`unplaced`). Sorted by CID. A token with a prefix gets its own pins, unsorted, and cannot use the last two values'
     }),
     cid: text().meta({
       description: 'a prefix of the CID, optionally followed by `...` and a suffix; sorted by CID',
@@ -35,8 +35,7 @@ export const pinQuery = lazy(() =>
     }),
     before: parsed(parseTimestamp).meta({ description: 'only pins made until then', format: 'date-time', otherNames: ['until'] }),
     order: oneOf(pinOrders).meta({
-      description:
-        '`newest` or `oldest` first; `name` or `name-descending`, where capital letters come before small ones, and no name last',
+      description: '`newest` or `oldest` first; `name` or `name-descending`, with upper case before lower case, and unnamed pins last',
       absent: '`newest`'
     }),
     limit: count({ digitsMax: 9, expected: 'a number of pins' }).meta({

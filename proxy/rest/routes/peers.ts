@@ -18,7 +18,7 @@ const dutyOptions = lazy(() =>
         '`cordoned`: no new pins; `drained`: its pins also move to others; `maintenance`: its pins are not copied to others for a time; `full` ends all of these'
     }),
     for: parsed(parseDuration).meta({ description: 'length of the `maintenance`, such as `2h`', examples: ['2h'] }),
-    'for-ms': count().meta({ description: 'the same in milliseconds, which a peer of version 0.2.0 understands too' })
+    'for-ms': count().meta({ description: 'the same in milliseconds' })
   })
 )
 
@@ -30,7 +30,7 @@ export const peerRoutes: readonly RestRoute[] = [
     summary: 'shows a member, or how to join',
     body: { type: 'application/json', description: 'the id of the peer', schema: describedObject([field('peer_id', peerId)]) },
     answers: peerInfoJson,
-    errors: { 409: 'the peer is no member; the message says how it joins' },
+    errors: { 409: 'the peer is not a member' },
     answer: async ({ api, body, signal }) => peerInfoJson.write(await memberNamedIn(body, api, { signal }))
   }),
   route({

@@ -22,7 +22,7 @@ const removalOptions = lazy(() =>
   z.object({ owner: text().meta({ description: 'only requests under the prefix of this token' }), version: version() })
 )
 const editOptions = lazy(() => {
-  const name = text().meta({ description: 'text; empty removes the name', absent: 'the name stays', mayBeEmpty: true })
+  const name = text().meta({ description: 'text; empty removes the name', absent: 'unchanged', mayBeEmpty: true })
   return pinOptions().omit({ 'pin-update': true, 'shard-size': true }).extend({ name, version: version() })
 })
 

@@ -37,10 +37,10 @@ export const addedFileJson = object<AddedFile, 'bytes'>({
   allocations: omitEmpty('allocations', textList(peerId))
 })
 component(addedFileJson, 'Added', 'A file or a folder of an upload.', {
-  name: 'path in the upload; empty for the folder around all files',
+  name: 'path in the upload; empty for the wrapping folder',
   cid: '`null` while the file arrives',
   bytes: 'bytes that have arrived',
-  size: 'bytes with everything inside',
+  size: 'cumulative size in bytes',
   allocations: 'the holders of a pin; missing if every peer is one'
 })
 

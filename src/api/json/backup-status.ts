@@ -34,6 +34,6 @@ component(backupStatusJson, 'BackupStatus', 'The backups of the whole cluster.',
   complete_at: 'when the last complete one began; `null` if there was none',
   age_ms: 'the time since then',
   last: 'the last run, complete or not',
-  due: 'from then on, backups count as stopped; `null` if none is expected',
+  due: 'when the next backup is overdue; `null` if none is expected',
   targets: 'the same for each target; `saved_at` is the end of its last snapshot, complete or not'
 })

@@ -35,7 +35,7 @@ export const balanceStatusJson = object<BalanceStatus>({
   peers: field('peers', list(balancedPeerJson))
 })
 component(balanceStatusJson, 'Balance', 'A balance, and what it has moved.', {
-  text: 'the state for people',
+  text: 'a readable summary',
   ended: '`null` while it runs',
   bytes_max: 'the surplus of the full peers at the start',
   failed: 'moves that were taken back, because the new copy could not be fetched'

@@ -49,7 +49,7 @@ export const requestedChangeJson = describedObject([
   ...optionFields
 ])
 component(requestedChangeJson, 'WishedChange', 'One of many changes.', {
-  expire_in: 'time after which the pin ends, such as `48h30m`',
+  expire_in: 'time until the pin expires, such as `48h30m`',
   pin: 'the CID to pin; each line has this or `unpin`',
   unpin: 'the CID whose pin is removed',
   request: 'the id of the one request that is changed or removed'

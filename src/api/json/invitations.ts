@@ -22,7 +22,7 @@ export const invitationJson = object<ListedInvitation>({
   usedBy: field('used_by', orEmpty(peerId))
 })
 component(invitationJson, 'Invitation', undefined, {
-  id: 'not secret, and of no use to join',
+  id: 'a public id, which admits nobody',
   peer: 'the only peer that may use it; empty: any',
   used_by: 'the peer that has used it'
 })

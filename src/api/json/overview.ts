@@ -64,7 +64,7 @@ component(peerHealthJson, 'PeerHealth', undefined, {
   records_age_ms: 'time since its records were compared with its Kubo',
   counts_hidden: 'set for a token with a prefix: `queued`, `pinning`, `failed` and `pinned` are then 0, and mean nothing',
   silent_ms: 'time since its last message',
-  fetching: 'since its queue was last empty; absent unless it has been fetching for some seconds',
+  fetching: 'progress since its queue was last empty; absent unless it has been fetching for some seconds',
   scrubbing: 'what its running scrub has read; absent between two scrubs',
   scrub_end_age_ms: 'time since its last scrub ended',
   held_bytes: 'the size of the content of removed pins that its Kubo keeps'
@@ -108,5 +108,5 @@ component(overviewJson, 'Overview', 'The state of the whole cluster.', {
   moves: 'pins that get new holders in a repair, a drain or a balance',
   problems: 'what is wrong, in sentences, the worst first; empty if nothing is',
   problem_details: 'the same problems as data, in the same order',
-  notes: 'what is worth knowing but no problem, in sentences'
+  notes: 'advice that is not a problem'
 })

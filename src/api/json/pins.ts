@@ -85,7 +85,7 @@ component(pinJson, 'Pin', 'A pin, as the peers have agreed on it.', {
   replication_factor_min: 'number of copies below which the cluster chooses new holders; -1 is every peer',
   replication_factor_max: 'number of copies if there are enough peers; -1 is every peer',
   user_allocations: 'the preferred peers, only in the answer to the call that named them',
-  expire_at: 'the end of the pin; the time in year 1 means never',
+  expire_at: 'when the pin expires; the year 1 means never',
   pin_update: 'the pin whose options were taken over',
   origins: 'addresses of nodes that have the content',
   type: '`pin`; the others only come from imports',
@@ -114,7 +114,7 @@ component(fetchProgressJson, 'FetchProgress', 'What a Kubo has fetched of a pin.
   bytes: '`null` if Kubo does not report it',
   size: 'bytes of the whole content, if that is known',
   last_block: 'when the last block arrived',
-  providers: 'number of nodes that have the content; they are searched if no block arrives',
+  providers: 'number of nodes that have the content; looked up if no block arrives',
   bytes_per_second: 'the recent rate; absent in the first seconds, and while no blocks arrive',
   left_ms: 'the estimated time left; absent without a rate or a size'
 })
@@ -188,7 +188,7 @@ export const pinProgressJson = object<PinProgress>({
   copies: optional('copies', list(copyProgressJson))
 })
 component(pinProgressJson, 'PinProgress', 'How far a pin is, over all its holders.', {
-  nodes: 'number of fetched blocks, over all holders',
+  nodes: 'blocks fetched by the holder that is furthest along',
   pinned: 'complete copies',
   wanted: 'copies for which the call waits',
   copies: 'status and progress of each holder'

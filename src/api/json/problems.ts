@@ -30,12 +30,12 @@ export const problemJson: Codec<Problem, Json> = {
   })
 }
 component(problemJson, 'Problem', 'One thing that is wrong.', {
-  id: 'the same on all peers, and each time that the problem comes',
+  id: 'the same on all peers, and each time the problem recurs',
   code: 'the kind of the problem, which never changes',
   urgency: '`act`: a person has to act; `mending`: the cluster repairs it by itself; `later`: it can wait',
   peers: 'the peers that have it; empty if it concerns the whole cluster',
   text: 'what is wrong',
-  help: 'what helps, or what happens by itself, with the command if there is one',
+  help: 'the remedy, with its command if there is one',
   removed_by: 'for `mass-removal`: the author whose removals are in the trash; empty for callers without a login'
 })
 

@@ -19,7 +19,7 @@ export const requestJson = object<OwnedRequest>({
 })
 component(requestJson, 'PinRequest', 'The wish of one owner to keep a CID pinned.', {
   id: 'unique among the requests of the CID',
-  owner: 'the token under whose prefix the name is; without one, the user that made the request',
+  owner: 'the token whose prefix matches the name, or else the user that made the request',
   expire_at: 'empty: it does not expire',
   created_by: 'the user or the token that made it; empty if the port needed neither'
 })

@@ -33,8 +33,8 @@ describeFields(shortageJson, {
   unreachable: 'of these: pins that had a copy, or may have one, and none can be reached',
   arriving: 'of these: new pins that no peer has had yet',
   lost: 'of the unreachable ones: pins that once were complete, and that all their holders now lack; absent if none is known',
-  never_arrived: 'of the arriving ones: pins whose content the holders have looked for in vain; absent if none is known',
-  failed: 'only for a token with a prefix, for which all counts are of its own pins: those of the short ones with a copy in `pin_error`'
+  never_arrived: 'of the arriving ones: pins whose content the holders could not find; absent if none is known',
+  failed: 'only for a token with a prefix: short pins with a copy in `pin_error`'
 })
 
 type Totals = Pick<Overview, 'pins' | 'copies'>
