@@ -96,11 +96,7 @@ export const coreCalls: Declarations<CoreApi> = {
     args: [cid],
     options: {
       until: {
-        ...param.oneOf(
-          'until',
-          ['min', 'all'],
-          doc('`all`: until all holders have their copies', { absent: '`min`: until the pin has its minimum of copies' })
-        ),
+        ...param.oneOf('until', ['min', 'all'], doc('`min` waits for the minimum of copies, `all` for every holder', { absent: '`min`' })),
         fallback: 'min'
       }
     },
@@ -270,7 +266,7 @@ export const coreCalls: Declarations<CoreApi> = {
     doc: doc('counts the pins that are about to move'),
     right: 'administer',
     customers: 'refused',
-    options: { drained: param.parsed('drained', parsePeerId, doc('the id of a peer: as if it were drained', { absent: 'none' })) },
+    options: { drained: param.parsed('drained', parsePeerId, doc('plans as if the peer with this id were drained', { absent: 'none' })) },
     returns: planJson,
     client: { isRecent: false, isLong: true }
   },

@@ -15,10 +15,8 @@ const sections = Map.groupBy(
 )
 /** The page explains these once, because several keys have them. */
 const types = {
-  boolean: kindOf('flotilla.require_token'),
   integer: integer(),
   duration: duration(),
-  list: kindOf('flotilla.host_names'),
   address: kindOf('ipfs_connector.ipfshttp.node_multiaddress'),
   addresses: kindOf('cluster.peer_addresses'),
   sockets: kindOf('api.restapi.http_listen_multiaddress'),
@@ -58,6 +56,7 @@ export function configurationPage(): string {
       '- An unknown variable `CLUSTER_*` causes a warning, not an error, because another program may use it.'
     ].join('\n'),
     '## Types',
+    'A key has the type of its default, unless its row names one.',
     rowsOf(
       ['type', 'value'],
       Object.entries(types).map(([name, { expected }]) => [name, expected])
@@ -74,8 +73,8 @@ export function configurationPage(): string {
 }
 
 function table(some: readonly Row[]): string {
-  const cells = some.map(row => [`\`${row.path}\``, defaultOf(row), `\`${row.variable}\``, typeOf(row), row.help])
-  return rowsOf(['key', 'default', 'variable', 'type', 'what it does'], cells)
+  const cells = some.map(row => [`\`${row.path}\``, defaultOf(row), `\`${row.variable}\``, helpOf(row)])
+  return rowsOf(['key', 'default', 'variable', 'what it does'], cells)
 }
 
 /** Prints only the rows that differ from those of the REST API. */
@@ -93,6 +92,12 @@ function reasonTable(keys: Readonly<Record<string, { readonly because: string }>
     ['keys', 'reason'],
     [...byReason].map(([reason, entries]) => [codeList(entries.map(([path]) => path)), reason])
   )
+}
+
+/** Adds the type, unless the default shows it. */
+function helpOf(row: Row): string {
+  const type = typeOf(row)
+  return ['text', 'a list of texts', 'true or false', 'duration'].includes(type) ? row.help : `${row.help} Type: ${type}.`
 }
 
 /** A type that the page has explained is only named, followed by its range if it has one. */

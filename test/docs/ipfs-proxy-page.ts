@@ -107,7 +107,7 @@ export function ipfsProxyPage(): string {
       '  `fast-provide-root=false` also applies only to that Kubo.',
       '- If a list fails half-way, the connection of an HTTP/1.0 client is reset. Kubo ends the list as if it were complete.',
       '- `pin/ls` with several arguments shows the type of each of them. Kubo mixes them up.',
-      '- Pins that only the Kubo behind the proxy has are not in `pin/ls`, and `pin/rm` can remove them.',
+      '- Pins that only the Kubo behind the proxy has are not in `pin/ls`, and `pin/rm` can remove them.'
     ].join('\n'),
     '## MFS',
     [
