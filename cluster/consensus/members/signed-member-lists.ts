@@ -128,6 +128,15 @@ export class SignedMemberLists {
     return this.#stored.get(this.#withName(indexed).name)?.signatures.has(peer) !== true
   }
 
+  /** Whether `peer` is a voter of a stored list that lacks its signature. */
+  awaits(peer: NodeId): boolean {
+    return this.#stored.values().some(({ configuration, signatures }) => !signatures.has(peer) && voters(configuration).includes(peer))
+  }
+
+  has(indexed: IndexedConfiguration): boolean {
+    return this.#stored.has(this.#withName(indexed).name)
+  }
+
   /** A request for everything that this peer does not have. */
   get request(): SignatureRequest {
     return { beyond: -1, known: new Map([...this.#stored.values()].map(list => [list.name, signersOf(list)])) }

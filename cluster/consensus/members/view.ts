@@ -127,13 +127,16 @@ export class MembersView {
    * member may: it may have signed a later list than the one that it knows to be committed.
    */
   needsSignaturesOf(peer: PeerId, indexed: IndexedConfiguration): boolean {
+    // A voter can be removed before it learns that a list is committed. Without its signature, the chain of lists may have a gap.
+    if (this.#signedLists.awaits(peer)) return true
     if (this.#isMember(peer)) return this.#parts.log().leader === null || this.#signedLists.lacks(peer, indexed)
     return indexed.index > this.#provenIndex()
   }
 
-  /** What to request from `peer`: from a member all that it has, to pass it on; from any other peer only proof of later lists. */
+  /** What to request from `peer`: from a present or former member all that it has, to pass it on; from any other peer only proof of later lists. */
   signatureRequestFor(peer: PeerId): SignatureRequest {
-    return this.#isMember(peer) ? this.#signedLists.request : { beyond: this.#provenIndex(), known: new Map() }
+    const isKnown = this.#isMember(peer) || this.#signedLists.awaits(peer)
+    return isKnown ? this.#signedLists.request : { beyond: this.#provenIndex(), known: new Map() }
   }
 
   /** The signed member lists that answer another peer's request. */
@@ -145,14 +148,16 @@ export class MembersView {
   addSignedLists(peer: PeerId, lists: readonly SignedList[]): boolean {
     if (this.#parts.isStopped()) return false
     const before = this.#provenIndex()
-    let hasNew = false
-    if (this.#isMember(peer)) {
-      const { writes, isNew } = this.#signedLists.add(lists)
-      this.#parts.writeLater(writes)
-      hasNew = isNew
-    }
+    const { writes, isNew } = this.#signedLists.add(this.#storableOf(peer, lists))
+    this.#parts.writeLater(writes)
     this.#prove(lists)
-    return hasNew || this.#provenIndex() > before
+    return isNew || this.#provenIndex() > before
+  }
+
+  /** Only a member may add lists, or any peer could displace the true ones. A former voter may add signatures to those that are stored. */
+  #storableOf(peer: PeerId, lists: readonly SignedList[]): readonly SignedList[] {
+    if (this.#isMember(peer)) return lists
+    return this.#signedLists.awaits(peer) ? lists.filter(list => this.#signedLists.has(list)) : []
   }
 
   /** Members of every list that this peer trusts, without this peer. */

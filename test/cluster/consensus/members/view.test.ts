@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { toMember } from '../../../../cluster/consensus/members/member-codec.ts'
+import { SignedMemberLists } from '../../../../cluster/consensus/members/signed-member-lists.ts'
 import { type KnownLog, MembersView } from '../../../../cluster/consensus/members/view.ts'
 import { newcomer, peerId } from '../../../support/newcomer.ts'
 import { signaturesFor } from '../../../support/signatures.ts'
@@ -46,4 +47,17 @@ test('a newcomer that heard of its removal before its log showed it as a member 
   world.log = logOf(9, 1, 2, 3)
   members.syncWithLog()
   assert.deepEqual([members.removedAt, world.changes], [20, 1])
+})
+
+test('a voter that was removed before it knew of a commit is still asked for its signature, and can add no list', () => {
+  const promotion = { index: 3, configuration: configuration(1, 2, 3) }
+  const { members } = startWith(logOf(4, 1, 3), { wasMember: true })
+  members.sign([promotion])
+  const removed = new SignedMemberLists({ self: peerId(2), signatures: signaturesFor(peerId(2)) })
+  removed.sign([promotion, { index: 50, configuration: configuration(2, 9) }])
+  const isAsked = () => members.needsSignaturesOf(peerId(2), { index: 0, configuration: configuration(1, 2) })
+  assert.equal(isAsked(), true)
+  members.addSignedLists(peerId(2), removed.answer(members.signatureRequestFor(peerId(2))))
+  const stored = members.answer({ beyond: -1, known: new Map() }).map(({ index, signatures }) => [index, ...signatures.keys()])
+  assert.deepEqual([stored, isAsked()], [[[3, peerId(1), peerId(2)]], false])
 })
