@@ -2,11 +2,14 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import { Readable, type Transform } from 'node:stream'
 import { endWithUnreadBody, resetConnection, resetLater } from '../http/closing.ts'
+import { requestIdHeader } from '../http/request-log.ts'
 import type { Answer } from './answer.ts'
 import { BufferedAnswer } from './buffered-answer.ts'
 
 /** Headers about one connection, which are not passed on: RFC 9110, section 7.6.1. */
 const hopByHop = /^(connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade)$/i
+/** Another member's gateway may have answered, with an id of its own. */
+const notForClient = new RegExp(`${hopByHop.source}|^${requestIdHeader}$`, 'i')
 /** Kubo gets no body, and the gateway itself decides the host and the format. */
 const notForKubo: ReadonlySet<string> = new Set(['content-length', 'expect', 'x-forwarded-host', 'accept'])
 /** Older Kubos repeat the decoded path in a header, and Node refuses to send control characters. */
@@ -41,6 +44,8 @@ export function sendResponse(answer: Answer, request: IncomingMessage, response:
   response.setTimeout(idleTimeoutMs, () => resetConnection(request.socket))
   response.emit(answerEvent, answer)
   const headers = headersForClient(rawHeaders)
+  // After one `setHeader`, Node would check and copy every header three times.
+  headers.push(requestIdHeader, String(request.id))
   response.writeHead(statusCode ?? answer.statusCode, statusCode === undefined ? answer.statusMessage : undefined, headers)
   const breakOff = () => {
     const hasLength = headers.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'content-length')
@@ -68,7 +73,7 @@ function headersForClient(rawHeaders: readonly string[]): string[] {
   for (let at = 0; at < rawHeaders.length; at += 2) {
     const name = rawHeaders[at] ?? ''
     const value = rawHeaders[at + 1] ?? ''
-    if (!hopByHop.test(name) && !invalidValue.test(value)) headers.push(name, value)
+    if (!notForClient.test(name) && !invalidValue.test(value)) headers.push(name, value)
   }
   return headers
 }

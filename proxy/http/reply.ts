@@ -17,7 +17,7 @@ import { ClusterError, type Fault, messageOf } from '../../src/errors.ts'
 import { endWithUnreadBody, resetLater } from './closing.ts'
 import { statusOf } from './faults.ts'
 import { waitForDrain } from './reader.ts'
-import { logOf } from './request-log.ts'
+import { logOf, requestIdHeader } from './request-log.ts'
 
 /** Characters that are buffered before a write. */
 const flushAt = 64 * 1024
@@ -42,7 +42,7 @@ export function sendEmpty(reply: FastifyReply): void {
 export function begin(reply: FastifyReply, status: number, headers: OutgoingHttpHeaders | string[] = {}): ServerResponse {
   reply.hijack()
   endWithUnreadBody(reply.request.raw, reply.raw)
-  return reply.raw.writeHead(status, headers)
+  return reply.raw.setHeader(requestIdHeader, String(reply.request.raw.id)).writeHead(status, headers)
 }
 
 /** How one API writes its errors. */

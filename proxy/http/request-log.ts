@@ -5,6 +5,8 @@ import type { Logger } from 'pino'
 import { pinoHttp, startTime } from 'pino-http'
 import type { Log } from '../../src/runtime/log.ts'
 
+export const requestIdHeader = 'X-Request-Id'
+
 const deferredLogger = Symbol('deferred request logger')
 
 type RequestLogger = (request: IncomingMessage, response: ServerResponse) => void
@@ -36,7 +38,6 @@ export function requestLog(log: Log): RequestLogger {
     const given = request.headers['x-request-id']
     const id = typeof given === 'string' && /^[\w.-]{1,64}$/.test(given) ? given : `${prefix}-${(++count).toString(36)}`
     request.id = id
-    response.setHeader('X-Request-Id', id)
     response[startTime] = Date.now()
     // An error event without a listener would end the process, for example after a late write.
     response.on('error', error => logOf(request, response).error({ err: error }, 'response failed'))

@@ -66,6 +66,7 @@ test('the third request is answered from memory, as the first was, and the metri
   assert.deepEqual([await ask(), await ask(), gateway.state.reads], [first, first, 2])
   assert.equal(await gateway.metric('sent_bytes_total{source="cache"}'), 210_000)
   assert.ok((await gateway.metric('cache_bytes')) > 210_000)
+  for (const path of [file, '/other']) assert.match(String((await gateway.ask(path)).headers['x-request-id']), /^[\da-f]{8}-\w+$/)
 })
 
 test('names with the same content share an entry, and each gets its own headers', async () => {
