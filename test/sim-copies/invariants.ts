@@ -175,6 +175,9 @@ export class Invariants {
 
   kuboChanged(kubo: ModelKubo, call: Call | null): void {
     const byPeer = call?.peer ? call : null
+    // An interrupted `pin/add` drops an existing pin. A second peer on that Kubo cannot know, as with a removal by hand.
+    const isShared = this.#world.plan.isKuboShared && kubo === this.#world.members[0]?.kubo
+    const cause = { isByPeer: byPeer !== null && !(isShared && byPeer.command === 'pin/add') }
     for (const content of contents) {
       const { cid } = content
       const copy = this.#copy(kubo, cid)
@@ -185,7 +188,6 @@ export class Invariants {
         const [wasListed, wasGood, wasPresent] = [copy.listed[mode].isTrue, copy.good[mode].isTrue, copy.present[mode].isTrue]
         const isListed = pin !== undefined && (mode === 'direct' || pin.mode === 'recursive')
         const isPresent = (mode === 'direct' ? [content] : blocksOf(content)).every(block => kubo.canRead(block))
-        const cause = { isByPeer: byPeer !== null }
         copy.listed[mode].set(isListed, this.#nowMs, cause)
         copy.present[mode].set(isPresent, this.#nowMs, cause)
         copy.good[mode].set(isListed && isPresent, this.#nowMs, cause)
