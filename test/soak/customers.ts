@@ -77,10 +77,20 @@ export class Customers {
       const found = await Promise.all(kubos.map(({ kubo, pins }) => pins.has(cid) && kubo.has(cid, bytesOf(content))))
       const whole = found.filter(Boolean).length
       if (whole < copies) this.#run.fail(`${where}: the acknowledged content ${cid} has ${whole} whole copies`)
-      if (whole > 0) await this.#read(content)
+      if (whole > 0) await this.read(content)
       bytes += size
     }
     this.#run.say(`${where}: read ${contents.size} CIDs with ${bytes} bytes, for ${this.ledger.entries.size} requests`)
+  }
+
+  /** Runs `work` on an acknowledged file that has blocks on disk, if there is one. It stays pinned meanwhile. */
+  async withStoredFile(random: Random, work: (content: Content) => Promise<void>): Promise<void> {
+    const entry = random.any(
+      [...this.ledger.entries].filter(({ state, isBusy, content }) => state === 'pinned' && !isBusy && content.size > 100)
+    )
+    if (entry === undefined) return
+    entry.isBusy = true
+    await work(entry.content).finally(() => (entry.isBusy = false))
   }
 
   async #step(customer: Customer, random: Random): Promise<void> {
@@ -145,7 +155,7 @@ export class Customers {
   async #remove(customer: Customer, entry: Entry, random: Random): Promise<void> {
     const { content, state } = entry
     entry.isBusy = true
-    if (state === 'pinned') await this.#read(content)
+    if (state === 'pinned') await this.read(content)
     const other = content.size > 20 && random.chance(0.15) && random.any(this.#customers.filter(other => other !== customer))
     const upload = other && this.#add(other, content, random.pick(this.#uploads))
     const [what, call] = state === 'unknown' ? this.#unpins[0] : entry.requestId ? this.#deletion : random.pick(this.#unpins)
@@ -164,7 +174,7 @@ export class Customers {
     await upload
   }
 
-  async #read(content: Content): Promise<void> {
+  async read(content: Content): Promise<void> {
     const { cid } = content
     const found = await this.#run.insist(
       `reading ${cid}`,

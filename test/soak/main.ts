@@ -22,7 +22,8 @@ Needs Linux, nginx, Caddy, openssl, and a clone with the commit of the last rele
 /** A run in which one of these never succeeded has not tested it. */
 const required = [
   ...['REST upload', 'ipfs add', 'REST pin', 'remote pin', 'REST unpin', 'ipfs pin rm', 'remote unpin', 'calls without a fault'],
-  ...['deploys', 'visits', 'backup prune', 'upgrades', 'drains', 'balances', 'replacements', 'bulk changes', 'kills', 'garbage collections']
+  ...['deploys', 'visits', 'backup prune', 'upgrades', 'drains', 'balances', 'replacements', 'bulk changes'],
+  ...['kills', 'sick members', 'healed blocks', 'garbage collections']
 ]
 
 function settingsOf(): { minutes: number; seed: number; folder: string; losesContent: boolean } {

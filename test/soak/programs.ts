@@ -52,6 +52,12 @@ export class Service {
     })
   }
 
+  /** @returns what lets it continue */
+  freeze(): () => void {
+    this.#child?.kill('SIGSTOP')
+    return () => this.#child?.kill('SIGCONT')
+  }
+
   async end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     const child = this.#child
     if (child === undefined) return

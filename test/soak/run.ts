@@ -131,6 +131,11 @@ export class Run {
   /** Waits until the last fault excuses nothing any more. */
   async calm(): Promise<void> {
     await this.#lastFault
+    await this.afterGrace()
+  }
+
+  /** The same at the start of a fault. */
+  async afterGrace(): Promise<void> {
     await sleep(Math.max(0, Math.max(...this.#calmFromMs) + 1 - performance.now()))
   }
 

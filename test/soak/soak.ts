@@ -9,6 +9,7 @@ import { released, releasedProgram } from '../support/releases.ts'
 import { bulkCids, bulkPinsMax, changeInBulk } from './bulk.ts'
 import { Cluster, type Machine } from './cluster.ts'
 import { Customers, owners } from './customers.ts'
+import { flipByte, kill, sicken } from './faults.ts'
 import { bytesOf, type Ledger } from './ledger.ts'
 import { flotilla, Kubo, Service } from './programs.ts'
 import { startProxies } from './proxies.ts'
@@ -63,6 +64,9 @@ export async function soak(run: Run, resources: Resources, { minutes, losesConte
   await cluster.upgrade(stay)
   await site.start()
   const backup = await startBackups(run, cluster)
+  const pauseMs = Math.min(lengthMs / 8, 120_000)
+  run.every(pauseMs, random => sicken(run, cluster, random))
+  run.every(pauseMs, random => flipByte(run, { cluster, customers }, random))
   // Both would otherwise keep what was removed for days.
   run.every(60_000, () => cluster.insist('trash', 'empty', '--until', '1m', '--yes'))
   run.every(60_000, () => flotilla(run, ['follow', 'tidy', 'library'], { variables: follower.variables }))
@@ -113,32 +117,6 @@ export async function soak(run: Run, resources: Resources, { minutes, losesConte
 
 export function summaryOf({ counts, findings }: Run): string {
   return [...Array.from(counts, ([what, count]) => `${what} ${count}`).sort(), `findings ${findings.length}`].join(', ')
-}
-
-interface Victims {
-  readonly cluster: Cluster
-  readonly others: readonly Service[]
-  readonly spared: () => Service | undefined
-  readonly random: Random
-}
-
-/** Kills a peer, a Kubo, both, all peers or a part of the follower; mostly for seconds, sometimes until its copies are replaced. */
-function kill(run: Run, { cluster, others, spared, random }: Victims): Promise<void> {
-  return run.fault(async begin => {
-    const peers = cluster.machines.map(({ peer }) => peer).filter(peer => peer !== spared())
-    const { peer, kubo } = random.any(cluster.machines) as Machine
-    const [onePeer, other] = [[random.any(peers)], [random.any(others)]]
-    const chosen = random.pick([onePeer, onePeer, onePeer, [kubo.service], [kubo.service], [peer, kubo.service], peers, other])
-    const victims = chosen.filter((service): service is Service => service !== spared())
-    const downMs = random.chance(0.15) ? 25_000 : random.between(0, 4_000)
-    const faulty = cluster.machines.flatMap((one, place) => (victims.includes(one.peer) || victims.includes(one.kubo.service) ? place : []))
-    begin(`kill -9 of ${victims.map(({ name }) => name).join(', ')} for ${Math.round(downMs / 1_000)} s`, faulty)
-    await Promise.all(victims.map(service => service.end('SIGKILL')))
-    await sleep(downMs)
-    for (const service of victims) service.start()
-    await cluster.isWhole()
-    run.count('kills')
-  })
 }
 
 /** Backs up, checks and prunes again and again, with a token of its own. @returns a function that runs `flotilla backup` on the target */

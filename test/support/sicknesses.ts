@@ -5,6 +5,7 @@ import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ProblemCode } from '../../src/types.ts'
+import type { TestKubo } from './kubo.ts'
 import type { KuboWorld } from './kubo-world.ts'
 import { until } from './until.ts'
 
@@ -47,25 +48,9 @@ export const sicknesses = {
       }
     }
   },
-  // A manual pin that finds nothing keeps the collection waiting, and that keeps all other pins waiting.
   'Kubo is in a long collection': {
     problem: 'kubo-blocked',
-    async begin(world, member) {
-      const kubo = world.kubo(member)
-      const nobodyHas = JSON.parse((await kubo.call('add?only-hash=true&cid-version=1', formOf(randomBytes(32)))).text).Hash
-      const root = JSON.parse((await kubo.call('dag/put', formOf(JSON.stringify({ link: { '/': nobodyHas } })))).text).Cid['/']
-      const fetching = new AbortController()
-      const fetched = fetch(`${kubo.url}/api/v0/pin/add?arg=${root}`, { method: 'POST', signal: fetching.signal }).catch(() => {})
-      await until('the fetch has begun', async () => (await kubo.call('bitswap/wantlist')).text.includes(nobodyHas))
-      const collected = kubo.call('repo/gc').catch(() => {})
-      await until('the collection waits', async () => (await kubo.running()).includes('repo/gc'))
-      // Kubo lists a call just before that call queues for the lock, and reports nothing of the lock.
-      await sleep(200)
-      return async () => {
-        fetching.abort()
-        await Promise.all([fetched, collected])
-      }
-    }
+    begin: (world, member) => beginLongCollection(world.kubo(member))
   },
   'peer is frozen': {
     problem: 'peer-unreachable',
@@ -82,6 +67,23 @@ export const sicknesses = {
     }
   }
 } satisfies Record<string, Sickness>
+
+/** A manual pin that finds nothing keeps the collection waiting, and that keeps all other pins waiting. @returns what ends it */
+export async function beginLongCollection(kubo: TestKubo): Promise<() => Promise<void>> {
+  const nobodyHas = JSON.parse((await kubo.call('add?only-hash=true&cid-version=1', formOf(randomBytes(32)))).text).Hash
+  const root = JSON.parse((await kubo.call('dag/put', formOf(JSON.stringify({ link: { '/': nobodyHas } })))).text).Cid['/']
+  const fetching = new AbortController()
+  const fetched = fetch(`${kubo.url}/api/v0/pin/add?arg=${root}`, { method: 'POST', signal: fetching.signal }).catch(() => {})
+  await until('the fetch has begun', async () => (await kubo.call('bitswap/wantlist')).text.includes(nobodyHas))
+  const collected = kubo.call('repo/gc').catch(() => {})
+  await until('the collection waits', async () => (await kubo.running()).includes('repo/gc'))
+  // Kubo lists a call just before that call queues for the lock, and reports nothing of the lock.
+  await sleep(200)
+  return async () => {
+    fetching.abort()
+    await Promise.all([fetched, collected])
+  }
+}
 
 async function startKubo({ kubos, source }: KuboWorld, member: number): Promise<void> {
   await kubos[member]?.run()
