@@ -24,12 +24,21 @@ export interface OwnName {
   readonly versions: readonly SiteVersion[]
   /** The number of the newest version that it has ever had. */
   readonly lastNumber: number
+  /** What the record says. If the current version is a folder below a root, this names the folder by its own CID. */
+  readonly published?: NameValue | undefined
   /** The signed IPNS record. A tracked name has none. */
   readonly record?: { readonly bytes: Uint8Array; readonly ttlMs: number } | undefined
 }
 
 export interface SiteVersion extends NameValue {
   readonly number: number
+}
+
+/** The name as anybody may learn it: a path through the root would reveal, and `..` would reach, what lies beside a published folder. */
+export function asPublished(name: OwnName | undefined): OwnName | undefined {
+  if (name?.published === undefined) return name
+  const current = { ...name.published, number: name.current.number }
+  return { ...name, current, versions: [current] }
 }
 
 /** @param below a path that is appended to that of each version */

@@ -102,6 +102,8 @@ for (const [type, format] of [
     // The record names the file by its own CID, and so does not reveal the folder.
     const target = await ipfs(second.proxy, 'resolve', path)
     assert.equal((await resolved(id, target)).sequence, 5_001n)
+    assert.equal(JSON.parse((await post(second, `name/resolve?arg=${id}`)).text).Path, target)
+    assert.equal((await post(second, `ls?arg=/ipns/${id}/..`)).status, 500)
 
     await publishOutside(6_000)
     assert.equal((await create({ url: first.url }).name.publish(path, { key: id, ttl: '7s' })).name, id)

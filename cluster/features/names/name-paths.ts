@@ -1,5 +1,5 @@
 /** Resolves paths that begin with a name of this cluster. */
-import { type OwnName, resolutionOf } from '../../../src/api/gateway-hosts.ts'
+import { asPublished, type OwnName, resolutionOf } from '../../../src/api/gateway-hosts.ts'
 import type { IpfsPath } from '../../../src/types.ts'
 import type { Kubo } from '../../kubo/kubo.ts'
 import type { Names } from '../../kubo/kubo-names.ts'
@@ -11,7 +11,9 @@ interface NamedParts {
 }
 
 /** Resolves the cluster's names from the agreed state, also behind a DNSLink. Kubo would know only an older record, or none. */
-export function withOwnNames({ kubo, ownName, hasNames }: NamedParts): Pick<Kubo, 'resolve'> {
+export function withOwnNames(parts: NamedParts): Pick<Kubo, 'resolve'> {
+  const { kubo, hasNames } = parts
+  const ownName = (name: string): OwnName | undefined => asPublished(parts.ownName(name))
   return {
     async resolve(path, { signal } = {}) {
       const [, name, rest] = /^\/ipns\/([^/]+)(.*)$/s.exec(path) ?? []

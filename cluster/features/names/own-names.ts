@@ -1,6 +1,8 @@
 /** The cluster's names as the gateway sees them: without keys, and without what the public must not learn. */
-import type { OwnName } from '../../../src/api/gateway-hosts.ts'
-import { recordTtlMs } from '../ipns/ipns-record.ts'
+import type { NameValue, OwnName } from '../../../src/api/gateway-hosts.ts'
+import { tryParse } from '../../../src/errors.ts'
+import { tryCid } from '../../../src/text/codec.ts'
+import { ownRecord, recordTtlMs } from '../ipns/ipns-record.ts'
 import { tryIpnsName } from '../ipns/keys.ts'
 import type { AgreedName, NameView } from './name-table.ts'
 
@@ -41,5 +43,12 @@ function viewOf(name: AgreedName): OwnName | undefined {
   const versions = name.versions.map(({ number, cid, path }) => ({ number, root: cid, path: path.split('/').filter(Boolean) }))
   const current = versions.find(({ number }) => number === name.current)
   const record = name.record === null ? undefined : { bytes: name.record.bytes, ttlMs: name.ttlMs ?? recordTtlMs }
-  return current && { current, versions, lastNumber: name.lastNumber, record }
+  const published = record && current?.path.length ? recordValueOf(record.bytes) : undefined
+  return current && { current, versions, lastNumber: name.lastNumber, record, published }
+}
+
+function recordValueOf(record: Uint8Array): NameValue | undefined {
+  const [, , cid = '', ...path] = tryParse(() => ownRecord(record).value.split('/')) ?? []
+  const root = tryCid(cid)
+  return root && { root, path }
 }

@@ -1,5 +1,6 @@
 /** Recognizes the cluster's names in a call. It reads this peer's copy of the agreed state, and never waits. */
 import type { ContentApi } from '../../../src/api/gateway.ts'
+import { asPublished } from '../../../src/api/gateway-hosts.ts'
 import { tryParse } from '../../../src/errors.ts'
 import type { RequestHead } from '../http/head.ts'
 import { readPair, splitTarget } from '../http/target.ts'
@@ -35,7 +36,7 @@ export class OwnNames {
     const [, start, name = '', rest = ''] = /^(\/ipns\/|ipns:(?:\/\/)?)?([^/]+)(\/.*)?$/s.exec(argument) ?? []
     if (name === '' || (start === undefined && !mayBeBare)) return undefined
     // A peer that is not ready leaves the name to Kubo.
-    const current = tryParse(() => this.#directory.ownName(name))?.current
+    const current = tryParse(() => asPublished(this.#directory.ownName(name)))?.current
     return current && ['/ipfs', current.root, ...current.path].join('/') + rest
   }
 

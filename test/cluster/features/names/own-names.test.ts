@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { signName } from '../../../../cluster/features/ipns/ipns-record.ts'
+import { SigningKey } from '../../../../cluster/features/ipns/keys.ts'
 import { withOwnNames } from '../../../../cluster/features/names/name-paths.ts'
 import { type AgreedName, nameTable } from '../../../../cluster/features/names/name-table.ts'
 import { OwnNames } from '../../../../cluster/features/names/own-names.ts'
 import { Names } from '../../../../cluster/kubo/kubo-names.ts'
+import { OwnNames as NamesInCalls } from '../../../../proxy/kubo/commands/own-names.ts'
 import type { Cid, IpfsPath } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
 import { MemoryTables } from '../../../support/tables.ts'
@@ -51,4 +54,15 @@ test('Kubo is asked for the path of the current version, also behind a DNSLink, 
   const asked = (name: string) => paths.resolve(`/ipns/${name}/a.html` as IpfsPath)
   for (const name of ['books', id, 'books.example', 'linked.example']) assert.equal(await asked(name), `/ipfs/${testCid(1)}/docs/a.html`)
   for (const name of ['other', 'other.example']) assert.equal(await asked(name), `/ipns/${name}/a.html`)
+})
+
+test('a path under a name that points into a folder starts at that folder, so it neither shows nor reaches the root', async () => {
+  const folder = `/ipfs/${testCid(9)}`
+  const record = signName(new SigningKey(SigningKey.newSeed()), { value: folder, sequence: 1, nowMs: 0 })
+  const own = namesWith({ label: 'books', id, record })
+  const ownName = (name: string) => own.find(name)
+  const kubo = { names: new Names({ json: async () => ({ Path: `/ipns/${id}` }) } as never), resolve: async (path: string) => path as Cid }
+  const paths = withOwnNames({ kubo, ownName, hasNames: () => true })
+  for (const name of [id, 'linked.example']) assert.equal(await paths.resolve(`/ipns/${name}/a.html` as IpfsPath), `${folder}/a.html`)
+  assert.equal(new NamesInCalls({ ownName } as never).pathOf(`/ipns/${id}/a.html`), `${folder}/a.html`)
 })
