@@ -6,6 +6,7 @@ import { decode } from '@ipld/dag-pb'
 import { UnixFS } from 'ipfs-unixfs'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { blockCid, blockCidOf, isRaw } from '../../src/blocks/cids.ts'
+import { hamtPrefixLength } from '../../src/blocks/hamt.ts'
 import { ClusterError, invalid, tryParse } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { DeltaPart, VersionFile } from '../../src/sites/delta.ts'
@@ -106,8 +107,7 @@ function linksOf(block: Uint8Array, path: string): readonly Link[] {
   const node = Data && tryParse(() => UnixFS.unmarshal(Data))
   if (node?.type === 'file' && !node.data?.length) return Links.map(({ Hash }) => ({ cid: blockCidOf(Hash.bytes), path }))
   if (!node?.isDirectory()) throw notDeployed()
-  // In a HAMT, a name begins with its bucket in hexadecimal digits, and the name of a shard has nothing more.
-  const digits = node.type === 'directory' ? 0 : (Number(node.fanout) - 1).toString(16).length
+  const digits = hamtPrefixLength(node)
   return Links.map(({ Hash, Name = '' }) => {
     const name = Name.slice(digits)
     return { cid: blockCidOf(Hash.bytes), path: path && name ? `${path}/${name}` : path + name }

@@ -15,6 +15,7 @@ import { Recent } from '../runtime/recent.ts'
 import type { Cid } from '../types.ts'
 import { cborLink } from './car.ts'
 import { blockCid, blockCidOf, partsOf, rawCid, withCodec } from './cids.ts'
+import { hamtPrefixLength } from './hamt.ts'
 import type { Block } from './types.ts'
 
 /** Every CID here is in version 1. */
@@ -130,8 +131,7 @@ function parseUnixFs(bytes: Uint8Array): UnixFsNode | undefined {
 /** @see https://specs.ipfs.tech/unixfs/#dag-pb-hamtdirectory */
 function editedFolder({ node, unixFs }: UnixFsNode, changes: Changes) {
   const isSharded = unixFs.type === 'hamt-sharded-directory'
-  // In a shard, each name begins with the number of its bucket in hex. A link to a lower shard has only that.
-  const prefixLength = isSharded ? (Number(unixFs.fanout) - 1).toString(16).length : 0
+  const prefixLength = hamtPrefixLength(unixFs)
   const isShardLink = ({ Name = '' }: dagPb.PBLink) => isSharded && Name.length === prefixLength
   const Links = node.Links.flatMap((link): dagPb.PBLink[] => {
     const change = changes.get(blockCidOf(link.Hash.bytes))

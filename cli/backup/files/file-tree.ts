@@ -7,6 +7,7 @@ import { decode } from '@ipld/dag-pb'
 import { UnixFS } from 'ipfs-unixfs'
 import { type ReadableStorage, walkPath } from 'ipfs-unixfs-exporter'
 import { blockCidOf, isRaw, partsOf } from '../../../src/blocks/cids.ts'
+import { hamtPrefixLength } from '../../../src/blocks/hamt.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { decodeFields, readFields } from '../../../src/runtime/protobuf.ts'
 import { cidFromBytes, otherVersionOf } from '../../../src/text/codec.ts'
@@ -135,8 +136,7 @@ function entryOf(link: Link, block: Uint8Array): Entry {
   const type = types[unixfs.type]
   const isSharded = unixfs.type === 'hamt-sharded-directory'
   if (type === undefined || (isSharded && !fanout)) throw new Error('the type of the node is unknown')
-  // In a HAMT, a name begins with its bucket in hexadecimal digits, and the name of a shard has nothing more.
-  const digits = isSharded ? (Number(fanout) - 1).toString(16).length : 0
+  const digits = hamtPrefixLength(unixfs)
   const names = type === 'folder' ? linkNamesIn(block) : []
   const links = node.Links.map(({ Hash }, at) => {
     const name = (names[at] ?? nothing).subarray(digits)
