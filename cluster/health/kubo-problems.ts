@@ -4,7 +4,7 @@ import { isLoopback } from '../../src/text/address.ts'
 import type { PeerHealth, PeerId } from '../../src/types.ts'
 import { isLoginRefusal } from '../kubo/kubo-faults.ts'
 import { reasons, type Unavailability } from './availability.ts'
-import { namedPeersMax, namesOf } from './name-lists.ts'
+import { namesOf, peerNames } from './name-lists.ts'
 import { type DetectedProblem, detected, ofPeer, type PeerCheck, type ReportOf } from './problem.ts'
 import { kuboStateOf, type Report } from './report.ts'
 
@@ -120,6 +120,5 @@ export function settingsAtFault(peers: readonly PeerId[], names: ReadonlyMap<str
 }
 
 function listOf(peers: readonly PeerId[], names: ReadonlyMap<string, string>): string {
-  const listed = peers.slice(0, namedPeersMax).map(peer => names.get(peer))
-  return [...listed, ...(peers.length > namedPeersMax ? [`${peers.length - namedPeersMax} more`] : [])].join(', ')
+  return peerNames(peers.map(peer => ({ name: names.get(peer) ?? peer })))
 }
