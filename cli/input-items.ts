@@ -3,7 +3,8 @@
  * so a bad last line changes nothing. It is never held in memory.
  */
 import { ClusterError, invalid, isFault } from '../src/errors.ts'
-import { counted, noteLine, printJson } from './output.ts'
+import { counted } from '../src/text/counted.ts'
+import { noteLine, printJson } from './output.ts'
 import { type StoredInput, spooledInput } from './stored-input.ts'
 
 export interface InputItems<Item> extends AsyncDisposable {

@@ -115,11 +115,6 @@ export function momentOf(ms: number): string {
   return ms === 0 ? '-' : `${new Date(ms).toISOString().slice(0, 19).replace('T', ' ')} UTC`
 }
 
-/** `1 peer`, `2 peers`. */
-export function counted(count: number, noun: string): string {
-  return count === 1 ? `1 ${noun}` : `${count} ${noun}s`
-}
-
 /** Quotes text for a command that a person will paste into a shell. */
 export function shellWord(text: string): string {
   return /^\w[\w./@-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`

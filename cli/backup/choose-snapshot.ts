@@ -1,8 +1,9 @@
 /** Which snapshot a restore takes. */
 import { blockCid } from '../../src/blocks/cids.ts'
 import { refused } from '../../src/errors.ts'
+import { counted } from '../../src/text/counted.ts'
 import type { Cid } from '../../src/types.ts'
-import { counted, momentOf } from '../output.ts'
+import { momentOf } from '../output.ts'
 import type { Snapshot } from './repository/catalog.ts'
 import { snapshotsBeforeDrops } from './repository/drops.ts'
 import type { Repository } from './repository/repository.ts'

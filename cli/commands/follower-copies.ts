@@ -2,8 +2,9 @@
 
 import type { Publication } from '../../src/api/followers.ts'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
+import { counted } from '../../src/text/counted.ts'
 import type { Cid } from '../../src/types.ts'
-import { ago, counted } from '../output.ts'
+import { ago } from '../output.ts'
 import { aloneOf, followersOf } from './publish.ts'
 
 /** One line for each published pinset. Empty if the peer's version has no publishing. */

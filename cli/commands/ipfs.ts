@@ -1,11 +1,12 @@
 /** `flotilla ipfs gc`: runs garbage collection in the Kubos. */
 
 import { collectedJson } from '../../src/api/json/repositories.ts'
+import { counted } from '../../src/text/counted.ts'
 import type { PeerId, Problem } from '../../src/types.ts'
 import { command, group } from '../command.ts'
 import { canAsk, confirm } from '../confirm.ts'
 import { connect } from '../connection.ts'
-import { counted, Failed, noteLine, ProgressLine, printJson, printLine } from '../output.ts'
+import { Failed, noteLine, ProgressLine, printJson, printLine } from '../output.ts'
 
 const collectCommand = command({
   command: 'gc',

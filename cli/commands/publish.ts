@@ -2,11 +2,12 @@
 
 import { linkIn, type Publication, publicationJson, publisherAddress, requirePublicationName } from '../../src/api/followers.ts'
 import { invalid } from '../../src/errors.ts'
+import { counted } from '../../src/text/counted.ts'
 import { withPositional } from '../arguments.ts'
 import { command } from '../command.ts'
 import { connect } from '../connection.ts'
 import { parseMetadata } from '../option-values.ts'
-import { ago, counted, noteLine, printJson, printLine, printLines, section, sizeOf } from '../output.ts'
+import { ago, noteLine, printJson, printLine, printLines, section, sizeOf } from '../output.ts'
 
 const listCommand = command({
   command: ['ls', 'list'],

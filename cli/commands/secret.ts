@@ -1,10 +1,11 @@
 /** `flotilla secret`: replaces the secret of the network while the cluster runs, and shows the progress. */
 
 import { secretStatusJson } from '../../src/api/json/secret.ts'
+import { counted } from '../../src/text/counted.ts'
 import type { PeerSecret, SecretStatus } from '../../src/types.ts'
 import { command, group } from '../command.ts'
 import { connect } from '../connection.ts'
-import { counted, printJson, printLine, printLines, tableOf } from '../output.ts'
+import { printJson, printLine, printLines, tableOf } from '../output.ts'
 
 const labels: Readonly<Record<PeerSecret['knows'], string>> = {
   new: 'the new one',

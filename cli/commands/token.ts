@@ -18,25 +18,13 @@ import type { Name } from '../../src/api/names.ts'
 import { type Right, rights } from '../../src/api/rights.ts'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
 import { invalid } from '../../src/errors.ts'
+import { counted } from '../../src/text/counted.ts'
 import { formatTime } from '../../src/text/time.ts'
 import { command, group } from '../command.ts'
 import { canAsk, confirm, yesOption } from '../confirm.ts'
 import { type CommonOptions, connect } from '../connection.ts'
 import { parseSize, parseValidity } from '../option-values.ts'
-import {
-  ago,
-  counted,
-  momentOf,
-  noteLine,
-  ProgressLine,
-  printJson,
-  printLine,
-  printLines,
-  section,
-  shellWord,
-  sizeOf,
-  tableOf
-} from '../output.ts'
+import { ago, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, section, shellWord, sizeOf, tableOf } from '../output.ts'
 import { restorableNames, undoLines, withDomains } from './names/restore.ts'
 import { fateOfContent } from './pin/remove.ts'
 

@@ -1,6 +1,7 @@
 /** The output of `follow ls`. */
 import type { ExceptionStatus, FollowStatus, NotHeldReason } from '../../cluster/features/followers/volunteer/follower.ts'
-import { ago, counted, momentOf, noteLine, printLine, printLines, roughly, section, sizeOf } from '../output.ts'
+import { counted } from '../../src/text/counted.ts'
+import { ago, momentOf, noteLine, printLine, printLines, roughly, section, sizeOf } from '../output.ts'
 import type { FollowConfig, WrittenStatus } from './follow-file.ts'
 
 type Row = readonly [label: string, text: string]

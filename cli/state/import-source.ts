@@ -4,8 +4,9 @@
  */
 import { ClusterError } from '../../src/errors.ts'
 import { type PinFileNotes, pinsInFile } from '../../src/pin-files/pin-files.ts'
+import { counted } from '../../src/text/counted.ts'
 import type { Cid, Pin } from '../../src/types.ts'
-import { counted, ProgressLine } from '../output.ts'
+import { ProgressLine } from '../output.ts'
 import { inputFile, type StoredInput, spooledInput } from '../stored-input.ts'
 
 /** Results of the first reading. */

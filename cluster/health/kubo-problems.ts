@@ -1,6 +1,7 @@
 /** Detects problems in the Kubos: their versions, their settings, their connections to each other, and copies that they cannot read. */
 import { kuboShortcoming } from '../../src/kubo/versions.ts'
 import { isLoopback } from '../../src/text/address.ts'
+import { counted } from '../../src/text/counted.ts'
 import type { PeerHealth, PeerId } from '../../src/types.ts'
 import { isLoginRefusal } from '../kubo/kubo-faults.ts'
 import { reasons, type Unavailability } from './availability.ts'
@@ -58,7 +59,7 @@ export const unreadablePins: PeerCheck = ({ id, name, kuboError }, { lost }) => 
   return detected(
     'pins-unreadable',
     ofPeer(id, 'act', { pins: count }),
-    `${name}: its Kubo cannot read ${count} ${count === 1 ? 'pin' : 'pins'}, whose bad blocks have not been replaced`,
+    `${name}: its Kubo cannot read ${counted(count, 'pin')}, whose bad blocks have not been replaced`,
     '"flotilla status --filter error" says which, why, and what to do',
     'If a file that was added with --nocopy was moved or changed, put it back',
     'Otherwise check the disk'

@@ -1,4 +1,6 @@
 /** Formats lists of pins and peers for messages. */
+
+import { counted } from '../../src/text/counted.ts'
 import type { PeerId } from '../../src/types.ts'
 
 /** The most pins that a message names. */
@@ -18,7 +20,7 @@ export function nameOf(members: readonly { readonly id: PeerId; readonly name: s
 }
 
 export function removedPins(count: number): string {
-  return `${count} removed ${count === 1 ? 'pin' : 'pins'}`
+  return counted(count, 'removed pin')
 }
 
 /** The names of the first few peers, then the number of the others. */

@@ -1,4 +1,6 @@
 /** Tells apart pins that are lost, pins that have never arrived, and other failed pins. Only those that never arrived are no problem. */
+
+import { counted } from '../../src/text/counted.ts'
 import type { HealthView } from './feature-health.ts'
 import { namesOf } from './name-lists.ts'
 import { type DetectedProblem, detected, ofPeer } from './problem.ts'
@@ -37,7 +39,7 @@ export function failedPins(view: HealthView): readonly DetectedProblem[] {
   return view.peers.flatMap(({ id, name, failed }) => {
     const pins = failed - (explained[id] ?? 0)
     if (pins <= 0) return []
-    const what = `${name}: ${pins} ${pins === 1 ? 'pin' : 'pins'} failed and will be tried again`
+    const what = `${name}: ${counted(pins, 'pin')} failed and will be tried again`
     const advice = ['"flotilla status --filter error" says which and why', '"flotilla pin recover <cid>" retries now']
     return detected('pins-failed', ofPeer(id, 'mending', { pins }), what, ...advice)
   })

@@ -2,6 +2,7 @@
 
 import { problemCodes } from '../../src/problem-codes.ts'
 import { formatDuration } from '../../src/text/codec.ts'
+import { counted } from '../../src/text/counted.ts'
 import { formatSize } from '../../src/text/size.ts'
 import type { MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
@@ -320,7 +321,7 @@ function shortPins(short: Report['short']): DetectedProblem[] {
 function stuckPins(stuck: NonNullable<Report['restoring']>['stuck']): DetectedProblem[] {
   if (stuck === undefined) return []
   const { count, named } = stuck
-  const what = `${count} ${count === 1 ? 'pin' : 'pins'} (${namesOf(named, count)}) cannot move away from drained or lost peers, because no other peer can take ${count === 1 ? 'it' : 'them'}`
+  const what = `${counted(count, 'pin')} (${namesOf(named, count)}) cannot move away from drained or lost peers, because no other peer can take ${count === 1 ? 'it' : 'them'}`
   return [detected('pins-cannot-move', { urgency: 'act', figures: { pins: count } }, what, 'add a peer, or free up space in the Kubos')]
 }
 

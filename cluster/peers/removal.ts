@@ -11,6 +11,7 @@ import type { Signed } from '../../src/api/call-options.ts'
 import { refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { counted } from '../../src/text/counted.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { LastCopies, LastCopiesOptions } from '../copies/last-copies.ts'
@@ -160,7 +161,7 @@ export class PeerRemoval {
     const { count, named, isKnown } = await lastCopies(peer, { isHeld: true, signal })
     if (count === 0) return
     throw refused(
-      `it ${isKnown ? 'has' : 'does not answer, and may have'} the only copy of ${count} removed ${count === 1 ? 'pin' : 'pins'} (${namesOf(named, count)}) whose content flotilla.unpin_delay holds. ` +
+      `it ${isKnown ? 'has' : 'does not answer, and may have'} the only copy of ${counted(count, 'removed pin')} (${namesOf(named, count)}) whose content flotilla.unpin_delay holds. ` +
         `Wait until the delay is over, bring ${count === 1 ? 'it' : 'them'} back with "flotilla trash restore", or give the content up with "flotilla trash empty". To remove the peer anyway: ${byForce(peer)}`
     )
   }
@@ -183,7 +184,7 @@ export class PeerRemoval {
 }
 
 function refuseFor(peer: PeerId, { count, named, isKnown }: LastCopies, copies: 'one' | 'minimum'): never {
-  const pins = `${count} ${count === 1 ? 'pin' : 'pins'} (${namesOf(named, count)})`
+  const pins = `${counted(count, 'pin')} (${namesOf(named, count)})`
   throw refused(
     isKnown
       ? `${copies === 'one' ? `it has the only copy of ${pins}` : `without it ${pins} would have too few copies`}, which others have not fetched yet, or cannot read: "flotilla status ${named[0]}" says how far they are. Try again when they ` +
@@ -194,7 +195,7 @@ function refuseFor(peer: PeerId, { count, named, isKnown }: LastCopies, copies: 
 
 /** `flotilla peers rm` finds this event by the id of the peer. */
 function describeGivenUp(peer: PeerId, { count, named }: Pick<LastCopies, 'count' | 'named'>): string {
-  return `without ${peer}, no member that answers has a copy of ${count} ${count === 1 ? 'pin' : 'pins'}: ${namesOf(named, count)}`
+  return `without ${peer}, no member that answers has a copy of ${counted(count, 'pin')}: ${namesOf(named, count)}`
 }
 
 /** How to force the removal. Names both ways, because clients of ipfs-cluster have no command for it. */

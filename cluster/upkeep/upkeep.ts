@@ -8,6 +8,7 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { Pause, Worker } from '../../src/runtime/worker.ts'
+import { counted } from '../../src/text/counted.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { type CidPage, PinTally } from '../copies/cid-pages.ts'
 import type { EmitEvent } from '../health/events.ts'
@@ -135,7 +136,7 @@ export class Upkeep {
     if (found === undefined) return idleMs
     try {
       const moved = found.length === 0 ? 0 : await pins.relocate(found, { signal })
-      const what = `${moved} ${moved === 1 ? 'pin' : 'pins'}`
+      const what = counted(moved, 'pin')
       if (moved > 0) emit('pins given to members', `${what} got new holders, because some were missing: ${namesOf(found)}`)
     } catch (error) {
       signal?.throwIfAborted()

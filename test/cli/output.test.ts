@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { counted, momentOf, roughly, sizeOf, tableOf, visible } from '../../cli/output.ts'
+import { momentOf, roughly, sizeOf, tableOf, visible } from '../../cli/output.ts'
+import { counted } from '../../src/text/counted.ts'
 import { Random } from '../sim/random.ts'
 
 test('a table is as wide as its cells, numbers and sizes stand to the right, and no line ends in blanks', () => {

@@ -1,10 +1,11 @@
 /** `flotilla add`: sends files and folders to the Kubo of the answering peer, and pins them in the cluster. */
 
 import { addedFileJson } from '../../../src/api/json/add.ts'
+import { counted } from '../../../src/text/counted.ts'
 import type { Cid } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
-import { counted, noteLine, ProgressLine, printJson, printLine, sizeOf } from '../../output.ts'
+import { noteLine, ProgressLine, printJson, printLine, sizeOf } from '../../output.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from '../pin/options.ts'
 import { waitForCopies, waitOption } from '../pin/wait.ts'
 import { UploadForm } from './upload-form.ts'

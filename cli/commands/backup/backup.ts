@@ -1,10 +1,11 @@
 /** `flotilla backup`, and `backup ls`. The code of the repository is loaded only by a command that needs it. */
 
 import { invalid } from '../../../src/errors.ts'
+import { counted } from '../../../src/text/counted.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
 import { command, group } from '../../command.ts'
-import { counted, momentOf, noteLine, printJson, printLines, sizeOf, tableOf } from '../../output.ts'
+import { momentOf, noteLine, printJson, printLines, sizeOf, tableOf } from '../../output.ts'
 import { checkCommand } from './check.ts'
 import { createCommand } from './create.ts'
 import { eraseCommand } from './erase.ts'

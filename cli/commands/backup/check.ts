@@ -1,10 +1,11 @@
 /** `flotilla backup check`: what it reads, and its report. */
 import { createHash, randomBytes } from 'node:crypto'
 import { invalid } from '../../../src/errors.ts'
+import { counted } from '../../../src/text/counted.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { CheckOptions, CheckResult } from '../../backup/repository/check.ts'
 import { command } from '../../command.ts'
-import { counted, Failed, type ProgressLine, printJson, printLine, printLines, sizeOf } from '../../output.ts'
+import { Failed, type ProgressLine, printJson, printLine, printLines, sizeOf } from '../../output.ts'
 import { Reporter } from './reporter.ts'
 import { openRepository, withTarget } from './repository.ts'
 

@@ -1,10 +1,11 @@
 /** `flotilla backup ls` for the pins of a snapshot, and `flotilla backup diff`. */
 import type { Json } from '../../../src/api/json/fields.ts'
 import { refused } from '../../../src/errors.ts'
+import { counted } from '../../../src/text/counted.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
 import type { Difference, SavedPin } from '../../backup/saved-pins.ts'
 import { command } from '../../command.ts'
-import { counted, momentOf, noteLine, printJson, printLine } from '../../output.ts'
+import { momentOf, noteLine, printJson, printLine } from '../../output.ts'
 import { openRepository, withTarget } from './repository.ts'
 
 export const prefixOption = {

@@ -1,13 +1,14 @@
 /** `flotilla backup prune`: its plan, the question, and the result. */
 import { invalid } from '../../../src/errors.ts'
 import { unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { counted } from '../../../src/text/counted.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
 import { dropRule } from '../../backup/repository/drops.ts'
 import type { PruneOptions, PrunePlan } from '../../backup/repository/prune.ts'
 import { parsePolicy } from '../../backup/repository/retention.ts'
 import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
-import { counted, momentOf, noteLine, printJson, printLine, printLines, sizeOf, tableOf } from '../../output.ts'
+import { momentOf, noteLine, printJson, printLine, printLines, sizeOf, tableOf } from '../../output.ts'
 import { Reporter } from './reporter.ts'
 import { openRepository, snapshotJson, withTarget } from './repository.ts'
 

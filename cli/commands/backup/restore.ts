@@ -1,13 +1,14 @@
 /** `flotilla backup restore`: its options and its summary. */
 import { ClusterError, invalid } from '../../../src/errors.ts'
 import { parseCid } from '../../../src/text/codec.ts'
+import { counted } from '../../../src/text/counted.ts'
 import type { Restored, Unrestored } from '../../backup/restore.ts'
 import type { RestoreSize } from '../../backup/restore-size.ts'
 import { restoreStateOptions, type StateOutcome } from '../../backup/saved-state.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { parsePastTime } from '../../option-values.ts'
-import { counted, Failed, incompleteExitCode, momentOf, noteLine, printJson, printLines, sizeOf } from '../../output.ts'
+import { Failed, incompleteExitCode, momentOf, noteLine, printJson, printLines, sizeOf } from '../../output.ts'
 import { openRepository } from './repository.ts'
 import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 

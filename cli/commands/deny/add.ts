@@ -7,6 +7,7 @@ import { blockKey, type Finding, gapsOf, isComplete, TakedownSearch } from '../.
 import { ClusterError, invalid, refused } from '../../../src/errors.ts'
 import { targetsInFile } from '../../../src/pin-files/pin-files.ts'
 import { inParallel } from '../../../src/runtime/pool.ts'
+import { counted } from '../../../src/text/counted.ts'
 import { reportedTarget } from '../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'
 import { command } from '../../command.ts'
@@ -14,18 +15,7 @@ import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { type InputItems, inputItems } from '../../input-items.ts'
 import { parseDurationOption } from '../../option-values.ts'
-import {
-  counted,
-  incompleteExitCode,
-  momentOf,
-  noteLine,
-  ProgressLine,
-  printJson,
-  printLine,
-  printLines,
-  roughly,
-  tableOf
-} from '../../output.ts'
+import { incompleteExitCode, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
 import { awaitRemoval, RemovalReport } from './removal.ts'
 
 export const targetsOption = { type: 'string', array: true } as const

@@ -3,8 +3,9 @@
 import type { DenyState, Keeper, ListedDenyRule } from '../../../src/api/takedown.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { rulesFor } from '../../../src/client/takedown-steps.ts'
+import { counted } from '../../../src/text/counted.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
-import { counted, Failed, incompleteExitCode, ProgressLine, shellWord, tableOf } from '../../output.ts'
+import { Failed, incompleteExitCode, ProgressLine, shellWord, tableOf } from '../../output.ts'
 
 /** Polls after which a peer that does not answer is no longer waited for. */
 const unknownPollsMax = 3

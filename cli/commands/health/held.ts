@@ -1,6 +1,8 @@
 /** The sentence about content that the Kubos keep for `flotilla.unpin_delay`, for the commands that show the state of the cluster. */
+
+import { counted } from '../../../src/text/counted.ts'
 import type { HeldSpace } from '../../../src/types.ts'
-import { counted, sizeOf } from '../../output.ts'
+import { sizeOf } from '../../output.ts'
 
 export function describeHeld({ pins, bytes, isComplete }: HeldSpace): string {
   const size = isComplete ? `${sizeOf(bytes)} in all Kubos` : bytes > 0 ? `at least ${sizeOf(bytes)} in all Kubos` : 'size unknown'

@@ -2,8 +2,8 @@
 
 import { hasAllCopies } from '../../../src/api/json/shortage.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
+import { counted } from '../../../src/text/counted.ts'
 import type { Overview, Shortage } from '../../../src/types.ts'
-import { counted } from '../../output.ts'
 
 export interface RestrictedView {
   /** With the problems of the caller's pins. */

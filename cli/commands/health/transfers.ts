@@ -1,6 +1,8 @@
 /** Says how far the peers are with fetching pins, and the leader with moving them. */
+
+import { counted } from '../../../src/text/counted.ts'
 import type { BalanceStatus, Overview, Transfer } from '../../../src/types.ts'
-import { counted, estimateTexts, sizeOf } from '../../output.ts'
+import { estimateTexts, sizeOf } from '../../output.ts'
 
 /** A line for a balance, one for the moves, and one for each peer that has been fetching for a while. */
 export function describeTransfers({ balance, moves, peers }: Pick<Overview, 'balance' | 'moves' | 'peers'>): readonly string[] {

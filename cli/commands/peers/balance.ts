@@ -4,12 +4,12 @@ import { type BalancePlan, balancePlanJson } from '../../../src/api/balance.ts'
 import { balanceStatusJson } from '../../../src/api/json/balance-status.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
+import { counted } from '../../../src/text/counted.ts'
 import type { BalancedPeer, BalanceStatus, Transfer } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import {
-  counted,
   estimateTexts,
   Failed,
   momentOf,

@@ -2,12 +2,13 @@
 
 import { planJson } from '../../../src/api/json/placement.ts'
 import { formatDuration } from '../../../src/text/codec.ts'
+import { counted } from '../../../src/text/counted.ts'
 import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
 import { type Command, command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
-import { counted, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { printJson, printLine, printLines, tableOf } from '../../output.ts'
 
 interface DutyOptions extends CommonOptions {
   readonly peer: string

@@ -1,10 +1,11 @@
 /** `flotilla id`: describes the answering peer. */
 
 import { peerInfoJson } from '../../../src/api/json/peers.ts'
+import { counted } from '../../../src/text/counted.ts'
 import type { PeerInfo } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
-import { counted, printJson, printLines } from '../../output.ts'
+import { printJson, printLines } from '../../output.ts'
 
 export const idCommand = command({
   async handler(options) {

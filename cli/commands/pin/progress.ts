@@ -1,6 +1,8 @@
 /** Describes the progress of copies as text. */
+
+import { counted } from '../../../src/text/counted.ts'
 import type { CopyProgress, FetchProgress } from '../../../src/types.ts'
-import { counted, estimateTexts, roughly, sizeOf } from '../../output.ts'
+import { estimateTexts, roughly, sizeOf } from '../../output.ts'
 
 const barWidth = 20
 /** Shortest pause between blocks that is mentioned, because blocks arrive in bursts. */

@@ -3,8 +3,9 @@ import type { WaitLevel } from '../../../src/api/core.ts'
 import { pinToJson } from '../../../src/api/json/pins.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError } from '../../../src/errors.ts'
+import { counted } from '../../../src/text/counted.ts'
 import type { Pin, PinOptions, PinProgress } from '../../../src/types.ts'
-import { counted, noteLine, ProgressLines, printJson, printLine } from '../../output.ts'
+import { noteLine, ProgressLines, printJson, printLine } from '../../output.ts'
 import { changedCopies, copyLines, fetchingCopies } from './progress.ts'
 
 /** Time between two lines about a fetch, if there is no terminal. */

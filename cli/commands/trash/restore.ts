@@ -5,7 +5,8 @@ import { type ContentState, type RestoreOutcome, type RestoreResult, restoreOutc
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { refused } from '../../../src/errors.ts'
 import { isVersion } from '../../../src/pin-requests.ts'
-import { counted, Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine } from '../../output.ts'
+import { counted } from '../../../src/text/counted.ts'
+import { Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine } from '../../output.ts'
 import { restorableNames, undoLines } from '../names/restore.ts'
 import type { Selection } from './selection.ts'
 

@@ -5,10 +5,11 @@ import { purgedJson, type TrashedRequest, trashedJson } from '../../../src/api/t
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
+import { counted } from '../../../src/text/counted.ts'
 import { command, group } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
-import { counted, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
+import { momentOf, noteLine, ProgressLine, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
 import { nothingSelected, restore } from './restore.ts'
 import { requireExplicit, type Selection, selectionOf, withExplicitFilters, withFilters } from './selection.ts'
 

@@ -1,6 +1,7 @@
 /** Detects, for each target, that backups have stopped, failed, are incomplete or damaged. A cluster that never made one has no problem. */
 
 import { defaultBackupWithinMs } from '../../../src/api/backup.ts'
+import { counted } from '../../../src/text/counted.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { BackupFailure, BackupStatus } from '../../../src/types.ts'
 import { type DetectedProblem, detected } from '../../health/problem.ts'
@@ -145,8 +146,4 @@ function lastComplete({ completeAt }: Pick<BackupStatus, 'completeAt'>): string 
 
 function second(ms: number): string {
   return formatTime(ms - (ms % 1_000))
-}
-
-function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }

@@ -1,6 +1,7 @@
 /** What the overview says about the block indexes of the peers: their progress, and why one is stuck. */
 
 import { z } from 'zod'
+import { counted } from '../../../src/text/counted.ts'
 import type { PeerHealth } from '../../../src/types.ts'
 import type { FeatureHealth } from '../../health/feature-health.ts'
 import { detected, ofPeer, type PeerCheck } from '../../health/problem.ts'
@@ -58,5 +59,5 @@ function indexNotes(peers: readonly PeerHealth[]): readonly string[] {
 }
 
 function pins(count: number): string {
-  return `${count} ${count === 1 ? 'pin' : 'pins'}`
+  return counted(count, 'pin')
 }

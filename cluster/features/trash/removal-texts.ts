@@ -1,4 +1,6 @@
 /** What events and problems say about removed requests, with the command that restores them. */
+
+import { counted } from '../../../src/text/counted.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { Port } from '../../../src/types.ts'
 import { type DetectedProblem, detected } from '../../health/problem.ts'
@@ -56,7 +58,7 @@ export function massRemovalProblem({ by, key, since, until, requests, held }: Ma
       'For the authors, see "flotilla events"'
     )
   }
-  const what = `${by === '' ? 'Callers without a login have' : `${by} has`} removed ${counted(requests)}`
+  const what = `${by === '' ? 'Callers without a login have' : `${by} has`} removed ${counted(requests, 'pin request')}`
   // The command comes first, because a chat message shortens long lines.
   const undo = `To undo it: "${restoreCommand({ by, since, until })}"`
   const advice = held < requests ? `Until then, ${stopCollections}` : 'The Kubos keep the content for flotilla.unpin_delay'
@@ -84,10 +86,6 @@ function shellWord(text: string): string {
   return `$'${text.replace(/['"@<>\\\p{C}]/gu, escaped)}'`
 }
 
-function counted(requests: number): string {
-  return requests === 1 ? '1 pin request' : `${requests} pin requests`
-}
-
 function were(requests: number): string {
-  return `${counted(requests)} ${requests === 1 ? 'was' : 'were'}`
+  return `${counted(requests, 'pin request')} ${requests === 1 ? 'was' : 'were'}`
 }
