@@ -11,11 +11,15 @@ export interface HolderSizesParts {
   readonly members: () => readonly Pick<KnownPeer, 'id' | 'isAlive'>[]
 }
 
+export interface MeasureOptions extends Abortable {
+  readonly onMeasuring?: () => void
+}
+
 /** @param pins at most `findMax` @returns their bytes; `null` where no holder has measured them yet */
 export async function sizesAtHolders(
   { rpc, members }: HolderSizesParts,
   pins: readonly Pin[],
-  { signal, onMeasuring }: Abortable & { readonly onMeasuring?: () => void } = {}
+  { signal, onMeasuring }: MeasureOptions = {}
 ): Promise<readonly (number | null)[]> {
   const peers = members()
     .flatMap(({ id, isAlive }) => (isAlive || id === rpc.self ? [id] : []))

@@ -1,6 +1,7 @@
 /** Builds the view of the copies on all peers, the calls that serve it, and its readers, including garbage collection. */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { Cid } from '../../src/types.ts'
+import type { Cid, Pin } from '../../src/types.ts'
+import { type MeasureOptions, sizesAtHolders } from '../copies/holder-sizes.ts'
 import { serveLocalCopies } from '../copies/local-copies.ts'
 import { LostPins } from '../copies/lost-pins.ts'
 import { Recovery } from '../copies/recovery.ts'
@@ -43,6 +44,7 @@ export function buildCopies(
     recovery,
     failover,
     wait: (cid: Cid, options?: WaitOptions) => waitForCopies(waitParts, cid, options),
+    measure: (some: readonly Pin[], options?: MeasureOptions) => sizesAtHolders({ rpc, members: reader.members }, some, options),
     lost: new LostPins({ ...reader, tracker, isLost, members, onChange: () => later.parts.reporter.schedule() }),
     /** Begins to answer calls. */
     start() {

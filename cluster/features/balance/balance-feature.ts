@@ -4,7 +4,6 @@ import { z } from 'zod'
 import type { BalanceApi } from '../../../src/api/balance.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../../src/types.ts'
-import { sizesAtHolders } from '../../copies/holder-sizes.ts'
 import { nameOf } from '../../health/name-lists.ts'
 import { reportSection } from '../../health/report-section.ts'
 import type { Core } from '../../parts/core.ts'
@@ -23,10 +22,10 @@ export interface BalanceFeature extends Feature<BalanceApi> {
 const marksSection = reportSection('marksSince', z.number())
 
 export function buildBalance(core: Core): BalanceFeature {
-  const { self, clock, log, settings, store, network, monitor, pinset, pins, ipfs, upkeep, emit } = core
+  const { self, clock, log, settings, store, monitor, pinset, pins, ipfs, upkeep, emit } = core
   const { consensus, requireState, isLeader } = core.agreed
   const { candidates, roster, capabilities, nowMs } = core.peers
-  const { view, repositories } = core.copies
+  const { view, repositories, measure } = core.copies
   const shared = { pinset, pins, candidates, isLeader, emit, clock, log, view, nowMs, nameOf: (peer: PeerId) => nameOf(roster.peers, peer) }
   const record = new BalanceRecord({ ...shared, consensus, capabilities })
   const marks = new Marks({ store, capabilities, isReady: () => consensus.isReady, nowMs })
@@ -36,11 +35,7 @@ export function buildBalance(core: Core): BalanceFeature {
     const report = monitor.of(peer)?.report
     return { kuboDiskBytes: report?.kuboDiskBytes, marksSince: marksSection.of(report) }
   }
-  const holders = { rpc: network, members: () => roster.peers }
-  const balancer = new Balancer(
-    { ...shared, record, sizes, reportOf, repinner: upkeep.repinner, measure: (some, options) => sizesAtHolders(holders, some, options) },
-    settings.restoring
-  )
+  const balancer = new Balancer({ ...shared, record, sizes, reportOf, repinner: upkeep.repinner, measure }, settings.restoring)
   const calls = new BalanceCalls(
     { ...shared, record, sizes, reportOf, requireState },
     {

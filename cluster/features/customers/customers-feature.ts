@@ -1,7 +1,6 @@
 /** Customers: tokens, their quotas, and the cluster as each caller may see it. */
 import type { Access, ClusterApi } from '../../../src/api/cluster-api.ts'
 import type { CustomersApi } from '../../../src/api/customers.ts'
-import { sizesAtHolders } from '../../copies/holder-sizes.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
 import type { QuotaHook } from '../../pins/pin-hooks.ts'
@@ -84,10 +83,9 @@ export function buildCustomers(
   }
 }
 
-function buildUsage({ self, clock, store, network, tasks, pinset, monitor, ipfs, peers: { roster } }: Core): Usage {
-  const holders = { rpc: network, members: () => roster.peers }
+function buildUsage({ self, clock, store, tasks, pinset, monitor, ipfs, copies, peers: { roster } }: Core): Usage {
   const canMeasure = () =>
     ipfs.tracker.kuboError === '' ||
     roster.peers.some(({ id, isAlive }) => id !== self && isAlive && monitor.of(id)?.report.kuboError === '')
-  return new Usage({ pinset, store, clock, tasks, canMeasure, measure: (some, options) => sizesAtHolders(holders, some, options) })
+  return new Usage({ pinset, store, clock, tasks, canMeasure, measure: copies.measure })
 }

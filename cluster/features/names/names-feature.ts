@@ -5,7 +5,6 @@ import type { NamesApi, RemovedNamesApi } from '../../../src/api/names.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Cid } from '../../../src/types.ts'
 import { resolvePath } from '../../content/resolve-path.ts'
-import { sizesAtHolders } from '../../copies/holder-sizes.ts'
 import type { DetectedProblem } from '../../health/problem.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
@@ -155,8 +154,7 @@ function buildNameCalls(core: Core, { ipns, denials, trash: { trash } }: Needs, 
   )
 }
 
-function buildTrackedNames({ clock, network, tasks, pinset, agreed, ipfs, peers, health }: Core, names: Names): TrackedNames {
-  const holders = { rpc: network, members: () => peers.roster.peers }
+function buildTrackedNames({ clock, tasks, pinset, agreed, ipfs, copies, health }: Core, names: Names): TrackedNames {
   return new TrackedNames({
     kubo: ipfs.kubo,
     tasks,
@@ -166,7 +164,7 @@ function buildTrackedNames({ clock, network, tasks, pinset, agreed, ipfs, peers,
     async measure(cid, options) {
       const pin = await pinset.get(cid)
       if (pin === undefined) throw new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned before it became a version`)
-      return (await sizesAtHolders(holders, [pin], options))[0] ?? null
+      return (await copies.measure([pin], options))[0] ?? null
     },
     isLeader: agreed.isLeader,
     onChange: () => health.reporter.schedule()
