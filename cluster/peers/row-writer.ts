@@ -1,12 +1,12 @@
 /** Changes a row of a generic table: reads it, lets the caller decide, proposes the result, and starts again after a conflict. */
-import { ClusterError } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../src/runtime/mutexes.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { GenericTable } from '../state/generic-table.ts'
-import { decodeResult, encodeOperation, tableOperation } from '../state/operations.ts'
+import { encodeOperation, tableOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Capabilities } from './capabilities.ts'
+import { compareAndSwap } from './compare-and-swap.ts'
 
 export interface RowWriterParts {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
@@ -42,17 +42,17 @@ export class RowWriter {
     const { consensus, pinset, capabilities, requireState } = this.#parts
     requireState()
     using _lock = await this.#mutexes.lock(`${table.name}/${key}`, { signal })
-    for (let attempt = 0; attempt < attemptsMax; attempt++) {
-      await consensus.readBarrier({ signal })
+    const prepare = () => {
       const rows = pinset.table(table)
       const before = rows.get(key)
       const after = edit(before)
-      if (after === before) return false
+      if (after === before) return undefined
       const operation = encodeOperation(tableOperation(table, { key, basedOn: rows.revisionOf(key), value: after ?? null }))
       capabilities.require(table, `the table ${table.name} can be changed`)
-      const { result } = await consensus.propose(operation, { signal })
-      if (decodeResult(result).status === 'done') return true
+      return operation
     }
-    throw new ClusterError({ code: 'conflict' }, `others have changed this row of ${table.name} ${attemptsMax} times meanwhile: try again`)
+    const catchUp = () => consensus.readBarrier({ signal })
+    const conflictMessage = `others have changed this row of ${table.name} ${attemptsMax} times meanwhile: try again`
+    return await compareAndSwap(consensus, { catchUp, prepare, attemptsMax, conflictMessage }, { signal })
   }
 }

@@ -1,12 +1,12 @@
 /** Changes the agreed row of the backups, and knows which saved states this cluster has seen. */
 import { randomBytes } from 'node:crypto'
 import type { SavedKind, SavedState } from '../../../src/api/backup.ts'
-import { ClusterError } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
 import type { EmitEvent } from '../../health/events.ts'
 import type { Capabilities } from '../../peers/capabilities.ts'
-import { decodeResult, encodeOperation, tableOperation } from '../../state/operations.ts'
+import { compareAndSwap } from '../../peers/compare-and-swap.ts'
+import { encodeOperation, tableOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { type AgreedBackups, backupTable, originsMax, type Restore, restoresMax } from './backup-table.ts'
 
@@ -81,15 +81,15 @@ export class Ledger {
   async change(edit: (row: AgreedBackups) => AgreedBackups, { signal }: Abortable): Promise<void> {
     const { consensus, pinset, capabilities, requireState } = this.#parts
     requireState()
-    for (let attempt = 0; attempt < attemptsMax; attempt++) {
-      await consensus.readBarrier({ signal })
+    const prepare = () => {
       capabilities.require(backupTable, 'the cluster keeps track of backups')
       const before = pinset.table(backupTable) ?? firstRow()
       const change = { ...edit(before), revision: before.revision + 1 }
-      const { result } = await consensus.propose(encodeOperation(tableOperation(backupTable, change)), { signal })
-      if (decodeResult(result).status === 'done') return
+      return encodeOperation(tableOperation(backupTable, change))
     }
-    throw new ClusterError({ code: 'conflict' }, `others have changed the record of the backups ${attemptsMax} times meanwhile: try again`)
+    const catchUp = () => consensus.readBarrier({ signal })
+    const conflictMessage = `others have changed the record of the backups ${attemptsMax} times meanwhile: try again`
+    await compareAndSwap(consensus, { catchUp, prepare, attemptsMax, conflictMessage }, { signal })
   }
 }
 

@@ -1,10 +1,10 @@
 /** Changes the agreed row of the balance, and describes it for people. */
-import { ClusterError } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { BalancedPeer, BalanceStatus, PeerId } from '../../../src/types.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
 import type { Capabilities } from '../../peers/capabilities.ts'
-import { decodeResult, encodeOperation, tableOperation } from '../../state/operations.ts'
+import { compareAndSwap } from '../../peers/compare-and-swap.ts'
+import { encodeOperation, tableOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { garbageOn, surplusOf } from './balance-plan.ts'
 import { type AgreedBalance, balanceTable, type Disk, reasonLengthMax } from './balance-table.ts'
@@ -68,16 +68,16 @@ export class BalanceRecord {
    * @throws ClusterError `older_peers`, `no_leader`, `conflict`
    */
   async change(edit: (row: AgreedBalance | null) => Omit<AgreedBalance, 'revision'> | undefined, { signal }: Abortable): Promise<boolean> {
-    for (let attempt = 0; attempt < attemptsMax; attempt++) {
+    const prepare = () => {
       const { row } = this
       const next = edit(row)
-      if (next === undefined) return false
+      if (next === undefined) return undefined
       this.requireFeature()
       const change = { ...next, reason: next.reason.slice(0, reasonLengthMax).toWellFormed(), revision: (row?.revision ?? 0) + 1 }
-      const { result } = await this.#parts.consensus.propose(encodeOperation(tableOperation(balanceTable, change)), { signal })
-      if (decodeResult(result).status === 'done') return true
+      return encodeOperation(tableOperation(balanceTable, change))
     }
-    throw new ClusterError({ code: 'conflict' }, 'the balance was changed by others meanwhile: try again')
+    const conflictMessage = 'the balance was changed by others meanwhile: try again'
+    return await compareAndSwap(this.#parts.consensus, { prepare, attemptsMax, conflictMessage }, { signal })
   }
 }
 
