@@ -224,11 +224,6 @@ export function primaryOf(requests: readonly PinRequest[]): PinRequest {
   return requests.reduce((primary, other) => (primary.key !== '' && other.created > primary.created ? other : primary))
 }
 
-/** The pin as if it had only this request, which lists show under its own name. */
-export function asRequested({ pin, request }: Requested): Pin {
-  return withRequests(pin, [{ ...request, key: '' }])
-}
-
 /** The id of a request in the REST API and on the command line. It is unique among the requests of one CID. */
 export function requestId({ key }: Pick<PinRequest, 'key'>): string {
   return key === '' ? 'base' : key
