@@ -275,7 +275,7 @@ suite('two token owners who pin the same CID', () => {
     await assert.rejects(api.pin(testCid(13)), /allows 2 pins, and there are 2/)
     await api.unpin(testCid(11))
     await assert.rejects(api.pin(testCid(14)), /allows 2\.5 kB, and its pins have 1\.0 kB, and this one has 1\.6 kB: remove some/)
-    await assert.rejects(api.pin(testCid(15)), /this one has 2501: ask for a higher limit/)
+    await assert.rejects(api.pin(testCid(15)), /this one has 2\.5 kB: ask for a higher limit/)
     const [listed] = (await cluster.tokens()).filter(({ name }) => name === 'small')
     assert.deepEqual([listed?.pins, listed?.bytes], [1, 1_000])
   })
