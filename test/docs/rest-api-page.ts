@@ -20,10 +20,11 @@ const routes = new Map(described.map(route => [`${route.method} ${shownPath(rout
 export function restApiPage(page: string): string {
   const [head = '', ...sections] = page.split(/^(?=### )/m)
   const explained: Explained = new Map()
-  return [
+  const parts = [
     withPart(head, /^\| status \|.*\n(\|.*\n)*\n?/m, errorTable(), 'end'),
     ...sections.map(section => printed(section, explained))
-  ].join('')
+  ]
+  return `${parts.join('').trimEnd()}\n`
 }
 
 /** For each option and field that is explained already, the route under which it is. */

@@ -41,7 +41,7 @@ export const balanceCommand = command({
       .option('include-older', {
         type: 'boolean',
         default: false,
-        describe: 'Also move imported pins and those of flotilla 0.2.0, which may have been placed by hand'
+        describe: 'Also move imported and older pins, which may have been placed by hand'
       })
       .option('stop', { type: 'boolean', default: false, describe: 'Stop the running balance; completed moves stay' })
       .example('$0 peers balance', 'after a peer with an empty disk has joined'),
