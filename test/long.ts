@@ -78,7 +78,7 @@ const checksOf: Record<(typeof parts)[number], () => Check[]> = {
       TEST_SEED: `${seed}`,
       TEST_RUNS_FACTOR: `${amounts.runsFactor}`
     }),
-  durations: () => testFiles(/^import .*\b((checkDuration|timed)\b.*\/long-run\.ts'|consensusSuite)/m, { TEST_TIMED: '1' }),
+  durations: () => testFiles(/^import .*\b((checkDuration|timed|isLongRun)\b.*\/long-run\.ts'|consensusSuite)/m, { TEST_TIMED: '1' }),
   'chaos:raft': () => chaos('raft'),
   'chaos:etcd': () => chaos('etcd')
 }

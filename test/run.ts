@@ -24,7 +24,7 @@ const { values: flags, positionals: patterns } = parseArgs({
   allowPositionals: true
 })
 
-/** An unchanged `ipfs` program pins through any peer, all Kubos get copies, and killing all peers loses nothing. */
+/** An unchanged `ipfs` program pins through any peer, and all Kubos get copies. */
 const smokeTest = 'test/e2e/replication.test.ts'
 /** `npm test` leaves these out. */
 const slow = [

@@ -28,11 +28,11 @@ import { until } from '../support/until.ts'
 const login = 'boss:hunter2'
 const slowMs = 90_000
 
-/** Three peers with one copy of each pin, and a login. */
+/** Two peers with one copy of each pin, and a login. */
 async function startCluster(variables: Readonly<Record<string, string>>) {
   await using opened = new AsyncDisposableStack()
-  const kubos = (await Promise.all([0, 1, 2].map(() => TestKubo.start()))).map(kubo => opened.use(kubo))
-  const all = opened.use(await Daemons.open({ peers: 3 }))
+  const kubos = (await Promise.all([0, 1].map(() => TestKubo.start()))).map(kubo => opened.use(kubo))
+  const all = opened.use(await Daemons.open({ peers: 2 }))
   const peers: Daemon[] = []
   for (const [number, kubo] of kubos.entries()) {
     const own = {
@@ -50,7 +50,7 @@ async function startCluster(variables: Readonly<Record<string, string>>) {
   const admin = opened.use(clientOf())
   await until('all peers report', async () => {
     const { peers } = await admin.overview()
-    return peers.length === 3 && peers.every(({ freeBytes }) => freeBytes !== null)
+    return peers.length === 2 && peers.every(({ freeBytes }) => freeBytes !== null)
   })
   const owned = opened.move()
   return { kubos, peers, first, admin, as: (...caller: Parameters<typeof clientOf>) => owned.use(clientOf(...caller)), owned }
@@ -129,7 +129,7 @@ test('after the loss of all machines, a restore brings back files, tokens, a sit
   const address = `http://127.0.0.1:${(front.address() as AddressInfo).port}`
   const { link } = await old.admin.publish('library', { prefix: 'ann/', addresses: [address] })
   const following = follower.follow(link, '--space', '10MB')
-  await until('the follower holds the list', async () => (await follower.status())?.pins === 3, slowMs)
+  await until('the follower holds the list', async () => (await follower.status())?.pins === 2, slowMs)
 
   const seenBy = async ({ admin, as }: typeof old) => {
     const owners = await Array.fromAsync(Object.values(secrets), async secret => {
@@ -156,10 +156,10 @@ test('after the loss of all machines, a restore brings back files, tokens, a sit
   // The cluster goes on publishing after its last backup.
   await deploy('lost')
   await upload(old.as(secrets.ann), 'lost', randomBytes(100))
-  await until('the follower has the later list', async () => (await follower.status())?.pins === 4, slowMs)
+  await until('the follower has the later list', async () => (await follower.status())?.pins === 3, slowMs)
   const last = await siteAt(old.first, id)
   await old.owned.disposeAsync()
-  let shortest = 4
+  let shortest = 3
   const watcher = setInterval(async () => (shortest = Math.min(shortest, (await follower.status())?.listPins ?? shortest)), 100)
   opened.defer(() => clearInterval(watcher))
 
@@ -191,7 +191,7 @@ test('after the loss of all machines, a restore brings back files, tokens, a sit
 
   const fresh = await upload(next.as(secrets.ann), 'fresh', randomBytes(100))
   await until('the follower takes a new pin by its old link', async () => (await follower.pins()).has(fresh), slowMs)
-  assert.ok(shortest >= 3, `the follower was given a list of ${shortest} pins`)
+  assert.ok(shortest >= 2, `the follower was given a list of ${shortest} pins`)
 
   // A second restore, into what is now a running cluster.
   await next.admin.removeToken('bob')

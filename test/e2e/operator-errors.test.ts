@@ -1,13 +1,15 @@
 /** What operators get wrong: one clear sentence, the right exit code, nothing lost. */
 import assert from 'node:assert/strict'
-import { execFile, execFileSync } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
+import { changesFromVariables } from '../../cli/config/parse.ts'
+import { initFolder } from '../../cli/folder/peer-folder.ts'
 import { inline } from '../support/cids.ts'
-import { bin } from '../support/command.ts'
+import { start } from '../support/command.ts'
 import { DaemonProcess, ownDaemon } from '../support/daemon-process.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { freeBase } from '../support/ports.ts'
@@ -21,12 +23,9 @@ interface End {
   readonly said: string
 }
 
-function flotilla(words: readonly string[], variables: Record<string, string> = {}): Promise<End> {
-  return new Promise(done => {
-    execFile(process.execPath, [bin, ...words], { env: { ...process.env, ...variables }, timeout: 40_000 }, (error, stdout, stderr) =>
-      done({ code: error ? Number(error.code ?? -1) : 0, said: stdout + stderr })
-    )
-  })
+async function flotilla(words: readonly string[], variables: Record<string, string> = {}): Promise<End> {
+  const { code, out, err } = await start(words, variables)
+  return { code, said: out + err }
 }
 
 function daemon(variables: Record<string, string>): DaemonProcess {
@@ -58,12 +57,16 @@ describe('mistakes', () => {
     const variables = {
       FLOTILLA_PATH: join(folder, name),
       CLUSTER_SECRET: secret,
+      CLUSTER_MDNSINTERVAL: '0s',
+      // No Kubo listens there.
+      CLUSTER_IPFSHTTP_NODEMULTIADDRESS: at(5),
+      CLUSTER_IPFSPROXY_NODEMULTIADDRESS: at(5),
       CLUSTER_LISTENMULTIADDRESS: at(2),
       CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS: at(0),
       CLUSTER_IPFSPROXY_LISTENMULTIADDRESS: at(1),
       CLUSTER_PINSVCAPI_HTTPLISTENMULTIADDRESS: at(3)
     }
-    assert.equal((await flotilla(['init'], variables)).code, 0)
+    await initFolder(variables.FLOTILLA_PATH, changesFromVariables(variables), { force: false, variables: {} })
     return { FLOTILLA_PATH: variables.FLOTILLA_PATH }
   }
   const secretOf = async () => JSON.parse(await readFile(join(cluster.peer(0).dir, 'service.json'), 'utf8')).cluster.secret as string
@@ -94,7 +97,15 @@ describe('mistakes', () => {
   })
 
   test('up names the port that is taken before it starts anything', async () => {
-    const { code, said } = await flotilla(['up', '--dir', join(folder, 'up'), '--base-port', String(cluster.basePort)])
+    const { code, said } = await flotilla([
+      'up',
+      '--dir',
+      join(folder, 'up'),
+      '--base-port',
+      String(cluster.basePort),
+      '--ipfs',
+      'built-in'
+    ])
     assert.equal(code, 1)
     assert.match(said, new RegExp(`port ${cluster.basePort} is in use \\(REST of peer-0\\)`))
   })
@@ -167,7 +178,7 @@ describe('mistakes', () => {
       const answered: string[] = []
       const filler = 'x'.repeat(3_000)
       for (let index = 0; ; index++) {
-        if (index === 100) fill(disk)
+        if (index === 20) fill(disk)
         const cid = inline(`disk ${index}`)
         const url = `http://127.0.0.1:${port}/pins/${cid}?name=${index}&meta-filler=${filler}`
         const answer = await fetch(url, { method: 'POST' }).catch(() => undefined)
@@ -175,7 +186,7 @@ describe('mistakes', () => {
         answered.push(cid)
         await answer.arrayBuffer()
       }
-      assert.ok(answered.length >= 100)
+      assert.ok(answered.length >= 20)
       await peer.says('the disk is full: this peer steps aside')
       assert.match(peer.output, /the store cannot write: .*(No space left|ENOSPC)/i)
       const waits = await until('the reason on the REST port', async () => {

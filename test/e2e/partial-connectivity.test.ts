@@ -4,6 +4,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { messageOf } from '../../src/errors.ts'
 import type { Cid } from '../../src/types.ts'
+import { isLongRun } from '../support/long-run.ts'
 import { MachineKubo } from '../support/machine-kubo.ts'
 import { type Machine, Machines, whyNoMachines } from '../support/machines.ts'
 import { until } from '../support/until.ts'
@@ -16,6 +17,8 @@ const variables = {
   CLUSTER_IPFSHTTP_NODEMULTIADDRESS: '/ip4/127.0.0.1/tcp/5001',
   CLUSTER_MDNSINTERVAL: '0'
 }
+/** Each Kubo is the source of a pin with one, two and three copies. */
+const pinsPerRound = isLongRun ? 45 : 15
 const addressOf = (at: number) => `10.6.0.${at + 1}`
 
 /** Lets no packet pass between two machines. */
@@ -31,7 +34,7 @@ function cut(machines: readonly Machine[], one: number, other: number): void {
   }
 }
 
-test('200 pins get their copies, under three leaders, while each peer is killed once', { skip, timeout: 900_000 }, async () => {
+test('pins get their copies under three leaders, while peers are killed', { skip, timeout: 900_000 }, async () => {
   await using world = await Machines.open()
   const machines = [0, 1, 2, 3, 4].map(at => world.add(`${addressOf(at)}/24`))
   cut(machines, 0, 1)
@@ -46,53 +49,48 @@ test('200 pins get their copies, under three leaders, while each peer is killed 
   const contacts = [0, 4, 0, 0, 0]
   for (const at of [4, 1, 2, 3]) await machines[at]?.start(variables, '--bootstrap', `/ip4/${addressOf(contacts[at] ?? 0)}/tcp/9096`)
   const overviewOf = (at: number) => clients[at]?.overview().catch(() => undefined)
-  const areWhole = async () => (await Promise.all(machines.map((_, at) => overviewOf(at)))).every(seen => seen?.votersReached === 5)
-  await until('five members that all reach each other', areWhole, 120_000)
+  const untilWhole = async () => {
+    for (const at of machines.keys())
+      await until(`peer ${at} reaches all`, async () => (await overviewOf(at))?.votersReached === 5, 120_000)
+  }
+  await untilWhole()
 
-  const leaderSeenBy = async (at: number) => {
-    const { leader = null, peers = [] } = (await overviewOf(at)) ?? {}
-    const name = peers.find(({ id }) => id === leader)?.name
-    return name === undefined ? undefined : Number(name.at(-1))
+  const running = () => [...machines.keys()].filter(at => machines[at]?.daemon.isRunning)
+  const killLeader = async () => {
+    const leading = await until('a running peer leads', async () => {
+      const { leader, peers = [] } = (await overviewOf(running()[0] ?? 0)) ?? {}
+      const machine = machines[Number(peers.find(({ id }) => id === leader)?.name.at(-1))]
+      return machine?.daemon.isRunning ? machine : undefined
+    })
+    await leading.daemon.kill()
+    return leading
   }
   const acknowledged = new Map<Cid, number>()
-  const leaders = new Set<number>()
-  const left = new Set(machines.keys())
-  while (left.size > 0) {
-    if (leaders.size === 2) {
-      // Without the two that have led, another one must.
-      const earlier = [...leaders]
-      const [other] = [...machines.keys()].filter(at => !leaders.has(at)) as [number, ...number[]]
-      for (const at of earlier) await machines[at]?.daemon.kill()
-      await until('a third leader', async () => !earlier.includes((await leaderSeenBy(other)) ?? (earlier[0] as number)), 60_000)
-      for (const at of earlier) await machines[at]?.start(variables)
-      await until('all members after a third leader', areWhole, 120_000)
-    }
-    const leader = await leaderSeenBy(4)
-    if (leader !== undefined) leaders.add(leader)
-    // The leader, if it was not killed before.
-    const killed = leader !== undefined && left.has(leader) ? leader : ([...left][0] as number)
-    left.delete(killed)
-    await machines[killed]?.daemon.kill()
-    const alive = clients.filter((_, at) => at !== killed)
-    const pinOne = async (number: number) => {
-      const cid = (await kubos[number % 5]?.add()) as Cid // there are five
-      const copies = 1 + (number % 3)
-      const options = { replicationMin: copies, replicationMax: copies }
-      // Until there is a leader again, clients are told to come back.
-      const isPinned = () =>
-        alive[number % 4]?.pin(cid, options).then(
-          () => true,
-          () => false
-        )
-      await until(`pin ${number} after peer ${killed} was killed`, isPinned, 60_000)
-      acknowledged.set(cid, copies)
-    }
-    for (let made = 0; made < 40; made += 8) await Promise.all(Array.from({ length: 8 }, (_, at) => pinOne(made + at)))
-    await machines[killed]?.start(variables)
-    await until('all members again', areWhole, 120_000)
+  const pinOne = async (number: number) => {
+    const cid = (await kubos[number % 5]?.add()) as Cid // there are five
+    const copies = 1 + (number % 3)
+    const client = clients[running()[number % running().length] ?? 0]
+    // Until there is a leader again, clients are told to come back.
+    await until(`pin ${number}`, () => client?.pin(cid, { replicationMin: copies, replicationMax: copies }).catch(() => undefined), 60_000)
+    acknowledged.set(cid, copies)
   }
-  assert.equal(acknowledged.size, 200)
-  assert.ok(leaders.size >= 3, `only ${leaders.size} peers have led`)
+  const pinRound = () => Promise.all(Array.from({ length: pinsPerRound }, (_, number) => pinOne(number)))
+
+  await pinRound()
+  // The first leader stays down, so a third peer must follow the second.
+  const killed: Machine[] = []
+  while (killed.length < 2) {
+    killed.push(await killLeader())
+    await pinRound()
+  }
+  for (const machine of killed) await machine.start(variables)
+  await untilWhole()
+  for (const machine of isLongRun ? machines.filter(one => !killed.includes(one)) : []) {
+    await machine.daemon.kill()
+    await pinRound()
+    await machine.start(variables)
+    await untilWhole()
+  }
 
   const missing = async () => {
     const held = await Promise.all(kubos.map(kubo => kubo.pins()))

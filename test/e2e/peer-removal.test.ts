@@ -1,84 +1,76 @@
-/** Peers that are taken out of a cluster on real Kubos. */
+/** Peers that are taken out of a cluster on real Kubos. Each test removes another one. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import { parseCid } from '../../src/text/codec.ts'
+import { after, before, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { reportedWithinMs } from '../../cluster/copies/missing-pins.ts'
+import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { inline, testCid } from '../support/cids.ts'
-import { LocalCluster } from '../support/local-cluster.ts'
+import { KuboWorld } from '../support/kubo-world.ts'
+import { place } from '../support/placed.ts'
 import { until } from '../support/until.ts'
 
+const [kept, lacking, unpinned] = [inline('kept'), inline('removed in Kubo'), inline('unpinned while it is away')]
+let world: KuboWorld
+/** Only peer 1 has them. */
+let onlyCopies: readonly Cid[]
+
+before(async () => {
+  world = await KuboWorld.open({ peers: 3, variables: { CLUSTER_FLOTILLA_PROPOSETIMEOUT: '1m' } })
+  for (const cid of [kept, lacking, unpinned]) {
+    await world.peer(0).client.pin(cid)
+    await until('all have it', async () => (await world.holders(cid)).length === 3)
+  }
+  onlyCopies = await world.content(3, { bytes: 700_000 })
+  await place(world, new Map(onlyCopies.map(cid => [cid, [1]])))
+  await world.source.kill()
+})
+after(() => world[Symbol.asyncDispose]())
+
 /** As `ipfs-cluster-ctl peers rm` does. */
-async function remove(cluster: LocalCluster, id: string): Promise<{ status: number; message: string }> {
-  const answer = await fetch(`${cluster.peer(0).rest}/peers/${id}`, { method: 'DELETE' })
-  const text = await answer.text()
-  return { status: answer.status, message: text === '' ? '' : JSON.parse(text).message }
+async function remove(id: PeerId): Promise<void> {
+  const answer = await fetch(`${urlOf(socketAddressOf(world.peer(0).rest))}/peers/${id}`, { method: 'DELETE' })
+  assert.deepEqual([answer.status, await answer.text()], [204, ''])
 }
 
-/** Past the daemon. */
-async function ask(cluster: LocalCluster, number: number, command: string): Promise<void> {
-  const { status } = await fetch(`${cluster.peer(number).kubo}/api/v0/${command}`, { method: 'POST' })
-  assert.equal(status, 200, command)
+const hasPin = async (number: number, cid: Cid) => (await world.kubo(number).call(`pin/ls?arg=${cid}&type=recursive`)).status === 200
+
+/** No call shows which pins a report names as missing. So this counts the time in which peer 2 answers peer 0, which a stall does not use up. */
+async function untilReportedMissing(cid: Cid): Promise<void> {
+  const [stepMs, nextReportMs] = [500, 4_000]
+  for (let ranMs = 0; ranMs < reportedWithinMs + nextReportMs; ranMs += stepMs) {
+    await sleep(stepMs)
+    await until('peer 2 answers that it lacks the pin', async () => (await world.copy(0, cid, 'peer-2'))?.status === 'pinning')
+  }
 }
 
 test('a dead peer is removed although nobody has one of its pins; started again it touches no pin', async () => {
-  await using cluster = await LocalCluster.start()
-  await using client = cluster.client(0)
-  const id = cluster.peer(2).id as PeerId
-  const cid = await addedTo(cluster, 2, 'only here')
-  const other = inline('unpinned while it is away')
-  for (const one of [cid, other]) {
-    await client.pin(one)
-    await until('all have it', async () => (await Promise.all([0, 1, 2].map(number => cluster.hasPin(number, one)))).every(Boolean), 30_000)
-  }
-
-  const nobody = testCid('nobody has it')
-  const { allocations } = await client.pin(nobody, { replicationMin: 1, replicationMax: 1, userAllocations: [id] })
-  assert.deepEqual(allocations, [id])
-  await until('the others know that it lacks the pin', async () => (await client.status(nobody)).peers.get(id)?.status === 'pinning')
-  // It tells what it has lacked for 3 s, and reports every 2 s.
-  await new Promise(resolve => setTimeout(resolve, 10_000))
-  await cluster.kill(2)
-  await until('its silence is noticed', async () => (await client.overview()).votersReached === 2)
-  assert.deepEqual(await remove(cluster, id), { status: 204, message: '' })
-  const [holder] = (await client.allocation(nobody, { consistency: 'linearizable' })).allocations
-  assert.ok(holder !== undefined && holder !== id)
-
-  await ask(cluster, 2, `pin/rm?arg=${cid}`)
-  await client.unpin(other)
-  cluster.restart(2)
-  await using left = cluster.client(2)
-  await until(
-    'it stands by',
-    async () => {
-      const { problems } = await left.overview().catch(() => ({ problems: [] as readonly string[] }))
-      return problems.some(problem => problem.includes('was removed from the cluster'))
-    },
-    30_000
+  const [{ client }, id] = [world.peer(0), await world.idOf(2)]
+  const nobodyHas = testCid('nobody has it')
+  // With all as holders, the pin cannot move before the removal.
+  await client.pin(nobodyHas, { replicationMin: 3, replicationMax: 3 })
+  await untilReportedMissing(nobodyHas)
+  await world.kill(2)
+  await until('only its silence is noticed', async () =>
+    (await client.overview()).peers.every(peer => (peer.role === 'unreachable') === (peer.id === id))
   )
-  await new Promise(resolve => setTimeout(resolve, 3_000))
-  assert.deepEqual([await cluster.hasPin(2, cid), await cluster.hasPin(2, other)], [false, true], 'as it was')
+
+  await remove(id)
+
+  const { allocations } = await client.allocation(nobodyHas, { consistency: 'linearizable' })
+  assert.ok(allocations.length === 2 && !allocations.includes(id))
+  assert.equal((await world.kubo(2).call(`pin/rm?arg=${lacking}`)).status, 200)
+  for (const cid of [unpinned, nobodyHas]) await client.unpin(cid)
+  await world.start(2)
+  await until('it stands by', async () => (await world.peer(2).client.overview()).problems.join().includes('was removed from the cluster'))
+  await sleep(3_000)
+  assert.deepEqual([await hasPin(2, lacking), await hasPin(2, unpinned)], [false, true], 'as it was')
 })
 
 test('a peer with the only copies hands them on before it is removed', async () => {
-  await using cluster = await LocalCluster.start()
-  await using client = cluster.client(0)
-  const id = cluster.peer(2).id as PeerId
-  const cids = await Promise.all([1, 2, 3].map(number => addedTo(cluster, 2, `copy ${number} `.repeat(100_000))))
-  for (const cid of cids) {
-    await client.pin(cid, { replicationMin: 1, replicationMax: 1, userAllocations: [id] })
-    await until('it has it', () => cluster.hasPin(2, cid))
-  }
-  assert.deepEqual(await remove(cluster, id), { status: 204, message: '' })
-  for (const cid of cids) {
-    assert.ok((await cluster.hasPin(0, cid)) || (await cluster.hasPin(1, cid)))
-    assert.equal(await cluster.hasPin(2, cid), true)
-  }
-})
+  await remove(await world.idOf(1))
 
-/** Without a pin. */
-async function addedTo(cluster: LocalCluster, number: number, text: string): Promise<Cid> {
-  const body = new FormData()
-  body.set('file', new Blob([text]))
-  const answer = await fetch(`${cluster.peer(number).kubo}/api/v0/add?pin=false&cid-version=1`, { method: 'POST', body })
-  return parseCid(((await answer.json()) as { Hash: string }).Hash)
-}
+  for (const cid of onlyCopies) assert.ok((await hasPin(0, cid)) || (await hasPin(2, cid)))
+  // While it is still a member, it may drop a copy that the new holder has verified. A pin for all peers never becomes surplus.
+  assert.ok(await hasPin(1, kept))
+})

@@ -4,11 +4,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../sim/random.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
-import { runsFactor, testSeed } from '../support/long-run.ts'
+import { givenSeed, runsFactor, testSeed } from '../support/long-run.ts'
 import { PinLifecycle } from '../support/pin-lifecycle.ts'
 
 const firstSeed = testSeed()
-const steps = 100
+/** A run goes on until it has made each kind of call. */
+const steps = givenSeed === undefined ? 40 : 100
 
 for (let seed = firstSeed; seed < firstSeed + runsFactor; seed++) {
   test(`${steps} random calls, seed ${seed}: pins, blocks and the pins that people made are what the tables say`, {
@@ -18,7 +19,7 @@ for (let seed = firstSeed; seed < firstSeed + runsFactor; seed++) {
     const life = new PinLifecycle(cluster, new Random(seed))
     try {
       await life.begin()
-      for (let step = 0; step < steps; step++) await life.step()
+      for (let step = 0; step < steps || !life.hasMadeEveryCall; step++) await life.step()
       await life.end()
     } catch (error) {
       console.log(life.history.slice(-60).join('\n'))

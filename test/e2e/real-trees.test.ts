@@ -4,12 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { kuboProgram } from '../support/kubo.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
+import { until } from '../support/until.ts'
 
 const run = promisify(execFile)
 const smallTree = join(import.meta.dirname, '../../node_modules/pino')
@@ -43,3 +45,20 @@ for (const tree of trees)
         await rm(copy, { recursive: true })
       }
     })
+
+test('a page of found pins has their size and copies', async () => {
+  await using client = cluster.client(0)
+  const [file] = await client.upload([{ path: 'Harbour.txt', content: new Blob([randomBytes(600_000)]) }], {
+    name: 'Harbour wall'
+  })
+  assert.ok(file)
+  // A page waits only briefly for a size that is still being measured.
+  const page = await until('all copies are pinned, and the size is known', async () => {
+    const page = await client.findPins({ search: 'harbour W' })
+    const copies = [...(page.pins[0]?.copies.values() ?? [])]
+    const arePinned = copies.length === 3 && copies.every(({ status }) => status === 'pinned')
+    return arePinned && page.pins[0]?.size != null ? page : undefined
+  })
+  assert.deepEqual([page.total, page.isTotalExact, page.next], [1, true, null])
+  assert.ok(Math.abs((page.pins[0]?.size ?? 0) - 600_000) < 1_000, `${page.pins[0]?.size}`)
+})

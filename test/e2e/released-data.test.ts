@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
-import { test } from 'node:test'
+import { describe, test } from 'node:test'
 import { promisify } from 'node:util'
 import type { Notice } from '../../src/api/notice.ts'
 import { FlotillaClient } from '../../src/client/node-client.ts'
@@ -128,107 +128,110 @@ class World implements AsyncDisposable {
   }
 }
 
-for (const engine of ['raft', 'etcd'] as const) {
-  test(`${engine}: the pins of 0.2.0 keep their owners, and its removals can be undone after the upgrade`, {
-    skip: reason || (engine === 'etcd' && withoutEtcd),
-    timeout: 240_000
-  }, async () => {
-    await using world = await World.open(engine)
-    await world.start(0, 'old')
-    await world.start(1, 'old')
-    const { client } = world.peer(0)
-    const tokens = new Map<string, string>()
-    for (const name of ['ann', 'bob']) {
-      const { token } = await until('a token', () => client.addToken(name, { prefix: `${name}/` }).catch(() => undefined), timeoutMs)
-      tokens.set(name, token.reveal())
-    }
-    await using ann = new FlotillaClient({ address: world.peer(0).rest, token: tokens.get('ann') ?? '' })
-    await using bob = new FlotillaClient({ address: world.peer(0).rest, token: tokens.get('bob') ?? '' })
-    for (const cid of [shared, expiring]) await client.pin(cid, { name: 'archive', metadata: { of: 'operator' } })
-    await ann.pin(shared, { name: 'ann/site', metadata: { of: 'ann' }, expireAt: farAway })
-    const headers = { authorization: `Bearer ${tokens.get('bob')}`, 'content-type': 'application/json' }
-    const body = JSON.stringify({ cid: shared, name: 'bob/app', meta: { of: 'bob' } })
-    assert.equal((await fetch(`${world.peer(0).pinning}/pins`, { method: 'POST', headers, body })).status, 202)
-    // 0.2.0 only hides an expired request of a pin that others want, so it is still there at the upgrade.
-    await bob.pin(expiring, { name: 'bob/short', expireAt: Date.now() + 3_000 })
-    const oldExport = await collect((await client.exportState()).pins)
-    const oldFields = await world.fields(0)
-    const requireOwners = async (number: number) =>
-      assert.deepEqual(
-        (await world.peer(number).client.requests(shared, { consistency: 'linearizable' }))
-          .map(({ name, owner, metadata, expireAt }) => [name, owner, metadata, expireAt])
-          .sort(),
-        [
-          ['ann/site', 'ann', { of: 'ann' }, farAway],
-          ['archive', '', { of: 'operator' }, null],
-          ['bob/app', 'bob', { of: 'bob' }, null]
-        ]
-      )
-
-    // With a delay, no request expires before the peers know of each other that they have the trash.
-    await world.upgrade({ CLUSTER_FLOTILLA_UNPINDELAY: '1h' })
-    await requireOwners(0)
-    const requests = Array.from({ length: 1_000 }, (_, number): PinRequest => {
-      const name = `owner-${number}`
-      const copies = { replicationMin: 1, replicationMax: 1 + (number % 2) }
-      return {
-        key: number.toString(16).padStart(16, '0'),
-        user: name,
-        name,
-        created: 1,
-        meta: { a: 'a'.repeat(300) },
-        origins: [],
-        ...copies
+// Both mostly wait, for an expiry and a notification.
+describe('a full-stop upgrade', { concurrency: true }, () => {
+  for (const engine of ['raft', 'etcd'] as const) {
+    test(`${engine}: the pins of 0.2.0 keep their owners, and its removals can be undone after the upgrade`, {
+      skip: reason || (engine === 'etcd' && withoutEtcd),
+      timeout: 240_000
+    }, async () => {
+      await using world = await World.open(engine)
+      await world.start(0, 'old')
+      await world.start(1, 'old')
+      const { client } = world.peer(0)
+      const tokens = new Map<string, string>()
+      for (const name of ['ann', 'bob']) {
+        const { token } = await until('a token', () => client.addToken(name, { prefix: `${name}/` }).catch(() => undefined), timeoutMs)
+        tokens.set(name, token.reveal())
       }
+      await using ann = new FlotillaClient({ address: world.peer(0).rest, token: tokens.get('ann') ?? '' })
+      await using bob = new FlotillaClient({ address: world.peer(0).rest, token: tokens.get('bob') ?? '' })
+      for (const cid of [shared, expiring]) await client.pin(cid, { name: 'archive', metadata: { of: 'operator' } })
+      await ann.pin(shared, { name: 'ann/site', metadata: { of: 'ann' }, expireAt: farAway })
+      const headers = { authorization: `Bearer ${tokens.get('bob')}`, 'content-type': 'application/json' }
+      const body = JSON.stringify({ cid: shared, name: 'bob/app', meta: { of: 'bob' } })
+      assert.equal((await fetch(`${world.peer(0).pinning}/pins`, { method: 'POST', headers, body })).status, 202)
+      // 0.2.0 only hides an expired request of a pin that others want, so it is still there at the upgrade.
+      await bob.pin(expiring, { name: 'bob/short', expireAt: Date.now() + 3_000 })
+      const oldExport = await collect((await client.exportState()).pins)
+      const oldFields = await world.fields(0)
+      const requireOwners = async (number: number) =>
+        assert.deepEqual(
+          (await world.peer(number).client.requests(shared, { consistency: 'linearizable' }))
+            .map(({ name, owner, metadata, expireAt }) => [name, owner, metadata, expireAt])
+            .sort(),
+          [
+            ['ann/site', 'ann', { of: 'ann' }, farAway],
+            ['archive', '', { of: 'operator' }, null],
+            ['bob/app', 'bob', { of: 'bob' }, null]
+          ]
+        )
+
+      // With a delay, no request expires before the peers know of each other that they have the trash.
+      await world.upgrade({ CLUSTER_FLOTILLA_UNPINDELAY: '1h' })
+      await requireOwners(0)
+      const requests = Array.from({ length: 1_000 }, (_, number): PinRequest => {
+        const name = `owner-${number}`
+        const copies = { replicationMin: 1, replicationMax: 1 + (number % 2) }
+        return {
+          key: number.toString(16).padStart(16, '0'),
+          user: name,
+          name,
+          created: 1,
+          meta: { a: 'a'.repeat(300) },
+          origins: [],
+          ...copies
+        }
+      })
+      await collect(client.importPins(streamOf([withRequests({ ...examplePin, cid: crowded, allocations: [] }, requests)])))
+      for (const number of [0, 1]) {
+        const isPinned = async () =>
+          [...(await world.peer(number).client.status(crowded)).peers.values()].every(one => one.status === 'pinned')
+        await until(`peer ${number} shows the copies of a pin with a thousand owners`, isPinned, timeoutMs)
+        assert.equal((await collect(world.peer(number).client.statuses())).length, 3)
+      }
+
+      const expired = await until('the expiry', async () => (await collect(client.trash()))[0], timeoutMs)
+      assert.deepEqual([expired.name, expired.owner, expired.reason], ['bob/short', 'bob', 'expired'])
+      // A new member has only the log, or the keys in etcd.
+      await world.start(2, 'new')
+      for (const number of [0, 1, 2]) await requireOwners(number)
+      assert.equal((await world.peer(2).client.requests(crowded)).length, 1_000)
+      const fields = await world.fields(0)
+      assert.deepEqual([...oldFields.difference(fields)], [])
+      await client.unpin(shared)
+      await collect(client.importPins(streamOf(oldExport.filter(({ cid }) => cid === shared))))
+      await requireOwners(0)
+
+      await world.pinAndRemove(1, 'upgraded', tokens.get('ann'))
+      const notified = await until('a notification', () => world.massRemovals[0], timeoutMs)
+      const [, since = ''] = /^flotilla trash restore --by ann --since (\S+)$/.exec(notified.help[0]?.command ?? '') ?? []
+      const problemsOf = async (number: number) =>
+        (await world.peer(number).client.overview()).problemDetails?.filter(({ removedBy }) => removedBy === 'ann').map(({ id }) => id)
+      await until('ann sees it', async () =>
+        (await collect(ann.events())).some(({ text }) => text.startsWith('12 pin requests were removed'))
+      )
+      assert.ok(!(await collect(bob.events())).some(({ text }) => text.includes('removed')))
+      await world.start(1, 'new')
+      for (const number of [0, 1, 2]) assert.deepEqual(await problemsOf(number), [notified.id])
+      assert.equal((await collect(client.restoreTrash({ removedBy: 'ann', since: Date.parse(since) }))).length, 12)
+      for (const number of [0, 1, 2]) await until('the problem ends', async () => (await problemsOf(number))?.length === 0, timeoutMs)
+      assert.equal(world.massRemovals.length, 1, JSON.stringify(world.notices, null, 2))
+
+      const oldCommand = [await releasedProgram(releases['0.2.0']), '--host', world.peer(0).rest]
+      const runOld = async (...words: string[]) => (await promisify(execFile)(process.execPath, [...oldCommand, ...words])).stdout
+      await runOld('pin', 'add', '--wait', inline('old client'), '--name', 'from-an-old-client')
+      assert.match(await runOld('pin', 'ls'), /from-an-old-client/)
+
+      // The upgrade notes say that there is no way back.
+      await world.peer(2).process.stop()
+      await client.unpin(expiring)
+      const { process: returned } = await world.launch(2, 'old', {})
+      await returned.says('upgrade this peer')
+      if (engine === 'raft') await until('the old peer stops', () => !returned.isRunning, timeoutMs)
     })
-    await collect(client.importPins(streamOf([withRequests({ ...examplePin, cid: crowded, allocations: [] }, requests)])))
-    for (const number of [0, 1]) {
-      const isPinned = async () =>
-        [...(await world.peer(number).client.status(crowded)).peers.values()].every(one => one.status === 'pinned')
-      await until(`peer ${number} shows the copies of a pin with a thousand owners`, isPinned, timeoutMs)
-      assert.equal((await collect(world.peer(number).client.statuses())).length, 3)
-    }
-
-    const expired = await until('the expiry', async () => (await collect(client.trash()))[0], timeoutMs)
-    assert.deepEqual([expired.name, expired.owner, expired.reason], ['bob/short', 'bob', 'expired'])
-    // A new member has only the log, or the keys in etcd.
-    await world.start(2, 'new')
-    for (const number of [0, 1, 2]) await requireOwners(number)
-    assert.equal((await world.peer(2).client.requests(crowded)).length, 1_000)
-    const fields = await world.fields(0)
-    assert.deepEqual([...oldFields.difference(fields)], [])
-    await client.unpin(shared)
-    await collect(client.importPins(streamOf(oldExport.filter(({ cid }) => cid === shared))))
-    await requireOwners(0)
-
-    await world.pinAndRemove(1, 'upgraded', tokens.get('ann'))
-    const notified = await until('a notification', () => world.massRemovals[0], timeoutMs)
-    const [, since = ''] = /^flotilla trash restore --by ann --since (\S+)$/.exec(notified.help[0]?.command ?? '') ?? []
-    const problemsOf = async (number: number) =>
-      (await world.peer(number).client.overview()).problemDetails?.filter(({ removedBy }) => removedBy === 'ann').map(({ id }) => id)
-    await until('ann sees it', async () =>
-      (await collect(ann.events())).some(({ text }) => text.startsWith('12 pin requests were removed'))
-    )
-    assert.ok(!(await collect(bob.events())).some(({ text }) => text.includes('removed')))
-    await world.start(1, 'new')
-    for (const number of [0, 1, 2]) assert.deepEqual(await problemsOf(number), [notified.id])
-    assert.equal((await collect(client.restoreTrash({ removedBy: 'ann', since: Date.parse(since) }))).length, 12)
-    for (const number of [0, 1, 2]) await until('the problem ends', async () => (await problemsOf(number))?.length === 0, timeoutMs)
-    assert.equal(world.massRemovals.length, 1, JSON.stringify(world.notices, null, 2))
-
-    const oldCommand = [await releasedProgram(releases['0.2.0']), '--host', world.peer(0).rest]
-    const runOld = async (...words: string[]) => (await promisify(execFile)(process.execPath, [...oldCommand, ...words])).stdout
-    await runOld('pin', 'add', '--wait', inline('old client'), '--name', 'from-an-old-client')
-    assert.match(await runOld('pin', 'ls'), /from-an-old-client/)
-
-    // The upgrade notes say that there is no way back.
-    await world.peer(2).process.stop()
-    await client.unpin(expiring)
-    const { process: returned } = await world.launch(2, 'old', {})
-    await returned.says('upgrade this peer')
-    if (engine === 'raft') await until('the old peer stops', () => !returned.isRunning, timeoutMs)
-  })
-}
+  }
+})
 
 test('a member of 0.2.0 that was left running is sent no operation that it does not know', { skip: reason, timeout: 240_000 }, async () => {
   await using world = await World.open('raft')

@@ -11,6 +11,7 @@ import { inline, testCid } from '../support/cids.ts'
 import { bin } from '../support/command.ts'
 import { withoutEtcd } from '../support/etcd.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
+import { isLongRun } from '../support/long-run.ts'
 import { isKnown, released, releasedProgram } from '../support/releases.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
@@ -38,6 +39,8 @@ for (const consensus of ['raft', 'etcd'] as const) {
     assert.deepEqual(await savedState(client), saved)
     assert.deepEqual(await unsavedState(client), unsaved)
 
+    // A backup has the same format on both engines, and lost-cluster.test.ts restores one on etcd.
+    if (consensus === 'etcd' && !isLongRun) return
     await using fresh = await LocalCluster.start({ peers: 1, consensus })
     await using restored = fresh.client(0)
     await backup(bin, fresh, ['check', target, '--read-data'])

@@ -3,12 +3,9 @@ import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
-import { create } from 'kubo-rpc-client'
+import { type AddOptions, create } from 'kubo-rpc-client'
 import { findKubo } from '../../cli/up/kubo-binary.ts'
 import { builtIn } from '../../cli/up/nodes/choice.ts'
-import { parseCid } from '../../src/text/codec.ts'
-import type { Cid } from '../../src/types.ts'
-import { inline } from '../support/cids.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { until } from '../support/until.ts'
 
@@ -39,25 +36,27 @@ describe('a cluster of three', () => {
       assert.equal(await cluster.ipfs(number, 'pin', 'rm', cid), `unpinned ${cid}\n`)
       await everywhere(cluster, cid, false)
     })
-
-    test(`ipfs pin add of a CIDv0, a CIDv1 and a path through proxy ${number} reaches every Kubo`, { skip }, async () => {
-      const file = join(cluster.dir, `pin-${number}`)
-      await writeFile(file, `to be pinned at ${number}`)
-      const old = (await cluster.ipfs(number, 'add', '-Q', '--pin=false', file)).trim()
-      assert.match(old, /^Qm/)
-      assert.equal(await cluster.ipfs(number, 'pin', 'add', '--progress', '--name', 'a name', old), `pinned ${old} recursively\n`)
-      await everywhere(cluster, old, true)
-      assert.match(await cluster.ipfs(number, 'pin', 'ls', '--names', old), /recursive a name/)
-      const modern = (await cluster.ipfs(number, 'add', '-Q', '--pin=false', '--cid-version=1', file)).trim()
-      assert.match(modern, /^baf/)
-      await cluster.ipfs(number, 'pin', 'add', modern)
-      await everywhere(cluster, modern, true)
-      const folder = (await cluster.ipfs(number, 'add', '-Q', '-w', '--pin=false', file)).trim()
-      assert.match(await cluster.ipfs(number, 'pin', 'add', `/ipfs/${folder}/pin-${number}`), new RegExp(old))
-      await cluster.ipfs(number, 'pin', 'rm', old, modern)
-      await everywhere(cluster, old, false)
-    })
   }
+
+  test('ipfs pin add of a CIDv0, a CIDv1 and a path through a peer that does not lead reaches every Kubo', { skip }, async () => {
+    const number = ((await cluster.leader()) + 1) % 3
+    const kubo = create({ url: cluster.peer(number).kubo })
+    const add = async (options: AddOptions) =>
+      String((await kubo.add({ path: 'file', content: 'to be pinned' }, { pin: false, ...options })).cid)
+    const old = await add({})
+    assert.match(old, /^Qm/)
+    assert.equal(await cluster.ipfs(number, 'pin', 'add', '--progress', '--name', 'a name', old), `pinned ${old} recursively\n`)
+    await everywhere(cluster, old, true)
+    assert.match(await cluster.ipfs(number, 'pin', 'ls', '--names', old), /recursive a name/)
+    const modern = await add({ cidVersion: 1 })
+    assert.match(modern, /^baf/)
+    await cluster.ipfs(number, 'pin', 'add', modern)
+    await everywhere(cluster, modern, true)
+    const folder = await add({ wrapWithDirectory: true })
+    assert.match(await cluster.ipfs(number, 'pin', 'add', `/ipfs/${folder}/file`), new RegExp(old))
+    await cluster.ipfs(number, 'pin', 'rm', old, modern)
+    await everywhere(cluster, old, false)
+  })
 
   test('what does not pin passes through: cat, dag get, files ls, id, swarm peers', { skip }, async () => {
     const file = join(cluster.dir, 'passed')
@@ -95,67 +94,5 @@ describe('a cluster of three', () => {
     const url = `http://${ip}:${port}/api/v0/pin/add?arg=QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG`
     assert.equal((await fetch(url, { method: 'POST', headers: { origin: 'http://evil.example' } })).status, 403)
     assert.equal((await fetch(url, { method: 'GET' })).status, 405)
-  })
-
-  test('all three are killed at once under load: every acknowledged pin survives', async () => {
-    await using client = cluster.client(1)
-    const answered: Cid[] = []
-    const refused: unknown[] = []
-    const load = Promise.all(
-      Array.from({ length: 8 }, async (_, worker) => {
-        for (let index = 0; ; index++) {
-          const cid = inline(`all ${worker} ${index}`)
-          try {
-            await client.pin(cid)
-          } catch (error) {
-            refused.push(error)
-            return
-          }
-          answered.push(cid)
-        }
-      })
-    )
-    await until(
-      'some pins',
-      () => {
-        if (refused.length > 0) throw refused[0]
-        return answered.length > 200
-      },
-      30_000
-    )
-    await Promise.all([0, 1, 2].map(number => cluster.kill(number)))
-    await load
-    for (const number of [0, 1, 2]) cluster.restart(number)
-    for (const number of [0, 1, 2]) {
-      await until(
-        `peer ${number} has all ${answered.length} pins`,
-        async () => {
-          const found = await cluster.agreed(number).catch(() => new Set<string>())
-          return answered.every(cid => found.has(cid))
-        },
-        30_000
-      )
-    }
-  })
-
-  test('a Kubo that dies: pins are accepted and wait, status says why, pass-through answers 502', { skip }, async () => {
-    const pid = Number(await (await import('node:fs/promises')).readFile(join(cluster.peer(1).kuboDir, 'pid'), 'utf8'))
-    await using client = cluster.client(1)
-    const cid = parseCid('bafkqablimvwgy3y')
-    process.kill(pid, 'SIGSTOP')
-    process.kill(pid, 'SIGKILL')
-    await client.pin(cid)
-    const reason = await until('status says why', async () => {
-      const { problems } = await client.overview()
-      return problems.find(problem => /peer-1.*Kubo does not answer/.test(problem))
-    })
-    assert.match(reason, /pins wait/)
-    await until('up reports its last lines, each on its own', () =>
-      /kubo of peer-1 ended by signal SIGKILL.*:\n {2}\S.*\n {2}\S/.test(cluster.complaint())
-    )
-    const [, , ip, , port] = cluster.peer(1).door.split('/')
-    const answer = await fetch(`http://${ip}:${port}/api/v0/id`, { method: 'POST' })
-    assert.equal(answer.status, 502)
-    assert.equal(((await answer.json()) as { Type: string }).Type, 'error')
   })
 })

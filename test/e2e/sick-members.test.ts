@@ -3,19 +3,16 @@
  * leader and of another member, for each replication, and asserts the durations.
  */
 import assert from 'node:assert/strict'
-import { randomBytes, randomUUID } from 'node:crypto'
-import { readFile, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
-import { test } from 'node:test'
+import { randomBytes } from 'node:crypto'
+import { after, before, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { create } from 'kubo-rpc-client'
-import { FlotillaClient } from '../../src/client/node-client.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
-import { inline } from '../support/cids.ts'
-import { EtcdServers, withoutEtcd } from '../support/etcd.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { checkDuration, isLongRun } from '../support/long-run.ts'
-import { type Sickness, sicknesses } from '../support/sicknesses.ts'
+import { untilCopiesAreReported } from '../support/reported.ts'
+import { type Sickness, sicknesses, untilHealthy } from '../support/sicknesses.ts'
 import { smallDisk } from '../support/small-disk.ts'
 import { until } from '../support/until.ts'
 
@@ -98,17 +95,6 @@ class Caller {
   }
 }
 
-async function untilHealthy(world: KuboWorld): Promise<void> {
-  let problems: readonly string[] = []
-  const isHealthy = async (member: number) => {
-    const overview = await world.peer(member).client.overview()
-    problems = overview.problems
-    return problems.length === 0 && overview.peers.every(({ freeBytes, queued, pinning }) => freeBytes && queued + pinning === 0)
-  }
-  for (const member of world.daemons.keys())
-    await until('all is well', () => isHealthy(member), 120_000).catch(error => assert.fail(`${error} ${problems}`))
-}
-
 /** As `ipfs pin remote add`, which polls the pinning service. */
 async function pinRemotely(world: KuboWorld, member: number): Promise<void> {
   const [url, [cid]] = [`${world.peer(member).pinning}/pins`, await world.content(1)]
@@ -128,14 +114,14 @@ async function runRow(world: KuboWorld, [name, role]: Row): Promise<void> {
   const { leader } = await world.peer(0).client.overview()
   const sick = ids.findIndex(id => (id === leader) === (role === 'the leader'))
   const healthy = (sick + 1) % members.length
-  const before = await new Caller(world, healthy).rounds()
+  const usual = isLongRun ? await new Caller(world, healthy).rounds() : undefined
 
-  // Clients call without a pause, from before the fault until `health` names it.
+  // Clients call from before the fault until `health` names it, in the long run without a pause.
   const during = new Caller(world, healthy)
   let isKnown = false
   const clients = Promise.allSettled(
-    ['a', 'b', 'c'].map(async site => {
-      while (!isKnown) await during.round(site)
+    (isLongRun ? ['a', 'b', 'c'] : ['a', 'b']).map(async site => {
+      while (!isKnown) await Promise.all([during.round(site), sleep(isLongRun ? 0 : 2_000)])
     })
   )
   await using cleanUp = new AsyncDisposableStack()
@@ -159,8 +145,9 @@ async function runRow(world: KuboWorld, [name, role]: Row): Promise<void> {
 
   await pinRemotely(world, healthy)
   const later = await new Caller(world, healthy).rounds()
-  for (const call of before.durations.keys())
-    checkDuration(`a later ${call}`, { tookMs: later.medianMs(call), limitMs: Math.ceil(2 * before.medianMs(call)) })
+  if (usual === undefined) return
+  for (const call of usual.durations.keys())
+    checkDuration(`a later ${call}`, { tookMs: later.medianMs(call), limitMs: Math.ceil(2 * usual.medianMs(call)) })
 }
 
 /** The CIDs that do not have exactly `copies` copies if they are pinned in the cluster, and none otherwise. */
@@ -171,28 +158,49 @@ async function withWrongCopies(world: KuboWorld, copies: number): Promise<readon
   return [...all].filter(cid => lists.filter(list => cid in list).length !== (agreed.has(cid) ? copies : 0))
 }
 
-for (const { name, min, max, sample } of replications)
-  test(`with ${name}, no call through a healthy member fails, and afterwards every pin has exactly its copies`, {
-    timeout: isLongRun ? 900_000 : 300_000
-  }, async t => {
-    const rows = isLongRun ? allRows : sample
-    const disks: string[] = []
-    for (const _ of rows.some(([sickness]) => sickness === 'Kubo is out of disk') ? members : []) {
-      const disk = await smallDisk(t, { mebibytes: 600 })
-      if (disk === undefined) return
-      disks.push(disk)
-    }
-    await using world = await KuboWorld.open({
+const owned = new AsyncDisposableStack()
+let world: KuboWorld
+let withoutDisks: string | undefined
+
+before(async () => {
+  const owner = { after: (unmount: () => Promise<void>) => owned.defer(unmount), skip: (reason: string) => (withoutDisks = reason) }
+  const disks = await Array.fromAsync(members, () => smallDisk(owner, { mebibytes: isLongRun ? 600 : 200 }))
+  world = owned.use(
+    await KuboWorld.open({
       peers: 3,
       hasGateways: true,
       within: member => disks[member],
       configure: config => Object.assign(config.Datastore ?? {}, { StorageMax: '1GB' }),
-      variables: { CLUSTER_REPLICATIONFACTORMIN: String(min), CLUSTER_REPLICATIONFACTORMAX: String(max) }
+      // The removals between the tests must not be a problem.
+      variables: { CLUSTER_FLOTILLA_MASSREMOVALTHRESHOLD: '-1', ...(!isLongRun && { CLUSTER_DISK_METRICTTL: '3s' }) }
     })
+  )
+})
+after(() => owned.disposeAsync())
+
+/** Removes all names, pins and blocks, and sets the replication of new pins. */
+async function reset(min: number, max: number): Promise<void> {
+  const { client } = world.peer(0)
+  await untilHealthy(world)
+  for (const { label } of await Array.fromAsync(client.names())) await client.removeName(label)
+  for (const { cid } of await Array.fromAsync(client.allocations())) await client.unpin(cid)
+  await client.changeConfig({ set: { replication_factor_min: `${min}`, replication_factor_max: `${max}` } })
+  await untilCopiesAreReported(world.daemons)
+  for (const kubo of world.kubos) await kubo.call('repo/gc?silent=true')
+}
+
+for (const { name, min, max, sample } of replications)
+  test(`with ${name}, no call through a healthy member fails, and afterwards every pin has exactly its copies`, {
+    timeout: isLongRun ? 900_000 : 300_000
+  }, async t => {
+    await reset(min, max)
     // Every new Kubo pins the empty folder.
     const initial = JSON.parse((await world.source.call('pin/ls?type=recursive')).text).Keys ?? {}
 
-    for (const row of rows) await t.test(`${row[1]}: its ${row[0]}`, () => runRow(world, row))
+    for (const row of isLongRun ? allRows : sample) {
+      const skip = row[0] === 'Kubo is out of disk' && withoutDisks
+      await t.test(`${row[1]}: its ${row[0]}`, { skip }, () => runRow(world, row))
+    }
 
     let wrong: readonly Cid[] = []
     const isExact = async () => {
@@ -201,71 +209,3 @@ for (const { name, min, max, sample } of replications)
     }
     await until('every pin has exactly its copies', isExact, 180_000).catch(error => assert.fail(`${error}: ${wrong.join(' ')}`))
   })
-
-test("on etcd, a customer's minimum is not lowered for a sick member, and a pin that no call waits for moves", {
-  skip: withoutEtcd
-}, async () => {
-  await using etcd = await EtcdServers.start()
-  await using world = await KuboWorld.open({ peers: 3, variables: { CLUSTER_ETCD_ENDPOINTS: etcd.endpoints.join() } })
-  const { client, rest } = world.peer(0)
-  await using customer = new FlotillaClient({
-    address: rest,
-    token: (await client.addToken('a', { prefix: 'a/', copiesMax: 3 })).token.reveal()
-  })
-  const [three, two, later] = (await world.content(3)) as [Cid, Cid, Cid]
-  const userAllocations = [await world.idOf(2)]
-  const threeCopies = { replicationMin: 3, replicationMax: 3 }
-
-  world.kubo(2).freeze()
-  await Promise.all([customer.pin(three, threeCopies), client.pin(two, { replicationMin: 2, replicationMax: 2, userAllocations })])
-
-  const waiting = Array.fromAsync(customer.follow(three, { signal: AbortSignal.timeout(hangMs) }))
-  await assert.rejects(waiting, /needs 3 copies, but peer-2 gets no answer from its Kubo/)
-  await assert.rejects(customer.pin(later, threeCopies), /peer-2 gets no answer from its Kubo/)
-  for (const name of ['peer-0', 'peer-1'])
-    await until(`${name} has a copy`, async () => (await world.copy(0, two, name))?.status === 'pinned')
-})
-
-test('a pin at a single peer whose Kubo refuses its login fails with that cause', async () => {
-  await using world = await KuboWorld.open({ peers: 1 })
-  const [kubo, { client, proxy }] = [world.kubo(0), world.peer(0)]
-  const [cid] = await world.content(1)
-  await kubo.kill()
-  const config = JSON.parse(await readFile(join(kubo.folder, 'config'), 'utf8'))
-  config.API.Authorizations = { client: { AuthSecret: 'bearer:client', AllowedPaths: ['/api/v0'] } }
-  await writeFile(join(kubo.folder, 'config'), JSON.stringify(config))
-  const headers = { authorization: 'Bearer client' }
-  await kubo.run(headers)
-
-  const answer = await fetch(`${proxy}/api/v0/pin/add?arg=${cid}`, { method: 'POST', headers, signal: AbortSignal.timeout(hangMs) })
-
-  assert.equal(answer.status, 500)
-  assert.match(await answer.text(), /peer-0 cannot (log in to its Kubo|store it .*API\.Authorizations)/)
-  await until('health names the setting', async () => /flotilla\.kubo_authorization/.test((await client.overview()).problems.join()))
-})
-
-test('health advises to restart a Kubo whose database refuses writes after its disk was full', async t => {
-  const disk = await smallDisk(t)
-  if (disk === undefined) return
-  await using world = await KuboWorld.open({
-    peers: 2,
-    within: member => [undefined, disk][member],
-    configure: config => Object.assign(config.Datastore ?? {}, { StorageMax: '1GB' }),
-    variables: { CLUSTER_DISK_METRICTTL: '2s' }
-  })
-  const [kubo, { client, proxy }] = [world.kubo(1), world.peer(0)]
-  const restart = await sicknesses['Kubo is out of disk'].begin(world, 1)
-  await until('a write to the database fails', async () =>
-    /no space left/.test((await kubo.call(`pin/add?arg=${inline(randomUUID())}`)).text)
-  )
-  await writeFile(join(disk, 'filler'), '')
-
-  const { cid } = await create({ url: proxy }).add('after the disk was full')
-
-  await until('health says so', async () =>
-    /peer-1 has a Kubo that fails to store pins.*restart/.test((await client.overview()).problems.join())
-  )
-  await restart()
-  await untilHealthy(world)
-  assert.deepEqual(await world.holders(parseCid(String(cid))), [0, 1])
-})

@@ -7,15 +7,20 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { findChromium } from '../support/chromium.ts'
 import { inline } from '../support/cids.ts'
 import { start } from '../support/command.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
+import { isLongRun } from '../support/long-run.ts'
 import { until } from '../support/until.ts'
 
 const program = findChromium()
 const domain = 'books.example'
+const [steps, killStep] = isLongRun ? [20, 9] : [6, 3]
+/** The last step goes back to the deploy before the last one. */
+const lastVersion = 100 + steps - 3
 
 describe('a site under a name', { skip: program === undefined && 'no Chromium is installed' }, () => {
   let cluster: LocalCluster
@@ -92,7 +97,7 @@ describe('a site under a name', { skip: program === undefined && 'no Chromium is
     await page.close()
   })
 
-  test('reloads throughout 20 deploys and rollbacks, while the leader is killed, have no error and no mixed page', async () => {
+  test(`reloads throughout ${steps} deploys and rollbacks, while the leader is killed, have no error and no mixed page`, async () => {
     const leader = await cluster.leader()
     const others = [0, 1, 2].filter(number => number !== leader)
     const errors: string[] = []
@@ -105,13 +110,17 @@ describe('a site under a name', { skip: program === undefined && 'no Chromium is
       page.on('pageerror', ({ message }) => errors.push(message))
       page.on('response', response => response.status() >= 400 && errors.push(`${response.status()} ${response.url()}`))
       loads.push(await load(page, () => page.goto(`http://${host}:${balancer.port}/old`)))
-      while (!isDone) loads.push(await load(page, () => page.reload()))
+      while (!isDone) {
+        loads.push(await load(page, () => page.reload()))
+        // Without a pause, the browser would take a whole processor.
+        if (!isLongRun) await sleep(500)
+      }
       const last = await load(page, () => page.reload())
       await page.close()
       return last[0]
     })
     const switching = (async () => {
-      for (let step = 1; step <= 20; step++) {
+      for (let step = 1; step <= steps; step++) {
         // Each switch falls between a page and its script. The other visitor goes on reloading meanwhile.
         const release = await balancer.hold(hosts[step % 2] ?? '')
         const through = others[step % 2] ?? 0
@@ -120,13 +129,13 @@ describe('a site under a name', { skip: program === undefined && 'no Chromium is
         else
           await client.rollBackName(
             'books',
-            step === 20 ? { to: (await client.name('books', { consistency: 'linearizable' }))?.versions[1]?.number } : {}
+            step === steps ? { to: (await client.name('books', { consistency: 'linearizable' }))?.versions[1]?.number } : {}
           )
-        if (step === 9) await cluster.kill(leader)
+        if (step === killStep) await cluster.kill(leader)
         release()
-        if (step === 9) await until('a new leader', async () => (await cluster.leader(through)) !== leader)
+        if (step === killStep) await until('a new leader', async () => (await cluster.leader(through)) !== leader)
       }
-      await allServe(117, others)
+      await allServe(lastVersion, others)
     })().finally(() => (isDone = true))
     const [, ...lastSeen] = await Promise.all([switching, ...visitors])
     assert.deepEqual(errors, [])
@@ -134,10 +143,10 @@ describe('a site under a name', { skip: program === undefined && 'no Chromium is
       loads.filter(versions => new Set(versions).size > 1),
       []
     )
-    assert.deepEqual(lastSeen, [117, 117])
+    assert.deepEqual(lastSeen, [lastVersion, lastVersion])
     const versions = new Set(loads.flat()).size
     console.log(`${loads.length} pages of ${versions} versions`)
-    assert.ok(versions > 5)
+    assert.ok(versions > steps / 4)
   })
 
   async function allServe(version: number, peers = [0, 1, 2]): Promise<void> {

@@ -1,82 +1,62 @@
-/** A state comes to a peer whose log begins too long ago: real daemons and stores. A Kubo only where the pins are to get there. */
-import assert from 'node:assert/strict'
-import { test } from 'node:test'
+/** A peer gets the whole state because the log no longer has what it lacks: real daemons and stores. */
+import { after, before, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { inline } from '../support/cids.ts'
-import { type Daemon, Daemons } from '../support/daemons.ts'
-import { FakeKubo } from '../support/fake-kubo.ts'
+import { bin } from '../support/command.ts'
+import { DaemonWorld } from '../support/daemon-world.ts'
+import { isLongRun } from '../support/long-run.ts'
 import { until } from '../support/until.ts'
 
-const pinsMin = 20_500
-const clients = 64
-const shortLog = { CLUSTER_RAFT_TRAILINGLOGS: '500' }
+const logEntries = isLongRun ? 500 : 40
+const pinsPerTest = isLongRun ? 10_000 : 120
+/** With it, the pins of one test fill several chunks. */
+const metadata = { filler: 'x'.repeat(isLongRun ? 1 : 4_000) }
+const clients = 8
+let world: DaemonWorld
+let pins = 0
 
-async function count({ client }: Daemon): Promise<number> {
-  let pins = 0
-  for await (const _ of client.allocations()) pins++
-  return pins
+before(async () => {
+  world = await DaemonWorld.open({ spare: ['kubo-3'], variables: { CLUSTER_RAFT_TRAILINGLOGS: `${logEntries}` } })
+})
+after(() => world[Symbol.asyncDispose]())
+
+const pin = () => world.pinEverywhere(0, inline(`snapshot ${pins++}`), { metadata })
+
+async function outgrowLog(): Promise<void> {
+  for (let made = 0; made < pinsPerTest; made += clients) await Promise.all(Array.from({ length: clients }, pin))
 }
 
-test('a fourth peer is killed while the state of 20,000 pins comes in, goes on where it was, and serves all of them; writes go on', async () => {
-  await using daemons = await Daemons.open({ peers: 4 })
-  const first = await daemons.start(0, shortLog)
-  await first.process.logs('ready')
-  const second = await daemons.start(1, shortLog)
-  const third = await daemons.start(2, shortLog)
-  for (const daemon of [second, third]) await daemon.process.logs('ready')
-  let pins = 0
-  const pinUntil = (isEnough: () => boolean) =>
-    Promise.all(
-      Array.from({ length: clients }, async () => {
-        while (!isEnough()) await first.client.pin(inline(`snapshot ${pins++}`))
-      })
-    )
-  await pinUntil(() => pins >= pinsMin)
+test('pins that arrive inside a state go to the Kubo of that peer at once, as none of them comes to its tracker one by one', async () => {
+  const [{ process }, id] = [world.peer(2), await world.idOf(2)]
+  process.signal('SIGSTOP')
+  // Until then its sockets would buffer the entries, from whichever peer leads.
+  for (const { client } of world.peers.slice(0, 2))
+    await until('it is given up', async () => (await client.overview()).peers.find(peer => peer.id === id)?.role === 'unreachable')
+  await outgrowLog()
 
-  let isOver = false
-  const writing = pinUntil(() => isOver)
-  const killed = await daemons.start(3, shortLog)
-  await killed.process.logs('state is coming in')
-  killed.process.signal('SIGKILL')
-  const before = pins
-  const fourth = await daemons.start(3, shortLog)
-  await fourth.process.logs('part of a state is here')
-  await fourth.process.logs('state installed')
-  await fourth.process.logs('ready')
-  await until(
-    'it is ready to answer',
-    () =>
-      count(fourth)
-        .then(found => found > 0)
-        .catch(() => false),
-    60_000
-  )
-  isOver = true
-  await writing
-  assert.ok(pins > before, 'writes went on')
-  await until('it has every pin', async () => (await count(fourth)) === pins, 60_000)
-  assert.equal(await count(first), pins)
+  process.signal('SIGCONT')
+
+  await process.logs('state installed')
+  const cids = Array.from({ length: pins }, (_, number) => inline(`snapshot ${number}`))
+  await until('its Kubo has them all', () => cids.every(cid => world.kubos[2]?.pins.has(cid)), 60_000)
 })
 
-test('pins that arrive inside a state go to the Kubo of that peer at once, as none of them comes to its tracker one by one', async () => {
-  await using kubo = await FakeKubo.start()
-  await using daemons = await Daemons.open({ peers: 3 })
-  const first = await daemons.start(0, shortLog)
-  await first.process.logs('ready')
-  const second = await daemons.start(1, shortLog)
-  const third = await daemons.start(2, { ...shortLog, CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.api })
-  for (const daemon of [second, third]) await daemon.process.logs('ready')
-  await first.client.pin(inline('before'))
-  await until('its Kubo has a pin', () => kubo.pins.size === 1)
-  const reaches = (voters: number) => async () => (await first.client.overview()).votersReached === voters
-  await until('it has its vote', reaches(3))
-  third.process.signal('SIGSTOP')
-  // Before that its socket would take what it hears when it thaws.
-  await until('it is given up', reaches(2), 30_000)
-  const names = Array.from({ length: 1_500 }, (_, index) => `inside ${index}`)
-  for (let from = 0; from < names.length; from += clients) {
-    await Promise.all(names.slice(from, from + clients).map(name => first.client.pin(inline(name))))
+test('a fourth peer is killed while the state comes in, goes on where it was, and serves all pins; writes go on', async () => {
+  await outgrowLog()
+  const joinTwice = async () => {
+    const command = [process.execPath, '--import', import.meta.resolve('../support/kill-at-log.ts'), bin, 'daemon'] as const
+    const killed = await world.launch(3, { command, variables: { KILL_AT_LOG: 'state is coming in' } })
+    await until('it is killed after the first chunk', () => !killed.process.isRunning, 60_000)
+    const fourth = await world.launch(3)
+    for (const message of ['part of a state is here', 'state installed', 'ready']) await fourth.process.logs(message)
   }
-  third.process.signal('SIGCONT')
-  await third.process.logs('state installed')
-  await until('its Kubo has them all', () => kubo.pins.size === 1 + names.length, 30_000)
+  let isOver = false
+  const write = async () => {
+    while (!isOver) await Promise.all([pin(), sleep(isLongRun ? 0 : 100)])
+  }
+
+  await Promise.all([joinTwice().finally(() => (isOver = true)), write()])
+
+  const listOf = async (number: number) => (await world.placements(number)).join()
+  await until('it has every pin', async () => (await listOf(3).catch(() => undefined)) === (await listOf(0)), 60_000)
 })

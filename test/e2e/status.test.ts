@@ -1,11 +1,10 @@
 /** What a status reports while the Kubo of a copy is not as the cluster left it. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { after, before, describe, test } from 'node:test'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, PeerStatus } from '../../src/types.ts'
-import { bin } from '../support/command.ts'
+import { start } from '../support/command.ts'
 import { type Daemon, Daemons } from '../support/daemons.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { until } from '../support/until.ts'
@@ -44,12 +43,9 @@ describe('status', () => {
   const isPinned = (cid: Cid) =>
     until(`${cid} to be pinned`, async () => (await copyOf(cid)).status === 'pinned' && (await hasPin(cid)), 30_000)
 
-  function flotilla(...words: string[]): Promise<{ code: number; said: string }> {
-    return new Promise(done => {
-      execFile(process.execPath, [bin, ...words, '--host', asked.rest], { timeout: 40_000 }, (error, stdout, stderr) =>
-        done({ code: error ? Number(error.code ?? -1) : 0, said: stdout + stderr })
-      )
-    })
+  async function flotilla(...words: string[]): Promise<{ code: number; said: string }> {
+    const { code, out, err } = await start([...words, '--host', asked.rest])
+    return { code, said: out + err }
   }
 
   /** Content that both have pinned. */

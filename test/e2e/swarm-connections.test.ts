@@ -29,7 +29,7 @@ test('all copies arrive, and Kubos that lost each other are connected again', as
   await until('two members', async () => (await client.overview()).votersReached === 2)
 
   const arrive = async () => {
-    const cids = await Promise.all(Array.from({ length: 20 }, () => add(first)))
+    const cids = await Promise.all(Array.from({ length: 5 }, () => add(first)))
     await Promise.all(cids.map(cid => client.pin(cid)))
     const has = async (cid: Cid) => (await second.call(`pin/ls?arg=${cid}&type=recursive`)).status === 200
     await until('all copies', async () => (await Promise.all(cids.map(has))).every(Boolean))

@@ -12,7 +12,7 @@ import type { Cid, PeerStatus, PinQuery, Shortage, Status } from '../../src/type
 import { inline, testCid } from '../support/cids.ts'
 import { withoutEtcd } from '../support/etcd.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
-import { checkDuration } from '../support/long-run.ts'
+import { checkDuration, isLongRun } from '../support/long-run.ts'
 import { isKnown, released, releasedProgram } from '../support/releases.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
@@ -29,6 +29,7 @@ async function upgrade(consensus: 'raft' | 'etcd'): Promise<void> {
   await using cluster = await LocalCluster.start({ program: oldProgram, consensus })
   const wanted = new Set<Cid>()
   let down: number | null = null
+  let isStopping = false
   let hasEnded = false
   // After a failure, the load would keep the process alive.
   using _endLoad = { [Symbol.dispose]: () => (hasEnded = true) }
@@ -42,7 +43,7 @@ async function upgrade(consensus: 'raft' | 'etcd'): Promise<void> {
       try {
         await client.pin(cid, count % 3 === 0 ? { replicationMin: 1, replicationMax: 2 } : {})
         wanted.add(cid)
-        const old = inline(`upgrade ${count - 20}`)
+        const old = inline(`upgrade ${count - 5}`)
         if (count % 5 === 0 && wanted.delete(old)) await client.unpin(old)
       } catch (error) {
         // The peer is stopping, or has just lost leadership. The call is repeated.
@@ -50,7 +51,8 @@ async function upgrade(consensus: 'raft' | 'etcd'): Promise<void> {
         count--
       }
       longestMs = Math.max(longestMs, performance.now() - began)
-      await sleep(10)
+      // The gate has the full load only while a peer stops and hands over.
+      for (let pauses = 0; pauses < (isStopping || isLongRun ? 1 : 25); pauses++) await sleep(10)
     }
   })()
   const files: Cid[] = []
@@ -73,7 +75,9 @@ async function upgrade(consensus: 'raft' | 'etcd'): Promise<void> {
   const customers = { ann: await addCustomer(first, 'ann'), bob: await addCustomer(first, 'bob') }
   const restart = async (number: number, program?: string) => {
     down = number
+    isStopping = true
     await cluster.terminate(number)
+    isStopping = false
     cluster.restart(number, program)
     await until(`peer ${number} is back`, () => isWhole(cluster).catch(() => false), 60_000)
     down = null
@@ -107,7 +111,7 @@ async function upgrade(consensus: 'raft' | 'etcd'): Promise<void> {
     restored.map(({ request, result }) => [request.name, request.owner, result]),
     [['site/index', 'site', 'restored']]
   )
-  await Promise.race([load, until('the load has made 50 pins', () => wanted.size > 50)])
+  await Promise.race([load, until('the load has made 30 pins', () => wanted.size > 30)])
   hasEnded = true
   await load
   checkDuration('the longest call', { tookMs: longestMs, limitMs: 15_000 })

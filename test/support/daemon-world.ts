@@ -1,13 +1,21 @@
 /** Daemons whose Kubos have every pin at once, without fetching. */
 import assert from 'node:assert/strict'
-import type { PeerId } from '../../src/types.ts'
+import { isFault } from '../../src/errors.ts'
+import type { Cid, PeerId, Pin, PinOptions } from '../../src/types.ts'
 import { inline } from './cids.ts'
+import type { Command } from './daemon-process.ts'
 import { type Daemon, Daemons } from './daemons.ts'
 import { FakeKubo } from './fake-kubo.ts'
 import { untilCopiesAreReported } from './reported.ts'
 import { until } from './until.ts'
 
 export const pins = 12
+
+interface LaunchOptions {
+  readonly command?: Command
+  /** For this start only. */
+  readonly variables?: Readonly<Record<string, string>>
+}
 
 export class DaemonWorld implements AsyncDisposable {
   readonly kubos: readonly FakeKubo[]
@@ -63,14 +71,47 @@ export class DaemonWorld implements AsyncDisposable {
     return peer
   }
 
-  async start(number: number): Promise<void> {
-    this.peers[number] = await this.#daemons.start(number, {
+  async start(number: number, options: LaunchOptions = {}): Promise<void> {
+    await (await this.launch(number, options)).process.logs('ready')
+  }
+
+  /** Starts a peer, and returns before it is ready. */
+  async launch(number: number, { variables, ...options }: LaunchOptions = {}): Promise<Daemon> {
+    const all = {
       CLUSTER_IPFSHTTP_NODEMULTIADDRESS: this.kubos[number]?.api ?? '',
       CLUSTER_REPLICATIONFACTORMIN: '2',
       CLUSTER_REPLICATIONFACTORMAX: '2',
-      ...this.#variables
+      ...this.#variables,
+      ...variables
+    }
+    this.peers[number] = await this.#daemons.start(number, all, options)
+    return this.peer(number)
+  }
+
+  /** Pins on all members. If a stall costs the majority, the peer soon says to try again, and this does so. */
+  pinEverywhere(through: number, cid: Cid, options: PinOptions = {}): Promise<Pin> {
+    const attempt = async () => {
+      try {
+        return await this.peer(through).client.pin(cid, { ...options, replicationMin: -1, replicationMax: -1 })
+      } catch (error) {
+        if (isFault(error, 'no_leader') || isFault(error, 'outcome_unknown')) return undefined
+        throw error
+      }
+    }
+    return until('a majority agrees on the pin', attempt, 60_000)
+  }
+
+  folderOf(number: number): string {
+    return this.#daemons.folderOf(number)
+  }
+
+  /** The number of the leader, as peer `asked` reports it. */
+  async leader(asked = 0): Promise<number> {
+    const { name } = await until('a leader', async () => {
+      const { leader, peers } = await this.peer(asked).client.overview()
+      return peers.find(({ id }) => id === leader)
     })
-    await this.peer(number).process.logs('ready')
+    return Number(name.replace('peer-', ''))
   }
 
   async kill(number: number): Promise<void> {

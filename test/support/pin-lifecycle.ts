@@ -38,6 +38,7 @@ export class PinLifecycle {
   #names = 0
   /** All calls, to explain a failure. */
   readonly history: string[] = []
+  hasMadeEveryCall = false
 
   constructor(cluster: LocalCluster, random: Random) {
     this.#cluster = cluster
@@ -70,6 +71,7 @@ export class PinLifecycle {
     const often = ['upload', 'pin through the proxy', 'pin through REST', 'collect', 'collect'] as const
     const kind = this.#random.pick([...often, ...(Object.keys(acts) as (keyof typeof acts)[])])
     this.history.push(kind)
+    this.hasMadeEveryCall = Object.keys(acts).every(one => this.history.includes(one))
     await acts[kind]()
     await this.#requireAgreement()
   }

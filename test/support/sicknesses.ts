@@ -85,6 +85,17 @@ export async function beginLongCollection(kubo: TestKubo): Promise<() => Promise
   }
 }
 
+export async function untilHealthy(world: KuboWorld): Promise<void> {
+  let problems: readonly string[] = []
+  const isHealthy = async (member: number) => {
+    const overview = await world.peer(member).client.overview()
+    problems = overview.problems
+    return problems.length === 0 && overview.peers.every(({ freeBytes, queued, pinning }) => freeBytes && queued + pinning === 0)
+  }
+  for (const member of world.daemons.keys())
+    await until('all is well', () => isHealthy(member), 120_000).catch(error => assert.fail(`${error} ${problems}`))
+}
+
 async function startKubo({ kubos, source }: KuboWorld, member: number): Promise<void> {
   await kubos[member]?.run()
   await kubos[member]?.call(`swarm/connect?arg=/ip4/127.0.0.1/tcp/${source.swarm}/p2p/${source.id}`)

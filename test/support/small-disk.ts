@@ -3,13 +3,18 @@ import { execFile } from 'node:child_process'
 import { mkdtemp, rmdir } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { TestContext } from 'node:test'
 import { promisify } from 'node:util'
 
 const run = promisify(execFile)
 
+/** Usually the context of a test. */
+interface DiskOwner {
+  after(unmount: () => Promise<void>): void
+  skip(reason: string): void
+}
+
 /** A file system in memory, until the test ends; `undefined`, with the test skipped, if this machine lets nobody make one. */
-export async function smallDisk(context: TestContext, { mebibytes = 150 } = {}): Promise<string | undefined> {
+export async function smallDisk(context: DiskOwner, { mebibytes = 150 } = {}): Promise<string | undefined> {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-small-disk-'))
   try {
     await run('mount', ['-t', 'tmpfs', '-o', `size=${mebibytes}m`, 'tmpfs', folder])

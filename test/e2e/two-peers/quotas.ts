@@ -4,32 +4,26 @@ import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { request } from 'node:http'
-import { join, resolve } from 'node:path'
-import { after, before, describe, test } from 'node:test'
+import { join } from 'node:path'
+import { before, describe, test } from 'node:test'
 import { promisify } from 'node:util'
-import { ensureKubo } from '../../cli/up/kubo-binary.ts'
-import { FlotillaClient } from '../../src/client/node-client.ts'
-import type { Cid } from '../../src/types.ts'
-import { LocalCluster } from '../support/local-cluster.ts'
-import { until } from '../support/until.ts'
+import { FlotillaClient } from '../../../src/client/node-client.ts'
+import type { Cid } from '../../../src/types.ts'
+import { bin } from '../../support/command.ts'
+import { formOf } from '../../support/sicknesses.ts'
+import { until } from '../../support/until.ts'
+import { cluster, owned, program } from './cluster.ts'
 
 const run = promisify(execFile)
-const bin = resolve(import.meta.dirname, '../../cli/bin.js')
 const limit = 1_000_000
 
 describe('quotas of a running cluster', () => {
-  let cluster: LocalCluster
-  let program: string
   let files = 0
-  /** Those that a new Kubo has. */
+  /** Those that Kubo had before these tests. */
   let firstPins: Set<string>
-  const owned = new AsyncDisposableStack()
   before(async () => {
-    program = await ensureKubo({ say: line => console.log(line) })
-    cluster = owned.use(await LocalCluster.start({ peers: 2 }))
     firstPins = new Set(await kuboPins())
   })
-  after(() => owned.disposeAsync())
 
   const admin = (peer: number) => owned.use(cluster.client(peer))
   const fileOf = async (content: number | string | Buffer, folder = cluster.dir) => {
@@ -41,7 +35,8 @@ describe('quotas of a running cluster', () => {
     (await run(file, words, { env: { ...process.env, ...env }, timeout: 60_000 })).stdout.trim()
   const operator = async (peer: number, ...words: string[]) => (await cluster.ipfs(peer, ...words)).trim()
   const proxy = () => `http://127.0.0.1:${cluster.peer(0).door.split('/').at(-1)}`
-  const askKubo = async (call: string) => (await fetch(`${cluster.peer(0).kubo}/api/v0/${call}`, { method: 'POST' })).text()
+  const askKubo = async (call: string, peer = 0, body: FormData | null = null) =>
+    (await fetch(`${cluster.peer(peer).kubo}/api/v0/${call}`, { method: 'POST', body })).text()
   const storedBytes = async (): Promise<number> => JSON.parse(await askKubo('repo/stat?size-only=true')).RepoSize
   const kuboPins = async () => Object.keys(JSON.parse(await askKubo('pin/ls?type=recursive')).Keys ?? {})
   const strayPins = async () => new Set(await kuboPins()).difference(await cluster.agreed(0)).difference(firstPins)
@@ -72,20 +67,18 @@ describe('quotas of a running cluster', () => {
 
   /** A DAG in one Kubo, with a root of its own codec above random bytes. */
   async function dagIn(peer: number, codec: 'dag-cbor' | 'dag-pb', bytes: number) {
-    const link = { '/': await operator(peer, 'add', '--quieter', '--pin=false', await fileOf(bytes)) }
+    const link = { '/': JSON.parse(await askKubo('add?pin=false', peer, formOf(randomBytes(bytes)))).Hash }
     // A folder, which states that its file has one byte.
     const node = codec === 'dag-cbor' ? { link } : { Data: { '/': { bytes: 'CAE' } }, Links: [{ Hash: link, Name: 'small', Tsize: 1 }] }
-    const cid = (await operator(peer, 'dag', 'put', `--store-codec=${codec}`, await fileOf(JSON.stringify(node)))) as Cid
-    const { TotalSize } = JSON.parse(await operator(peer, 'dag', 'stat', '--progress=false', '--enc=json', cid))
+    const { Cid: root } = JSON.parse(await askKubo(`dag/put?store-codec=${codec}`, peer, formOf(JSON.stringify(node))))
+    const cid: Cid = root['/']
+    const { TotalSize } = JSON.parse(await askKubo(`dag/stat?progress=false&arg=${cid}`, peer))
     return { cid, size: TotalSize as number }
   }
 
   async function archiveOf(cid: Cid): Promise<string> {
-    const path = await fileOf('')
-    const words = ['--api', cluster.peer(1).door, 'dag', 'export', cid]
-    const env = { ...process.env, IPFS_PATH: join(cluster.dir, 'client') }
-    await writeFile(path, (await run(program, words, { env, encoding: 'buffer', maxBuffer: 1 << 24 })).stdout)
-    return path
+    const answer = await fetch(`${cluster.peer(1).kubo}/api/v0/dag/export?arg=${cid}`, { method: 'POST' })
+    return fileOf(Buffer.from(await answer.bytes()))
   }
 
   test('every peer counts what the one holder stores, for every codec, and pages show the same sizes', async () => {

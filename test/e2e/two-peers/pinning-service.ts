@@ -1,34 +1,16 @@
 /** The pinning service of real peers, used by the `ipfs` program and by a Kubo that is no part of the cluster and that the cluster cannot reach. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { after, before, describe, test } from 'node:test'
+import { before, describe, test } from 'node:test'
 import { promisify } from 'node:util'
-import { ensureKubo } from '../../cli/up/kubo-binary.ts'
-import { inline, testCid } from '../support/cids.ts'
-import { type KuboConfig, TestKubo } from '../support/kubo.ts'
-import { LocalCluster } from '../support/local-cluster.ts'
-import { until } from '../support/until.ts'
+import { inline, testCid } from '../../support/cids.ts'
+import { until } from '../../support/until.ts'
+import { cluster, kubo, program } from './cluster.ts'
 
 const run = promisify(execFile)
 
 describe('ipfs pin remote', () => {
-  let cluster: LocalCluster
-  let kubo: TestKubo
-  let program: string
-  const owned = new AsyncDisposableStack()
-  before(async () => {
-    // Of Kubo's own tests: it looks at the root of its files twice a second.
-    process.env.MFS_PIN_POLL_INTERVAL = '500ms'
-    program = await ensureKubo({ say: line => console.log(line) })
-    cluster = owned.use(await LocalCluster.start({ peers: 2 }))
-    // Nobody can dial it: content gets out only if it connects to the delegates.
-    const configure = (config: KuboConfig) => {
-      config.Addresses = { ...config.Addresses, Swarm: [] }
-    }
-    kubo = owned.use(await TestKubo.start({ configure }))
-    await ipfs('service', 'add', 'cluster', cluster.peer(0).pinning, 'any-key')
-  })
-  after(() => owned.disposeAsync())
+  before(() => ipfs('service', 'add', 'cluster', cluster.peer(0).pinning, 'any-key'))
 
   async function ipfs(...words: string[]): Promise<string> {
     const { stdout } = await run(program, ['--api', kubo.address, 'pin', 'remote', ...words], {
@@ -41,6 +23,13 @@ describe('ipfs pin remote', () => {
     const form = new FormData()
     form.set('file', new Blob([text]))
     return (JSON.parse((await kubo.call('add?cid-version=1&pin=false', form)).text) as { Hash: string }).Hash
+  }
+  /** The same as `ls`, without a process, for polling. */
+  async function requests(name: string): Promise<readonly string[]> {
+    const { text } = await kubo.call(`pin/remote/ls?service=cluster&name=${name}&status=queued&status=pinning&status=pinned&status=failed`)
+    return lines(text)
+      .map(line => JSON.parse(line))
+      .map(({ Cid, Status }) => `${Cid} ${Status}`)
   }
   const lines = (text: string) => text.split('\n').filter(line => line !== '')
 
@@ -59,7 +48,7 @@ describe('ipfs pin remote', () => {
     assert.match(await ipfs('add', '--service=cluster', '--name=far', '--background', nobodys), /Status: +(queued|pinning)/)
     assert.match(await ipfs('add', '--service=cluster', '--name=far', '--background', inline('near')), /Status/)
     const under = ['--service=cluster', '--name=far', '--status=queued,pinning,pinned,failed']
-    await until('one is pinned', async () => (await ipfs('ls', ...under)).includes('\tpinned\t'))
+    await until('one is pinned', async () => (await requests('far')).includes(`${inline('near')} pinned`))
     assert.match(await ipfs('ls', ...under), new RegExp(`${nobodys}\t(queued|pinning)\tfar`))
     await assert.rejects(ipfs('rm', ...under), /add --force to confirm/)
     await ipfs('rm', '--force', ...under)
@@ -70,9 +59,10 @@ describe('ipfs pin remote', () => {
 
   test('more than a page is listed whole, removed, and counted by "service ls --stat"', async () => {
     const cids = Array.from({ length: 23 }, (_, at) => inline(`many ${at}`))
-    for (const cid of cids) await ipfs('add', '--service=cluster', '--name=many', '--background', cid)
+    for (const cid of cids)
+      assert.equal((await kubo.call(`pin/remote/add?service=cluster&name=many&background=true&arg=${cid}`)).status, 200)
     const listed = async () => lines(await ipfs('ls', '--service=cluster', '--name=many')).map(line => line.split('\t')[0])
-    await until('all are pinned', async () => (await listed()).length === cids.length)
+    await until('all are pinned', async () => (await requests('many')).filter(line => line.endsWith(' pinned')).length === cids.length)
     assert.deepEqual(await listed(), cids.toReversed())
     const [, , stat = ''] = (await ipfs('service', 'ls', '--stat')).trim().split(/\s+/)
     assert.match(stat, /^0\/0\/2\d\/0$/)
@@ -88,7 +78,6 @@ describe('ipfs pin remote', () => {
     const path = 'Pinning.RemoteServices.cluster.Policies.MFS'
     assert.equal((await kubo.call(`config?arg=${path}&arg=${json}&json=true`)).status, 200)
     const root = async () => (JSON.parse((await kubo.call('files/stat?arg=/')).text) as { Hash: string }).Hash
-    const remote = async () => lines(await ipfs('ls', '--service=cluster', `--name=${name}`, '--status=queued,pinning,pinned,failed'))
     await using client = cluster.client(1)
     const seen: string[] = []
     for (const file of ['a', 'b', 'c']) {
@@ -96,7 +85,7 @@ describe('ipfs pin remote', () => {
       form.set('file', new Blob([`content of ${file}`]))
       await kubo.call(`files/write?arg=/backup/${file}&create=true`, form)
       const cid = await root()
-      await until(`the root with ${file} is pinned`, async () => (await remote()).join() === `${cid}\tpinned\t${name}`, 30_000)
+      await until(`the root with ${file} is pinned`, async () => (await requests(name)).join() === `${cid} pinned`, 30_000)
       seen.push(cid)
     }
     assert.equal(new Set(seen).size, 3)

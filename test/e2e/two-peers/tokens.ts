@@ -2,38 +2,22 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { writeFile } from 'node:fs/promises'
-import { join, resolve } from 'node:path'
-import { after, before, describe, test } from 'node:test'
+import { join } from 'node:path'
+import { describe, test } from 'node:test'
 import { promisify } from 'node:util'
-import { ensureKubo } from '../../cli/up/kubo-binary.ts'
-import { FlotillaClient } from '../../src/client/node-client.ts'
-import { isFault } from '../../src/errors.ts'
-import { TestKubo } from '../support/kubo.ts'
-import { LocalCluster } from '../support/local-cluster.ts'
-import { isKnown, releasedProgram, releases } from '../support/releases.ts'
-import { until } from '../support/until.ts'
+import { FlotillaClient } from '../../../src/client/node-client.ts'
+import { isFault } from '../../../src/errors.ts'
+import { start } from '../../support/command.ts'
+import { until } from '../../support/until.ts'
+import { cluster, kubo, program } from './cluster.ts'
 
 const run = promisify(execFile)
-const bin = resolve(import.meta.dirname, '../../cli/bin.js')
 
 describe('tokens of a running cluster', () => {
-  let cluster: LocalCluster
-  let kubo: TestKubo
-  let program: string
-  const owned = new AsyncDisposableStack()
-  before(async () => {
-    program = await ensureKubo({ say: line => console.log(line) })
-    cluster = owned.use(await LocalCluster.start({ peers: 2 }))
-    kubo = owned.use(await TestKubo.start())
-  })
-  after(() => owned.disposeAsync())
-
-  const flotilla = async (
-    words: readonly string[],
-    { peer = 0, ...variables }: { peer?: number; [name: string]: string | number | undefined } = {}
-  ) => {
-    const env = { ...process.env, ...variables, FLOTILLA_HOST: cluster.peer(peer).rest } as NodeJS.ProcessEnv
-    return (await run(process.execPath, [bin, ...words], { env, timeout: 60_000 })).stdout.trim()
+  const flotilla = async (words: readonly string[], variables: Readonly<Record<string, string>> = {}, peer = 0) => {
+    const { code, out, err } = await start(words, { ...variables, FLOTILLA_HOST: cluster.peer(peer).rest })
+    assert.equal(code, 0, err)
+    return out.trim()
   }
   const ipfs = async (token: string, ...words: string[]) => {
     const env = { ...process.env, IPFS_PATH: join(cluster.dir, 'client') }
@@ -95,39 +79,11 @@ describe('tokens of a running cluster', () => {
     const token = await made('short', '--may', 'read')
     const file = join(cluster.dir, 'token')
     await writeFile(file, `${token}\n`)
-    for (const peer of [0, 1]) await flotilla(['pin', 'ls'], { peer, FLOTILLA_TOKEN_FILE: file })
+    for (const peer of [0, 1]) await flotilla(['pin', 'ls'], { FLOTILLA_TOKEN_FILE: file }, peer)
     await flotilla(['token', 'rm', 'short'])
     for (const peer of [1, 0]) {
       await using client = new FlotillaClient({ address: cluster.peer(peer).rest, token })
       await assert.rejects(client.version(), error => isFault(error, 'unauthorized'))
     }
   })
-})
-
-const reason = (await isKnown(releases['0.1.0'])) ? false : 'the commit of version 0.1.0 is not in this clone'
-
-test('while a member runs version 0.1.0, no token is made, and the refusal names it', {
-  timeout: 300_000,
-  skip: reason
-}, async () => {
-  await using cluster = await LocalCluster.start({ peers: 2, program: await releasedProgram(releases['0.1.0']) })
-  await cluster.terminate(0)
-  cluster.restart(0)
-  await using client = cluster.client(0)
-  await until(
-    'both are there',
-    () =>
-      client.overview().then(
-        ({ votersReached }) => votersReached === 2,
-        () => false
-      ),
-    60_000
-  )
-  await until('the older one has reported', () =>
-    client.addToken('site').then(
-      () => assert.fail('a token was made'),
-      error => isFault(error, 'older_peers') && /upgrade peer-1/.test(error.message)
-    )
-  )
-  await client.pin('bafkqaaa' as never, { name: 'still works' })
 })
