@@ -66,7 +66,9 @@ export async function soak(run: Run, resources: Resources, { minutes, losesConte
   const backup = await startBackups(run, cluster)
   const pauseMs = Math.min(lengthMs / 8, 120_000)
   run.every(pauseMs, random => sicken(run, cluster, random))
-  run.every(pauseMs, random => flipByte(run, { cluster, customers }, random))
+  // A scrub of the bulk pins takes longer than the soak waits for a repair.
+  let hasBulkPins = false
+  run.every(pauseMs, async random => hasBulkPins || flipByte(run, { cluster, customers }, random))
   // Both would otherwise keep what was removed for days.
   run.every(60_000, () => cluster.insist('trash', 'empty', '--until', '1m', '--yes'))
   run.every(60_000, () => flotilla(run, ['follow', 'tidy', 'library'], { variables: follower.variables }))
@@ -76,8 +78,10 @@ export async function soak(run: Run, resources: Resources, { minutes, losesConte
   do {
     // A restart would empty the caches again.
     if (spared() && bulk.length > 0) {
+      hasBulkPins = true
       await run.calm()
       await run.check(changeInBulk(run, cluster, bulk))
+      hasBulkPins = false
       bulk = []
     }
     const nextMs = performance.now() + Math.min(lengthMs / 3, 600_000)
