@@ -438,7 +438,7 @@ function explained(error: unknown, { label: at, transport }: Server, { method = 
       // Apart from GET, the request may have had its effect before the connection broke.
       return method === 'GET'
         ? fault({ code: 'peer_unreachable', peer: null }, `the connection to ${at} broke: ${messageOf(error)}`)
-        : fault({ code: 'outcome_unknown' }, `the connection to ${at} broke before the answer: repeat the call, which is safe`)
+        : fault({ code: 'outcome_unknown' }, `the connection to ${at} broke before the answer: repeat the call if it had no effect`)
   }
 }
 
