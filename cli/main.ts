@@ -58,6 +58,7 @@ export function commandLine(args: readonly string[], version: string, onHelp?: (
       .middleware(argv => void Object.assign(argv, unescapeValues(argv)), true)
       .demandCommand(1, 'which command? See flotilla --help')
       .check(requireOnce)
+      .check(requireTexts)
       .check((_, known) => requirePlainNumbers(optionsIn(args), known))
       .recommendCommands()
       .strictCommands()
@@ -144,6 +145,13 @@ function requireOnce(argv: Readonly<Record<string, unknown>>, known: unknown): t
   const lists = new Set(array.flatMap(name => [name, camelCase(name), ...(alias[name] ?? [])]))
   const twice = Object.entries(argv).find(([name, value]) => Array.isArray(value) && !/^(_|--)$/.test(name) && !lists.has(name))
   if (twice !== undefined) throw invalid(`--${twice[0]} is given more than once: expected one value`)
+  return true
+}
+
+/** Refuses `--no-host`, for which yargs passes `false` to a command that expects text. */
+function requireTexts(argv: Readonly<Record<string, unknown>>, known: unknown): true {
+  const negated = (known as { string: readonly string[] }).string.find(name => [argv[name]].flat().includes(false))
+  if (negated !== undefined) throw invalid(`unknown option --no-${negated}: --${negated} takes a value`)
   return true
 }
 

@@ -64,6 +64,7 @@ test('a usage error names an option once, as it was typed, and without its value
     ['pin add x --no-status', 'unknown option --no-status: see flotilla pin add --help'],
     ['id --dry-run', 'unknown option --dry-run: see flotilla id --help'],
     ['id --basic-auth=ann:hunter2', 'unknown option --basic-auth: see flotilla id --help'],
+    ['id --no-host', 'unknown option --no-host: --host takes a value'],
     ['id -x', 'unknown option -x: see flotilla id --help'],
     ['deploy site', '--name is required: see flotilla deploy --help'],
     ['name set books', '<cid> is missing: see flotilla name set --help'],
