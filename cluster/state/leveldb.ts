@@ -2,8 +2,11 @@
 import { ClassicLevel } from 'classic-level'
 import { type Binding, buffer } from './engine.ts'
 
-/** Rows fetched in one call. A call costs as much as a hundred rows. */
-const pageRows = 1_000
+/**
+ * Rows fetched in one call, which costs as much as a hundred rows. Pages begin short: the binding reserves 64 bytes for each row that
+ * is asked for, and keeps them after `close` until a full garbage collection. Thousands of short reads can come before that.
+ */
+const pageRows = { first: 16, growth: 8, max: 1_000 }
 /** Bytes after which a call ends. Copying this many costs the main thread a millisecond. */
 const pageBytes = 128 << 10
 const noValue = Buffer.alloc(0)
@@ -38,12 +41,14 @@ export async function openLevelDb(folder: string): Promise<Binding> {
     },
     iterate({ gte, lt }, { reverse, limit, keysOnly }) {
       const range = { gte: buffer(gte), lt: buffer(lt), reverse, limit, highWaterMarkBytes: pageBytes }
+      let pages = 0
+      const nextRows = () => Math.min(pageRows.max, pageRows.first * pageRows.growth ** pages++)
       if (keysOnly) {
         const keys = db.keys(range)
-        return { next: async () => (await keys.nextv(pageRows)).map(key => [key, noValue]), end: () => keys.close() }
+        return { next: async () => (await keys.nextv(nextRows())).map(key => [key, noValue]), end: () => keys.close() }
       }
       const iterator = db.iterator(range)
-      return { next: () => iterator.nextv(pageRows), end: () => iterator.close() }
+      return { next: () => iterator.nextv(nextRows()), end: () => iterator.close() }
     },
     close: () => db.close()
   }

@@ -6,7 +6,9 @@ import { chmod, chown, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, test } from 'node:test'
+import { GroupCommitStore } from '../../../cluster/state/engine.ts'
 import { key, numberKey, prefixRange } from '../../../cluster/state/keys.ts'
+import { openLevelDb } from '../../../cluster/state/leveldb.ts'
 import { openStore } from '../../../cluster/state/open-store.ts'
 import { canLoad, findRocksDb } from '../../../cluster/state/rocksdb.ts'
 import type { Engine } from '../../../cluster/state/store.ts'
@@ -309,4 +311,16 @@ test('a folder that lost its note about the engine keeps its engine, and a wrong
     openStore(folder, { engine: 'auto' }),
     error => isFault(error, 'cannot_start') && /should name an engine/.test(error.message)
   )
+})
+
+test('LevelDB is asked for few rows at first, because a closed iterator keeps the memory of its last page', async () => {
+  await using opened = new AsyncDisposableStack()
+  const folder = opened.adopt(await mkdtemp(join(tmpdir(), 'flotilla-pages-')), path => rm(path, { recursive: true }))
+  const store = opened.use(new GroupCommitStore(await openLevelDb(folder)))
+  await store.write(
+    Array.from({ length: 2_200 }, (_, number) => put(`row ${number}`, '')),
+    { sync: false }
+  )
+  for (const keysOnly of [false, true])
+    assert.deepEqual(await Array.fromAsync(store.pages(everything, { keysOnly }), page => page.length), [16, 128, 1_000, 1_000, 56])
 })
