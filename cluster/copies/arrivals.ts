@@ -13,16 +13,16 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Pause, Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { Report } from '../health/report.ts'
-import { binaryCid, type Decoded, empty, endpoint, pairs, tuple } from '../net/endpoint.ts'
+import { binaryCid, bytes, converted, type Decoded, empty, endpoint, tuple } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { PinChange } from '../state/draft.ts'
 import { key } from '../state/keys.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Store } from '../state/store.ts'
 import { queryPinsMax } from './endpoints.ts'
+import { type Pending, PendingPins } from './pending-pins.ts'
 
-/** `never`: its holders have looked for the content in vain, and no member had it. `unknown`: there is no evidence either way. */
-export type Arrival = 'arrived' | 'never' | 'unknown'
+export type Arrival = 'arrived' | Pending
 
 export interface ArrivalsParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -40,12 +40,10 @@ export interface ArrivalsParts {
   readonly clock: Clock
 }
 
-/** While more pins have no copy, as during a large import, the previous checkpoint stays. This many fit into one message. */
-export const pendingMax = 200_000
 const intervalMs = 1_000
 /** The pause after a checkpoint is made or stored, for each CID in it. This limits the traffic and the writes to about 10 kB a second. */
 const restMsPerCid = 5
-const storeKey = key('p/arrivals')
+const storeKey = key('p/checkpoint')
 
 const checkpointShape = tuple({
   /** Of two checkpoints, the one with the higher number is newer. */
@@ -55,11 +53,19 @@ const checkpointShape = tuple({
   /** When its count began, in Unix milliseconds. */
   startedAt: z.number(),
   /** The pins that are not known to have arrived. */
-  pending: pairs(binaryCid, z.enum(['never', 'unknown']), pendingMax)
+  pending: converted(bytes, {
+    decode: (sent): Pick<PendingPins, 'bytes' | 'size' | 'get'> => new PendingPins(sent),
+    encode: pending => pending.bytes
+  })
 })
 export type Checkpoint = Decoded<typeof checkpointShape>
 
-const storedShape = tuple({ checkpoint: checkpointShape, changed: pairs(binaryCid, z.number()), overflowIndex: z.number() })
+/** As JSON, which needs no schema and no buffer for each of up to 50,000 entries. Only this peer writes it. */
+const changedShape = converted(z.string(), {
+  decode: (text): ReadonlyMap<Cid, number> => new Map(JSON.parse(text)),
+  encode: changed => JSON.stringify([...changed])
+})
+const storedShape = tuple({ checkpoint: checkpointShape, changed: changedShape, overflowIndex: z.number() })
 
 const readCheckpoint = endpoint('copies/arrivals', { request: empty, response: checkpointShape, timeoutMs: 30_000 })
 const markArrived = endpoint('copies/arrived', { request: z.array(binaryCid).max(queryPinsMax), response: empty, timeoutMs: 5_000 })
@@ -67,7 +73,7 @@ const markArrived = endpoint('copies/arrived', { request: z.array(binaryCid).max
 export class Arrivals {
   readonly #parts: ArrivalsParts
   readonly #changedMax: number
-  #checkpoint: Checkpoint = { sequence: 0, index: 0, startedAt: 0, pending: new Map() }
+  #checkpoint: Checkpoint = { sequence: 0, index: 0, startedAt: 0, pending: new PendingPins() }
   /** Pins that have arrived, but have changed since the checkpoint, with the log index of their last change. */
   #changed = new Map<Cid, number>()
   /** The last change that did not fit into `#changed`. Up to it, the time of its request tells an old pin from a new one. */
@@ -135,7 +141,7 @@ export class Arrivals {
     const { pinset, clock, onCheckpoint } = this.#parts
     // A member that lags can hold the index of a count below that of the last one.
     const isBehind = checkpoint.index < Math.min(this.#checkpoint.index, pinset.index)
-    if (isBehind || checkpoint.pending.size > pendingMax || isSame(checkpoint, this.#checkpoint)) return
+    if (isBehind || isSame(checkpoint, this.#checkpoint)) return
     this.#restUntilMs = clock.monotonicMs() + checkpoint.pending.size * restMsPerCid
     await this.#adopt(checkpoint, options)
     onCheckpoint()
@@ -199,6 +205,5 @@ export class Arrivals {
 }
 
 function isSame(one: Checkpoint, other: Checkpoint): boolean {
-  if (one.index !== other.index || one.pending.size !== other.pending.size) return false
-  return one.pending.entries().every(([cid, arrival]) => other.pending.get(cid) === arrival)
+  return one.index === other.index && one.pending.bytes.equals(other.pending.bytes)
 }

@@ -1,14 +1,14 @@
 /** What one count of copies has found. */
-import type { Cid, PeerId, Shortage, ShortageKind } from '../../src/types.ts'
+import type { PeerId, Shortage, ShortageKind } from '../../src/types.ts'
 import type { Report } from '../health/report.ts'
-import { type Arrival, pendingMax } from './arrivals.ts'
 import { PinTally } from './cid-pages.ts'
 import { type CopyCount, isLostEverywhere, kindOf } from './copy-counts.ts'
+import { PendingPinsBuilder } from './pending-pins.ts'
 
 export class ShortageTally {
   readonly byKind: Readonly<Record<ShortageKind, PinTally>>
-  /** The pins that are not known to have arrived. One more than `pendingMax` means that there are too many. */
-  readonly pending = new Map<Cid, Exclude<Arrival, 'arrived'>>()
+  /** The pins that are not known to have arrived. */
+  readonly pending = new PendingPinsBuilder()
   readonly #lost = new PinTally()
   readonly #neverArrived = new PinTally()
   readonly #notFound = new Map<PeerId, number>()
@@ -43,7 +43,7 @@ export class ShortageTally {
     this.byKind.short.add(pin.cid)
     if (kind === 'short') return
     this.byKind[kind].add(pin.cid)
-    if (arrival !== 'arrived' && this.pending.size <= pendingMax) this.pending.set(pin.cid, arrival)
+    if (arrival !== 'arrived') this.pending.add(pin.cid, arrival)
     if (isLostEverywhere(count)) this.#lost.add(pin.cid)
     else if (arrival === 'never') this.#neverArrived.add(pin.cid)
     else return

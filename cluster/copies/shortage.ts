@@ -3,7 +3,8 @@
  * and its Kubo answer, and if the peer has reconciled its records with that Kubo since it came back.
  *
  * The leader counts for all; a peer counts itself only if no leader does. While every peer has all its pins this costs nothing, and while a
- * few are missing only those are looked up. Otherwise the whole pinset is scanned, slowly.
+ * few are missing only those are looked up. Otherwise the whole pinset is scanned, slowly. Dead pins and absent members last for
+ * days, so counts become rarer while nothing changes.
  */
 
 import { isDeepStrictEqual } from 'node:util'
@@ -29,6 +30,8 @@ export interface ShortageCounterParts extends CopyCountParts {
   readonly view: Pick<CopiesView, 'snapshot' | 'recorded'>
   readonly arrivals: Pick<Arrivals, 'of' | 'isDue' | 'sequence' | 'commit'>
   readonly members: () => readonly CopyHolder[]
+  /** Changes if a member reports that it has applied a change, has gained or lost a copy, or that a pin has failed. */
+  readonly reportsKey: () => string
   /** Some pins have fewer holders than their minimum, whatever the Kubos have. */
   readonly isAnyUnplaced: () => boolean
   /** Lists the pins for which this peer has found no holders. `undefined` if it does not lead. */
@@ -48,6 +51,8 @@ const scanDutyCycle = 0.25
 const sliceMax = 200
 /** After a count, this peer rests this many times as long as the count took, unless the members change. */
 const restFactor = 2
+/** The factor grows with each count that finds nothing new. The rest has a limit, because two changes can cancel out in a report. */
+const idleRest = { growth: 8, factorMax: 128 }
 
 interface Count {
   /** The members at the start. The count is invalid as soon as one of them comes or goes. `null` once it is. */
@@ -55,6 +60,17 @@ interface Count {
   readonly atMs: number
   readonly pins: number
   readonly tally: ShortageTally
+  /** No report tells when a member that has missed a call answers again. */
+  haveAllAnswered: boolean
+}
+
+/** The rest after the last count. */
+interface Rest {
+  endMs: number
+  tookMs: number
+  /** It applies while the inputs are those from the start of that count. */
+  idleFactor: number
+  inputsKey: string
 }
 
 export class ShortageCounter {
@@ -103,23 +119,41 @@ export class ShortageCounter {
     return leader === null ? fallback() : listShortage.callOr(rpc, leader, { kind, after }, { signal, fallback })
   }
 
-  readonly worker: Worker<{ untilMs: number }> = {
+  readonly worker: Worker<Rest> = {
     name: 'short pins',
     intervalMs,
-    setUp: () => ({ untilMs: 0 }),
+    setUp: () => ({ endMs: 0, tookMs: 0, idleFactor: restFactor, inputsKey: '' }),
     work: (stop, rest) => this.#countIfDue(rest, stop)
   }
 
-  async #countIfDue(rest: { untilMs: number }, stop: AbortSignal): Promise<void> {
+  async #countIfDue(rest: Rest, stop: AbortSignal): Promise<void> {
     const { clock, ofLeader } = this.#parts
-    const startMs = clock.monotonicMs()
-    if (ofLeader() !== undefined) this.#last = null
-    else if (this.#validCount() === null || startMs >= rest.untilMs) {
-      const before = this.withoutCopy
-      this.#last = (await this.#count({ signal: stop })) ?? (this.#last && { ...this.#last, membersKey: null })
-      if (!isDeepStrictEqual(before, this.withoutCopy)) this.#parts.onChange()
-      rest.untilMs = startMs + (1 + restFactor) * (clock.monotonicMs() - startMs)
+    if (ofLeader() !== undefined) {
+      this.#last = null
+      return
     }
+    const startMs = clock.monotonicMs()
+    const previous = this.#validCount()
+    const inputsKey = this.#inputsKey()
+    if (inputsKey !== rest.inputsKey) rest.idleFactor = restFactor
+    if (previous !== null && startMs < rest.endMs + rest.idleFactor * rest.tookMs) return
+
+    const before = this.withoutCopy
+    const count = await this.#count({ signal: stop })
+    this.#last = count ?? (this.#last && { ...this.#last, membersKey: null })
+    if (!isDeepStrictEqual(before, this.withoutCopy)) this.#parts.onChange()
+
+    const isIdle = count?.haveAllAnswered && isDeepStrictEqual(count.tally.figures, previous?.tally.figures)
+    rest.idleFactor = isIdle ? Math.min(idleRest.factorMax, rest.idleFactor * idleRest.growth) : restFactor
+    rest.inputsKey = inputsKey
+    rest.endMs = clock.monotonicMs()
+    rest.tookMs = rest.endMs - startMs
+  }
+
+  /** A fingerprint of what a count and its checkpoint depend on, besides the members. */
+  #inputsKey(): string {
+    const { pinset, reportsKey, arrivals, leader, isAnyUnplaced } = this.#parts
+    return [pinset.index, reportsKey(), arrivals.sequence, arrivals.isDue, leader(), isAnyUnplaced()].join()
   }
 
   #validCount(): Count | null {
@@ -148,9 +182,9 @@ export class ShortageCounter {
     const { rpc, pinset, arrivals, leader, isAnyUnplaced, clock } = this.#parts
     const members = this.#parts.members()
     const tally = new ShortageTally(this.#keptMax)
-    const count = { membersKey: membersKeyOf(members), atMs: clock.monotonicMs(), pins: pinset.count, tally }
+    const count = { membersKey: membersKeyOf(members), atMs: clock.monotonicMs(), pins: pinset.count, tally, haveAllAnswered: true }
     const makesCheckpoint = leader() === rpc.self && arrivals.isDue
-    const checkpoint = { sequence: arrivals.sequence + 1, index: pinset.index, startedAt: clock.wallMs(), pending: tally.pending }
+    const checkpoint = { sequence: arrivals.sequence + 1, index: pinset.index, startedAt: clock.wallMs() }
     const needsScan = members.some(({ isSilent }) => isSilent) || isAnyUnplaced()
     if (!needsScan && !makesCheckpoint && !members.some(({ isBusy }) => isBusy)) return count
     const snapshot = await this.#snapshot(members, options)
@@ -159,11 +193,13 @@ export class ShortageCounter {
     for await (const batch of batches(pins, queryPinsMax)) {
       if (membersKeyOf(this.#parts.members()) !== count.membersKey) return null
       const peers = await snapshot.about(batch)
+      count.haveAllAnswered &&= peers.every(({ error }) => error === '')
       for (const copies of await countCopies(this.#parts, { members, peers }, batch, options)) tally.add(copies)
     }
     // A member has no exception for a pin that it has not applied.
     if (areAllListed) checkpoint.index = Math.min(checkpoint.index, ...snapshot.peers.map(({ applied }) => applied))
-    if (makesCheckpoint) await arrivals.commit(checkpoint, options)
+    const pending = tally.pending.finish()
+    if (makesCheckpoint && pending) await arrivals.commit({ ...checkpoint, pending }, options)
     return count
   }
 

@@ -27,7 +27,7 @@ type Format = z.ZodType | Codec<unknown>
 
 /** The value that a format describes, read-only at every depth. */
 export type Decoded<F> = F extends z.ZodType ? Immutable<z.output<F>> : F extends Codec<infer T> ? T : never
-type Immutable<T> = T extends string | number | bigint | Uint8Array
+type Immutable<T> = T extends string | number | bigint | Uint8Array | ((...args: never) => unknown)
   ? T
   : T extends ReadonlyMap<infer K, infer V>
     ? ReadonlyMap<K, Immutable<V>>

@@ -23,6 +23,8 @@ import { ownReport, type ReportSources } from './own-report.ts'
 
 export type HealthParts = ReturnType<typeof buildHealth>
 
+type CopiesReport = Pick<Report, 'kuboError' | 'recordsAgeMs' | 'counts' | 'lost' | 'applied'>
+
 export function buildHealth(lower: LowerLayers, sources: ReportSources & { entrance: Entrance; notify: NoticeReceiver | undefined }) {
   const { self, clock, log, settings, opened, network, pinset, monitor, emit, features } = lower
   const { consensus, members, whyNot, isLeader } = lower.agreed
@@ -53,17 +55,14 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
     onCheckpoint: scheduleReport,
     clock
   })
+  const copiesReportOf = (peer: PeerId): CopiesReport | undefined => {
+    if (peer !== self) return monitor.of(peer)?.report
+    const kuboError = tracker.kuboError || informer.identity.error
+    return { kuboError, recordsAgeMs: tracker.recordsAgeMs, counts: tracker.counts(), lost: lost.reportSection, applied: status().applied }
+  }
   const holders = {
     arrivals,
-    members: () => {
-      const own = {
-        kuboError: tracker.kuboError || informer.identity.error,
-        recordsAgeMs: tracker.recordsAgeMs,
-        counts: tracker.counts(),
-        lost: lost.reportSection
-      }
-      return roster.peers.map(peer => copyHolder(peer, peer.id === self ? own : monitor.of(peer.id)?.report))
-    },
+    members: () => roster.peers.map(peer => copyHolder(peer, copiesReportOf(peer.id))),
     wasWithout: (peer: PeerId, cid: Cid) => missing.wasWithout(peer, cid),
     areAllPlaced() {
       const { leader } = status()
@@ -78,6 +77,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
     pinset,
     view,
     ...holders,
+    reportsKey: () => roster.peers.map(({ id }) => countsKeyOf(copiesReportOf(id))).join(),
     onChange: scheduleReport,
     isAnyUnplaced: () => upkeep.upkeep.short.count > 0,
     listUnplaced(kind, after) {
@@ -154,11 +154,14 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
   }
 }
 
+/** A pin that leaves the queue to be fetched changes no copy, so both states count as one. */
+function countsKeyOf(report: CopiesReport | undefined): string {
+  const { queued = 0, pinning = 0, failed, unpinning, pinned } = report?.counts ?? {}
+  return [queued + pinning, failed, unpinning, pinned, report?.lost?.count, report?.applied].join(' ')
+}
+
 /** What is known of the copies of a member. */
-function copyHolder(
-  { id, ipfsId, isAlive }: KnownPeer,
-  report: Pick<Report, 'kuboError' | 'recordsAgeMs' | 'counts' | 'lost'> | undefined
-): CopyHolder {
+function copyHolder({ id, ipfsId, isAlive }: KnownPeer, report: CopiesReport | undefined): CopyHolder {
   const { queued = 0, pinning = 0, failed = 0 } = report?.counts ?? {}
   return {
     id,

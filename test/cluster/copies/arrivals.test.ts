@@ -76,6 +76,7 @@ class World extends CopiesWorld {
   async count(leader = a) {
     await this.clock.advance(1_000)
     const counter = new ShortageCounter({
+      reportsKey: () => '',
       ...this.partsOf(leader),
       rpc: this.peer(leader).rpc,
       leader: () => leader,
@@ -84,7 +85,7 @@ class World extends CopiesWorld {
       ofLeader: () => undefined,
       onChange: () => {}
     })
-    await counter.worker.work(signal, { untilMs: 0 })
+    await counter.worker.work(signal, (await counter.worker.setUp?.()) ?? assert.fail())
     for (const id of ids) if (!this.silent.has(id)) await this.arrivals(id).copyWorker.work(signal)
     const { lost, neverArrived } = counter.withoutCopy ?? {}
     return { lost: lost?.named.toSorted() ?? [], never: neverArrived?.named ?? [] }

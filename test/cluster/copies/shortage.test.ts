@@ -38,6 +38,7 @@ class World extends CopiesWorld implements AsyncDisposable {
       leader: () => a,
       members: () => ids.map((id): CopyHolder => ({ id, kubo: this.kuboOf(id), isSilent: this.silent.has(id), isBusy: true })),
       arrivals: noArrivals,
+      reportsKey: () => ids.map(id => this.peer(id).records.size).join(),
       onChange: () => {},
       wasWithout: () => false,
       isAnyUnplaced: () => false
@@ -59,6 +60,14 @@ class World extends CopiesWorld implements AsyncDisposable {
       if (said === null || this.clock.monotonicMs() - said.ageMs <= startMs) return undefined
       return said.short === truth.short && said.unreachable === truth.unreachable && said.arriving === truth.arriving ? truth : undefined
     })
+  }
+
+  /** Time stands still while a call is under way, which is whenever the counter has no timer. */
+  async passSeconds(seconds: number): Promise<void> {
+    for (let passed = 0; passed < seconds; passed++) {
+      while (this.clock.pendingMs.length === 0) await this.clock.advance(0)
+      await this.clock.advance(1_000)
+    }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -113,6 +122,50 @@ test('pins without enough copies are counted, also if thousands are missing or p
 
   world.silent.clear()
   await world.settles('the silent peer is back')
+})
+
+/** One peer has more failures than it can list, so each count is a scan. A scan takes 10 s. */
+function worldOfSlowScans(): World {
+  const world = new World([[a, b], [b], [c]])
+  world.peer(b).isPartial = true
+  const { list } = world.pinset
+  world.pinset.list = async function* (options) {
+    await world.clock.sleep(10_000)
+    yield* list(options)
+  }
+  return world
+}
+
+test('scans become rare while nothing changes, but do not end', async () => {
+  await using world = worldOfSlowScans()
+  await world.passSeconds(600)
+  assert.equal(world.scans, 3)
+  await world.passSeconds(1_200)
+  assert.equal(world.scans, 4)
+})
+
+test('a long rest ends as soon as a report or the pinset changes', async () => {
+  await using world = worldOfSlowScans()
+  await world.passSeconds(300)
+  world.peer(b).lack(inline('0'))
+  await world.passSeconds(15)
+  assert.equal(world.short.current?.short, 1)
+
+  await world.passSeconds(300)
+  world.pins.delete(inline('0'))
+  world.pinset.index++
+  await world.passSeconds(15)
+  assert.equal(world.short.current?.short, 0)
+})
+
+test('no long rest follows a count that a member has not answered', async () => {
+  await using world = worldOfSlowScans()
+  world.peer(c).unknownCalls = /^copies/
+  await world.passSeconds(300)
+  assert.equal(world.short.current?.short, 1)
+  world.peer(c).unknownCalls = undefined
+  await world.passSeconds(45)
+  assert.equal(world.short.current?.short, 0)
 })
 
 test('the copies of a peer that is reported as running, but does not answer, do not count', async () => {
