@@ -4,6 +4,8 @@
  * - A sweep compares all three, periodically and on request. It needs little memory: first Kubo's list is written into the records under a
  *   new generation, then records and wanted pins are merged in the order of CID bytes.
  * - A refill compares only wanted pins and records, while there is a backlog: operations that did not fit into memory.
+ * - A retry pass is a refill of the pins that had failed before the last sweep. Each dead pin takes minutes, so they get a small share of
+ *   the memory and a cursor of their own. Otherwise each sweep would fill the memory with the same dead pins, and never reach the others.
  * - The removal check notices pins that were removed in Kubo by hand. It is cheaper than a sweep, because it writes nothing.
  *
  * A copy that the trash holds needs one operation, which records that. From then on it is no difference, until the hold ends.
@@ -70,9 +72,10 @@ interface Finding {
   readonly change?: { readonly before: CopyRecord; readonly after: CopyRecord | null }
   /**
    * `pins`: a wanted pin that Kubo lacks. `unpins`: a copy of ours that is no longer wanted. `failures`: one of these that has failed since
-   * the last sweep began. `obsolete`: a failed pin that is no longer wanted; only in a refill.
+   * the last sweep began. `retries`: a missing pin that had failed before that.
+   * `obsolete`: a failed pin that is no longer wanted; only in a refill.
    */
-  readonly difference?: 'pins' | 'unpins' | 'failures' | 'obsolete'
+  readonly difference?: 'pins' | 'unpins' | 'failures' | 'retries' | 'obsolete'
 }
 
 const modes = ['recursive', 'direct'] as const
@@ -119,6 +122,11 @@ export class Reconciler {
   /** Whether the present pass may have missed an operation, so that another must follow. */
   #needsAnotherPass = false
   #droppedDuringSweep = { pins: 0, unpins: 0, failures: 0 }
+  /** Retries that the last sweep has left out, minus those scheduled since. Negative while a sweep schedules what `backlog` still counts. */
+  #retriesLeft = 0
+  /** Whether a retry was left out since the last retry pass began. */
+  #needsRetryPass = false
+  #retryPass: { after?: Cid } | null = null
   #isSweepRequested = false
   #hasSwept = false
   #isCounting = false
@@ -145,14 +153,23 @@ export class Reconciler {
     return this.#isCounting || !this.#hasSwept || (this.#isBehind && this.backlog.pins + this.backlog.unpins === 0)
   }
 
+  /** The failed operations that are not in memory. */
+  get evictedFailures(): number {
+    return Math.max(0, this.backlog.failures + this.#retriesLeft)
+  }
+
   /** Whether there may be pins or unpins that are not in memory. */
   get isBehind(): boolean {
-    return this.#isBehind
+    return this.#isBehind || this.#hasRetries
+  }
+
+  get #hasRetries(): boolean {
+    return this.#needsRetryPass || this.#retryPass !== null
   }
 
   /** Like {@link isBehind}, but also counts evicted failures. If it is false, every wanted pin without an operation counts as pinned. */
   get isPartial(): boolean {
-    return this.#isBehind || this.backlog.failures > 0
+    return this.isBehind || this.backlog.failures > 0
   }
 
   /** Call it if an operation did not fit into memory. A refill finds it later. */
@@ -188,7 +205,7 @@ export class Reconciler {
 
   /** Call it if operations may fit into memory again. */
   wake(): void {
-    if (this.#isBehind) this.#wakeup.wake()
+    if (this.isBehind) this.#wakeup.wake()
   }
 
   /** Has `cid` reconciled soon. Returns at once. */
@@ -285,7 +302,8 @@ export class Reconciler {
       next.dueMs = isDone ? endMs + recoverIntervalMs : Math.max(next.earliestMs, endMs + Math.min(recoverIntervalMs, retryMs))
     }
     // An operation may be dropped during a refill. If none is running afterwards, nothing else would start the next refill.
-    while (this.#isBehind && hasCapacity()) if (!(await this.#succeeds(this.#refill(signal), signal))) break
+    while (this.#isBehind ? hasCapacity() : this.#hasRetries && hasCapacity('retries'))
+      if (!(await this.#succeeds(this.#isBehind ? this.#refill(signal) : this.#retry(signal), signal))) break
     const nextMs = this.#isSweepRequested ? Math.min(next.dueMs, next.earliestMs) : next.dueMs
     return Math.max(0, nextMs - clock.monotonicMs())
   }
@@ -344,7 +362,7 @@ export class Reconciler {
     this.#needsAnotherPass = false
     this.#droppedDuringSweep = { pins: 0, unpins: 0, failures: 0 }
     // The old backlog is reported until the sweep has seen everything.
-    const counted = { pins: 0, unpins: 0, failures: 0, obsolete: 0 }
+    const counted = { pins: 0, unpins: 0, failures: 0, retries: 0, obsolete: 0 }
     for await (const findings of batches(this.#merge({ sweep, signal }), batchMax)) {
       // Kubo may end its list early and without an error while it shuts down. A copy whose record is deleted would stay for good.
       for (const { cid, change } of findings)
@@ -355,11 +373,15 @@ export class Reconciler {
       for (const { cid, difference } of findings) {
         if (difference === undefined || isOwned(cid)) continue
         if (difference === 'pins' && this.backlog.pins === 0) this.#isCounting = true
-        if (difference !== 'failures' && hasCapacity(difference)) await this.reconcile(cid)
-        else counted[difference]++
+        if (difference === 'failures' || !hasCapacity(difference)) counted[difference]++
+        else {
+          if (difference === 'retries') this.#retriesLeft--
+          await this.reconcile(cid)
+        }
       }
       // The rest of the merge may take minutes.
       this.#isBehind ||= counted.pins + counted.failures > 0
+      this.#needsRetryPass ||= counted.retries > 0
     }
     this.#hasSwept = true
     this.#isCounting = false
@@ -368,6 +390,7 @@ export class Reconciler {
     this.backlog.unpins = counted.unpins + this.#droppedDuringSweep.unpins
     // Failures that were evicted during the sweep stay counted, because the merge may have read their records before that.
     this.backlog.failures = counted.failures + this.#droppedDuringSweep.failures
+    this.#retriesLeft = counted.retries
   }
 
   /** Continues the pass over the backlog until memory is full again. */
@@ -383,6 +406,10 @@ export class Reconciler {
         if (this.backlog.failures === 0) await this.reconcile(cid)
         continue
       }
+      if (difference === 'retries') {
+        this.#needsRetryPass = true
+        continue
+      }
       if (difference === 'obsolete') {
         this.onReadmitted()
         continue
@@ -396,6 +423,22 @@ export class Reconciler {
     this.#refillCursor = null
     this.#isBehind = this.#needsAnotherPass
     if (!this.#isBehind) Object.assign(this.backlog, { pins: 0, unpins: 0 })
+  }
+
+  /** Continues the retry pass until its share of the memory is full. A sweep does not move its cursor, so every pin gets a turn. */
+  async #retry(signal: AbortSignal): Promise<void> {
+    const { isOwned, hasCapacity } = this.#parts
+    if (this.#retryPass === null) this.#needsRetryPass = false
+    const pass = (this.#retryPass ??= {})
+    for await (const { cid, difference } of this.#merge({ after: pass.after, signal })) {
+      if (difference !== 'retries' || isOwned(cid)) continue
+      this.#retriesLeft--
+      await this.reconcile(cid)
+      pass.after = cid
+      if (!hasCapacity('retries')) return
+    }
+    this.#retryPass = null
+    if (!this.#needsRetryPass) this.#retriesLeft = Math.min(0, this.#retriesLeft)
   }
 
   /** Writes Kubo's pins of one mode into the records, as generation `sweep`. */
@@ -481,7 +524,7 @@ export class Reconciler {
       // Kubo already has the pin, made by hand or by another cluster. It stays if this cluster removes the pin, except with `takesOver`.
       yield { cid, change: { before, after: { ...before, isOurs: this.#settings.takesOver, version } } }
     } else {
-      yield { cid, difference: this.#parts.records.hasFailed(before) ? 'failures' : 'pins' }
+      yield { cid, difference: this.#parts.records.hasFailed(before) ? 'failures' : isFailedFetch(before) ? 'retries' : 'pins' }
     }
   }
 
@@ -530,6 +573,10 @@ export class Reconciler {
     const { kubo, isOwned } = this.#parts
     return !isOwned(cid) && !(await kubo.hasPin({ cid, mode }, { signal: deadline(lookupMs, signal) })) && !isOwned(cid)
   }
+}
+
+function isFailedFetch(record: CopyRecord | undefined): boolean {
+  return record !== undefined && !record.isPinned && !record.isDamaged && record.error !== '' && record.error !== cancelledError
 }
 
 function isWantedCopy({ isPinned, version }: CopyRecord): boolean {

@@ -110,6 +110,11 @@ export class Scheduler {
     return this.hasCapacity || this.#operations.size - this.counts.unpinning < this.#windowMax / 4
   }
 
+  /** For a pin that has failed before. Those that wait stay below a quarter of the memory, at which a refill is woken. */
+  get hasCapacityForRetry(): boolean {
+    return this.hasCapacityForPin && (this.counts.failed < this.#windowMax / 5 || !this.#parts.queue.hasWaiting('stalled'))
+  }
+
   /** Whether there are too few operations for their records to share a write. */
   get isNearlyIdle(): boolean {
     return this.#operations.size <= 2

@@ -122,7 +122,10 @@ export class KuboTracker implements Tracker {
         ...detector,
         held: options => holds.held(options),
         isHeld,
-        hasCapacity: kind => (kind === 'pins' ? this.#scheduler.hasCapacityForPin : this.#scheduler.hasCapacity),
+        hasCapacity: kind => {
+          if (kind === 'retries') return this.#scheduler.hasCapacityForRetry
+          return kind === 'pins' ? this.#scheduler.hasCapacityForPin : this.#scheduler.hasCapacity
+        },
         schedule: (cid, pin, history) => this.#scheduler.dispatch(cid, { type: 'schedule', pin, history })
       },
       settings
@@ -428,12 +431,12 @@ export class KuboTracker implements Tracker {
 
   counts(): TrackerCounts {
     const { queued, pinning, failed, unpinning } = this.#scheduler.counts
-    const { pins, unpins, failures } = this.#reconciler.backlog
+    const { pins, unpins } = this.#reconciler.backlog
     const { held } = this.#records
     return {
       queued: queued + pins,
       pinning,
-      failed: failed + failures,
+      failed: failed + this.#reconciler.evictedFailures,
       unpinning: unpinning + unpins,
       pinned: this.#records.pinned,
       lost: this.#records.lost,

@@ -162,6 +162,52 @@ test('more failures than fit are reported, leave space for other pins, and are r
   assert.equal(world.fake.pins.size, 400)
 })
 
+test('an evicted failure counts once while a sweep retries it', async () => {
+  await using world = await TrackerWorld.open({ tracker: { windowMax: 800, recoverIntervalMs: 3_600_000_000 } })
+  const dead = await wantDead(world)
+  await until('the failures to be evicted', () => world.tracker.counts().failed === 200 && inMemory(world) <= 100)
+  world.fake.faults.clear()
+  let most = 0
+  using _watching = world.tracker.onEveryChange(() => {
+    const { failed, queued, pinning } = world.tracker.counts()
+    most = Math.max(most, failed + queued + pinning)
+  })
+  await world.tracker.recover()
+  await world.idle()
+  assert.equal(most, dead.length)
+})
+
+/** Restarts a tracker with 200 failed pins. Each retry then stalls, so that only a few end between two sweeps. */
+async function restartWithStallingRetries(meanwhile: (world: TrackerWorld) => void): Promise<TrackerWorld> {
+  const world = await TrackerWorld.open({
+    tracker: { windowMax: 40, stalledMax: 2, recoverIntervalMs: 60_000 },
+    kubo: { pinTimeoutMs: 10_000 }
+  })
+  const dead = await wantDead(world)
+  await until('the failures to be counted', () => world.tracker.counts().failed === 200)
+  await world.restart(() => {
+    for (const one of dead) world.fake.faults.set(`pin/add ${one}`, { type: 'stuck' })
+    meanwhile(world)
+  })
+  return world
+}
+
+test('retries that would fill the memory hold up no missing pin behind them, and count as failed', async () => {
+  // Longer inline CIDs sort after shorter ones.
+  await using world = await restartWithStallingRetries(world => {
+    for (const one of many(100, 'living pin')) world.agree(one)
+  })
+  await until('the living', () => world.tracker.counts().pinned === 100)
+  const { failed, queued } = world.tracker.counts()
+  assert.deepEqual({ failed, queued, isPartial: world.tracker.isPartial }, { failed: 200, queued: 0, isPartial: true })
+})
+
+test('a failed pin far down the list is retried, although sweeps come sooner than its turn', async () => {
+  const revived = inline('dead 70')
+  await using world = await restartWithStallingRetries(world => world.fake.faults.delete(`pin/add ${revived}`))
+  await world.untilStatus(revived, 'pinned', 1_800_000)
+})
+
 test('evicted failures stop counting once their pins are removed or requested again, without a sweep', async () => {
   await using world = await TrackerWorld.open({ tracker: { windowMax: 40, recoverIntervalMs: 3_600_000_000 } })
   const dead = await wantDead(world)
