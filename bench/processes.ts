@@ -2,6 +2,9 @@
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 
+/** `RssAnon` leaves out mapped files, whose pages the kernel can drop. */
+export type MemoryKind = 'VmRSS' | 'VmHWM' | 'RssAnon'
+
 /** Ticks of the kernel's clock: 100 a second on every Linux that Node runs on. */
 const tickMs = 10
 
@@ -16,11 +19,11 @@ export function cpuMs(pids: readonly number[]): number {
 }
 
 /** Resident memory in MiB, as the kernel counts it: pages of the program itself included. `VmHWM` is the most it was. */
-export function memoryMiB(pid: number, which: 'VmRSS' | 'VmHWM' = 'VmRSS'): number {
+export function memoryMiB(pid: number, which: MemoryKind = 'VmRSS'): number {
   return Math.round(memoryKiB(pid, which) / 1_024)
 }
 
-export function memoryKiB(pid: number, which: 'VmRSS' | 'VmHWM' = 'VmRSS'): number {
+export function memoryKiB(pid: number, which: MemoryKind = 'VmRSS'): number {
   return Number(new RegExp(`${which}:\\s+(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1] ?? 0)
 }
 
