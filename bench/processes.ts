@@ -1,5 +1,5 @@
 /** What processes cost, from /proc (Linux). */
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 /** `RssAnon` leaves out mapped files, whose pages the kernel can drop. */
@@ -18,6 +18,12 @@ export function cpuMs(pids: readonly number[]): number {
   }, 0)
 }
 
+/** How often the threads of the processes have gone to sleep so far, and so had to be woken. */
+export function contextSwitches(pids: readonly number[]): number {
+  const files = pids.flatMap(pid => readdirSync(`/proc/${pid}/task`).map(thread => `/proc/${pid}/task/${thread}/status`))
+  return files.reduce((sum, file) => sum + Number(/^voluntary_ctxt_switches:\s+(\d+)/m.exec(readFileSync(file, 'utf8'))?.[1]), 0)
+}
+
 /** Resident memory in MiB, as the kernel counts it: pages of the program itself included. `VmHWM` is the most it was. */
 export function memoryMiB(pid: number, which: MemoryKind = 'VmRSS'): number {
   return Math.round(memoryKiB(pid, which) / 1_024)
@@ -28,11 +34,11 @@ export function memoryKiB(pid: number, which: MemoryKind = 'VmRSS'): number {
 }
 
 /** Waits until the processes have nothing left to do (less than `share` of a core), or `limitMs`. @returns whether they are done */
-export async function settled(pids: readonly number[], limitMs: number, { share = 0.25 } = {}): Promise<boolean> {
+export async function settled(pids: readonly number[], limitMs: number, { share = 0.25, intervalMs = 500 } = {}): Promise<boolean> {
   for (const end = performance.now() + limitMs; performance.now() < end; ) {
     const before = cpuMs(pids)
-    await sleep(500)
-    if (cpuMs(pids) - before < 500 * share) return true
+    await sleep(intervalMs)
+    if (cpuMs(pids) - before < intervalMs * share) return true
   }
   return false
 }

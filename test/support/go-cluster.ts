@@ -21,6 +21,7 @@ export interface Machine {
   readonly id: string
   /** Multiaddresses. */
   readonly rest: string
+  readonly proxy: string
   readonly listen: string
   /** Home folder, with the folders of both programs at their default paths. */
   readonly home: string
@@ -30,6 +31,7 @@ export interface Machine {
 export interface RunningCluster extends AsyncDisposable {
   readonly what: 'ipfs-cluster' | 'flotilla'
   readonly machines: readonly Machine[]
+  readonly daemons: readonly DaemonProcess[]
 }
 
 /** Less than any disk has: ipfs-cluster does not look at the disk when it reports the free space. */
@@ -81,7 +83,7 @@ export class Machines implements AsyncDisposable {
             env: { ...process.env, ...variables }
           })
           const { id } = JSON.parse(await readFile(join(own, 'identity.json'), 'utf8')) as { id: string }
-          return { name: `peer-${number}`, id, rest: at(0), listen: at(2), home, kubo }
+          return { name: `peer-${number}`, id, rest: at(0), proxy: at(1), listen: at(2), home, kubo }
         })
       )
       return new Machines(all, { folder, secret })
@@ -125,7 +127,7 @@ export class Machines implements AsyncDisposable {
       // ipfs-cluster needs these reports to choose holders.
       await until(`${name} knows the free space of all`, async () => (await metricOf(rest, 'freespace')) === this.all.length, 60_000)
     }
-    return { what: 'ipfs-cluster', machines: this.all, [Symbol.asyncDispose]: () => stopAll(daemons) }
+    return { what: 'ipfs-cluster', machines: this.all, daemons, [Symbol.asyncDispose]: () => stopAll(daemons) }
   }
 
   /** Starts flotilla in new folders that contain only `service.json` and `identity.json` of ipfs-cluster. */
@@ -147,7 +149,7 @@ export class Machines implements AsyncDisposable {
       const known = lines.map(line => (JSON.parse(line) as { cluster_peers_addresses: readonly string[] }).cluster_peers_addresses.length)
       return known.length === this.all.length && known.every(others => others === this.all.length - 1)
     })
-    return { what: 'flotilla', machines: this.all, [Symbol.asyncDispose]: () => stopAll(daemons) }
+    return { what: 'flotilla', machines: this.all, daemons, [Symbol.asyncDispose]: () => stopAll(daemons) }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
