@@ -2,7 +2,8 @@
  * `npm run bench:one-client -- [COMMIT]`: what a pin costs when one client pins one CID after another, beside ipfs-cluster and an earlier
  * commit. Each system has three peers and three Kubos with the same settings. They take turns, and a turn lasts until the Kubos have caught up.
  *
- * Environment: KUBO_BIN; TABLES (default rates,counts); ROUNDS (default 3); PINS a turn (default 300); WARM_PINS (default 2000).
+ * Environment: KUBO_BIN; TABLE, `rates` (default) or `counts`; PORTS (default rest,proxy); ROUNDS (default 3); PINS a turn (default 200);
+ * WARM_PINS (default 1200).
  */
 import { execFileSync } from 'node:child_process'
 import { connect } from 'node:net'
@@ -17,10 +18,10 @@ import { checkout } from '../test/support/releases.ts'
 import { contextSwitches, cpuMs, median, settled } from './processes.ts'
 import { pidIn, pins } from './systems.ts'
 
-const tables = (process.env.TABLES ?? 'rates,counts').split(',')
+const ports = (process.env.PORTS ?? 'rest,proxy').split(',')
 const rounds = Number(process.env.ROUNDS ?? 3)
-const pinsPerTurn = Number(process.env.PINS ?? 300)
-const warmPins = Number(process.env.WARM_PINS ?? 2_000)
+const pinsPerTurn = Number(process.env.PINS ?? 200)
+const warmPins = Number(process.env.WARM_PINS ?? 1_200)
 
 interface Member {
   readonly rest: string
@@ -57,17 +58,17 @@ const cases: readonly Case[] = [
   { ...rest, name: 'REST, not at the leader', member: 1 },
   { ...proxy, name: 'IPFS proxy, `committed`', path: `${proxy.path}&flotilla-wait=committed` },
   proxy
-]
+].filter(({ port }) => ports.includes(port))
 
 const [commit] = process.argv.slice(2)
 await using opened = new AsyncDisposableStack()
 const earlier = commit === undefined ? [] : [await startFlotilla(commit, opened.use(await checkout(commit, { withTools: true })).folder)]
 const versions = [...earlier, await startFlotilla('this checkout', join(import.meta.dirname, '..'))]
-if (tables.includes('rates')) {
+if (process.env.TABLE === 'counts') await printCounts()
+else {
   if (withoutIpfsCluster) console.log(withoutIpfsCluster)
   await printRates(withoutIpfsCluster ? versions : [await startIpfsCluster(), ...versions])
 }
-if (tables.includes('counts')) await printCounts()
 
 async function startFlotilla(name: string, folder: string): Promise<Flotilla> {
   execFileSync(process.execPath, ['cli/bundle.js'], { cwd: folder })
@@ -97,12 +98,12 @@ async function startIpfsCluster(): Promise<System> {
   return { name: 'ipfs-cluster', members: async () => members }
 }
 
-async function turn(system: System, { member, port, path }: Case, count = pinsPerTurn): Promise<Figures> {
+async function turn(system: System, { member, port, path }: Case, { count = pinsPerTurn, clients = 1 } = {}): Promise<Figures> {
   const members = await system.members()
   const [peers, kubos] = [members.map(({ pid }) => pid), members.map(({ kuboPid }) => kuboPid)]
   const read = (): Figures => ({ peersMs: cpuMs(peers), kubosMs: cpuMs(kubos), switches: contextSwitches(peers) })
   const before = read()
-  const { perSecond, done } = await pins('one', members[member]?.[port] ?? '', { clients: 1, path, count })
+  const { perSecond, done } = await pins('one', members[member]?.[port] ?? '', { clients, path, count })
   if (done < count) throw new Error(`${system.name} has made only ${done} of ${count} pins`)
   await settled([...peers, ...kubos], 60_000, { intervalMs: 150 })
   return { perSecond, ...perPin(before, read(), count) }
@@ -114,8 +115,9 @@ function perPin(before: Figures, after: Figures, count: number): Figures {
 
 /** Prints medians of the rounds. Rates are also given relative to the first system. */
 async function printRates(systems: readonly System[]): Promise<void> {
-  // V8 optimizes a function only after some thousand calls.
-  for (const system of systems) for (const one of cases) await turn(system, one, Math.ceil(warmPins / cases.length))
+  // V8 optimizes a function only after hundreds of calls.
+  for (const version of versions)
+    for (const one of cases) await turn(version, one, { count: Math.ceil(warmPins / cases.length), clients: 3 })
   printHead(['call', 'system', 'pins/s', 'ratio (range)', 'CPU of the peers, ms', 'CPU of the Kubos, ms', 'context switches'])
   for (const one of cases) {
     const results = systems.map(system => ({ system, turns: [] as Figures[] }))

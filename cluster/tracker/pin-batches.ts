@@ -59,10 +59,14 @@ export class PinBatches {
     this.#parts = parts
   }
 
+  /** Whether the last pins had little or nothing to fetch. */
+  get arePinsQuick(): boolean {
+    return this.#quickInARow >= quickMin && this.#parts.clock.monotonicMs() >= this.#pause.untilMs
+  }
+
   /** Whether `pin` may join a batch now. A call has one name and one mode for all its pins. */
   accepts({ mode, name }: NamedPin): boolean {
-    const isPaused = this.#parts.clock.monotonicMs() < this.#pause.untilMs
-    return !isPaused && this.#quickInARow >= quickMin && mode === 'recursive' && name === ''
+    return this.arePinsQuick && mode === 'recursive' && name === ''
   }
 
   /** Runs the call of a single pin, and notes whether it was quick. */

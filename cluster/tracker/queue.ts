@@ -56,6 +56,7 @@ export class Queue {
   #starts = 0
   #latencyMs = 0
   #adaptedMs = Number.NEGATIVE_INFINITY
+  #isLingering = false
   #isPaused = false
   #suspensions = 0
   #isStopped = false
@@ -126,6 +127,7 @@ export class Queue {
 
   /** Whether a job waits for a slot in `lane`. */
   hasWaiting(lane: 'main' | 'stalled'): boolean {
+    if (lane === 'main' && this.#isLingering) return false
     const { awaited, priority, normal, postponed, stalled } = this.#waiting
     return (lane === 'main' ? awaited.size + priority.size + normal.size + postponed.size : stalled.size) > 0
   }
@@ -148,6 +150,19 @@ export class Queue {
     this.#running.set(cid, lane)
     this.#counts[before]--
     this.#counts[lane]++
+    this.#startJobs()
+  }
+
+  /**
+   * Starts no job of `main` until {@link endLinger} is called, a client waits for one, or there are enough to fill the lane. Jobs that
+   * already wait for a slot are not delayed further, so it does nothing then.
+   */
+  linger(): void {
+    this.#isLingering ||= !this.hasWaiting('main')
+  }
+
+  endLinger(): void {
+    this.#isLingering = false
     this.#startJobs()
   }
 
@@ -189,7 +204,10 @@ export class Queue {
 
   #startJobs(): void {
     if (this.#isHalted) return
+    const { awaited, priority, normal } = this.#waiting
+    if (awaited.size > 0 || priority.size + normal.size >= this.#limits.main) this.#isLingering = false
     for (const lane of ['main', 'stalled', 'long', 'quick'] as const) {
+      if (lane === 'main' && this.#isLingering) continue
       // A pin that has left `stalled` for a full `main` may stall again, so its slot stays reserved.
       const reserved = lane === 'stalled' ? Math.max(0, this.#counts.main - this.#limits.main) : 0
       while (this.#counts[lane] + reserved < this.#limits[lane]) {

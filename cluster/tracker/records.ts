@@ -104,6 +104,8 @@ export class Records {
   #sweeps = 0
   /** Number of calls of {@link writeLater} whose records are not in the store yet. */
   #unwritten = 0
+  /** The same for all writes. */
+  #writing = 0
 
   constructor(store: Store) {
     this.#store = store
@@ -179,9 +181,14 @@ export class Records {
       // Without `canWait`, reads see a write only once it has ended: an operation that begins before would write the old record back.
       { sync: false, canWait: true }
     )
-    if (isHurried) this.hurry()
+    if (isHurried) this.#flush()
     for (const listener of this.#listeners) listener(changes, written)
-    await written
+    this.#writing++
+    try {
+      await written
+    } finally {
+      this.#writing--
+    }
   }
 
   /** Called at the beginning of each write. Must neither throw nor wait. */
@@ -200,10 +207,13 @@ export class Records {
     if (++this.#unwritten >= unwrittenMax) await written
   }
 
-  /**
-   * Writes at once what waits to share a batch, because a caller now waits for it. Never throws: the callers of those writes get the error.
-   */
+  /** Writes at once the records that an operation waits for. If there are none, the other rows of the store keep waiting for the next record. */
   hurry(): void {
+    if (this.#writing > this.#unwritten) this.#flush()
+  }
+
+  /** Ends the wait for a shared batch. Never throws: the callers of those writes get the error. */
+  #flush(): void {
     this.#store.write([], { sync: false }).catch(() => {})
   }
 

@@ -25,6 +25,7 @@ import { cancelledError, meets, type RecordListener, Records } from './records.t
 import { Repairer, type RepairerParts } from './repairer.ts'
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
 import { Scrubber, type ScrubberParts } from './scrubber.ts'
+import { StartGroups } from './start-groups.ts'
 import type { LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
 import { WriteFailures } from './write-failures.ts'
 
@@ -80,6 +81,7 @@ export class KuboTracker implements Tracker {
   readonly #monitor: FetchMonitor
   readonly #prefetcher: Prefetcher
   readonly #scheduler: Scheduler
+  readonly #startGroups: StartGroups
   readonly #ownership: Ownership
   readonly #writeFailures: WriteFailures
   #isStarted = false
@@ -187,6 +189,7 @@ export class KuboTracker implements Tracker {
     this.#prefetcher = prefetcher
     this.#executor = executor
     this.#monitor = monitor
+    this.#startGroups = new StartGroups({ queue, batches: executor.batches, clock: parts.clock })
     const onFailed = (cid: Cid, reason: string) => {
       if (this.#writeFailures.add(cid, reason)) parts.onKuboChange()
     }
@@ -270,6 +273,7 @@ export class KuboTracker implements Tracker {
   }
 
   want(pin: Wanted): void {
+    if (this.#scheduler.waiterOf(pin.cid) === null) this.#startGroups.onPin()
     this.#scheduler.want(pin)
   }
 
@@ -298,6 +302,7 @@ export class KuboTracker implements Tracker {
   }
 
   prefetch(cid: Cid): void {
+    if (this.#startGroups.isActive) return
     if (this.#scheduler.isNearlyIdle && !this.#hasOperation(cid) && this.kuboError === '') this.#executor.lookups.prefetch(cid)
   }
 
@@ -308,6 +313,7 @@ export class KuboTracker implements Tracker {
 
   prioritize(cid: Cid, listener: () => void, { wantsProgress = true }: { readonly wantsProgress?: boolean } = {}): Disposable {
     const subscription = this.#scheduler.addWaiter(cid, wantsProgress ? 'progress' : 'result', listener)
+    this.#startGroups.onWaiter()
     this.#executor.batches.prioritize(cid, { wantsProgress })
     if (this.#hasOperation(cid) && this.#scheduler.isNearlyIdle) this.#records.hurry()
     // The operation may be one of those that did not fit into memory.

@@ -1,0 +1,92 @@
+/** Bounds on the work for one pin, as in `docs/measurements.md`. `tracker/start-groups.test.ts` has those that depend on the rate of pins. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { decodeMessage } from '../../cluster/consensus/codec.ts'
+import type { Store } from '../../cluster/state/store.ts'
+import type { Cid } from '../../src/types.ts'
+import { inline } from '../support/cids.ts'
+import { FakeKubo } from '../support/fake-kubo.ts'
+import { MemoryRpc } from '../support/memory-rpc.ts'
+import { MemoryDisk } from '../support/memory-store.ts'
+import { startCluster, type TestCluster } from '../support/test-cluster.ts'
+import { until } from '../support/until.ts'
+
+type Counts = Readonly<Record<string, number>>
+
+const pins = 60
+/** Their number depends on the time that the test takes. */
+const periodic = /^message (heartbeat|health)/
+/** For three peers together. */
+const bounds: Counts = {
+  'message append': 2,
+  'message append_reply': 2,
+  'message commit': 2,
+  'Kubo pin/ls': 6,
+  'Kubo pin/add': 3,
+  'synced write': 3,
+  'deferred write': 9,
+  'row written': 33,
+  'row read': 6
+}
+
+test('a pin for which no client waits needs only the messages of Raft, and one batch in each store', async t => {
+  assertWithin(await costsOf(t, (cluster, cid) => cluster.pin(cid)), bounds)
+})
+
+test('a wait for the copies adds one call to each other holder, and one batch in each store', async t => {
+  const costs = await costsOf(t, async (cluster, cid) => {
+    await cluster.pin(cid)
+    await Array.fromAsync(cluster.follow(cid, { isBlind: true }))
+  })
+  assertWithin(costs, { ...bounds, 'call pins/copy': 2, 'unsynced write': 3, 'row read': 9 })
+})
+
+/** Background work adds a fraction of a step to each pin, so only a whole further step fails. */
+function assertWithin(costs: Counts, limits: Counts): void {
+  const above = Object.entries(costs).filter(([name, cost]) => cost >= (limits[name] ?? 0) + 0.9 && !periodic.test(name))
+  assert.deepEqual(above, [])
+  for (const name of ['message append', 'Kubo pin/add', 'synced write']) assert.ok(name in costs, `${name} is counted`)
+}
+
+/** Pins one CID after another. @returns the mean number of steps of each kind */
+async function costsOf(t: TestContext, pin: (cluster: TestCluster, cid: Cid) => Promise<unknown>): Promise<Counts> {
+  const steps: string[] = []
+  const { open } = MemoryDisk.prototype
+  t.mock.method(MemoryDisk.prototype, 'open', function (this: MemoryDisk, ...args: Parameters<MemoryDisk['open']>) {
+    return recording(open.apply(this, args), steps)
+  })
+  await using cluster = await startCluster({ peers: 3 })
+  steps.length = 0
+  const messages = t.mock.method(MemoryRpc.prototype, 'send').mock
+  const calls = t.mock.method(MemoryRpc.prototype, 'call').mock
+  const kuboCalls = t.mock.method(FakeKubo.prototype as unknown as { answer(path: string): void }, 'answer').mock // it is protected
+
+  for (let number = 0; number < pins; number++) await pin(cluster, inline(`pin ${number}`))
+  await until('every Kubo has the pins', () => cluster.kubos.every(kubo => kubo.pins.size === pins))
+
+  for (const [to, channel, payload] of messages.calls.map(call => call.arguments))
+    steps.push(`message ${channel === 'raft' ? decodeMessage(payload, { from: to, to }).type : channel}`)
+  for (const call of calls.calls) steps.push(`call ${call.arguments[1]}`)
+  for (const call of kuboCalls.calls) steps.push(`Kubo ${call.arguments[0].replace(/^\/api\/v0\/|\?.*/g, '')}`)
+  const kinds = Map.groupBy(steps, name => name)
+  return Object.fromEntries(kinds.entries().map(([name, { length }]) => [name, length / pins]))
+}
+
+/** A real store puts a deferred write into the batch of the next other write. */
+function recording(store: Store, steps: string[]): Store {
+  return {
+    ...store,
+    get(key) {
+      steps.push('row read')
+      return store.get(key)
+    },
+    getMany(keys) {
+      steps.push(...keys.map(() => 'row read'))
+      return store.getMany(keys)
+    },
+    write(ops, options) {
+      steps.push(`${options.sync ? 'synced' : options.canWait ? 'deferred' : 'unsynced'} write`, ...ops.map(() => 'row written'))
+      return store.write(ops, options)
+    }
+  }
+}
