@@ -174,7 +174,7 @@ export async function churned(world: World): Promise<InjectedFault> {
     if (!(await remove())) throw new Error(`nobody removes ${victim.name}`)
     await victim.kill()
     await world.bridge.heal()
-    await victim.moveDataAside()
+    await victim.deleteData()
     await invitedAgain(victim, rest, world)
     victim.start()
     // The newcomer itself goes through all members there have ever been.

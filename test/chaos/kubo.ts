@@ -3,10 +3,9 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { ensureKubo } from '../../cli/up/kubo-binary.ts'
 import { prepareKubo } from '../../cli/up/local-kubo.ts'
 import type { Cid } from '../../src/types.ts'
-import { emptyRepository } from '../support/kubo.ts'
+import { emptyRepository, kuboProgram } from '../support/kubo.ts'
 import { until } from '../support/until.ts'
 import { addressOf, namespaceOf } from './bridge.ts'
 
@@ -45,7 +44,7 @@ export class ChaosKubo {
   }
 
   static async prepare(number: number, dir: string): Promise<ChaosKubo> {
-    const binary = await ensureKubo({ say: line => process.stderr.write(`${line}\n`) })
+    const binary = await kuboProgram()
     const kubo = new ChaosKubo(number, join(dir, `kubo-${number}`), binary)
     await kubo.#initialize()
     return kubo

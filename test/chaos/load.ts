@@ -15,6 +15,9 @@ const callsOfKey = 60
 /** As long as an ordinary client waits; an answer later than that is no answer. */
 const callTimeoutMs = 10_000
 
+/** The longest pause of a worker between two calls. */
+const pausesMs = { full: 20, throttled: 600 } as const
+
 export type Asked = 'pin' | 'unpin' | 'get'
 
 export class Load {
@@ -33,6 +36,7 @@ export class Load {
   #keyCount = 0
   #names = 0
   hasLinearizableReads = false
+  rate: keyof typeof pausesMs = 'full'
 
   /** @param label makes the CIDs of this load its own */
   constructor(label: string, random: Random) {
@@ -47,7 +51,7 @@ export class Load {
       while (!this.#stop.signal.aborted) {
         const answer = await this.#once(peer, client, random)
         // A peer that is down refuses at once.
-        const pauseMs = answer.type === 'refused' ? 50 : random.between(0, 20)
+        const pauseMs = Math.max(answer.type === 'refused' ? 50 : 0, random.between(0, pausesMs[this.rate]))
         await sleep(pauseMs, undefined, { signal: this.#stop.signal }).catch(() => {})
       }
     }

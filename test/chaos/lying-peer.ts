@@ -38,7 +38,7 @@ export async function lied(world: World): Promise<InjectedFault> {
     const { told, isIn } = await talk.end()
     if (isIn) throw new Error(`${liar.name} was let in again, though it was removed`)
     if (told === 0) throw new Error(`${liar.name} got no lie through`)
-    await liar.moveDataAside()
+    await liar.deleteData()
     await invitedAgain(liar, rest, world)
     liar.start()
     const known = () => world.client(leader).voters(deadline(1_000))

@@ -13,14 +13,14 @@ import { withoutEtcd } from '../support/etcd.ts'
 import { Bridge } from './bridge.ts'
 import { type Engine, members } from './etcd.ts'
 import { mutations } from './mutations.ts'
-import { type Nemesis, nemeses } from './nemeses.ts'
+import { clusterFor, type Nemesis, nemeses } from './nemeses.ts'
 import { whyNoChaos } from './requirements.ts'
 import { type RoundEnd, type RoundResult, runRound } from './round.ts'
 
-const usage = `npm run chaos -- [--engine raft|etcd] [--nemesis NAME[,NAME...]] [--seconds N] [--seed S] [--mutation NAME] [--untimed] [--keep FOLDER]
+const usage = `npm run chaos -- [--engine raft|etcd] [--nemesis NAME[,NAME...]] [--seconds N] [--seed S] [--mutation NAME] [--untimed] [--light] [--keep FOLDER]
 
   --engine    by which the peers agree: raft if not given; etcd has three members here
-  --nemesis   default: all that fit the engine, one after the other, a round each
+  --nemesis   default: all that fit the engine, one after the other, a round each; names joined by + share a round
 ${Object.entries(nemeses)
   .map(([name, { about, engine }]) => `                ${name.padEnd(16)} ${about}${engine ? ` (${engine} only)` : ''}`)
   .join('\n')}
@@ -28,6 +28,7 @@ ${Object.entries(nemeses)
   --seed      what is done to whom, and when, and what clients ask for; drawn if not given
   --mutation  builds the daemons with a planted bug (test/chaos/mutations.ts has their names): this must fail
   --untimed   for a busy machine: promised durations are not checked, and a peer has four times as long before it counts as hung
+  --light     saves CPU time: clients call at their full rate only as a fault begins, and Kubos get small documents
   --keep      where the logs and the history of a failed round are put; a new folder for temporary files if not given
 
 Needs Linux, root, and the programs ip, nsenter, unshare, mount; else it says so and ends.`
@@ -41,6 +42,7 @@ const options = {
   seed: { type: 'string' },
   mutation: { type: 'string' },
   untimed: { type: 'boolean', default: false },
+  light: { type: 'boolean', default: false },
   keep: { type: 'string' },
   help: { type: 'boolean', default: false },
   inside: { type: 'boolean', default: false }
@@ -51,7 +53,7 @@ async function main(): Promise<number> {
   if (values.help) return print(usage)
   const { engine } = values
   if (engine !== 'raft' && engine !== 'etcd') throw new UsageError(`--engine: ${engine} is neither raft nor etcd`)
-  const fits = (name: string) => (nemesisOf(name).engine ?? engine) === engine
+  const fits = (name: string) => nemesesOf(name).every(nemesis => (nemesis.engine ?? engine) === engine)
   const names = values.nemesis?.split(',') ?? Object.keys(nemeses).filter(name => name !== 'none' && fits(name))
   for (const name of names) if (!fits(name)) throw new UsageError(`${name} is not for --engine ${engine}`)
   const { mutation } = values
@@ -65,9 +67,10 @@ async function main(): Promise<number> {
     say(`SKIPPED: ${reason}`)
     return print(JSON.stringify({ skipped: reason }))
   }
-  if (values.inside) return rounds(names, { ...numbers, isTimed: !values.untimed, engine, mutation, keep: values.keep })
+  if (values.inside)
+    return rounds(names, { ...numbers, isTimed: !values.untimed, isLight: values.light, engine, mutation, keep: values.keep })
   // Before the networks are closed: it may have to be fetched.
-  if (names.some(name => nemesisOf(name).kubos)) process.env.KUBO_BIN = await ensureKubo({ say })
+  if (names.some(name => clusterFor(nemesesOf(name)).kubos)) process.env.KUBO_BIN = await ensureKubo({ say })
   return enclosed(numbers.seed)
 }
 
@@ -86,24 +89,30 @@ function enclosed(seed: number): Promise<number> {
 interface Settings {
   readonly seconds: number
   readonly isTimed: boolean
+  readonly isLight: boolean
   readonly seed: number
   readonly engine: Engine
   readonly mutation: string | undefined
   readonly keep: string | undefined
 }
 
-async function rounds(names: readonly string[], { seconds, isTimed, seed, engine, mutation, keep }: Settings): Promise<number> {
-  const peers = Math.max(...names.map(nemesisOf).map(({ founders, spare = 0 }) => founders + spare))
+async function rounds(names: readonly string[], { seconds, isTimed, isLight, seed, engine, mutation, keep }: Settings): Promise<number> {
+  const peers = Math.max(
+    ...names
+      .map(nemesesOf)
+      .map(clusterFor)
+      .map(({ founders, spare = 0 }) => founders + spare)
+  )
   const bridge = await Bridge.open(peers + (engine === 'etcd' ? members : 0))
   const results: RoundResult[] = []
   for (const [at, name] of names.entries()) {
     const dir = await mkdtemp(join(tmpdir(), 'flotilla-chaos-'))
-    const settings = { nemesis: name, seed: seed + at, seconds, dir, build: { mutation }, engine, isTimed, say }
+    const settings = { nemesis: name, seed: seed + at, seconds, dir, build: { mutation }, engine, isTimed, isLight, say }
     try {
-      const end = await runRound(bridge, nemesisOf(name), settings)
+      const end = await runRound(bridge, nemesesOf(name), settings)
       const { result } = end
       results.push(result)
-      const again = `npm run chaos --${engine === 'raft' ? '' : ` --engine ${engine}`} --nemesis ${name} --seconds ${seconds} --seed ${settings.seed}${mutation ? ` --mutation ${mutation}` : ''}`
+      const again = `npm run chaos --${engine === 'raft' ? '' : ` --engine ${engine}`} --nemesis ${name} --seconds ${seconds} --seed ${settings.seed}${isLight ? ' --light' : ''}${mutation ? ` --mutation ${mutation}` : ''}`
       const more = isFailed(result) ? { again, kept: await keepTraces(dir, { ...end, keep, name: `${name}-${settings.seed}` }) } : {}
       print(JSON.stringify({ ...result, ...more }))
     } finally {
@@ -125,6 +134,14 @@ async function rounds(names: readonly string[], { seconds, isTimed, seed, engine
     })
   )
   return failed.length === 0 ? 0 : 1
+}
+
+function nemesesOf(round: string): readonly Nemesis[] {
+  const all = round.split('+').map(nemesisOf)
+  for (const need of ['disk', 'kubos'] as const)
+    if (new Set(all.flatMap(nemesis => nemesis[need] ?? [])).size > 1)
+      throw new UsageError(`the nemeses of ${round} differ in their ${need}: separate them by commas`)
+  return all
 }
 
 function nemesisOf(name: string): Nemesis {

@@ -266,6 +266,11 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
   }
 }
 
+/** The cluster that these nemeses can share. They must not ask for different disks or Kubos. */
+export function clusterFor(all: readonly Nemesis[]): Pick<Nemesis, 'founders' | 'spare' | 'disk' | 'trailingLogs' | 'stock' | 'kubos'> {
+  return Object.assign({}, ...all, { founders: Math.max(...all.map(({ founders }) => founders)) })
+}
+
 const fill = (disk: Disk) => disk.fill()
 
 async function repair(disk: Disk, victim: ChaosPeer): Promise<void> {

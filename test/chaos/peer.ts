@@ -1,7 +1,7 @@
 /** One real `flotilla daemon` in a network of its own, and what can be done to its process. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { appendFileSync, closeSync, openSync, readFileSync, statSync } from 'node:fs'
-import { mkdir, rename, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { initFolder } from '../../cli/folder/peer-folder.ts'
 import { createIdentity, type PeerIdentity, writeIdentity } from '../../cluster/net/identity.ts'
@@ -10,9 +10,6 @@ import { parseMultiaddr } from '../../src/text/codec.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import { bin } from '../support/command.ts'
 import { addressOf, namespaceOf } from './bridge.ts'
-
-/** Those of its first line. */
-const flags = readFileSync(bin, 'utf8').split('\n')[0]?.match(/--\S+/g) ?? []
 
 /** Calls under way may take three seconds. */
 const stopMs = 10_000
@@ -52,7 +49,6 @@ export class ChaosPeer {
   #bootstrap: readonly Multiaddr[] = []
   /** It founds nothing, though it may have been a founder once. */
   #joins = false
-  #foldersAside = 0
 
   constructor({ number, folder, identity }: NewPeer, { build, onDeath }: { build: Build; onDeath: (death: Death) => void }) {
     this.number = number
@@ -102,7 +98,7 @@ export class ChaosPeer {
       preload('clock-shift.ts', `file=${encodeURIComponent(this.#shiftFile)}`),
       ...(this.#build.mutation === undefined ? [] : [preload('faulty-build.ts', `mutation=${this.#build.mutation}`)])
     ]
-    const args = [process.execPath, ...flags, ...imports, bin, 'daemon']
+    const args = [process.execPath, ...imports, bin, 'daemon']
     const bootstrap = this.#bootstrap.length > 0 ? ['--bootstrap', this.#bootstrap.join()] : []
     const joins = this.#joins ? { CLUSTER_RAFT_INITPEERSET: '' } : {}
     const child = spawn('nsenter', [`--net=/run/netns/${this.name}`, ...args, ...bootstrap], {
@@ -149,10 +145,10 @@ export class ChaosPeer {
     clearTimeout(force)
   }
 
-  /** What it knows is not used any more: it comes back as a new member, under its old name. */
-  async moveDataAside(): Promise<void> {
-    await rename(join(this.folder, 'data'), join(this.folder, `data-${this.#foldersAside++}`))
-    await mkdir(join(this.folder, 'data'))
+  /** The peer then comes back as a new member, under its old name. The folder stays, because it may be a mount point. */
+  async deleteData(): Promise<void> {
+    const data = join(this.folder, 'data')
+    for (const name of await readdir(data)) await rm(join(data, name), { recursive: true })
   }
 
   freeze(): void {

@@ -1,15 +1,16 @@
-/** One round: a new cluster under load, one kind of fault again and again, and then the checks. */
+/** One round: a new cluster under load, the faults of its nemeses again and again, and then the checks. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf } from '../../src/errors.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
+import { until } from '../support/until.ts'
 import type { Bridge } from './bridge.ts'
 import type { Engine } from './etcd.ts'
 import type { InjectedFault } from './faults.ts'
 import { describe } from './history.ts'
 import { check } from './linearizable.ts'
 import { brokenPromises } from './local-reads.ts'
-import type { Nemesis } from './nemeses.ts'
+import { clusterFor, type Nemesis } from './nemeses.ts'
 import type { Build, ChaosPeer } from './peer.ts'
 import { World } from './world.ts'
 
@@ -22,6 +23,8 @@ export interface RoundSettings {
   readonly engine: Engine
   /** Whether promised durations are checked. */
   readonly isTimed: boolean
+  /** Whether clients call at their full rate only as a fault begins, and documents are small. */
+  readonly isLight: boolean
   readonly say: (line: string) => void
 }
 
@@ -56,6 +59,8 @@ const hangMs = 15_000
 const aloneLimitMs = 2_000
 /** Between a fault and the first check of who goes on. */
 const settleMs = 300
+/** In a light round, so many writes are acknowledged at the full rate before each fault. */
+const writesBeforeFault = 60
 
 export interface RoundEnd {
   readonly result: RoundResult
@@ -65,17 +70,18 @@ export interface RoundEnd {
   readonly unexplained: readonly string[]
 }
 
-export async function runRound(bridge: Bridge, nemesis: Nemesis, settings: RoundSettings): Promise<RoundEnd> {
-  const { founders, spare = 0, disk = 'plain', trailingLogs, stock = 0, kubos } = nemesis
+/** The nemeses strike in turn, each at least once. */
+export async function runRound(bridge: Bridge, nemeses: readonly Nemesis[], settings: RoundSettings): Promise<RoundEnd> {
+  const { founders, spare = 0, disk = 'plain', trailingLogs, stock = 0, kubos } = clusterFor(nemeses)
   await using world = await World.start(bridge, { ...settings, founders, spare, disk, trailingLogs, stock, kubos })
-  const round = new Round(world, nemesis, settings)
+  const round = new Round(world, nemeses, settings)
   await round.run()
   return { result: round.result(), history: [...world.load.operations, ...world.load.localReads], unexplained: round.unexplained }
 }
 
 class Round {
   readonly #world: World
-  readonly #nemesis: Nemesis
+  readonly #nemeses: readonly Nemesis[]
   readonly #settings: RoundSettings
   readonly #violations: string[] = []
   readonly #late: string[] = []
@@ -83,22 +89,39 @@ class Round {
   readonly unexplained: string[] = []
   #strikes = 0
   #undecided = 0
+  #excusedDeaths = 0
 
-  constructor(world: World, nemesis: Nemesis, settings: RoundSettings) {
+  constructor(world: World, nemeses: readonly Nemesis[], settings: RoundSettings) {
     this.#world = world
-    this.#nemesis = nemesis
+    this.#nemeses = nemeses
     this.#settings = settings
   }
 
   async run(): Promise<void> {
-    const { random } = this.#world
     const end = performance.now() + this.#settings.seconds * 1_000
-    while (this.#strikes === 0 || (performance.now() < end && this.#isFlawless)) {
-      await sleep(random.between(200, 1_000))
+    while (this.#strikes === 0 || ((this.#strikes < this.#nemeses.length || performance.now() < end) && this.#isFlawless)) {
+      await this.#runAtFullRate()
       this.#strikes++
       await this.#strike()
     }
     await this.#verify()
+  }
+
+  /** The nemesis of the current strike. */
+  get #nemesis(): Nemesis {
+    return this.#nemeses[(this.#strikes - 1) % this.#nemeses.length] as Nemesis
+  }
+
+  async #runAtFullRate(): Promise<void> {
+    const { load, random, watch } = this.#world
+    const pauseMs = random.between(200, 1_000)
+    load.rate = 'full'
+    // A watched cluster may have no clients.
+    if (!this.#settings.isLight || watch) return sleep(pauseMs)
+    const wanted = load.acknowledged + writesBeforeFault
+    await until('writes are acknowledged', () => load.acknowledged >= wanted, this.#hangMs).catch(error =>
+      this.#violations.push(messageOf(error))
+    )
   }
 
   get #isFlawless(): boolean {
@@ -129,13 +152,14 @@ class Round {
     }
   }
 
-  /** InjectedFault, for a while, and its end; each with what is promised meanwhile. */
+  /** Injects a fault, holds it and heals it, and checks what is promised for each step. */
   async #strike(): Promise<void> {
-    const { random } = this.#world
+    const { random, load, deaths } = this.#world
     const [low, high] = this.#nemesis.holdMs
     const holdMs = random.between(low, high)
     const askedMs = performance.now()
     const fault = await this.#nemesis.strike(this.#world)
+    if (this.#settings.isLight) load.rate = 'throttled'
     const { beganMs = askedMs } = fault
     this.#say(`${fault.what}, for ${holdMs} ms`)
     const held = sleep(holdMs)
@@ -149,7 +173,8 @@ class Round {
     }
     this.#say('healed')
     await this.#expectAll(healedMs)
-    if (this.#world.deaths.length > 0 && this.#nemesis.mayDie !== true) this.#violations.push('a process ended by itself')
+    if (this.#nemesis.mayDie) this.#excusedDeaths = deaths.length
+    if (deaths.length > this.#excusedDeaths) this.#violations.push('a process ended by itself')
   }
 
   async #expectToGoOn({ goOn, what }: InjectedFault, sinceMs: number): Promise<void> {

@@ -32,6 +32,7 @@ export interface WorldSettings {
   readonly kubos: Nemesis['kubos']
   /** Whether promised durations are checked. */
   readonly isTimed: boolean
+  readonly isLight: boolean
 }
 
 const workersPerPeer = 3
@@ -62,6 +63,7 @@ export class World implements AsyncDisposable {
     this.bridge = bridge
     this.random = new Random(settings.seed)
     this.load = new Load(`${settings.seed}`, this.random.fork())
+    if (settings.isLight) this.load.rate = 'throttled'
     this.timeoutFactor = settings.isTimed ? 1 : 4
     this.peers = peers
     this.disks = disks
@@ -92,7 +94,7 @@ export class World implements AsyncDisposable {
     }
   }
 
-  async #begin(founders: readonly ChaosPeer[], { stock, kubos }: WorldSettings): Promise<void> {
+  async #begin(founders: readonly ChaosPeer[], { stock, kubos, isLight }: WorldSettings): Promise<void> {
     for (const peer of founders) peer.start()
     const waits = await this.resumed(founders, { sinceMs: performance.now(), limitMs: readyMs })
     if (waits.includes(null)) throw new Error(`the cluster is not ready within ${readyMs / 1_000} s`)
@@ -114,7 +116,7 @@ export class World implements AsyncDisposable {
       return { id, proxy, rest, kubo: url }
     })
     if (first === undefined) return
-    this.storm = new PinStorm([first, ...others], this.random.fork())
+    this.storm = new PinStorm([first, ...others], this.random.fork(), { isLight })
     await this.storm.start()
   }
 

@@ -1,6 +1,6 @@
 /**
- * A short chaos run with fixed seeds, in which each nemesis strikes once or twice; and two on daemons with planted bugs, which it must find.
- * `npm run test:long` runs all nemeses for longer, and checks the promised durations.
+ * Three short rounds of chaos with a fixed seed, in which each nemesis strikes once. The long run adds daemons with planted bugs, which such
+ * rounds must find.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -11,19 +11,20 @@ import { describe, test } from 'node:test'
 import { promisify } from 'node:util'
 import { whyNoChaos } from '../chaos/requirements.ts'
 import { withoutEtcd } from '../support/etcd.ts'
+import { isLongRun } from '../support/long-run.ts'
 
 const program = resolve(import.meta.dirname, '../chaos/main.ts')
 const run = promisify(execFile)
 
 interface Summary {
-  readonly rounds: number
+  readonly strikes: number
   readonly violations: number
   readonly undecided: number
   readonly acknowledged: number
 }
 
 async function chaos(words: readonly string[]): Promise<{ code: number; summary: Summary; output: string }> {
-  const settled = await run(process.execPath, [program, '--untimed', ...words], { maxBuffer: 64 << 20 }).then(
+  const settled = await run(process.execPath, [program, '--untimed', '--light', ...words], { maxBuffer: 64 << 20 }).then(
     ({ stdout }) => ({ code: 0, stdout }),
     (error: { code: number; stdout: string; stderr: string }) => {
       // 1 is a failed round; anything else is a harness that failed.
@@ -37,13 +38,16 @@ async function chaos(words: readonly string[]): Promise<{ code: number; summary:
 
 describe('process chaos', { skip: whyNoChaos() ?? false }, () => {
   for (const [title, nemeses] of [
-    ['a kill of all, a cut, a full disk and a member that goes and comes back', ['kill-all', 'cut-leader', 'full-disk', 'churn']],
+    [
+      'a kill of all, a cut, a full disk and a member that goes and comes back',
+      ['kill-all', 'cut-leader', 'cut-halves', 'full-disk', 'churn']
+    ],
     ['a one-way cut, a frozen leader, a failing disk and clocks that jump', ['one-way', 'freeze-leader', 'failing-disk', 'clock']]
   ] as const) {
     test(`${title} under load: what clients saw can be explained`, async () => {
-      const { summary, output } = await chaos(['--nemesis', nemeses.join(','), '--seconds', '1', '--seed', '1'])
+      const { summary, output } = await chaos(['--nemesis', nemeses.join('+'), '--seconds', '1', '--seed', '1'])
       assert.deepEqual([summary.violations, summary.undecided], [0, 0], output)
-      assert.equal(summary.rounds, nemeses.length)
+      assert.equal(summary.strikes, nemeses.length)
       assert.ok(summary.acknowledged > 100, output)
     })
   }
@@ -56,6 +60,7 @@ describe('process chaos', { skip: whyNoChaos() ?? false }, () => {
     assert.ok(summary.acknowledged > 50, output)
   })
 
+  if (!isLongRun) return
   for (const [mutation, nemesis, engine] of [
     ['takes-half-for-a-majority', 'cut-halves', 'raft'],
     ['does-not-compare-what-a-change-was-planned-on', 'none', 'etcd']

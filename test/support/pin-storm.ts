@@ -1,5 +1,5 @@
 /**
- * Pins, changes, updates and cancels content that exists only in this cluster, while garbage is collected in all its Kubos without pause.
+ * Pins, changes, updates and cancels content that exists only in this cluster, while garbage is collected in all its Kubos again and again.
  * Afterwards every block of every agreed pin must be on its holders.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -27,13 +27,20 @@ interface Document {
 
 const documentsMax = 12
 const workers = 4
-/** Numbers of blocks of 1 KiB, so that Kubo walks through them long enough to be interrupted. */
-const blocks = [100, 1_000, 8_000] as const
+/**
+ * `blocks` are the sizes of documents in blocks of 1 KiB. Kubo walks through the largest for about `cancelMsMax`, so that cancels interrupt it.
+ * `pauseMs` lies between two collections, and is the longest pause of a worker.
+ */
+const scales = {
+  full: { blocks: [100, 1_000, 8_000], cancelMsMax: 400, pauseMs: 50 },
+  light: { blocks: [10, 60, 400], cancelMsMax: 50, pauseMs: 300 }
+} as const
 const settleMs = 120_000
 
 export class PinStorm {
   readonly #sites: readonly [Site, ...Site[]]
   readonly #random: Random
+  readonly #scale: (typeof scales)[keyof typeof scales]
   readonly #documents: Document[] = []
   readonly #stop = new AbortController()
   readonly #running: Promise<void>[] = []
@@ -42,13 +49,14 @@ export class PinStorm {
   readonly done = new Map<string, number>()
   collections = 0
 
-  constructor(sites: readonly [Site, ...Site[]], random: Random) {
+  constructor(sites: readonly [Site, ...Site[]], random: Random, { isLight }: { readonly isLight: boolean }) {
+    this.#scale = isLight ? scales.light : scales.full
     this.#sites = sites
     this.#random = random
   }
 
   async start(): Promise<void> {
-    for (const size of blocks) this.#documents.push(await this.#upload(size))
+    for (const size of this.#scale.blocks) this.#documents.push(await this.#upload(size))
     for (const { kubo } of this.#sites) this.#running.push(this.#collect(kubo))
     for (let worker = 0; worker < workers; worker++) this.#running.push(this.#work(this.#random.fork()))
   }
@@ -89,7 +97,7 @@ export class PinStorm {
     while (!this.#stop.signal.aborted) {
       await post(`${kubo}/api/v0/repo/gc?quiet=true`).catch(() => {}) // the Kubo may be restarting
       this.collections++
-      await sleep(50)
+      await sleep(this.#scale.pauseMs)
     }
   }
 
@@ -106,13 +114,13 @@ export class PinStorm {
       // Errors are ignored, because only the agreed pins are checked at the end.
       const isDone = await acts[kind]().catch(() => false)
       if (isDone) this.done.set(kind, (this.done.get(kind) ?? 0) + 1)
-      await sleep(random.between(0, 50))
+      await sleep(random.between(0, this.#scale.pauseMs))
     }
   }
 
   async #add(random: Random): Promise<boolean> {
     if (this.#documents.length >= documentsMax) return false
-    this.#documents.push(await this.#upload(random.pick(blocks)))
+    this.#documents.push(await this.#upload(random.pick(this.#scale.blocks)))
     return true
   }
 
@@ -138,7 +146,7 @@ export class PinStorm {
   /** Disconnects during a call, or gives it a short timeout. */
   #cancel(random: Random): Promise<boolean> {
     return this.#with(random, async ({ cid }) => {
-      const ms = random.between(1, 400)
+      const ms = random.between(1, this.#scale.cancelMsMax)
       const { proxy } = random.pick(this.#sites)
       if (random.chance(0.5)) await post(`${proxy}/api/v0/pin/add?arg=${cid}&timeout=${ms}ms&flotilla-wait=all`)
       else await post(`${proxy}/api/v0/pin/add?arg=${cid}&flotilla-wait=all`, { signal: AbortSignal.timeout(ms) }).catch(() => {})
@@ -154,7 +162,7 @@ export class PinStorm {
       while (document.users > 0) await sleep(10)
       const { proxy, kubo } = random.pick(this.#sites)
       // Adds the new version to one Kubo, pins it there, and then updates the pin of the cluster.
-      const cid = await added(`${kubo}/api/v0/add`, bytesOf(random, random.pick(blocks) * 1_024))
+      const cid = await added(`${kubo}/api/v0/add`, bytesOf(random, random.pick(this.#scale.blocks) * 1_024))
       const { status } = await post(`${proxy}/api/v0/pin/update?arg=${document.cid}&arg=${cid}`)
       if (status !== 200) return false
       document.cid = cid
