@@ -43,10 +43,17 @@ async function pin(root: Cid): Promise<void> {
   await until('it is pinned', async () => (await holder.client.status(root)).peers.values().some(({ status }) => status === 'pinned'))
 }
 
-async function statusOf(cid: Cid | undefined): Promise<number> {
-  const response = await fetch(`http://${front.gateway}/ipfs/${cid}?format=raw`)
-  await response.arrayBuffer()
-  return response.status
+/** The first status that is a decision. The gateway answers 502 to 504 while a member is slow, or its index is behind. */
+function statusOf(cid: Cid | undefined): Promise<number> {
+  return until(
+    `the gateway decides on ${cid}`,
+    async () => {
+      const response = await fetch(`http://${front.gateway}/ipfs/${cid}?format=raw`)
+      await response.arrayBuffer()
+      return [502, 503, 504].includes(response.status) ? undefined : response.status
+    },
+    60_000
+  )
 }
 
 const indexFolder = () => join(daemons.folderOf(0), 'data', 'block-index')
@@ -67,14 +74,14 @@ test('a peer has no index until a member with pinned_only joins, and then indexe
   await pin(old.root)
   assert.deepEqual([existsSync(indexFolder()), await progress()], [false, undefined])
   front = await start(1)
-  await until('the index is current', async () => (await progress())?.isCurrent)
-  assert.deepEqual(await progress(), { isCurrent: true, indexed: 1, waiting: 0, blocks: old.below.length + 1 })
+  const current = await until('the index is current', () => progress().then(found => (found?.isCurrent ? found : undefined)))
+  assert.deepEqual(current, { isCurrent: true, indexed: 1, waiting: 0, blocks: old.below.length + 1 })
 })
 
-test('the blocks of a new pin are served at once in both versions, without a copy, and no longer after its unpin', async () => {
+test('the blocks of a new pin are served in both versions, without a copy, and are refused only before it and after its unpin', async () => {
   const { root, below } = await add(200)
   const last = below.at(-1) ?? root
-  await until('it is refused', async () => (await statusOf(last)) === 403)
+  assert.equal(await statusOf(last), 403)
   await pin(root)
   await until('the gateway has the pin', async () => (await statusOf(root)) === 200)
   assert.deepEqual(await Promise.all([last, otherVersionOf(last), below[0], testCid('foreign')].map(statusOf)), [200, 200, 200, 403])

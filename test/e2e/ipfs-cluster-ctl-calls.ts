@@ -137,13 +137,11 @@ export async function playCtl(cluster: RunningCluster, { folder, site }: { folde
   await ask('pin add --mode direct --wait', f)
   await ask('pin add --wait --wait-limit 1 --wait-timeout 20s', `/ipfs/${g}`)
   await pinned(first, [a, b, c, d, e, f, g])
-  await ask('pin add --wait --wait-timeout 2s', lost)
   await ask('pin add --rmin 3 --rmax 2', a)
   await ask('pin add --rmin 4 --rmax 4', a)
   await ask('pin add --rmin -1 --rmax 2', a)
   await ask('pin add --mode direct', a)
   await ask('pin add not-a-cid')
-  await ask('pin rm', lost)
 
   await ask('pin ls')
   await ask('--enc=json pin ls')
@@ -233,6 +231,10 @@ export async function playCtl(cluster: RunningCluster, { folder, site }: { folde
   await ask('ipfs gc')
   await content(second, 'garbage')
   await ask('--enc=json ipfs gc')
+
+  // No status may follow: some seconds after a peer has interrupted a fetch, it unpins once more, and shows that for a moment.
+  await ask('pin add --wait --wait-timeout 2s', lost)
+  await ask('pin rm --wait', lost)
 
   await ask('--enc=yaml id')
   await ask('--timeout 5 id')

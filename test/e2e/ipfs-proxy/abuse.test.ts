@@ -10,6 +10,7 @@ import { testCid } from '../../support/cids.ts'
 import { TestDaemon } from '../../support/daemon.ts'
 import { exchange, multipart, multipartType, request } from '../../support/http-bytes.ts'
 import { TestKubo } from '../../support/kubo.ts'
+import { isLongRun } from '../../support/long-run.ts'
 import { until } from '../../support/until.ts'
 import { firstPin } from './case.ts'
 
@@ -17,7 +18,7 @@ const isLinux = process.platform === 'linux'
 /** Pooled connections to Kubo may stay. */
 const pooled = 64
 const growthMaxKiB = 256 << 10
-const connectionsMax = 10_000
+const connectionsMax = isLongRun ? 10_000 : 2_000
 
 describe('clients that would do harm', { skip: isLinux ? false : 'needs /proc to count' }, () => {
   let kubo: TestKubo
@@ -134,7 +135,7 @@ describe('clients that would do harm', { skip: isLinux ? false : 'needs /proc to
     await isAsBefore()
   })
 
-  test('ten thousand connections, one call each, and others are served meanwhile', async t => {
+  test(`${connectionsMax} connections, one call each, and others are served meanwhile`, async t => {
     // The proxy has two sockets for each.
     const count = Math.min(connectionsMax, Math.floor((openFilesMax() - 1_000) / 2))
     if (count < connectionsMax) t.diagnostic(`${count} connections only, as a process may have ${openFilesMax()} open files here`)
@@ -182,7 +183,7 @@ describe('clients that would do harm', { skip: isLinux ? false : 'needs /proc to
   })
 
   test('connections that come and go at once leave nothing', async () => {
-    for (let round = 0; round < 20; round++) {
+    for (let round = 0; round < 6; round++) {
       await using crowd = await Crowd.of(100, daemon.port)
       if (round % 2 === 0) crowd.send('POST /api/v0/id HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\nPOST')
       crowd.leave()

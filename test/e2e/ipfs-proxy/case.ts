@@ -5,9 +5,9 @@ import type { TestKubo } from '../../support/kubo.ts'
 
 /**
  * What Kubo itself does not do the same way twice: `connection` header and fate, number of `chunks`, order of `lines`, the text of the
- * `body`, one header's value.
+ * `body`, the lines of `progress` before the last, one header's value.
  */
-export type Varies = 'connection' | 'chunks' | 'lines' | 'body' | `header ${string}`
+export type Varies = 'connection' | 'chunks' | 'lines' | 'body' | 'progress' | `header ${string}`
 
 export interface Case extends Exchange {
   readonly title: string

@@ -5,7 +5,11 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
+import { promisify } from 'node:util'
 import { ensureKubo } from '../../../cli/up/kubo-binary.ts'
+import { killOnExit } from '../../support/kill-on-exit.ts'
+import type { TestKubo } from '../../support/kubo.ts'
+import { until } from '../../support/until.ts'
 import type { Content } from './case.ts'
 import { nowhere } from './case.ts'
 import { neutral, startTwins, type Twins } from './twins.ts'
@@ -39,7 +43,6 @@ const lines: readonly (string | { readonly sorted: string } | { readonly status:
   'pin add -r=false {block}',
   'pin add | {block1}\n{block2}\n',
   'pin add nonsense',
-  'pin add --timeout=300ms {nowhere}',
   'pin ls {small}',
   { sorted: 'pin ls --names {smallV1} {folder}' },
   { sorted: 'pin ls --type=recursive --names' },
@@ -131,7 +134,9 @@ const lines: readonly (string | { readonly sorted: string } | { readonly status:
   'multibase list',
   { sorted: 'repo gc -q' },
   'repo gc',
-  'nope'
+  'nope',
+  // No list may follow, because the program can end before the pin is rolled back.
+  'pin add --timeout=300ms {nowhere}'
 ]
 
 describe('the ipfs program cannot tell the proxy from Kubo', () => {
@@ -174,21 +179,27 @@ describe('the ipfs program cannot tell the proxy from Kubo', () => {
     })
   }
 
-  test('a progress bar shows nodes while a pin is fetched', async () => {
-    const words = ['pin', 'add', '--progress', '--timeout=2s', twins.content.broken]
-    const drawn = async (address: string) => {
-      const { code, stdout, stderr } = await run(ipfs, ['--api', address, ...words], { input: undefined, home: join(folder, 'home') })
-      const states = eitherDeadline(`${stdout}${stderr}`)
-        .split(/[\r\n]+/)
-        .map(line => line.trim())
-      return { code, states: [...new Set(states)] }
+  test('a progress bar shows the nodes that are there while a pin waits for its last one, and then all', async () => {
+    const drawn = async (address: string, kubo: TestKubo) => {
+      const form = new FormData()
+      form.append('file', new Blob(['one, two, three']))
+      const add = async (): Promise<string> => JSON.parse((await kubo.call('add?pin=false&chunker=size-5', form)).text).Hash
+      const root = await add()
+      await kubo.call(`block/rm?arg=${(await kubo.call(`refs?arg=${root}`)).text.match(/Qm\w+/g)?.at(-1)}`)
+
+      const running = promisify(execFile)(ipfs, ['--api', address, 'pin', 'add', '--progress', root], {
+        env: { IPFS_PATH: join(folder, 'home') }
+      })
+      let bar = ''
+      killOnExit(running.child).stderr?.on('data', chunk => (bar += chunk))
+      await until(`${address} reports the root and two leaves`, () => bar.includes(' 3 nodes'))
+      await add()
+      const { stdout, stderr } = await running
+      return { stdout, states: [...new Set(stderr.match(/\S+ [34] nodes.*/g))] }
     }
-    const direct = await drawn(twins.plain.address)
-    assert.ok(
-      direct.states.some(state => /Fetched|Processed/.test(state)),
-      `Kubo drew ${JSON.stringify(direct.states)}`
-    )
-    assert.deepEqual(await drawn(`/ip4/127.0.0.1/tcp/${twins.daemon.port}`), direct)
+    const direct = await drawn(twins.plain.address, twins.plain)
+    assert.equal(direct.states.length, 2, `Kubo drew ${JSON.stringify(direct.states)}`)
+    assert.deepEqual(await drawn(twins.daemon.proxy, twins.behind), direct)
   })
 })
 

@@ -42,7 +42,6 @@ const calls: Readonly<Record<string, Call>> = {
   'pin.add with a name': (kubo, { smallV1, cid }) => kubo.pin.add(cid(smallV1), { name: 'named' } as never),
   'pin.add of a path': (kubo, { folder }) => kubo.pin.add(`/ipfs/${folder}/a`),
   'pin.add of a direct one': (kubo, { node, cid }) => kubo.pin.add(cid(node), { recursive: false }),
-  'pin.add in time': (kubo, { cid }) => kubo.pin.add(cid(nowhere), { timeout: 300 }),
   'pin.addAll': (kubo, { blocks, cid }) => kubo.pin.addAll(blocks.slice(0, 5).map(block => cid(block))),
   'pin.ls': kubo => kubo.pin.ls(),
   'pin.ls recursive': kubo => kubo.pin.ls({ type: 'recursive' }),
@@ -103,7 +102,9 @@ const calls: Readonly<Record<string, Call>> = {
   'bitswap.wantlist': kubo => kubo.bitswap.wantlist(),
   'pubsub.ls': kubo => kubo.pubsub.ls(),
   'log.ls': kubo => kubo.log.ls(),
-  'repo.gc': kubo => kubo.repo.gc()
+  'repo.gc': kubo => kubo.repo.gc(),
+  // No list may follow, because the call ends before the pin is rolled back.
+  'pin.add in time': (kubo, { cid }) => kubo.pin.add(cid(nowhere), { timeout: 300 })
 }
 
 /** Lists that Kubo writes in no order. */

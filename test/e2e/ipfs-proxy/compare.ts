@@ -36,7 +36,7 @@ export function compare(kubo: Side, proxy: Side, varies: readonly Varies[] = [])
     headers(answer, other)
     differ('trailers', pairs(answer.trailers, kubo), pairs(other.trailers, proxy))
     if (!varies.includes('body')) {
-      const lines = (text: string) => (varies.includes('lines') ? sorted(text) : text)
+      const lines = (text: string) => (varies.includes('lines') ? sorted(text) : varies.includes('progress') ? lastLine(text) : text)
       differ('body', lines(plain(answer.body, kubo)), lines(plain(other.body, proxy)))
     }
     if (!varies.includes('chunks') && !varies.includes('body')) differ('chunks', String(answer.chunks), String(other.chunks))
@@ -76,6 +76,10 @@ export function replaced(text: string, own: Side['own']): string {
     text
   )
   return done.replace(/(\bRepoSize\W{1,6})\d+n?/gi, '$1{size}')
+}
+
+function lastLine(text: string): string {
+  return text.split(/(?<=\n)/).at(-1) ?? ''
 }
 
 /** Lines, or the members of one JSON object on a line, whatever their order. */

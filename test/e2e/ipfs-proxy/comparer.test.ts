@@ -76,9 +76,12 @@ describe('the comparer', () => {
 /** Holds everything back until the last chunk, and makes one of the first two. */
 function joiningChunks(): (bytes: Buffer) => Buffer {
   let held = ''
+  let isJoined = false
   return bytes => {
+    if (isJoined) return bytes
     held += bytes.toString('latin1')
     if (!held.endsWith('0\r\n\r\n')) return Buffer.alloc(0)
+    isJoined = true
     return Buffer.from(held.replace(/1000\r\n([\s\S]{4096})\r\n1000\r\n/, '2000\r\n$1'), 'latin1')
   }
 }

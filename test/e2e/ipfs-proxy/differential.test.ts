@@ -1,8 +1,11 @@
 /** The same requests, as bytes, to Kubo and through the proxy in front of its twin. */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { isAtLeast } from '../../../src/kubo/versions.ts'
-import type { Case } from './case.ts'
+import { until } from '../../support/until.ts'
+import { type Case, nowhere } from './case.ts'
+import { timedOutPinCases } from './cases/pins.ts'
 import { commands, facts } from './coverage.ts'
 import { type Allowed, allowed, isAllowed, pending } from './differences.ts'
 import { type Asked, allCases, ask } from './differential.ts'
@@ -11,12 +14,14 @@ import { startTwins } from './twins.ts'
 describe('nobody can tell the proxy from Kubo', () => {
   let kubo: Asked
   let proxy: Asked
+  let client: FlotillaClient
   let cases: readonly Case[]
   const owned = new AsyncDisposableStack()
   before(async () => {
     const { plain, behind, daemon, content } = owned.use(await startTwins())
     kubo = { where: plain.rpc, kubo: plain }
     proxy = { where: daemon.port, kubo: behind }
+    client = owned.use(daemon.client())
     cases = allCases(content)
   })
   after(() => owned.disposeAsync())
@@ -54,5 +59,18 @@ describe('nobody can tell the proxy from Kubo', () => {
       [],
       'differences that are in the table and do not occur'
     )
+  })
+
+  test('a pin that times out gets the same answer, and is rolled back', async () => {
+    const form = new FormData()
+    form.append('file', new Blob([JSON.stringify({ link: { '/': nowhere } })]))
+    const [{ text }] = await Promise.all([kubo.kubo.call('dag/put', form), proxy.kubo.call('dag/put', form)])
+    const incomplete: string = JSON.parse(text).Cid['/']
+    for (const one of timedOutPinCases(incomplete)) {
+      const wrong = (await ask(one, kubo, proxy, 60_000)).filter(difference => !isAllowed(one.title, difference, allowed))
+      assert.deepEqual(wrong, [], one.title)
+    }
+    const failed = [nowhere, incomplete]
+    await until('the pins are gone', async () => (await Array.fromAsync(client.allocations())).every(({ cid }) => !failed.includes(cid)))
   })
 })

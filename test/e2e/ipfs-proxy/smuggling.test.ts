@@ -7,12 +7,13 @@ import { connect, type Socket } from 'node:net'
 import { after, before, describe, test } from 'node:test'
 import fc from '../../support/fast-check.ts'
 import { WireAnswers } from '../../support/http-answers.ts'
+import { givenSeed } from '../../support/long-run.ts'
 import { until } from '../../support/until.ts'
 import { listings, streams } from './odd-requests.ts'
 import { startTwins, type Twins } from './twins.ts'
 
 /** Each run sends up to `atOnce` streams. */
-const numRuns = 250
+const numRuns = givenSeed === undefined ? 80 : 250
 const atOnce = 8
 /** A side that says nothing for so long waits for more. */
 const quietMs = 250

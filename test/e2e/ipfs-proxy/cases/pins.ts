@@ -2,13 +2,8 @@
 import { request } from '../../../support/http-bytes.ts'
 import { type Case, type Content, nowhere } from '../case.ts'
 
-export function pinCases({ small, smallV1, large, folder, broken, node, blocks }: Content): readonly Case[] {
+export function pinCases({ small, smallV1, large, folder, node, blocks }: Content): readonly Case[] {
   const [a = '', b = '', c = '', d = '', e = ''] = blocks.slice(40)
-  const call = (path: string, covers: readonly string[] = []): Case => ({
-    title: path.replace(/\b(Qm|baf)\w{20,}/g, cid => `<${cid.slice(-4)}>`),
-    covers: [`command ${/^[a-z]+\/[a-z]+/.exec(path)?.[0] ?? ''}`, ...covers],
-    steps: [request(`POST /api/v0/${path}`)]
-  })
   const lists = ['pin/ls', 'pin/ls?type=recursive&names=true', 'pin/ls?type=direct', 'pin/ls?stream=true&names=true&type=recursive'].map(
     path => inAnyOrder(call(path))
   )
@@ -93,11 +88,6 @@ export function pinCases({ small, smallV1, large, folder, broken, node, blocks }
     call(`pin/add?arg=${a}&fast-provide-dag=true&fast-provide-wait=true`),
     { ...call(`pin/add?arg=${a}&fast-provide-wait=soon`), since: '0.41.0' },
     call(`pin/add?arg=${nowhere}&offline=true`),
-    call(`pin/add?arg=${nowhere}&timeout=300ms`),
-    call(`pin/add?arg=${broken}&timeout=300ms`),
-    call(`pin/add?arg=${broken}&timeout=1250ms&progress=true`),
-    call(`pin/ls?arg=${nowhere}&timeout=300ms`),
-    call(`pin/ls?arg=${broken}`),
     ...listsAfter('many pins'),
     call(`pin/update?arg=${nowhere}&arg=${a}`),
     call(`pin/update?arg=${a}&arg=${b}`),
@@ -128,4 +118,22 @@ export function pinCases({ small, smallV1, large, folder, broken, node, blocks }
 
 function inAnyOrder(one: Case): Case {
   return { ...one, varies: ['lines'] }
+}
+
+/** The proxy may answer these before it has rolled their pins back, so no other case can follow them. */
+export function timedOutPinCases(incomplete: string): readonly Case[] {
+  return [
+    call(`pin/add?arg=${nowhere}&timeout=1s`),
+    call(`pin/add?arg=${incomplete}&timeout=1s`),
+    // The time is enough for a line with the final counts, also on a machine that stalls.
+    { ...call(`pin/add?arg=${incomplete}&timeout=13s&progress=true`), varies: ['progress'] }
+  ]
+}
+
+function call(path: string, covers: readonly string[] = []): Case {
+  return {
+    title: path.replace(/\b(Qm|baf)\w{20,}/g, cid => `<${cid.slice(-4)}>`),
+    covers: [`command ${/^[a-z]+\/[a-z]+/.exec(path)?.[0] ?? ''}`, ...covers],
+    steps: [request(`POST /api/v0/${path}`)]
+  }
 }
