@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { isPlacedByHand } from '../../src/pin-requests.ts'
 import type { Cid } from '../../src/types.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
@@ -63,6 +64,7 @@ test('three peers at 90 % and an empty one even out, with few moves and no pin b
       // The new peer comes last, so that a copy which moves between two calls is not missed.
       const held = [...(await Promise.all([0, 1, 2].map(pinsIn))), await pinsIn(3)]
       for (const cid of sizes.keys()) fewest = Math.min(fewest, held.filter(pins => pins.has(cid)).length)
+      await sleep(100)
     }
   })()
   try {
@@ -83,6 +85,10 @@ test('three peers at 90 % and an empty one even out, with few moves and no pin b
     )
     await world.start(killed)
     await until('it ends', async () => (await other.balance())?.endedAt != null, slowMs)
+    // After a late change of leader, the balance can end before the former holders have unpinned.
+    const hasNoSurplus = (held: readonly ReadonlySet<string>[]) =>
+      sizes.keys().every(cid => held.filter(pins => pins.has(cid)).length <= copies)
+    await until('the old copies are gone', async () => hasNoSurplus(await Promise.all([0, 1, 2, 3].map(pinsIn))), slowMs)
   } finally {
     isOver = true
     await sampling

@@ -31,7 +31,7 @@ async function open(settings: Readonly<Record<string, unknown>>) {
 }
 
 test('blocks in the key cache are replaced and counted, except one that is denied, has wrong bytes, or cannot be written', async () => {
-  await using world = await open({ HashOnRead: true, BlockKeyCacheSize: 1_000 })
+  await using world = await open({ HashOnRead: true })
   const { kubo, batches, replacer, isIntact } = world
   for (const { cid } of blocks.filter(block => block !== fourth)) await damageBlock(kubo, cid, 'flip')
   await rm(blockFile(kubo, third.cid))

@@ -1,6 +1,6 @@
 /** A Kubo that waits for a garbage collection, refuses to check for missing blocks, or cannot count them: none of this is damage, and no pin fails for it. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { after, before, describe, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, IpfsPath, PeerStatus } from '../../src/types.ts'
@@ -33,75 +33,80 @@ async function copyOf(daemon: TestDaemon, cid: Cid): Promise<PeerStatus | undefi
 const untilPinned = (daemon: TestDaemon, cid: Cid) =>
   until(`${cid} is pinned`, async () => (await copyOf(daemon, cid))?.status === 'pinned', 30_000)
 
-test('time in which Kubo waits for a garbage collection, or collects, counts for no pin and no unpin', async () => {
-  await using kubo = await TestKubo.start()
-  const variables = { CLUSTER_IPFSHTTP_PINTIMEOUT: '3s', CLUSTER_IPFSHTTP_UNPINTIMEOUT: '3s' }
-  await using daemon = await TestDaemon.start(kubo.address, {}, { variables })
-  await using client = daemon.client()
-  const old = await added(kubo, 'pinned before')
-  await client.pin(old)
-  await untilPinned(daemon, old)
-  const [here, through] = [await added(kubo, 'all blocks are here'), await added(kubo, 'through the proxy')]
-  // A fetch that finds nothing keeps the collection waiting, and that keeps all other pins waiting.
-  const fetching = new AbortController()
-  const lacking = await withoutLeaf(kubo)
-  const call = (path: string) =>
-    fetch(`${kubo.url}/api/v0/${path}`, { method: 'POST', signal: fetching.signal }).then(
-      () => {},
-      () => {}
-    )
-  const waits = call(`pin/add?arg=${lacking}`)
-  await until('the fetch has begun', async () => JSON.parse((await kubo.call('bitswap/wantlist')).text).Keys?.length > 0)
-  const collects = call('repo/gc')
-  await until('the collection waits', async () => (await kubo.running()).includes('repo/gc'))
-  // Kubo lists a call just before that call queues for the lock, and reports nothing of the lock.
-  await sleep(500)
-  await client.pin(here)
-  await client.unpin(old)
-  const proxy = fetch(`http://127.0.0.1:${daemon.port}/api/v0/pin/add?arg=${through}`, { method: 'POST' })
-  await until('the status says why', async () => /collects garbage, or is about to/.test((await copyOf(daemon, here))?.error ?? ''))
-  // More than twice the limits.
-  await sleep(8_000)
-  for (const [cid, status] of [
-    [here, 'pinning'],
-    [through, 'pinning'],
-    [old, 'unpinning']
-  ] as const)
-    assert.equal((await copyOf(daemon, cid))?.status, status, JSON.stringify(await copyOf(daemon, cid)))
-  fetching.abort()
-  await Promise.all([waits, collects])
-  assert.equal((await proxy).status, 200)
-  await untilPinned(daemon, here)
-  await until('the old one is gone', async () => (await copyOf(daemon, old))?.status === 'unpinned')
-})
+describe('with short timeouts', () => {
+  const owned = new AsyncDisposableStack()
+  let kubo: TestKubo
+  let daemon: TestDaemon
+  before(async () => {
+    kubo = owned.use(await TestKubo.start())
+    const variables = { CLUSTER_IPFSHTTP_PINTIMEOUT: '3s', CLUSTER_IPFSHTTP_UNPINTIMEOUT: '3s' }
+    daemon = owned.use(await TestDaemon.start(kubo.address, {}, { variables }))
+  })
+  after(() => owned.disposeAsync())
 
-test('a pin whose content does not come ends also if a garbage collection waits for it', async () => {
-  await using kubo = await TestKubo.start()
-  await using daemon = await TestDaemon.start(kubo.address, {}, { variables: { CLUSTER_IPFSHTTP_PINTIMEOUT: '3s' } })
-  await using client = daemon.client()
-  const lacking = await withoutLeaf(kubo)
-  await client.pin(lacking)
-  await until('Kubo fetches it', async () => (await kubo.running()).includes('pin/add'))
-  const collection = kubo.call('repo/gc')
-  await until('it has failed', async () => (await copyOf(daemon, lacking))?.status === 'pin_error', 40_000)
-  assert.equal((await collection).status, 200)
-})
+  test('pins without any byte are whole, also when they are checked', async () => {
+    await using client = daemon.client()
+    const emptyNode = parseCid('QmdfTbBqBPQ7VNxZEYEj14VmRuZBkqFbiwReogJgS1zR1n')
+    const form = new FormData()
+    form.append('file', new Blob([]))
+    await kubo.call('block/put?cid-codec=dag-pb&mhtype=sha2-256', form)
+    for (const cid of [await added(kubo, ''), parseCid('bafkqaaa'), emptyNode]) {
+      await client.pin(cid)
+      await untilPinned(daemon, cid)
+      await client.recover(cid)
+      assert.deepEqual([(await copyOf(daemon, cid))?.status, (await copyOf(daemon, cid))?.error], ['pinned', ''], cid)
+    }
+    assert.doesNotMatch(daemon.log, /damaged|does not say whether/)
+  })
 
-test('pins without any byte are whole, also when they are checked', async () => {
-  await using kubo = await TestKubo.start()
-  await using daemon = await TestDaemon.start(kubo.address)
-  await using client = daemon.client()
-  const emptyNode = parseCid('QmdfTbBqBPQ7VNxZEYEj14VmRuZBkqFbiwReogJgS1zR1n')
-  const form = new FormData()
-  form.append('file', new Blob([]))
-  await kubo.call('block/put?cid-codec=dag-pb&mhtype=sha2-256', form)
-  for (const cid of [await added(kubo, ''), parseCid('bafkqaaa'), emptyNode]) {
-    await client.pin(cid)
-    await untilPinned(daemon, cid)
-    await client.recover(cid)
-    assert.deepEqual([(await copyOf(daemon, cid))?.status, (await copyOf(daemon, cid))?.error], ['pinned', ''], cid)
-  }
-  assert.doesNotMatch(daemon.log, /damaged|does not say whether/)
+  test('time in which Kubo waits for a garbage collection, or collects, counts for no pin and no unpin', async () => {
+    await using client = daemon.client()
+    const old = await added(kubo, 'pinned before')
+    await client.pin(old)
+    await untilPinned(daemon, old)
+    const [here, through] = [await added(kubo, 'all blocks are here'), await added(kubo, 'through the proxy')]
+    // A fetch that finds nothing keeps the collection waiting, and that keeps all other pins waiting.
+    const fetching = new AbortController()
+    const lacking = await withoutLeaf(kubo)
+    const call = (path: string) =>
+      fetch(`${kubo.url}/api/v0/${path}`, { method: 'POST', signal: fetching.signal }).then(
+        () => {},
+        () => {}
+      )
+    const waits = call(`pin/add?arg=${lacking}`)
+    await until('the fetch has begun', async () => JSON.parse((await kubo.call('bitswap/wantlist')).text).Keys?.length > 0)
+    const collects = call('repo/gc')
+    await until('the collection waits', async () => (await kubo.running()).includes('repo/gc'))
+    // Kubo lists a call just before that call queues for the lock, and reports nothing of the lock.
+    await sleep(500)
+    await client.pin(here)
+    await client.unpin(old)
+    const proxy = fetch(`http://127.0.0.1:${daemon.port}/api/v0/pin/add?arg=${through}`, { method: 'POST' })
+    await until('the status says why', async () => /collects garbage, or is about to/.test((await copyOf(daemon, here))?.error ?? ''))
+    // More than twice the limits.
+    await sleep(8_000)
+    for (const [cid, status] of [
+      [here, 'pinning'],
+      [through, 'pinning'],
+      [old, 'unpinning']
+    ] as const)
+      assert.equal((await copyOf(daemon, cid))?.status, status, JSON.stringify(await copyOf(daemon, cid)))
+    fetching.abort()
+    await Promise.all([waits, collects])
+    assert.equal((await proxy).status, 200)
+    await untilPinned(daemon, here)
+    await until('the old one is gone', async () => (await copyOf(daemon, old))?.status === 'unpinned')
+  })
+
+  test('a pin whose content does not come ends also if a garbage collection waits for it', async () => {
+    await using client = daemon.client()
+    const lacking = await withoutLeaf(kubo)
+    await client.pin(lacking)
+    await until('Kubo fetches it', async () => (await kubo.running()).includes('pin/add'))
+    const collection = kubo.call('repo/gc')
+    await until('it has failed', async () => (await copyOf(daemon, lacking))?.status === 'pin_error', 40_000)
+    assert.equal((await collection).status, 200)
+  })
 })
 
 /** A Kubo that allows its peer only `paths`, and that peer. */

@@ -47,7 +47,7 @@ describe('the client in a page', { skip }, () => {
       steps: readonly { readonly sentBytes: number; readonly totalBytes: number }[]
     }>(`(async () => {
       const steps = []
-      const added = await client.upload([fileOf('large', 200)], { name: 'from a page', onProgress: step => steps.push(step) })
+      const added = await client.upload([fileOf('large', 200)], { name: 'from a page', replicationMin: 1, replicationMax: 1, onProgress: step => steps.push(step) })
       return { added: added.map(({ name, cid }) => ({ name, cid })), steps }
     })()`)
     assert.equal(added.at(-1)?.name, 'large')

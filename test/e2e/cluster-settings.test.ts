@@ -32,8 +32,8 @@ for (const engine of ['Raft', 'etcd']) {
     await admin.changeConfig({ set: { replication_factor_min: '2', replication_factor_max: '2', require_token: 'true' } })
     assert.deepEqual(await firstAnswers(founder), refusals)
 
-    const [second, third] = [await start(1), await start(2)]
-    assert.deepEqual(await Promise.all([second, third].map(firstAnswers)), [refusals, refusals])
+    const [rescued, third] = [await start(1, { CLUSTER_RESTAPI_BASICAUTHCREDENTIALS: 'rescue:password' }), await start(2)]
+    assert.deepEqual(await Promise.all([rescued, third].map(firstAnswers)), [refusals, refusals])
     const joined = adminAt(third)
     // A pin fails until the other members have reported their Kubos.
     const pin = await until('the first pin is accepted', () => joined.pin(inline('first')).catch(() => undefined))
@@ -46,9 +46,7 @@ for (const engine of ['Raft', 'etcd']) {
     const returned = await start(2)
     assert.deepEqual(await firstAnswers(returned), refusals, 'the change came while this peer was down')
 
-    await second.process.kill()
-    const rescued = await start(1, { CLUSTER_RESTAPI_BASICAUTHCREDENTIALS: 'rescue:password' })
-    await rescued.process.logs('ready')
+    // A login in the configuration of one peer is the way back for an operator who has lost all tokens.
     await opened.use(new FlotillaClient({ address: rescued.rest, basicAuth: 'rescue:password' })).addToken('new', { may: 'administer' })
 
     for (const { process } of [founder, rescued, returned]) await process.kill()

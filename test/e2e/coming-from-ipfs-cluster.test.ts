@@ -7,6 +7,7 @@ import { delimiter, join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { DaemonProcess } from '../support/daemon-process.ts'
 import { type Machine, Machines, type RunningCluster, stopAll } from '../support/go-cluster.ts'
+import { isLongRun } from '../support/long-run.ts'
 import { ipfsClusterFolder, withoutIpfsCluster } from '../support/optional-programs.ts'
 import { until } from '../support/until.ts'
 import { content, pinned } from './ipfs-cluster-ctl-calls.ts'
@@ -46,7 +47,8 @@ async function shellOf({ home, rest }: Machine): Promise<Readonly<Record<string,
   return { HOME: home, PATH: [join(home, 'bin'), process.env.PATH].join(delimiter), FLOTILLA_HOST: rest }
 }
 
-for (const consensus of ['crdt', 'raft'] as const) {
+// The steps are the same for both. In the gate, `ipfs-cluster-ctl` and `ipfs-cluster-service` take over the files and the pins of CRDT.
+for (const consensus of isLongRun ? (['crdt', 'raft'] as const) : (['raft'] as const)) {
   test(`a cluster of ipfs-cluster with ${consensus} becomes one of flotilla, and again one of ipfs-cluster`, {
     skip,
     timeout: 600_000

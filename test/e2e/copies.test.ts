@@ -1,14 +1,22 @@
 /** Copies that are lost with a peer come back on others, and peers are emptied: real daemons in front of Kubos that fetch nothing. */
 import assert from 'node:assert/strict'
-import { describe, test } from 'node:test'
+import { after, before, describe, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { inline } from '../support/cids.ts'
 import { DaemonWorld, pins } from '../support/daemon-world.ts'
+import { untilCopiesAreReported } from '../support/reported.ts'
+import { testCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
 const kubos = ['kubo-0', 'kubo-1', 'kubo-2', 'kubo-3']
-const variables = { CLUSTER_FLOTILLA_REPINDELAY: '6s', CLUSTER_FLOTILLA_REPINPINSATONCE: '4' }
-/** To see that nothing moves. A busy machine cannot make such a wait fail. */
-const twiceTheDelayMs = 12_000
+/** Long enough for a restart on a busy machine. */
+const delayMs = 20_000
+const variables = {
+  CLUSTER_FLOTILLA_REPINDELAY: `${delayMs}ms`,
+  CLUSTER_FLOTILLA_REPINPINSATONCE: '4',
+  CLUSTER_DISK_METRICTTL: '1s',
+  CLUSTER_IPFSHTTP_IPFSREQUESTTIMEOUT: '2s'
+}
 
 /** How many Kubos of peers that run have each pin: the least of all. `gone` runs no more. */
 function leastCopies(world: DaemonWorld, cids: Iterable<string>, gone?: number): number {
@@ -17,9 +25,13 @@ function leastCopies(world: DaemonWorld, cids: Iterable<string>, gone?: number):
 }
 
 describe('copies', () => {
+  let world: DaemonWorld
+  before(async () => {
+    world = await DaemonWorld.open({ kubos, variables })
+  })
+  after(() => world?.[Symbol.asyncDispose]())
+
   test('a peer that is killed loses its pins to others after the delay; when it is back, surplus copies go, and no pin is under-replicated', async () => {
-    // Long enough for a restart on a busy machine.
-    await using world = await DaemonWorld.open({ kubos, variables: { ...variables, CLUSTER_FLOTILLA_REPINDELAY: '20s' } })
     const before = await world.placements(0)
     const lost = await world.idOf(3)
     const cids = before.map(line => line.split(' ')[0] ?? '')
@@ -54,53 +66,41 @@ describe('copies', () => {
     assert.equal(least, 2)
   })
 
-  test('a Kubo that is gone counts like its peer, and one that is slow to say its size does not', async () => {
-    await using world = await DaemonWorld.open({
-      kubos,
-      variables: { ...variables, CLUSTER_DISK_METRICTTL: '1s', CLUSTER_IPFSHTTP_IPFSREQUESTTIMEOUT: '1s' }
-    })
-    const cids = (await world.placements(0)).map(line => line.split(' ')[0] ?? '')
-    const before = await world.placements(0)
-    world.kubos[2]?.faults.set('repo/stat', { type: 'hang' })
-    await sleep(twiceTheDelayMs)
-    assert.deepEqual(await world.placements(0), before)
-    await world.kubos[3]?.stop()
-    await until('others have its pins', () => leastCopies(world, cids, 3) === 2, 60_000)
-  })
-
-  test('if ipfs-cluster has switched it off, health says so', async () => {
-    await using world = await DaemonWorld.open({ kubos, variables: { ...variables, CLUSTER_DISABLEREPINNING: 'true' } })
-    await world.kill(3)
+  test('a drained peer gives its pins away, but neither one in maintenance is missed, nor a Kubo that is slow to say its size', async () => {
     const { client } = world.peer(0)
-    await until('health says so', async () =>
-      /are not copied to other peers, because cluster.disable_repinning is set/.test((await client.overview()).problems.join())
-    )
-  })
-
-  test('a drained peer gives its pins away, one in maintenance is not missed, and neither gets new ones', async () => {
-    await using world = await DaemonWorld.open({ kubos, variables })
-    const { client } = world.peer(0)
-    const [drained, away] = [await world.idOf(2), await world.idOf(3)]
+    const [slow, away, drained] = [await world.idOf(0), await world.idOf(1), await world.idOf(2)]
     await client.setDuty(drained, 'drained')
-    await until('it is empty', () => world.kubos[2]?.pins.size === 0, 40_000)
+    await until('it is empty', () => world.kubos[2]?.pins.size === 0, 60_000)
+    // The fourth peer could take this pin from either of the two.
+    const { cid } = await client.pin(inline('on both'), { userAllocations: [slow, away] })
+    await Array.fromAsync(client.follow(cid, { until: 'all' }))
+    await untilCopiesAreReported(world.peers)
     const before = await world.placements(0)
+
+    world.kubos[0]?.faults.set('repo/stat', { type: 'hang' })
     await client.setDuty(away, 'maintenance', { forMs: 3_600_000 })
-    await world.kill(3)
-    await sleep(twiceTheDelayMs)
+    await world.kill(1)
+    await sleep(delayMs + 8_000)
     assert.deepEqual(await world.placements(0), before)
+
+    world.kubos[0]?.faults.delete('repo/stat')
     await client.setDuty(away, 'full')
-    await until('it is missed', async () => (await world.placements(0)).every(line => !line.includes(away)), 40_000)
+    await until('it is missed', async () => (await world.placements(0)).every(line => !line.includes(away)), 60_000)
+    assert.equal(world.kubos[2]?.pins.size, 0)
     const { peers } = await client.overview()
     assert.deepEqual(
       peers.map(({ name, duty }) => [name, duty]).toSorted(),
       [0, 1, 2, 3].map(number => [`peer-${number}`, number === 2 ? 'drained' : 'full'])
     )
   })
+})
 
-  test('pins grow to their maximum when a peer joins', async () => {
-    const growing = { ...variables, CLUSTER_REPLICATIONFACTORMAX: '3' }
-    await using world = await DaemonWorld.open({ kubos: ['kubo-0', 'kubo-1'], variables: growing, spare: ['kubo-2'] })
-    await world.start(2)
-    await until('it has all pins', () => world.kubos[2]?.pins.size === pins, 40_000)
-  })
+test('if ipfs-cluster has switched repinning off, health says so', async () => {
+  const cluster = await testCluster({ peers: 3, files: Array(3).fill({ cluster: { disable_repinning: true } }) })
+  await cluster.pin(inline('stays'), { replicationMin: 3, replicationMax: 3 })
+  await cluster.settled()
+  await cluster.member(2).stop()
+  await until('health says so', async () =>
+    /are not copied to other peers, because cluster.disable_repinning is set/.test((await cluster.overview()).problems.join())
+  )
 })

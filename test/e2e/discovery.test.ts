@@ -1,6 +1,6 @@
 /** Peers that have no addresses of each other: daemons on machines of their own, without Kubo. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { describe, test } from 'node:test'
 import { initFolder } from '../../cli/folder/peer-folder.ts'
 import type { Overview } from '../../src/types.ts'
 import { type Machine, Machines, whyNoMachines } from '../support/machines.ts'
@@ -27,101 +27,109 @@ async function formOneCluster(machines: readonly Machine[]): Promise<void> {
   assert.equal(clusters.size, 1)
 }
 
-test('peers with one secret on one network form one cluster, and find each other again at other addresses', { skip, timeout }, async () => {
-  await using machines = await Machines.open()
-  const all = [1, 2, 3].map(number => machines.add(`10.5.0.${number}/24`))
-  const [a, b, c] = all as [Machine, Machine, Machine]
-  // A cluster with another secret is on the same network.
-  const outsider = machines.add('10.5.0.4/24')
-  await outsider.start({ CLUSTER_SECRET: 'cd'.repeat(32) })
-  await Promise.all([a.start(secret), b.start(secret)])
-  await a.daemon.logs('ready')
-  await c.start(secret)
-  await formOneCluster(all)
-  await formOneCluster([outsider])
-  for (const machine of all) await machine.daemon.kill()
-  // As containers get them when they are made anew: none has the address that the others know.
-  for (const [at, machine] of all.entries()) machine.plug(`10.5.0.${11 + at}/24`)
-  for (const machine of all) await machine.start(secret)
-  await formOneCluster(all)
-  assert.doesNotMatch(outsider.daemon.output, /"level":(40|50).*(10\.5\.0|peer)/, 'peers of another cluster cause no warning')
-})
+// Each test has a network of its own, and mostly waits.
+describe('discovery', { concurrency: 2 }, () => {
+  test('peers with one secret on one network form one cluster, and find each other again at other addresses', {
+    skip,
+    timeout
+  }, async () => {
+    await using machines = await Machines.open()
+    const all = [1, 2, 3].map(number => machines.add(`10.5.0.${number}/24`))
+    const [a, b, c] = all as [Machine, Machine, Machine]
+    // A cluster with another secret is on the same network.
+    const outsider = machines.add('10.5.0.4/24')
+    await outsider.start({ CLUSTER_SECRET: 'cd'.repeat(32) })
+    await Promise.all([a.start(secret), b.start(secret)])
+    await a.daemon.logs('ready')
+    await c.start(secret)
+    await formOneCluster(all)
+    await formOneCluster([outsider])
+    for (const machine of all) await machine.daemon.kill()
+    // As containers get them when they are made anew: none has the address that the others know.
+    for (const [at, machine] of all.entries()) machine.plug(`10.5.0.${11 + at}/24`)
+    for (const machine of all) await machine.start(secret)
+    await formOneCluster(all)
+    assert.doesNotMatch(outsider.daemon.output, /"level":(40|50).*(10\.5\.0|peer)/, 'peers of another cluster cause no warning')
+  })
 
-test('peers behind one name form one cluster, though it leads to each of them only later, and find each other by it', {
-  skip,
-  timeout
-}, async () => {
-  await using machines = await Machines.open()
-  const all = [1, 2, 3].map(number => machines.add(`10.5.0.${number}/24`))
-  const [a, b, c] = all as [Machine, Machine, Machine]
-  const name = '/dns4/peers/tcp/9096'
-  const variables = { ...secret, CLUSTER_MDNSINTERVAL: '0s' }
-  const leadTo = (...hosts: readonly number[]) => {
-    for (const machine of all) machine.resolve({ peers: hosts.map(host => `10.5.0.${host}`) })
-  }
-  leadTo()
-  await a.start({ ...variables, CLUSTER_PEERADDRESSES: name })
-  await b.start({ ...variables, CLUSTER_PEERADDRESSES: name })
-  await c.start(variables, '--bootstrap', name)
-  for (const machine of all) {
-    await using client = machine.client()
-    await until(
-      'it says why it waits',
-      () =>
-        client.overview().then(
-          () => false,
-          ({ message }) => /waits to join.*name cannot be resolved/.test(message)
-        ),
-      30_000
+  test('peers behind one name form one cluster, though it leads to each of them only later, and find each other by it', {
+    skip,
+    timeout
+  }, async () => {
+    await using machines = await Machines.open()
+    const all = [1, 2, 3].map(number => machines.add(`10.5.0.${number}/24`))
+    const [a, b, c] = all as [Machine, Machine, Machine]
+    const name = '/dns4/peers/tcp/9096'
+    const variables = { ...secret, CLUSTER_MDNSINTERVAL: '0s' }
+    const leadTo = (...hosts: readonly number[]) => {
+      for (const machine of all) machine.resolve({ peers: hosts.map(host => `10.5.0.${host}`) })
+    }
+    leadTo()
+    await a.start({ ...variables, CLUSTER_PEERADDRESSES: name })
+    await b.start({ ...variables, CLUSTER_PEERADDRESSES: name })
+    await c.start(variables, '--bootstrap', name)
+    for (const machine of all) {
+      await using client = machine.client()
+      await until(
+        'it says why it waits',
+        () =>
+          client.overview().then(
+            () => false,
+            ({ message }) => /waits to join.*name cannot be resolved/.test(message)
+          ),
+        30_000
+      )
+    }
+    // One after the other, and a pod that is gone is still there.
+    leadTo(2, 9)
+    leadTo(2, 3, 9)
+    leadTo(1, 2, 3)
+    await formOneCluster(all)
+    for (const machine of all) await machine.daemon.kill()
+    for (const [at, machine] of all.entries()) machine.plug(`10.5.0.${11 + at}/24`)
+    leadTo(11, 12, 13)
+    for (const machine of all) await machine.start({ ...variables, CLUSTER_PEERADDRESSES: name })
+    await formOneCluster(all)
+  })
+
+  test('two clusters with one secret that come to see each other stay two, and health names them', { skip, timeout }, async () => {
+    await using machines = await Machines.open()
+    const [a, b] = [machines.add(), machines.add()] as const
+    for (const machine of [a, b]) await machine.start(secret)
+    for (const machine of [a, b]) await machine.daemon.logs('ready')
+    a.plug('10.5.0.1/24')
+    b.plug('10.5.0.2/24')
+    for (const [machine, other] of [
+      [a, '10.5.0.2'],
+      [b, '10.5.0.1']
+    ] as const) {
+      await using client = machine.client()
+      const said = await until(
+        'it names the other one',
+        async () => (await client.overview()).problems.find(problem => problem.startsWith('Another cluster')),
+        60_000
+      )
+      assert.match(said, new RegExp(`same secret is at /ip4/${other}/tcp/9096/.*flotilla state export.*secret replace`))
+      assert.equal((await client.overview()).peers.length, 1)
+      assert.match(machine.daemon.output, /another cluster with the same secret/)
+    }
+  })
+
+  test('a peer that nobody can dial and a server that knows no address of it form one cluster, also if the first one founds it', {
+    skip,
+    timeout
+  }, async () => {
+    await using machines = await Machines.open()
+    const pair = [machines.add('10.5.0.1/24'), machines.add('10.5.0.2/24')] as const
+    const ids = await Promise.all(
+      pair.map(async ({ folder }) => (await initFolder(folder, {}, { force: true, variables: {} })).identity.id)
     )
-  }
-  // One after the other, and a pod that is gone is still there.
-  leadTo(2, 9)
-  leadTo(2, 3, 9)
-  leadTo(1, 2, 3)
-  await formOneCluster(all)
-  for (const machine of all) await machine.daemon.kill()
-  for (const [at, machine] of all.entries()) machine.plug(`10.5.0.${11 + at}/24`)
-  leadTo(11, 12, 13)
-  for (const machine of all) await machine.start({ ...variables, CLUSTER_PEERADDRESSES: name })
-  await formOneCluster(all)
-})
-
-test('two clusters with one secret that come to see each other stay two, and health names them', { skip, timeout }, async () => {
-  await using machines = await Machines.open()
-  const [a, b] = [machines.add(), machines.add()] as const
-  for (const machine of [a, b]) await machine.start(secret)
-  for (const machine of [a, b]) await machine.daemon.logs('ready')
-  a.plug('10.5.0.1/24')
-  b.plug('10.5.0.2/24')
-  for (const [machine, other] of [
-    [a, '10.5.0.2'],
-    [b, '10.5.0.1']
-  ] as const) {
-    await using client = machine.client()
-    const said = await until(
-      'it names the other one',
-      async () => (await client.overview()).problems.find(problem => problem.startsWith('Another cluster')),
-      60_000
-    )
-    assert.match(said, new RegExp(`same secret is at /ip4/${other}/tcp/9096/.*flotilla state export.*secret replace`))
-    assert.equal((await client.overview()).peers.length, 1)
-    assert.match(machine.daemon.output, /another cluster with the same secret/)
-  }
-})
-
-test('a peer that nobody can dial and a server that knows no address of it form one cluster, also if the first one founds it', {
-  skip,
-  timeout
-}, async () => {
-  await using machines = await Machines.open()
-  const pair = [machines.add('10.5.0.1/24'), machines.add('10.5.0.2/24')] as const
-  const ids = await Promise.all(pair.map(async ({ folder }) => (await initFolder(folder, {}, { force: true, variables: {} })).identity.id))
-  // The founder is the one with the smaller id.
-  const [home, server] = (ids[0] ?? '') < (ids[1] ?? '') ? pair : (pair.toReversed() as [Machine, Machine])
-  const address = `/ip4/10.5.0.${pair.indexOf(server) + 1}/tcp/9096`
-  await home.start({ ...secret, CLUSTER_LISTENMULTIADDRESS: '/ip4/127.0.0.1/tcp/9096', CLUSTER_PEERADDRESSES: address })
-  await until('it waits for the server', () => home.daemon.output.includes('waiting to join'), 30_000)
-  await server.start(secret)
-  await formOneCluster(pair)
+    // The founder is the one with the smaller id.
+    const [home, server] = (ids[0] ?? '') < (ids[1] ?? '') ? pair : (pair.toReversed() as [Machine, Machine])
+    const address = `/ip4/10.5.0.${pair.indexOf(server) + 1}/tcp/9096`
+    await home.start({ ...secret, CLUSTER_LISTENMULTIADDRESS: '/ip4/127.0.0.1/tcp/9096', CLUSTER_PEERADDRESSES: address })
+    await until('it waits for the server', () => home.daemon.output.includes('waiting to join'), 30_000)
+    await server.start(secret)
+    await formOneCluster(pair)
+  })
 })

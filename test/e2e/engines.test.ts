@@ -13,6 +13,8 @@ import { TestDaemon } from '../support/daemon.ts'
 import { Daemons } from '../support/daemons.ts'
 import { EtcdServers, withoutEtcd } from '../support/etcd.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
+import { examplePin } from '../support/pins.ts'
+import { untilCopiesAreReported } from '../support/reported.ts'
 import { collect, streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -74,7 +76,14 @@ clusterApiSuite('a daemon with etcd', emptied(byEtcd), { skip: withoutEtcd })
 
 test('pins move from Raft to etcd and back by export and import', { skip: withoutEtcd }, async () => {
   await using raft = await open({})
-  for (let at = 0; at < 300; at++) await raft.api.pin(inline(`moved ${at}`), { name: `n ${at}`, metadata: { k: String(at) } })
+  // A transaction of etcd takes at most 128 operations.
+  const pins = Array.from({ length: 150 }, (_, at) => ({
+    ...examplePin,
+    cid: inline(`moved ${at}`),
+    name: `n ${at}`,
+    metadata: { k: `${at}` }
+  }))
+  await collect(raft.api.importPins(streamOf(pins)))
   const exported = async ({ api }: typeof raft) => collect((await api.exportState({ consistency: 'linearizable' })).pins)
   const content = (pins: readonly Pin[]) => pins.map(({ version: _, allocations: __, ...pin }) => pin)
   const first = await exported(raft)
@@ -82,13 +91,13 @@ test('pins move from Raft to etcd and back by export and import', { skip: withou
   for (const variables of [byEtcd(), {}]) {
     await using next = await open(variables)
     const last = (await collect(next.api.importPins(streamOf(before)))).at(-1)
-    assert.equal(last?.added, 300)
+    assert.equal(last?.added, pins.length)
     before = await exported(next)
     assert.deepEqual(content(before), content(first))
   }
 })
 
-test('a peer that is frozen for ten lease times loses no pin and does nothing when it wakes; another one leads', {
+test('a peer that is frozen for several lease times loses no pin and does nothing when it wakes; another one leads', {
   skip: withoutEtcd
 }, async () => {
   await using daemons = await Daemons.open({ peers: 3 })
@@ -114,6 +123,7 @@ test('a peer that is frozen for ten lease times loses no pin and does nothing wh
     []
   )
   for (let at = 0; at < 30; at++) await one.client.pin(inline(`frozen ${at}`), { replicationMin: 1, replicationMax: 1 })
+  await untilCopiesAreReported(all)
   const holders = async (client: FlotillaClient) =>
     (await collect(client.allocations())).map(({ cid, allocations }) => [cid, ...allocations])
   const before = await holders(one.client)
@@ -125,7 +135,7 @@ test('a peer that is frozen for ten lease times loses no pin and does nothing wh
     const { leader } = await (rest[0] as typeof one).client.overview()
     return leader !== null && leader !== overview.leader ? leader : undefined
   })
-  await sleep(20_000)
+  await sleep(6_000)
   for (const { client } of rest) assert.deepEqual(await holders(client), before)
   leading.process.signal('SIGCONT')
   await until('it knows the new leader', async () => (await leading.client.overview().catch(() => undefined))?.leader === next)

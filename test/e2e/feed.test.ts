@@ -1,6 +1,7 @@
 /** The feed of changes on real daemons: readers go on through another peer, and nothing is missed. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { after, before, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { FlotillaClient } from '../../src/client/node-client.ts'
 import type { Pin } from '../../src/types.ts'
 import { findChromium, TestPage } from '../support/chromium.ts'
@@ -12,11 +13,13 @@ import { isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
-/** Pins, renames and unpins without pause, through peers that run. */
+/** Pins, renames and unpins all the time, through peers that run. */
 class Storm implements AsyncDisposable {
   /** Number of the peer that is down. */
   down = -1
   changes = 0
+  /** Set while the test only waits for a timeout or a start, to save CPU time. */
+  isThrottled = false
   #hasEnded = false
   readonly #running: Promise<unknown>
 
@@ -39,6 +42,7 @@ class Storm implements AsyncDisposable {
       } catch {
         // The peer was killed in this moment.
       }
+      await sleep(this.isThrottled ? 500 : 10)
     }
   }
 
@@ -48,26 +52,71 @@ class Storm implements AsyncDisposable {
   }
 }
 
+let world: DaemonWorld
+before(async () => {
+  world = await DaemonWorld.open()
+})
+after(() => world?.[Symbol.asyncDispose]())
+
+const chromium = findChromium()
+const skip = chromium === undefined ? 'no Chromium is installed' : false
+
+test('an EventSource in a page goes on by itself after its peer was killed and started again', { timeout: 120_000, skip }, async () => {
+  const { rest, client } = world.peer(0)
+  await using page = await TestPage.open(chromium ?? '')
+  await page.goTo(`http://127.0.0.1:${/\/tcp\/(\d+)/.exec(rest)?.[1]}/version`)
+  await page.evaluate(`(() => {
+    window.received = []
+    window.source = new EventSource('/changes?kinds=pin')
+    source.onmessage = ({ data }) => received.push(JSON.parse(data))
+  })()`)
+  const names = () =>
+    page.evaluate<readonly string[]>(`received.flatMap(({ kind, name, reason }) => kind === 'pin' ? name : kind === 'reset' ? reason : [])`)
+  const begun = 'the feed begins here'
+  await until('it has begun', async () => (await names()).length === 1)
+  await client.pin(inline('first'), { name: 'first' })
+  await until('the first pin', async () => (await names()).includes('first'))
+  await world.kill(0)
+  await world.peer(1).client.pin(inline('meanwhile'), { name: 'meanwhile' })
+  await world.start(0)
+  await until('the pin that was made meanwhile', async () => (await names()).includes('meanwhile'), 30_000)
+  assert.deepEqual([...new Set(await names())], [begun, 'first', 'meanwhile'])
+})
+
 test('a list that is kept by the feed stays right while its peer is killed, and the next one freezes, under load', {
   timeout: 240_000
 }, async () => {
-  await using world = await DaemonWorld.open()
+  for (const number of [0, 1, 2]) await world.reaches(number, 3)
   await using client = new FlotillaClient({ address: world.peers.map(({ rest }) => rest) })
   await using copy = new FeedCopy(client)
   await until('the lists are read', () => copy.place !== '')
   {
     await using storm = new Storm(world)
     const goesOn = async (what: string) => {
-      const { place } = copy
-      const before = storm.changes
-      await until(what, () => storm.changes > before + 100 && copy.place !== place, 60_000)
+      const marker = inline(what)
+      storm.isThrottled = true
+      await until(
+        'a pin is accepted',
+        () =>
+          world
+            .peer(2)
+            .client.pin(marker)
+            .catch(() => undefined),
+        60_000
+      )
+      await until(`the reader gets ${what}`, () => copy.pins.has(marker), 60_000)
+      storm.isThrottled = false
+      const wanted = storm.changes + 25
+      await until(what, () => storm.changes >= wanted, 60_000)
     }
     await goesOn('some changes')
     storm.down = 0
     await world.kill(0)
     await goesOn('changes without the first peer')
+    storm.isThrottled = true
     await world.start(0)
     await world.reaches(0, 3)
+    await goesOn('changes with all peers')
     const frozen = world.peer(1).process
     storm.down = 1
     frozen.signal('SIGSTOP')
@@ -76,6 +125,7 @@ test('a list that is kept by the feed stays right while its peer is killed, and 
     } finally {
       frozen.signal('SIGCONT')
     }
+    storm.isThrottled = true
     await world.reaches(1, 3)
   }
   const listed = (pins: Iterable<Pin>) => [...pins].map(({ cid, name, version }) => `${cid} ${name} ${version}`).toSorted()
@@ -103,43 +153,17 @@ test('a list that is kept by the feed stays right while its peer is killed, and 
   )
 })
 
-const chromium = findChromium()
-const skip = chromium === undefined ? 'no Chromium is installed' : false
-
-test('an EventSource in a page goes on by itself after its peer was killed and started again', { timeout: 120_000, skip }, async () => {
-  await using world = await DaemonWorld.open()
-  const { rest, client } = world.peer(0)
-  await using page = await TestPage.open(chromium ?? '')
-  await page.goTo(`http://127.0.0.1:${/\/tcp\/(\d+)/.exec(rest)?.[1]}/version`)
-  await page.evaluate(`(() => {
-    window.received = []
-    window.source = new EventSource('/changes?kinds=pin')
-    source.onmessage = ({ data }) => received.push(JSON.parse(data))
-  })()`)
-  const names = () =>
-    page.evaluate<readonly string[]>(`received.flatMap(({ kind, name, reason }) => kind === 'pin' ? name : kind === 'reset' ? reason : [])`)
-  const begun = 'the feed begins here'
-  await until('it has begun', async () => (await names()).length === 1)
-  await client.pin(inline('first'), { name: 'first' })
-  await until('the first pin', async () => (await names()).includes('first'))
-  await world.kill(0)
-  await world.peer(1).client.pin(inline('meanwhile'), { name: 'meanwhile' })
-  await world.start(0)
-  await until('the pin that was made meanwhile', async () => (await names()).includes('meanwhile'), 30_000)
-  assert.deepEqual([...new Set(await names())], [begun, 'first', 'meanwhile'])
-})
-
 const unknown = (await isKnown(releases['0.1.0'])) ? false : 'the commit of version 0.1.0 is not in this clone'
 
 test('beside peers of version 0.1.0, the feed reports the pins, and names the peers whose copies it cannot report', {
   timeout: 240_000,
   skip: unknown
 }, async () => {
-  await using cluster = await LocalCluster.start({ program: await releasedProgram(releases['0.1.0']) })
-  await cluster.kill(2, 'SIGTERM')
-  cluster.restart(2)
-  await using client = new FlotillaClient({ address: [0, 2].map(number => cluster.peer(number).rest) })
-  const isBack = async () => (await cluster.client(2).overview()).votersReached === 3
+  await using cluster = await LocalCluster.start({ peers: 2, program: await releasedProgram(releases['0.1.0']) })
+  await cluster.terminate(1)
+  cluster.restart(1)
+  await using client = new FlotillaClient({ address: [0, 1].map(number => cluster.peer(number).rest) })
+  const isBack = async () => (await cluster.client(1).overview()).leader !== null
   await until('the new peer is back', () => isBack().catch(() => false), 60_000)
   // The first address is a peer that does not know the call.
   await using copy = new FeedCopy(client)
@@ -148,12 +172,12 @@ test('beside peers of version 0.1.0, the feed reports the pins, and names the pe
   await client.pin(cid)
   await until(
     'the pin, and its copy on the new peer',
-    () => copy.pins.has(cid) && copy.copies.get(`${cid} ${cluster.peer(2).id}`) === 'pinned'
+    () => copy.pins.has(cid) && copy.copies.get(`${cid} ${cluster.peer(1).id}`) === 'pinned'
   )
   // Just after its start the new peer may name itself too, for example if it knows no leader yet.
-  await until('only the older peers are missing', () => {
+  await until('only the older peer is missing', () => {
     const place = copy.latest.get('place')
     const missing = place?.kind === 'place' ? place.missing.map(({ kind, peerName }) => `${kind} ${peerName}`) : []
-    return missing.toSorted().join() === 'copy peer-0,copy peer-1'
+    return missing.toSorted().join() === 'copy peer-0'
   })
 })

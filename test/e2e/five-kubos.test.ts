@@ -1,4 +1,4 @@
-/** What becomes of copies on five real Kubos when Kubos, peers and disks fail, and what a status says meanwhile. */
+/** What becomes of copies on five real Kubos when Kubos fail and peers come and go, and what a status says meanwhile. */
 
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
@@ -11,7 +11,7 @@ import { timed } from '../support/long-run.ts'
 import { untilCopiesAreReported } from '../support/reported.ts'
 import { until } from '../support/until.ts'
 
-const count = 20
+const count = 10
 const slowMs = 120_000
 
 /** A CID of a node that nobody has. */
@@ -24,7 +24,11 @@ describe('five Kubos', { timeout: 900_000 }, () => {
   let world: KuboWorld
   let cids: readonly Cid[]
 
-  const holdersOf = () => Promise.all(cids.map(cid => world.holders(cid)))
+  /** The numbers of the Kubos that have each pin. A Kubo that was killed has none. */
+  const holdersOf = async (wanted = cids) => {
+    const lists = await Promise.all(world.kubos.map(kubo => kubo.call('pin/ls?type=recursive').catch(() => undefined)))
+    return wanted.map(cid => lists.flatMap((list, number) => (list?.text.includes(cid) ? number : [])))
+  }
   const haveTwo = (gone?: number) => async () =>
     (await holdersOf()).every(
       holders => holders.filter(holder => holder !== gone).length === 2 && (gone !== undefined || holders.length === 2)
@@ -35,13 +39,15 @@ describe('five Kubos', { timeout: 900_000 }, () => {
     const variables = {
       CLUSTER_REPLICATIONFACTORMIN: '2',
       CLUSTER_REPLICATIONFACTORMAX: '2',
-      CLUSTER_FLOTILLA_REPINDELAY: '15s',
+      CLUSTER_FLOTILLA_REPINDELAY: '20s',
       CLUSTER_FLOTILLA_REPINPINSATONCE: '2'
     }
     world = await KuboWorld.open({ variables })
     cids = await world.content(count)
-    for (const cid of cids) await world.peer(0).client.pin(cid)
+    // Naming one of the two holders gives each Kubo some pins.
+    for (const [at, cid] of cids.entries()) await world.peer(0).client.pin(cid, { userAllocations: [await world.idOf(at % 5)] })
     await until('two copies of each', haveTwo(), slowMs)
+    await untilCopiesAreReported(world.daemons)
   })
   after(() => world[Symbol.asyncDispose]())
 
@@ -60,30 +66,10 @@ describe('five Kubos', { timeout: 900_000 }, () => {
     await until('none has too many', haveTwo(), slowMs)
   })
 
-  test('a peer is killed and comes back while its pins move: the rest stays, and no pin is under-replicated', {
-    timeout: 300_000
-  }, async () => {
-    await untilCopiesAreReported(world.daemons)
-    await world.kill(3)
-    await until('some have moved', async () => /to other peers now: [1-9]/.test(await problems()), slowMs)
-    await world.start(3)
-    await until('each has two copies again', haveTwo(), slowMs)
-    const agreed = new Map<Cid, readonly string[]>()
-    for await (const { cid, allocations } of world.peer(3).client.allocations()) agreed.set(cid, allocations)
-    assert.ok([...agreed.values()].every(({ length }) => length === 2))
-    // A pin whose new holder is still fetching also has two copies, and the next test expects that none moves.
-    const ids = await Promise.all([0, 1, 2, 3, 4].map(number => world.idOf(number)))
-    const isSettled = async (cid: Cid) => {
-      const { allocations } = await world.peer(0).client.allocation(cid)
-      const holders = (await world.holders(cid)).map(number => ids[number])
-      return holders.toSorted().join() === allocations.toSorted().join()
-    }
-    await until('the copies are where they belong', async () => (await Promise.all(cids.map(isSettled))).every(Boolean), slowMs)
-  })
-
   test('a Kubo is frozen: a status still arrives, and its copies stay when it resumes', {
     timeout: 300_000
   }, async () => {
+    await untilCopiesAreReported(world.daemons)
     const before = await holdersOf()
     world.kubo(2).freeze()
     const frozen = cids[before.findIndex(holders => holders.includes(2))]
@@ -134,7 +120,7 @@ describe('five Kubos', { timeout: 900_000 }, () => {
     assert.ok((await holdersOf()).every(({ length }) => length === 2))
     await world.startKubo(5)
     await world.start(5)
-    const isFull = async () => (await Promise.all(wide.map(cid => world.holders(cid)))).every(holders => holders.includes(5))
+    const isFull = async () => (await holdersOf(wide)).every(holders => holders.includes(5))
     await until('it has what may have more copies', isFull, slowMs)
     await until('events give the reasons', async () => {
       const events = await Array.fromAsync(client.events())

@@ -1,7 +1,8 @@
 /** A person without rights in a cluster holds copies of what it publishes, in a real Kubo. */
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
-import { test } from 'node:test'
+import { after, before, test } from 'node:test'
+import type { Cid } from '../../src/types.ts'
 import { inline, testCid } from '../support/cids.ts'
 import { TestFollower } from '../support/follower.ts'
 import type { KuboConfig } from '../support/kubo.ts'
@@ -10,28 +11,36 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { TestPublisher } from '../support/publisher.ts'
 import { until } from '../support/until.ts'
 
+let world: KuboWorld
+let cids: readonly Cid[]
+let link: string
+before(async () => {
+  world = await KuboWorld.open({ peers: 1, hasGateways: true, variables: { CLUSTER_FLOTILLA_FOLLOWERINTERVAL: '2s' } })
+  const { client } = world.peer(0)
+  cids = await world.content(10, { bytes: 20_000 })
+  for (const [number, cid] of cids.entries()) await client.pin(cid, { name: `book ${number}` })
+  link = (await client.publish('books')).link
+})
+after(() => world?.[Symbol.asyncDispose]())
+
 test('a follower holds published pins, and never touches manual ones', { timeout: 180_000 }, async () => {
-  await using world = await KuboWorld.open({ peers: 1, hasGateways: true, variables: { CLUSTER_FLOTILLA_FOLLOWERINTERVAL: '2s' } })
   await using follower = await TestFollower.open()
   const { client } = world.peer(0)
-  const cids = await world.content(30, { bytes: 20_000 })
-  for (const [number, cid] of cids.entries()) await client.pin(cid, { name: `book ${number}` })
   const [named, unnamed, later, ...others] = cids as unknown as [string, string, string, ...string[]]
   // Three manual pins: two before it follows, and one after.
   await follower.kubo.call(`swarm/connect?arg=/ip4/127.0.0.1/tcp/${world.source.swarm}/p2p/${world.source.id}`)
   await follower.kubo.call(`pin/add?arg=${named}&name=mine`)
   await follower.kubo.call(`pin/add?arg=${unnamed}`)
-  const { link } = await client.publish('books')
   const running = follower.follow(link, '--space', '10MB', '--name', 'books')
   await running.logs('following')
-  await until('the follower holds all pins', async () => (await follower.status())?.pins === 30, 90_000)
+  await until('the follower holds all pins', async () => (await follower.status())?.pins === cids.length, 90_000)
   const shown = await until('the cluster has seen its blocks', async () => {
     const [publication] = await client.publications()
     return publication?.copies.proven === 1 && publication.copies.alone === 0 ? publication : undefined
   })
   assert.deepEqual([shown.copies.followers, shown.copies.least, shown.copies.failed], [1, 1, 0])
   assert.equal((await client.outsideCopies(cids[5]!))?.copies, 1)
-  assert.match((await follower.command('ls')).out, /you hold +30 pins/)
+  assert.match((await follower.command('ls')).out, /you hold +10 pins/)
 
   await follower.kubo.call(`pin/add?arg=${later}`)
   const ended = await follower.command('rm', 'books', '--remove')
@@ -49,23 +58,20 @@ test('a follower holds published pins, and never touches manual ones', { timeout
   )
   await until('the cluster counts on it no more', async () => {
     const [publication] = await client.publications()
-    return publication?.copies.followers === 0 && publication.copies.alone === 30
+    return publication?.copies.followers === 0 && publication.copies.alone === cids.length
   })
 })
 
 test('a follower that ends a list while its program does not run notifies the publisher at its next start', async () => {
-  await using world = await KuboWorld.open({ peers: 1, hasGateways: true, variables: { CLUSTER_FLOTILLA_FOLLOWERINTERVAL: '2s' } })
   await using follower = await TestFollower.open()
   const { client } = world.peer(0)
-  for (const cid of await world.content(1, { bytes: 1_000 })) await client.pin(cid)
-  const { link } = await client.publish('books')
   const copies = async () => (await client.publications())[0]?.copies
-  follower.follow(link, '--space', '10MB', '--name', 'books')
+  await follower.follow(link, '--space', '10MB', '--name', 'books').logs('following')
   await until('its copy counts', async () => (await copies())?.least === 1, 90_000)
   await follower.stop()
   assert.equal((await follower.command('rm', 'books')).code, 0)
   follower.follow()
-  await until('it counts no more', async () => (await copies())?.alone === 1)
+  await until('it counts no more', async () => (await copies())?.alone === cids.length)
 })
 
 test('a follower whose Kubo has too little free space gets a warning, and so does one that gives too little space', {

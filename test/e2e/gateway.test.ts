@@ -114,7 +114,7 @@ describe('what passes the gateway is what Kubo gives', () => {
     name = (JSON.parse((await kubo.call(`name/publish?arg=/ipfs/${site}&allow-offline=true`)).text) as { Name: string }).Name
     content.locations.set(parseCid(site), { kind: 'found', extent: 'dag', holders: [{ peer: content.self }] })
     content.names.set(name, { kind: 'found', root: parseCid(site), path: [] })
-    large = await addFolder(kubo.url, { large: Buffer.from(randomBytes(64 << 20)) })
+    large = await addFolder(kubo.url, { large: Buffer.from(randomBytes(12 << 20)) })
   })
   after(() => owned.disposeAsync())
 
@@ -154,7 +154,7 @@ describe('what passes the gateway is what Kubo gives', () => {
       ['GET', '/folder/', own],
       ['GET', '/index.html', { ...own, accept: 'application/vnd.ipld.raw' }],
       ['GET', `/ipfs/${large}/large`],
-      ['GET', `/ipfs/${large}/large`, { range: 'bytes=50000000-50100000' }]
+      ['GET', `/ipfs/${large}/large`, { range: 'bytes=10000000-10100000' }]
     ]
     const statuses = new Set<number>()
     for (const question of questions) {

@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { setSetting } from '../../cli/up/local-kubo.ts'
 import { blockCid } from '../../src/blocks/cids.ts'
 import { flawOf } from '../../src/blocks/verify.ts'
 import { parseCid } from '../../src/text/codec.ts'
@@ -11,8 +12,9 @@ import type { Cid } from '../../src/types.ts'
 import { Random } from '../sim/random.ts'
 import { blockFile, damageBlock, damages } from '../support/block-files.ts'
 import { start } from '../support/command.ts'
-import { useDefaultSettings } from '../support/kubo.ts'
+import { type KuboConfig, useDefaultSettings } from '../support/kubo.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
+import { isLongRun } from '../support/long-run.ts'
 import { until } from '../support/until.ts'
 
 const seed = 1
@@ -29,8 +31,14 @@ const pins: { readonly root: Cid; readonly numbers: readonly number[]; readonly 
 let world: KuboWorld
 const client = () => world.peer(0).client
 
+/** Each eviction of a key cache of the default size costs a second of CPU time. In the gate, `block-replacer.test.ts` has that size. */
+function configure(config: KuboConfig): void {
+  useDefaultSettings(config)
+  if (!isLongRun) setSetting(config, 'Datastore.BlockKeyCacheSize', 1_024)
+}
+
 before(async () => {
-  world = await KuboWorld.open({ peers: 3, configure: useDefaultSettings, variables: { CLUSTER_METRICS_ENABLESTATS: 'true' } })
+  world = await KuboWorld.open({ peers: 3, configure, variables: { CLUSTER_METRICS_ENABLESTATS: 'true' } })
   for (const { numbers, cidVersion } of folders) {
     const form = new FormData()
     for (const number of numbers) form.append('file', new Blob(files.slice(number, number + 1)), `${number}`)

@@ -15,6 +15,7 @@ import { type PinRequest, requestsOf, storedForm, withRequests } from '../../src
 import type { Pin } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
 import { bin } from '../support/command.ts'
+import { isLongRun } from '../support/long-run.ts'
 import { ipfsClusterFolder, withoutIpfsCluster } from '../support/optional-programs.ts'
 import { examplePin } from '../support/pins.ts'
 import { isKnown, releasedProgram, releases } from '../support/releases.ts'
@@ -31,8 +32,8 @@ test('ipfs-cluster loads the service.json that init writes', { skip }, async () 
 
 // An import into the store of CRDT takes ipfs-cluster half a minute for so many.
 for (const [consensus, count] of [
-  ['raft', 100_000],
-  ['crdt', 1_000]
+  ['raft', isLongRun ? 100_000 : 3_000],
+  ['crdt', isLongRun ? 1_000 : 100]
 ] as const) {
   test(`${count} pins of an ipfs-cluster with ${consensus} come out of flotilla as they went in, and go back`, { skip }, async () => {
     await using folder = await temporaryFolder()

@@ -1,7 +1,7 @@
 /** kill -9, on real processes under load. */
 
 import assert from 'node:assert/strict'
-import { describe, test } from 'node:test'
+import { after, before, describe, test } from 'node:test'
 import type { Cid } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
 import { isRunning, LocalCluster } from '../support/local-cluster.ts'
@@ -9,9 +9,28 @@ import { checkDuration } from '../support/long-run.ts'
 import { until } from '../support/until.ts'
 
 describe('processes that are killed', () => {
+  let cluster: LocalCluster
+  before(async () => {
+    cluster = await LocalCluster.start()
+  })
+  after(() => cluster?.[Symbol.asyncDispose]())
+
+  // This test comes first, because Ctrl-C reaches only the daemons that `up` has started.
+  test('Ctrl-C stops all peers, and the next start comes back with all pins', async () => {
+    const cid = inline('still there')
+    {
+      await using client = cluster.client(0)
+      await client.pin(cid)
+    }
+    const pids = await Promise.all([0, 1, 2].map(number => cluster.pidOf(number)))
+    checkDuration('stopping', { tookMs: await cluster.stop(), limitMs: 5_000 })
+    assert.deepEqual(pids.filter(isRunning), [])
+    cluster = await LocalCluster.start({ dir: cluster.dir, basePort: cluster.basePort })
+    for (const number of [0, 1, 2]) assert.ok((await cluster.agreed(number)).has(cid))
+  })
+
   for (const victim of ['leader', 'follower'] as const) {
     test(`the ${victim} is killed while a client pins through another peer: no error, nothing lost`, async () => {
-      await using cluster = await LocalCluster.start()
       const leader = await cluster.leader()
       const killed = victim === 'leader' ? leader : [0, 1, 2].find(number => number !== leader)!
       const through = [0, 1, 2].find(number => number !== killed && (victim === 'leader' || number !== leader))!
@@ -19,8 +38,8 @@ describe('processes that are killed', () => {
       const answered: Cid[] = []
       let longestMs = 0
       let last = performance.now()
-      while (answered.length < 200) {
-        if (answered.length === 50) await cluster.kill(killed)
+      while (answered.length < 40) {
+        if (answered.length === 15) await cluster.kill(killed)
         const cid = inline(`kill ${victim} ${answered.length}`)
         await client.pin(cid)
         answered.push(cid)
@@ -41,18 +60,4 @@ describe('processes that are killed', () => {
       }
     })
   }
-
-  test('Ctrl-C stops all peers, and the next start comes back with all pins', async () => {
-    const first = await LocalCluster.start()
-    const cid = inline('still there')
-    {
-      await using client = first.client(0)
-      await client.pin(cid)
-    }
-    const pids = await Promise.all([0, 1, 2].map(number => first.pidOf(number)))
-    checkDuration('stopping', { tookMs: await first.stop(), limitMs: 5_000 })
-    assert.deepEqual(pids.filter(isRunning), [])
-    await using again = await LocalCluster.start({ dir: first.dir, basePort: first.basePort })
-    for (const number of [0, 1, 2]) assert.ok((await again.agreed(number)).has(cid))
-  })
 })

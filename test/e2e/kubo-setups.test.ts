@@ -4,7 +4,7 @@ import { execFile, execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { test } from 'node:test'
+import { describe, test } from 'node:test'
 import { promisify } from 'node:util'
 import { parseAllDocuments } from 'yaml'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
@@ -31,7 +31,7 @@ async function startKubo(machine: Machine, script: string, stack: AsyncDisposabl
   const shell = ['netns', 'exec', machine.namespace, 'sh', '-ec']
   const daemon = new DaemonProcess(['ip', ...shell, script], { env })
   stack.defer(() => daemon.kill())
-  await daemon.says('Daemon is ready')
+  await daemon.says('Daemon is ready', 120_000)
   return async command => (await promisify(execFile)('ip', [...shell, command], { env })).stdout.trim()
 }
 
@@ -86,82 +86,99 @@ function manifestScript(profile?: string) {
   return [`ipfs init ${chosen ? `--profile=${chosen}` : ''}`, ...scripts, 'exec ipfs daemon --migrate=true'].join('\n')
 }
 
-for (const [file, scripts, maxBytes] of [
-  // The third repository is older than the unit.
-  ['ipfs.service', () => [unitScript(), unitScript(), `ipfs init; ipfs config Datastore.StorageMax 450GB\n${unitScript()}`], 450e9],
-  // The manifest of 0.2.0 made its volumes with the profile "server".
-  ['kubernetes.yaml', () => [manifestScript(), manifestScript(), manifestScript('server')], 450 * 2 ** 30]
-] as const)
-  test(`three Kubos that ${file} sets up on a private network get three copies, and may fill their disks`, options, async () => {
+// Health reports Kubos that are not connected only after a minute, so the tests wait side by side.
+describe('Kubos on machines of their own', { concurrency: true }, () => {
+  test(
+    'Kubos that ipfs.service and kubernetes.yaml set up on a private network get copies, and may fill their disks',
+    options,
+    async () => {
+      await using world = await Machines.open()
+      await using stack = new AsyncDisposableStack()
+      const setups = [
+        { script: unitScript(), maxBytes: 450e9 },
+        // This repository is older than the unit.
+        { script: `ipfs init; ipfs config Datastore.StorageMax 450GB\n${unitScript()}`, maxBytes: 450e9 },
+        { script: manifestScript(), maxBytes: 450 * 2 ** 30 },
+        // The manifest of 0.2.0 made its volumes with the profile "server".
+        { script: manifestScript('server'), maxBytes: 450 * 2 ** 30 }
+      ]
+      const machines = setups.map((_, at) => world.add(`10.7.0.${at + 1}/24`))
+      const kubos = await Promise.all(setups.map(({ script }, at) => startKubo(machines[at] as Machine, script, stack)))
+      const client = await startPeers(machines, '10.7.0.1', stack)
+      await copy(client, kubos[3] as Shell, kubos.slice(0, 3))
+      for (const [at, kubo] of kubos.entries()) {
+        assert.equal(JSON.parse(await kubo('ipfs repo stat --size-only --enc=json')).StorageMax, setups[at]?.maxBytes)
+        await assertRecommended(kubo)
+      }
+      const { problemDetails } = await client.overview()
+      // "Nearly full" depends on the disk of the machine that runs the test.
+      assert.deepEqual(
+        problemDetails?.filter(({ code }) => code.startsWith('kubo') && code !== 'kubo-nearly-full'),
+        []
+      )
+    }
+  )
+
+  test(
+    'health names the settings that keep copies from arriving, and advises on defaults, but not after the script for Docker Compose',
+    options,
+    async () => {
+      await using world = await Machines.open()
+      await using stack = new AsyncDisposableStack()
+      const machines = [1, 2].map(number => world.add(`10.7.0.${number}/24`))
+      // The profile "server" has two of the recommended settings, which the script must not rely on.
+      const undone = 'ipfs config --json Discovery.MDNS.Enabled true; ipfs config --json Swarm.DisableNatPortMap false'
+      const scripts = [
+        `${undone}\n${production('kubo-settings.sh')}`,
+        'ipfs config Addresses.API /ip4/0.0.0.0/tcp/5001; ipfs config --json Bitswap.ServerEnabled false'
+      ]
+      const kubos = await Promise.all(
+        scripts.map((script, at) => startKubo(machines[at] as Machine, `ipfs init --profile=server\n${script}\nexec ipfs daemon`, stack))
+      )
+      await assertRecommended(kubos[0] as Shell)
+      const client = await startPeers(machines, '10.7.0.1', stack)
+      const notes = async () => (await client.overview()).notes?.join('\n') ?? ''
+      await until('advice', async () => (await notes()).includes('HashOnRead'), 30_000)
+      for (const key of ['Addresses.API', 'HashOnRead', 'BlockKeyCacheSize', 'MaxOutstandingBytesPerPeer', 'StorageMax'])
+        assert.match(await notes(), new RegExp(`^Advice for the Kubo of machine-1: .*${key}`, 'm'))
+
+      const names = async (sentence: RegExp) => (await client.overview()).problems.some(problem => sentence.test(problem))
+      await until(
+        'Bitswap',
+        () => names(/^machine-1: other nodes cannot fetch from its Kubo, because Bitswap.ServerEnabled is false/),
+        30_000
+      )
+      // Before Kubo 0.41 the profile allows loopback, so the Kubos are connected through their peers.
+      const filters = /Swarm.AddrFilters in the Kubo of machine-., machine-. blocks networks \(.*\), as the profile "server" does/
+      await until('the filters', () => names(filters), 100_000)
+    }
+  )
+
+  test('two Kubos that reach each other only by a circuit relay get their copies through the peers', options, async () => {
     await using world = await Machines.open()
     await using stack = new AsyncDisposableStack()
-    const machines = [1, 2, 3].map(number => world.add(`10.7.0.${number}/24`))
-    const kubos = await Promise.all(scripts().map((script, at) => startKubo(machines[at] as Machine, script, stack)))
-    const client = await startPeers(machines, '10.7.0.1', stack)
-    await copy(client, kubos[2] as Shell, kubos)
-    for (const kubo of kubos) assert.equal(JSON.parse(await kubo('ipfs repo stat --size-only --enc=json')).StorageMax, maxBytes)
-    for (const kubo of kubos) await assertRecommended(kubo)
-    const { problemDetails } = await client.overview()
-    // "Nearly full" depends on the disk of the machine that runs the test.
-    assert.deepEqual(
-      problemDetails?.filter(({ code }) => code.startsWith('kubo') && code !== 'kubo-nearly-full'),
-      []
-    )
+    // Kubo uses only a relay with a public address. It exists only inside these namespaces.
+    const relayAddress = '11.0.0.1'
+    const machines: Three<Machine> = [world.add(`${relayAddress}/32`), world.add('10.1.0.2/24'), world.add('10.2.0.2/24')]
+    ip(machines[0], 'route add 10.0.0.0/8 dev eth0')
+    for (const machine of machines.slice(1)) ip(machine, `route add ${relayAddress}/32 dev eth0`)
+    // Kubo would find out by AutoNAT and the DHT whether it needs a relay, and which. Both need more nodes than there are here.
+    const reachable = (kind: string) => `ipfs init; ipfs config Internal.Libp2pForceReachability ${kind}`
+    const relay = await startKubo(machines[0], `${reachable('public')}; exec ipfs daemon`, stack)
+    const relays = JSON.stringify([`/ip4/${relayAddress}/tcp/4001/p2p/${await relay("ipfs id -f '<id>'")}`])
+    const script = `${reachable('private')}; ipfs config --json Swarm.RelayClient.StaticRelays '${relays}'; exec ipfs daemon`
+    const [one, other] = await Promise.all([startKubo(machines[1], script, stack), startKubo(machines[2], script, stack)])
+    const relayed = async (kubo: Shell) =>
+      (await kubo("ipfs id -f '<addrs>'")).split('\n').find(address => address.includes('/p2p-circuit'))
+    await until('reservations', async () => (await relayed(one)) && (await relayed(other)), 60_000)
+    await one(`ipfs swarm connect ${await relayed(other)}`)
+
+    const client = await startPeers(machines, relayAddress, stack)
+    const behindNat = (await client.overview()).peers.filter(({ name }) => name !== 'machine-0').map(({ id }) => id)
+    const pinOptions = { replicationMin: 2, replicationMax: 2, userAllocations: behindNat }
+    await until('both can take pins', async () => (await client.overview()).peers.every(({ freeBytes }) => Boolean(freeBytes)), 30_000)
+    await copy(client, one, [other], pinOptions)
+    await copy(client, other, [one], pinOptions)
+    await until('health', async () => (await client.overview()).problemDetails?.some(({ code }) => code === 'kubos-relayed'), 60_000)
   })
-
-test('health advises on a default Kubo with an open RPC port, but not on one with the script for Docker Compose', options, async () => {
-  await using world = await Machines.open()
-  await using stack = new AsyncDisposableStack()
-  const machines = [1, 2].map(number => world.add(`10.7.0.${number}/24`))
-  const scripts = [production('kubo-settings.sh'), 'ipfs config Addresses.API /ip4/0.0.0.0/tcp/5001']
-  const kubos = await Promise.all(
-    scripts.map((script, at) => startKubo(machines[at] as Machine, `ipfs init\n${script}\nexec ipfs daemon`, stack))
-  )
-  await assertRecommended(kubos[0] as Shell)
-  const client = await startPeers(machines, '10.7.0.1', stack)
-  const notes = async () => (await client.overview()).notes?.join('\n') ?? ''
-  await until('advice', async () => (await notes()).includes('HashOnRead'), 30_000)
-  for (const key of ['Addresses.API', 'HashOnRead', 'BlockKeyCacheSize', 'MaxOutstandingBytesPerPeer', 'StorageMax'])
-    assert.match(await notes(), new RegExp(`^Advice for the Kubo of machine-1: .*${key}`, 'm'))
-})
-
-test('health names the settings of Kubos that keep copies from arriving', options, async () => {
-  await using world = await Machines.open()
-  await using stack = new AsyncDisposableStack()
-  const machines = [1, 2].map(number => world.add(`10.7.0.${number}/24`))
-  const scripts = ['ipfs init --profile=server', 'ipfs init --profile=server; ipfs config --json Bitswap.ServerEnabled false']
-  await Promise.all(scripts.map((script, at) => startKubo(machines[at] as Machine, `${script}; exec ipfs daemon`, stack)))
-  const client = await startPeers(machines, '10.7.0.1', stack)
-  const names = async (sentence: RegExp) => (await client.overview()).problems.some(problem => sentence.test(problem))
-  await until('Bitswap', () => names(/^machine-1: other nodes cannot fetch from its Kubo, because Bitswap.ServerEnabled is false/), 30_000)
-  // Before Kubo 0.41 the profile allows loopback, so the Kubos are connected through their peers.
-  const filters = /Swarm.AddrFilters in the Kubo of machine-., machine-. blocks networks \(.*\), as the profile "server" does/
-  await until('the filters', () => names(filters), 100_000)
-})
-
-test('two Kubos that reach each other only by a circuit relay get their copies through the peers', options, async () => {
-  await using world = await Machines.open()
-  await using stack = new AsyncDisposableStack()
-  // Kubo uses only a relay with a public address. It exists only inside these namespaces.
-  const relayAddress = '11.0.0.1'
-  const machines: Three<Machine> = [world.add(`${relayAddress}/32`), world.add('10.1.0.2/24'), world.add('10.2.0.2/24')]
-  ip(machines[0], 'route add 10.0.0.0/8 dev eth0')
-  for (const machine of machines.slice(1)) ip(machine, `route add ${relayAddress}/32 dev eth0`)
-  // Kubo would find out by AutoNAT and the DHT whether it needs a relay, and which. Both need more nodes than there are here.
-  const reachable = (kind: string) => `ipfs init; ipfs config Internal.Libp2pForceReachability ${kind}`
-  const relay = await startKubo(machines[0], `${reachable('public')}; exec ipfs daemon`, stack)
-  const relays = JSON.stringify([`/ip4/${relayAddress}/tcp/4001/p2p/${await relay("ipfs id -f '<id>'")}`])
-  const script = `${reachable('private')}; ipfs config --json Swarm.RelayClient.StaticRelays '${relays}'; exec ipfs daemon`
-  const [one, other] = await Promise.all([startKubo(machines[1], script, stack), startKubo(machines[2], script, stack)])
-  const relayed = async (kubo: Shell) => (await kubo("ipfs id -f '<addrs>'")).split('\n').find(address => address.includes('/p2p-circuit'))
-  await until('reservations', async () => (await relayed(one)) && (await relayed(other)), 60_000)
-  await one(`ipfs swarm connect ${await relayed(other)}`)
-
-  const client = await startPeers(machines, relayAddress, stack)
-  const behindNat = (await client.overview()).peers.filter(({ name }) => name !== 'machine-0').map(({ id }) => id)
-  const pinOptions = { replicationMin: 2, replicationMax: 2, userAllocations: behindNat }
-  await until('both can take pins', async () => (await client.overview()).peers.every(({ freeBytes }) => Boolean(freeBytes)), 30_000)
-  await copy(client, one, [other], pinOptions)
-  await copy(client, other, [one], pinOptions)
-  await until('health', async () => (await client.overview()).problemDetails?.some(({ code }) => code === 'kubos-relayed'), 60_000)
 })

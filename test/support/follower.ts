@@ -4,7 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { readStatus } from '../../cli/follow/follow-file.ts'
 import type { FollowStatus } from '../../cluster/features/followers/volunteer/follower.ts'
-import { bin, type Outcome, start } from './command.ts'
+import { bin, type Outcome } from './command.ts'
+import { runInSharedProcess } from './command-process.ts'
 import { DaemonProcess } from './daemon-process.ts'
 import { type KuboOptions, TestKubo } from './kubo.ts'
 
@@ -36,7 +37,7 @@ export class TestFollower implements AsyncDisposable {
 
   /** Runs `flotilla follow …` to its end. */
   command(...words: string[]): Promise<Outcome> {
-    return start(['follow', ...words], this.#variables)
+    return runInSharedProcess({ words: ['follow', ...words], env: this.#variables })
   }
 
   /** What `follow ls` shows, without a process for each look. @param name default: the first list */

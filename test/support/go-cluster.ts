@@ -97,7 +97,8 @@ export class Machines implements AsyncDisposable {
   /** Starts empty Kubos, and connects them. */
   async startKubos(): Promise<void> {
     await this.stopKubos()
-    for (const { kubo } of this.all) await kubo.empty()
+    // A Kubo that has never run has no id, and is empty.
+    for (const { kubo } of this.all) if (kubo.id !== '') await kubo.empty()
     await Promise.all(this.all.map(({ kubo }) => kubo.run()))
     for (const { kubo } of this.all) {
       for (const other of this.all) {
