@@ -140,7 +140,7 @@ describe('quotas of a running cluster', () => {
     await ipfs('add', await fileOf(0.9 * limit))
     await assert.rejects(
       ipfs('add', await fileOf(0.2 * limit), await fileOf(10), await fileOf(10), await fileOf(10)),
-      /this one has 2\.0 MB/
+      /this one has 200\.0 kB/
     )
     await noStrayPin('the refusal')
   })
