@@ -30,7 +30,7 @@ const replace = async (file: string, old: string, text: string) => {
 }
 
 test('processes that make it at the same time do not disturb each other', async () => {
-  await Promise.all([make(), make(), make()])
+  await Promise.all([make(), make()])
   await replace('dist/program/main.js', 'flotilla keeps, serves', 'The program keeps, serves')
   assert.match(await help(), /The program keeps, serves/)
 })

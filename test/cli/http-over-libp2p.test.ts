@@ -10,6 +10,8 @@ import type { Outcome } from '../support/command.ts'
 import type { TestHost } from '../support/host.ts'
 import { TestHosts } from '../support/hosts.ts'
 import { ipfsClusterFolder, withoutIpfsCluster } from '../support/optional-programs.ts'
+import { examplePin } from '../support/pins.ts'
+import { collect, streamOf } from '../support/stream.ts'
 
 const skip = withoutIpfsCluster
 const program = join(ipfsClusterFolder, 'ipfs-cluster-ctl')
@@ -36,7 +38,8 @@ test('ipfs-cluster-ctl reaches a peer by its port for peers with the secret, old
   const old = await secretOf(a)
   assert.match((await ctl(a, old, 'id')).out, / \| a \| Sees 0 other peers\n/)
   await using client = a.client()
-  for (let count = 0; count < 2_000; count++) await client.pin(inline(`pin ${count}`))
+  const pins = Array.from({ length: 2_000 }, (_, count) => ({ ...examplePin, cid: inline(`pin ${count}`) }))
+  await collect(client.importPins(streamOf(pins)))
   assert.equal((await ctl(a, old, 'pin ls')).out.trimEnd().split('\n').length, 2_000)
   assert.equal((await a.run('flotilla secret replace --keep-old')).code, 0)
   const news = await secretOf(a)

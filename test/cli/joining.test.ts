@@ -25,7 +25,11 @@ test('an invitation of one line is enough to join, and its secret is shown nowhe
     assert.match(out, /"flotilla daemon" joins cluster [0-9a-f]{32}\n$/)
     assert.ok(!(out + err).includes(secret))
   }
-  await Promise.all([b.start(), c.start()])
+  for (const host of [b, c]) {
+    await using newcomer = host.client()
+    await host.start()
+    assert.deepEqual(await Array.fromAsync(newcomer.allocations()), [], 'a newcomer answers as soon as its log says that it is ready')
+  }
   await using client = a.client()
   await until('all three vote', async () => (await client.overview()).peers.filter(({ isVoter }) => isVoter).length === 3)
   assert.equal(await secretOf(b), secret)
@@ -36,17 +40,6 @@ test('an invitation of one line is enough to join, and its secret is shown nowhe
   await b.kill()
   await b.start()
   assert.equal((await client.overview()).peers.length, 3, 'a member comes back without being invited again')
-})
-
-test('a newcomer answers as soon as its log says that it is ready', async () => {
-  await using world = await TestHosts.open('a', 'b')
-  const [a, b] = world.hosts as [TestHost, TestHost]
-  await a.run('flotilla init')
-  await a.start()
-  await b.run('flotilla init --join -', { stdin: (await a.run('flotilla peers add')).out })
-  await using client = b.client()
-  await b.start()
-  assert.deepEqual(await Array.fromAsync(client.allocations()), [])
 })
 
 test('what is no invitation is refused before anything is written, and an invitation on the command line too', async () => {
@@ -80,36 +73,22 @@ test('an invitation leads into the cluster it is from and into no other one, tho
   assert.equal((await client.overview()).peers.length, 1)
 })
 
-test('an invitation of version 0.1.0 lets in any number of peers', async () => {
+test('members of a cluster that was recovered from are not mixed into the new one, whatever they remember', async t => {
   await using world = await TestHosts.open('a', 'b', 'c')
   const [a, b, c] = world.hosts as [TestHost, TestHost, TestHost]
   await a.run('flotilla init')
   await a.start()
-  const old = formatInvitation({ ...parseInvitation((await a.run('flotilla peers add')).out), token: null })
-  assert.match(old, /^flotilla-invitation-1:/)
-  for (const host of [b, c]) {
-    assert.equal((await host.run('flotilla init --join -', { stdin: old })).code, 0)
-    await host.start()
-  }
-  await using client = a.client()
-  await until('all three vote', async () => (await client.overview()).peers.filter(({ isVoter }) => isVoter).length === 3)
-})
-
-test('members of a cluster that was recovered from are not mixed into the new one, whatever they remember', async () => {
-  await using world = await TestHosts.open('a', 'b', 'c')
-  const [a, b, c] = world.hosts as [TestHost, TestHost, TestHost]
-  await a.run('flotilla init')
-  await a.start()
-  for (const host of [b, c]) {
-    const { out } = await a.run('flotilla peers add')
-    await host.run('flotilla init --join -', { stdin: out })
-    await host.start()
-  }
-  {
+  await t.test('an invitation of version 0.1.0 lets in any number of peers', async () => {
+    const old = formatInvitation({ ...parseInvitation((await a.run('flotilla peers add')).out), token: null })
+    assert.match(old, /^flotilla-invitation-1:/)
+    for (const host of [b, c]) {
+      assert.equal((await host.run('flotilla init --join -', { stdin: old })).code, 0)
+      await host.start()
+    }
     await using client = a.client()
     await until('all three vote', async () => (await client.overview()).peers.filter(({ isVoter }) => isVoter).length === 3)
     await client.pin(inline('shared'))
-  }
+  })
   for (const host of [a, b, c]) await host.kill()
   const { out: asked } = await a.run('flotilla recover')
   const [, place = ''] = /--accept-data-loss (\S+)/.exec(asked) ?? []

@@ -1,6 +1,5 @@
 /** Every command of docs/import.md, against a cluster in memory; its addresses lead to a Kubo, to another cluster and to a pinning service. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -9,6 +8,7 @@ import { inline } from '../support/cids.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
 import { TestService } from '../support/pinning.ts'
 import { openTestServer } from '../support/rest.ts'
+import { runScript } from '../support/script.ts'
 import { testCluster } from '../support/test-cluster.ts'
 
 const root = resolve(import.meta.dirname, '../..')
@@ -33,14 +33,12 @@ test('the page of imports works as it stands', async () => {
     const env = { PATH: process.env.PATH ?? '', FLOTILLA_HOST: server.url }
     for (const command of commands) {
       const script = command
-        .replace('flotilla', `"${process.execPath}" "${join(root, 'cli/bin.js')}"`)
         .replace('http://10.0.0.1:5001', kubo.api)
         .replace('http://10.0.0.2:9094', otherServer.url)
         .replace('https://gateway.example', otherServer.url)
         .replace('https://pinning.example/psa', service.url)
-      await new Promise<void>((done, fail) =>
-        execFile('sh', ['-c', script], { cwd: folder, env }, (error, _out, err) => (error ? fail(new Error(`${command}: ${err}`)) : done()))
-      )
+      const { code, err } = await runScript(script, { cwd: folder, env })
+      assert.equal(code, 0, `${command}: ${err}`)
     }
     assert.deepEqual([...(await cluster.pinset()).values()].map(({ name }) => name).sort(), [
       '',

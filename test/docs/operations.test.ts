@@ -34,7 +34,6 @@ async function blocksOf(page: string): Promise<readonly Block[]> {
   }))
 }
 
-// The pages have some 60 commands, each a process.
 test('the pages for operators work as they stand', { timeout: 400_000 }, async () => {
   const blocks = (await Promise.all(pages.map(blocksOf))).flat()
   assert.ok(blocks.length > 40)

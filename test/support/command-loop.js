@@ -9,7 +9,8 @@ const ownStdin = Object.getOwnPropertyDescriptor(process, 'stdin')
 const unsettledCode = 13
 let main
 
-process.on('message', async ({ words, env, stdin }) => {
+process.on('message', async ({ words, env, stdin, cwd }) => {
+  process.chdir(cwd)
   for (const name of Object.keys(process.env)) delete process.env[name]
   Object.assign(process.env, env)
   process.argv = [process.execPath, fileURLToPath(bin), ...words]

@@ -1,16 +1,14 @@
 /** A machine of an operator, simulated by a home folder, ports and a shell of its own. It has no Kubo. */
-import { execFile } from 'node:child_process'
-import { mkdir, writeFile } from 'node:fs/promises'
+import { mkdir } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
 import { FlotillaClient } from '../../src/client/node-client.ts'
-import { bin, type Outcome } from './command.ts'
-import { DaemonProcess } from './daemon-process.ts'
+import type { Outcome } from './command.ts'
+import { DaemonProcess, ownDaemon } from './daemon-process.ts'
+import { runScript } from './script.ts'
 
 export class TestHost implements AsyncDisposable {
   readonly name: string
   readonly folder: string
-  /** The program that `flotilla` starts in the shell. */
-  program = bin
   readonly #variables: Readonly<Record<string, string>>
   readonly #workFolder: string
   #daemon: DaemonProcess | undefined
@@ -39,20 +37,12 @@ export class TestHost implements AsyncDisposable {
     const folder = join(workFolder, `home-${name}`)
     await mkdir(folder)
     await mkdir(join(workFolder, 'bin'), { recursive: true })
-    await writeFile(join(workFolder, 'bin', 'flotilla'), `#!/bin/sh\nexec "${process.execPath}" "$TEST_PROGRAM" "$@"\n`, { mode: 0o755 })
     return new TestHost(name, { workFolder, folder, port })
   }
 
-  /** Runs a script in bash. */
+  /** Runs a script of the shell. */
   run(script: string, { stdin = '', variables = {} }: { stdin?: string; variables?: Record<string, string> } = {}): Promise<Outcome> {
-    return new Promise(done => {
-      const env = { ...this.#variables, TEST_PROGRAM: this.program, ...variables }
-      const child = execFile('bash', ['--norc', '-euc', script], { cwd: this.#workFolder, env, timeout: 60_000 }, (error, out, err) =>
-        done({ code: typeof error?.code === 'number' ? error.code : error ? -1 : 0, out, err })
-      )
-      child.stdin?.on('error', () => {}) // A script may end without reading its input.
-      child.stdin?.end(stdin)
-    })
+    return runScript(script, { cwd: this.#workFolder, env: { ...this.#variables, ...variables }, stdin })
   }
 
   /**
@@ -61,7 +51,7 @@ export class TestHost implements AsyncDisposable {
    */
   async start(...given: (string | Readonly<Record<string, string>>)[]): Promise<void> {
     const words = given.filter(item => typeof item === 'string')
-    this.#daemon = new DaemonProcess([process.execPath, this.program, 'daemon', ...words], {
+    this.#daemon = new DaemonProcess([...ownDaemon, ...words], {
       cwd: this.#workFolder,
       env: Object.assign({}, this.#variables, ...given.filter(item => typeof item !== 'string'))
     })

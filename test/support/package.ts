@@ -29,7 +29,8 @@ export async function installPackage(root = ownRoot): Promise<InstalledPackage> 
   const remove = () => rm(folder, { recursive: true, force: true })
   try {
     const dist = join(folder, 'dist')
-    await run(join(root, 'node_modules/.bin/tsc'), ['-p', join(root, 'tsconfig.build.json'), '--outDir', dist])
+    // The types are a check of their own.
+    await run(join(root, 'node_modules/.bin/tsc'), ['-p', join(root, 'tsconfig.build.json'), '--outDir', dist, '--noCheck'])
     const pages = join(dist, 'program/page')
     for (const words of [
       ['proxy/dashboard/bundle.js', pages],

@@ -263,11 +263,11 @@ test('ls and get name an absent file and exit with 3, and a CAR is written whole
   const root = await w.save(w.folder(['gone', absent], ['sub', sub]), openTarget(w.backup))
 
   const [list, files] = [await w.run('ls', root, '-r'), await w.run('get', root, '-o', w.output)]
-  const [whole, broken, belowFile] = await Promise.all([
-    w.run('get', `${root}/sub`, '--car', join(w.output, 'sub.car')),
-    w.run('get', root, '--car', join(w.output, 'root.car')),
-    w.run('ls', `${root}/sub/b/c`)
-  ])
+  const [whole, broken, belowFile] = [
+    await w.run('get', `${root}/sub`, '--car', join(w.output, 'sub.car')),
+    await w.run('get', root, '--car', join(w.output, 'root.car')),
+    await w.run('ls', `${root}/sub/b/c`)
+  ]
 
   assert.deepEqual([list.code, files.code, whole.code, broken.code, belowFile.code], [3, 3, 0, 1, 1])
   const lacking = `the backup does not have the block ${absent}`
@@ -300,11 +300,11 @@ test('ls lists the pins of a snapshot by its printed time, and diff compares wit
   const narrow = await snapshot('ann/', { cid: a, name: 'ann/a' })
   await snapshot('', { cid: b, name: 'b', timestamp: '2026-01-01T00:00:00Z' }, { cid: c, name: 'new' }, { cid: d, name: 'd' })
 
-  const [list, latest, named] = await Promise.all([
-    w.run('ls', momentOf(first.time), '--prefix', 'ann/'),
-    w.run('diff'),
-    w.run('diff', narrow.id, first.id, '--prefix', 'b', '--json')
-  ])
+  const [list, latest, named] = [
+    await w.run('ls', momentOf(first.time), '--prefix', 'ann/'),
+    await w.run('diff'),
+    await w.run('diff', narrow.id, first.id, '--prefix', 'b', '--json')
+  ]
 
   assert.equal(list.out, `${a}  "ann/a"\n`)
   assert.equal(latest.out, `- ${a}  "ann/a"\nM ${c}  "new"  changed: names (were "c")\n+ ${d}  "d"  NOT saved whole: no copy\n`)

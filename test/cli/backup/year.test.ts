@@ -1,4 +1,4 @@
-/** A year of the shipped unit's commands, with nobody watching. `SEED=7` gives another year. */
+/** A year of the shipped unit's commands, with nobody watching; ten weeks outside of the long run. `SEED=7` gives another year. */
 import assert from 'node:assert/strict'
 import { renameSync } from 'node:fs'
 import { test } from 'node:test'
@@ -9,16 +9,17 @@ import { Random } from '../../sim/random.ts'
 import { BackupNights } from '../../support/backup-nights.ts'
 import { Content, MemoryTarget, refusing } from '../../support/backup-world.ts'
 import { ContentCluster } from '../../support/content-cluster.ts'
+import { isLongRun } from '../../support/long-run.ts'
 import { peerIds } from '../../support/peer-ids.ts'
 import { examplePin } from '../../support/pins.ts'
 
 const seed = Number(process.env.SEED ?? 1)
 const holder = peerIds[0] ?? assert.fail()
 const leafBytes = 4_000
-const [massUnpinNight, takedownNight] = [100, 200]
-/** A pin is corrupt in the cluster for longer than the daily snapshots reach. */
-const corruptNights = { from: 240, to: 270 }
-const rotNights = [40, 150, 300]
+/** In `corruptNights`, a pin is corrupt in the cluster for longer than the daily snapshots reach. */
+const { nightCount, faultCount, massUnpinNight, takedownNight, corruptNights, rotNights } = isLongRun
+  ? { nightCount: 365, faultCount: 12, massUnpinNight: 100, takedownNight: 200, corruptNights: { from: 240, to: 270 }, rotNights: [40, 150, 300] }
+  : { nightCount: 70, faultCount: 4, massUnpinNight: 18, takedownNight: 35, corruptNights: { from: 45, to: 64 }, rotNights: [2] }
 
 /** Each fault lasts until its result is disposed of, and `health` must then give this cause. */
 const faults = {
@@ -125,13 +126,14 @@ class Year {
   }
 }
 
-/** Each fault comes three times, for one, two and three nights. */
+/** The faults take turns, and last one, two or three nights. */
 function scheduleFaults(random: Random): ReadonlyMap<number, Fault> {
   const kinds = Object.keys(faults) as Fault[]
   const schedule = new Map<number, Fault>()
-  for (let month = 0; month < 12; month++) {
-    const first = 30 * month + 5 + random.below(20)
-    for (let night = first; night <= first + (month % 3); night++) schedule.set(night, kinds[month % kinds.length] ?? assert.fail())
+  const periodNights = Math.floor(nightCount / faultCount)
+  for (let period = 0; period < faultCount; period++) {
+    const first = periodNights * period + 5 + random.below(periodNights - 10)
+    for (let night = first; night <= first + (period % 3); night++) schedule.set(night, kinds[period % kinds.length] ?? assert.fail())
   }
   return schedule
 }
@@ -203,7 +205,7 @@ async function passYear(): Promise<string> {
     )
   }
 
-  for (let night = 1; night <= 365; night++) {
+  for (let night = 1; night <= nightCount; night++) {
     await passDay(night)
     await passNight(night)
     // Nothing can know of a flipped byte until a check has read its pack.
@@ -218,7 +220,8 @@ async function passYear(): Promise<string> {
   const restored = await year.verifyRestores()
   assert.ok(restored.includes(beforeAccident) && archive.every(cid => year.expected.get(beforeAccident)?.has(cid)))
   assert.ok((await machine.list(disk)).length <= 14 + 8 + 12 + 1)
-  assert.ok(bytesMax < (365 * leafBytes) / 3, 'the target never holds a third of what was saved')
+  assert.ok(year.packsWith('day ').length < nightCount / 2, 'the packs of removed snapshots are deleted')
+  if (isLongRun) assert.ok(bytesMax < (nightCount * leafBytes) / 3, 'the target never holds a third of what was saved')
   assert.deepEqual([year.packsWith('unlawful'), damagesFound], [[], rotNights.length])
   assert.match((await nights.health()).text, /keeps 1 snapshot from before a large drop/)
   return `${year.expected.size} snapshots made, ${restored.length} left and restored; at most ${bytesMax} bytes`
@@ -228,7 +231,7 @@ async function passYear(): Promise<string> {
 const figures = passYear()
 await Promise.allSettled([figures])
 
-test(`365 nights lose nothing, stay bounded, and show each bad night in health (seed ${seed})`, async t => t.diagnostic(await figures))
+test(`${nightCount} nights lose nothing, stay bounded, and show each bad night in health (seed ${seed})`, async t => t.diagnostic(await figures))
 
 test('damage that was only a read error is cleared by the next check, however small its share', async () => {
   await using nights = new BackupNights(seed)

@@ -25,7 +25,7 @@ test('a token with a prefix is told the state of its own pins, and is reassured 
   const healthy = async () => JSON.parse((await run('health', '--json')).out).healthy
   const unknown = /have their copies is not known yet/
 
-  const [text, isHealthy, status] = await Promise.all([run('health'), healthy(), run('status')])
+  const [text, isHealthy, status] = [await run('health'), await healthy(), await run('status')]
   assert.deepEqual([text.code, text.out, isHealthy], [0, '', null])
   assert.match(text.err, unknown)
   assert.match(status.out, unknown)
@@ -39,7 +39,7 @@ test('a token with a prefix is told the state of its own pins, and is reassured 
 
   overview = { ...overview, peers: example.peers.map(peer => ({ ...peer, heldBytes: 7 })) }
   shortage = { ...counted, short: 1, unreachable: 1, failed: 1 }
-  const [down, listed] = await Promise.all([run('health', '--json'), run('status', '--json')])
+  const [down, listed] = [await run('health', '--json'), await run('status', '--json')]
   assert.deepEqual([down.code, JSON.parse(down.out).healthy], [1, false])
   for (const { out } of [down, listed])
     assert.match(JSON.parse(out).problems.join(), /1 of your pins has no copy that can be reached.*failed/)

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -8,7 +7,7 @@ import { loadConfig } from '../../../cli/config/file.ts'
 import { identityOf } from '../../../cli/folder/peer-folder.ts'
 import { createIdentity, formatIdentity } from '../../../cluster/net/identity.ts'
 import { isFault } from '../../../src/errors.ts'
-import { bin } from '../../support/command.ts'
+import { start } from '../../support/command.ts'
 
 const secret = 'ab'.repeat(32)
 
@@ -181,10 +180,7 @@ interface Folder {
 }
 
 function flotilla(words: readonly string[], { path }: Folder, variables: Readonly<Record<string, string>> = {}) {
-  return new Promise<{ code: unknown; out: string; err: string }>(done => {
-    const env = { PATH: process.env.PATH ?? '', FLOTILLA_PATH: path, ...variables }
-    execFile(process.execPath, [bin, ...words], { env }, (error, out, err) => done({ code: error?.code ?? 0, out, err }))
-  })
+  return start(words, { FLOTILLA_PATH: path, ...variables })
 }
 
 /** A name in a new folder: what is tested makes it. */

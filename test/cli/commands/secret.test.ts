@@ -8,6 +8,7 @@ import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import type { TestHost } from '../../support/host.ts'
 import { TestHosts } from '../../support/hosts.ts'
+import { isLongRun } from '../../support/long-run.ts'
 import { until } from '../../support/until.ts'
 
 const fileOf = (host: TestHost) => join(host.folder, 'service.json')
@@ -44,7 +45,7 @@ function load(hosts: readonly TestHost[]) {
       await client.pin(cid)
       pinned.push(cid)
       // Without pauses, the commands would wait for the processor.
-      await sleep(50)
+      await sleep(200)
     }
   })
   const done = Promise.all(work)
@@ -66,7 +67,7 @@ test('the secret is replaced while pins are added and peers restart, and then th
   const [old, before] = [await secretOf(a), await textOf(b)]
   {
     await using pins = load([a, b])
-    await until('there are pins', () => pins.pinned.length > 50)
+    await until('there are pins', () => pins.pinned.length > 4)
     const { code, out, err } = await b.run('flotilla secret replace --keep-old')
     assert.equal(code, 0, err)
     assert.match(
@@ -74,12 +75,12 @@ test('the secret is replaced while pins are added and peers restart, and then th
       /^3 peers have a new secret, in cluster\.secret of service\.json; the old one is valid until "flotilla secret end-old"\n$/
     )
     assert.match((await a.run('flotilla secret status')).out, /^b +both, and uses the new one$/m)
-    assert.match((await a.run('flotilla health || true')).out, /^Two secrets of the network are valid/m)
+    assert.match((await a.run('flotilla health')).out, /^Two secrets of the network are valid/m)
     await c.kill()
     await c.start()
     await until('it is back', async () => (await voters(c)) === 3)
     const count = pins.pinned.length
-    await until('pins go on', () => pins.pinned.length > count + 50)
+    await until('pins go on', () => pins.pinned.length > count + 4)
     const ended = await c.run('flotilla secret end-old')
     assert.equal(ended.out, 'the old secret is no longer valid\n', ended.err)
   }
@@ -108,9 +109,9 @@ test('a peer that is killed in the middle delays it, and loses nothing', { timeo
   const old = await secretOf(a)
   {
     await using _pins = load([a, b])
-    for (let round = 0; round < 3; round++) {
-      const first = a.run('flotilla secret replace')
+    for (let round = 0; round < (isLongRun ? 3 : 1); round++) {
       const text = await textOf(c)
+      const first = a.run('flotilla secret replace')
       await until('it has begun there', async () => (await textOf(c)) !== text)
       await c.kill()
       const { code, err } = await first

@@ -16,10 +16,10 @@ test('add warns of an overlapping prefix and of existing pins, and ls repeats th
   for (const name of ['annals', 'bob/site']) await cluster.pin(testCid(name), { name })
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
-  const [anna, ci] = await Promise.all([
-    run('token', 'add', 'anna', '--prefix', 'anna', '--max-copies', '2'),
-    run('token', 'add', 'ci', '--prefix', 'bob/')
-  ])
+  const [anna, ci] = [
+    await run('token', 'add', 'anna', '--prefix', 'anna', '--max-copies', '2'),
+    await run('token', 'add', 'ci', '--prefix', 'bob/')
+  ]
   assert.match(anna.out, /^flotilla_\w+\n$/)
   assert.match(
     anna.err,
@@ -42,14 +42,14 @@ test('edit changes only what is named, and says in one sentence what is wrong wi
   assert.match(changed.out, /Pins +1 of 0\n.* of 1\.0 kB.*\n.*\n +Valid +until it is removed/)
   assert.match(changed.err, /over its limit/)
   const own = (...words: string[]) => start(['token', ...words, '--host', server.url], { FLOTILLA_TOKEN: token.reveal() })
-  const [shown, ...wrong] = await Promise.all([
-    own('show', '--json'),
-    own('edit', 'ann', '--max-pins', '9'),
-    run('token', 'edit', 'ann'),
-    run('token', 'edit', 'ann', '--max-pins', ''),
-    run('token', 'edit', 'bob', '--max-pins', '1'),
-    run('token', 'rotate', 'ann', '--grace', '1y')
-  ])
+  const [shown, ...wrong] = [
+    await own('show', '--json'),
+    await own('edit', 'ann', '--max-pins', '9'),
+    await run('token', 'edit', 'ann'),
+    await run('token', 'edit', 'ann', '--max-pins', ''),
+    await run('token', 'edit', 'bob', '--max-pins', '1'),
+    await run('token', 'rotate', 'ann', '--grace', '1y')
+  ]
   const { max_pins, max_bytes, max_copies, expire_at, pins } = JSON.parse(shown.out)
   assert.deepEqual([max_pins, max_bytes, max_copies, expire_at, pins], [0, 1_000, null, '', 1])
   const expected = [/right to administer/, /nothing to change/, /digits alone/, /no token bob/, /at most 30 days/]

@@ -13,7 +13,6 @@ import { lockFolder } from '../../../cli/folder/lock.ts'
 import { exportLine } from '../../../src/pin-files/lines.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline, testCid } from '../../support/cids.ts'
-import { bin } from '../../support/command.ts'
 import { CommandHost } from '../../support/command-host.ts'
 import { TestDaemon } from '../../support/daemon.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
@@ -358,15 +357,9 @@ test('to replace all contradicts to keep, and a list of CIDs', async () => {
 
 async function peerFolder() {
   const path = await mkdtemp(join(tmpdir(), 'flotilla-state-'))
-  const run = (...words: (string | { stdin: string })[]): Promise<{ code: number; out: string; err: string }> =>
-    new Promise(resolve => {
-      const env = { PATH: process.env.PATH ?? '', FLOTILLA_PATH: path }
-      const texts = words.filter(word => typeof word === 'string')
-      const child = execFile(process.execPath, [bin, ...texts], { env }, (error, out, err) => {
-        resolve({ code: typeof error?.code === 'number' ? error.code : error ? -1 : 0, out, err })
-      })
-      child.stdin?.end(words.find(word => typeof word !== 'string')?.stdin ?? '')
-    })
+  const host = new CommandHost({ FLOTILLA_PATH: path })
+  const run = (...words: (string | { stdin: string })[]) =>
+    host.run(words.filter(word => typeof word === 'string'), words.find(word => typeof word !== 'string')?.stdin)
   await run('init')
   return { path, run, [Symbol.asyncDispose]: () => rm(path, { recursive: true, force: true }) }
 }

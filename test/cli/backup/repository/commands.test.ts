@@ -40,7 +40,7 @@ test('check names a damaged block with its pin and snapshot, and fails; ls then 
 
   const structure = await w.run('check')
   const data = await w.run('check', '--read-data')
-  const [json, list] = await Promise.all([w.run('check', '--json'), w.run('ls')])
+  const [json, list] = [await w.run('check', '--json'), await w.run('ls')]
 
   assert.deepEqual([structure.code, data.code, json.code, list.code], [0, 1, 1, 0])
   assert.match(structure.out, /No data was read.*\nNothing is missing or cut short. The bytes of \d+ packs were not verified.\n$/)
@@ -56,12 +56,12 @@ test('prune removes nothing without a rule, without consent, or in a dry run; wi
   const before = files()
   const asking = `export XDG_CACHE_HOME='${w.machine.cacheFolder}'; flotilla backup prune --keep 1 '${w.path}'`
 
-  const [noRule, noConsent, dryRun, refusal] = await Promise.all([
-    w.run('prune', '--yes'),
-    w.run('prune', '--keep', '1'),
-    w.run('prune', '--dry-run', '--json', '--keep', 'daily=1', '--keep', '1'),
-    answeredOnTerminal('', asking, 'n')
-  ])
+  const [noRule, noConsent, dryRun, refusal] = [
+    await w.run('prune', '--yes'),
+    await w.run('prune', '--keep', '1'),
+    await w.run('prune', '--dry-run', '--json', '--keep', 'daily=1', '--keep', '1'),
+    await answeredOnTerminal('', asking, 'n')
+  ]
 
   assert.deepEqual([noRule.code, noConsent.code, dryRun.code], [2, 2, 0])
   const { kept, removed } = JSON.parse(dryRun.out)
