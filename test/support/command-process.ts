@@ -56,7 +56,10 @@ class CommandProcess {
     const { promise, resolve } = Promise.withResolvers<Pick<HostedOutcome, 'code' | 'isRead'>>()
     const onExit = (code: number | null) => resolve({ code: code ?? -1, isRead: false })
     this.#setHandles('ref')
-    child.once('message', resolve).once('exit', onExit).send({ cwd: process.cwd(), ...call })
+    child
+      .once('message', resolve)
+      .once('exit', onExit)
+      .send({ cwd: process.cwd(), ...call })
     const [{ code, isRead }, out, err] = await Promise.all([promise, outputOf(child.stdout), outputOf(child.stderr)])
     child.off('exit', onExit)
     this.#setHandles('unref')

@@ -20,7 +20,8 @@ export function runner(url: string): (...words: string[]) => Promise<Outcome> {
 
 /** Runs a command, if possible in a process that has run others before. */
 export async function start(words: readonly string[], variables: Readonly<Record<string, string>> = {}, node?: string): Promise<Outcome> {
-  const needsOwnProcess = node !== undefined || lasting.includes(words[0] ?? '') || Object.keys(variables).some(name => readAtStart.test(name))
+  const needsOwnProcess =
+    node !== undefined || lasting.includes(words[0] ?? '') || Object.keys(variables).some(name => readAtStart.test(name))
   if (needsOwnProcess) return startOwnProcess(words, variables, node)
   const { code, out, err } = await runInSharedProcess({ words, env: { PATH: process.env.PATH ?? '', ...variables } })
   return { code, out, err }

@@ -40,7 +40,8 @@ export async function releasedProgram(commit: string): Promise<string> {
     await run('bash', ['-o', 'pipefail', '-c', 'git archive "$0" | tar -x -C "$1"', commit, folder], { cwd: root })
     await run('npm', ['ci', '--ignore-scripts', '--omit=dev'], { cwd: folder })
     // The only development dependency that is needed.
-    for (const name of ['node_modules/esbuild', 'node_modules/@esbuild']) await cp(join(root, name), join(folder, name), { recursive: true })
+    for (const name of ['node_modules/esbuild', 'node_modules/@esbuild'])
+      await cp(join(root, name), join(folder, name), { recursive: true })
   })
   // The release runs from its bundle, as its package does; 0.1.0 has none. Checked every time, because copying the cache outdates a bundle.
   if (existsSync(join(cached, 'cli/bundle.js'))) await run(process.execPath, ['cli/bundle.js'], { cwd: cached })

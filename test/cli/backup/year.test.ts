@@ -18,7 +18,14 @@ const holder = peerIds[0] ?? assert.fail()
 const leafBytes = 4_000
 /** In `corruptNights`, a pin is corrupt in the cluster for longer than the daily snapshots reach. */
 const { nightCount, faultCount, massUnpinNight, takedownNight, corruptNights, rotNights } = isLongRun
-  ? { nightCount: 365, faultCount: 12, massUnpinNight: 100, takedownNight: 200, corruptNights: { from: 240, to: 270 }, rotNights: [40, 150, 300] }
+  ? {
+      nightCount: 365,
+      faultCount: 12,
+      massUnpinNight: 100,
+      takedownNight: 200,
+      corruptNights: { from: 240, to: 270 },
+      rotNights: [40, 150, 300]
+    }
   : { nightCount: 70, faultCount: 4, massUnpinNight: 18, takedownNight: 35, corruptNights: { from: 45, to: 64 }, rotNights: [2] }
 
 /** Each fault lasts until its result is disposed of, and `health` must then give this cause. */
@@ -231,7 +238,8 @@ async function passYear(): Promise<string> {
 const figures = passYear()
 await Promise.allSettled([figures])
 
-test(`${nightCount} nights lose nothing, stay bounded, and show each bad night in health (seed ${seed})`, async t => t.diagnostic(await figures))
+test(`${nightCount} nights lose nothing, stay bounded, and show each bad night in health (seed ${seed})`, async t =>
+  t.diagnostic(await figures))
 
 test('damage that was only a read error is cleared by the next check, however small its share', async () => {
   await using nights = new BackupNights(seed)

@@ -359,7 +359,10 @@ async function peerFolder() {
   const path = await mkdtemp(join(tmpdir(), 'flotilla-state-'))
   const host = new CommandHost({ FLOTILLA_PATH: path })
   const run = (...words: (string | { stdin: string })[]) =>
-    host.run(words.filter(word => typeof word === 'string'), words.find(word => typeof word !== 'string')?.stdin)
+    host.run(
+      words.filter(word => typeof word === 'string'),
+      words.find(word => typeof word !== 'string')?.stdin
+    )
   await run('init')
   return { path, run, [Symbol.asyncDispose]: () => rm(path, { recursive: true, force: true }) }
 }
