@@ -116,9 +116,10 @@ describe('the Caddyfile', { skip: program === '' && 'Caddy is not installed' }, 
   })
 
   test('with several peers, a domain is served although Caddy restarts while the first peer is down', async () => {
-    const [ports, [deadPort]] = [await freePorts(), await freePorts()]
+    const [ports, [deadPort, port]] = [await freePorts(), await freePorts()]
     await using firstPeer = new AsyncDisposableStack()
-    const { port } = firstPeer.use(await openGateway())
+    // A reserved port, because another test could get a random one as soon as this peer is down.
+    firstPeer.use(await openGateway({ http_listen_multiaddress: `/ip4/127.0.0.1/tcp/${port}` }))
     await using caddy = await Caddy.start(program, { ports, gatewayPort: port, edit: file => withPeers(file, [deadPort, gatewayPort]) })
     const visit = async () => (await get({ port: ports[0], caddy }, 'books.example', '/a')).status
     assert.equal(await visit(), 200)

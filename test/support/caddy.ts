@@ -1,7 +1,7 @@
 /** A real Caddy with docs/production/Caddyfile: on loopback, without an admin port, and with an authority of its own in place of ACME. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from 'node:tls'
@@ -55,6 +55,9 @@ export class Caddy implements AsyncDisposable {
     await writeFile(join(folder, 'Caddyfile'), file)
     await writeFile(join(folder, 'wildcard.pem'), certificates.wildcard.cert)
     await writeFile(join(folder, 'wildcard.key'), certificates.wildcard.key)
+    // At its start, Caddy cleans its storage while it saves the certificate of `name`. If that removes the new, still empty folder, the next
+    // attempt comes only after a minute.
+    await mkdir(join(folder, 'caddy/certificates/local', name, 'not-empty'), { recursive: true })
     const caddy = new Caddy(folder, () => launch(program, { folder, port, name }))
     await caddy.restart()
     return caddy
@@ -85,19 +88,22 @@ async function launch(program: string, { folder, port, name }: { folder: string;
   const env = { HOME: folder, XDG_DATA_HOME: folder, XDG_CONFIG_HOME: folder }
   const child = killOnExit(spawn(program, ['run', '--config', 'Caddyfile'], { cwd: folder, env, stdio: ['ignore', 'ignore', 'pipe'] }))
   let log = ''
-  let isServing = false
+  // The HTTPS port may open before the one for `ask`, and the cleaning could remove the folder of a certificate that a test asks for.
+  let awaited = ['serving initial configuration', 'finished cleaning storage']
   child.stderr?.on('data', chunk => {
-    isServing ||= `${log}${chunk}`.includes('serving initial configuration')
+    awaited = awaited.filter(message => !`${log}${chunk}`.includes(message))
     log = `${log}${chunk}`.slice(-4_000)
   })
   await until('Caddy has its certificate', () => {
-    if (child.exitCode !== null) throw new Error(`Caddy does not start: ${log}`)
-    // The HTTPS port may open before the one for `ask`.
-    if (!isServing) return false
+    if (child.exitCode !== null) throw new Error(`Caddy has ended with ${child.exitCode}`)
+    if (awaited.length > 0) return false
     const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false, ...(name !== '127.0.0.1' && { servername: name }) })
     return once(socket, 'secureConnect')
       .then(Boolean, () => false)
       .finally(() => socket.destroy())
+  }).catch(cause => {
+    child.kill('SIGKILL')
+    throw new Error(`Caddy does not start: ${log}`, { cause })
   })
   return child
 }
