@@ -9,16 +9,20 @@ interface ScriptOptions {
   readonly stdin?: string
 }
 
-/** A line in which a shell would only split words. */
-const plainCall = /^flotilla(?! daemon)( [\w./:,=-]+)+$/
+/** A line that changes nothing in the shell, and does not go on in the next one. */
+const wholeCall = /^flotilla .*[^\\|&]$/
+/** A line in which a shell would only split words, and drop a comment. */
+const plainCall = /^flotilla(?! daemon)((?: [\w./:,=-]+)+)(?: +#.*)?$/
 
-/** Stops at the first command that fails. A script of plain calls needs no shell, and so starts no process. */
-export async function runScript(script: string, { stdin = '', ...options }: ScriptOptions): Promise<Outcome> {
+/** Stops at the first command that fails. Plain calls need no shell, and so start no process. */
+export async function runScript(script: string, { stdin = '', cwd, env }: ScriptOptions): Promise<Outcome> {
+  const options = { stdin, cwd, env }
   const lines = script.trim().split('\n')
-  if (!lines.every(line => plainCall.test(line))) return runInBash(script, { stdin, ...options })
+  if (!lines.every(line => wholeCall.test(line))) return runInBash(script, options)
   let outcome: Outcome = { code: 0, out: '', err: '' }
   for (const line of lines) {
-    const { code, out, err } = await runInSharedProcess({ words: line.split(' ').slice(1), stdin, ...options })
+    const words = plainCall.exec(line)?.[1]?.trim().split(' ')
+    const { code, out, err } = await (words ? runInSharedProcess({ words, ...options }) : runInBash(line, options))
     outcome = { code, out: outcome.out + out, err: outcome.err + err }
     if (code !== 0) break
   }

@@ -227,7 +227,7 @@ async function passYear(): Promise<string> {
   const restored = await year.verifyRestores()
   assert.ok(restored.includes(beforeAccident) && archive.every(cid => year.expected.get(beforeAccident)?.has(cid)))
   assert.ok((await machine.list(disk)).length <= 14 + 8 + 12 + 1)
-  assert.ok(year.packsWith('day ').length < nightCount / 2, 'the packs of removed snapshots are deleted')
+  assert.ok(year.packsWith('day ').length < year.expected.size, 'packs of removed snapshots are deleted')
   if (isLongRun) assert.ok(bytesMax < (nightCount * leafBytes) / 3, 'the target never holds a third of what was saved')
   assert.deepEqual([year.packsWith('unlawful'), damagesFound], [[], rotNights.length])
   assert.match((await nights.health()).text, /keeps 1 snapshot from before a large drop/)
