@@ -117,7 +117,9 @@ export class TestKubo implements AsyncDisposable {
     child.stderr?.on('data', chunk => (complaint = `${complaint}${chunk}`.slice(-2_000)))
     const id = async () => {
       if (child.exitCode !== null || child.signalCode !== null) throw new Error(`Kubo ended with ${child.exitCode}: ${complaint}`)
-      const answer = await fetch(`${this.url}/api/v0/id`, { method: 'POST', headers, signal: AbortSignal.timeout(60_000) }).catch(() => undefined)
+      const answer = await fetch(`${this.url}/api/v0/id`, { method: 'POST', headers, signal: AbortSignal.timeout(60_000) }).catch(
+        () => undefined
+      )
       return answer?.ok ? ((await answer.json()) as { ID: string }).ID : undefined
     }
     this.id = await until('Kubo answers', id, 60_000)
