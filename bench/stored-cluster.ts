@@ -117,7 +117,7 @@ export class StoredCluster implements AsyncDisposable {
       CLUSTER_SECRET: '5c'.repeat(32),
       CLUSTER_PEERNAME: `peer-${number}`,
       CLUSTER_MDNSINTERVAL: '0s',
-      ...(isPreparing && { CLUSTER_FLOTILLA_TAKEOVERPINS: 'true', CLUSTER_IPFSHTTP_PINTIMEOUT: '5s' }),
+      ...(isPreparing && { CLUSTER_FLOTILLA_TAKEOVERPINS: 'true' }),
       CLUSTER_LISTENMULTIADDRESS: this.address(number, 'peers'),
       CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS: this.address(number, 'rest'),
       CLUSTER_IPFSPROXY_LISTENMULTIADDRESS: this.address(number, 'proxy'),
