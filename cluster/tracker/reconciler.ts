@@ -256,8 +256,8 @@ export class Reconciler {
       return schedule(cid, pin, { error: isCancelled ? record.error : '', attempts: 0, isCancelled })
     }
     // The error in a record belongs to this operation only if that has not succeeded. If Kubo has a wanted pin, the error is about its blocks
-    // or about an earlier unpin.
-    const isFailure = record !== undefined && !record.isDamaged && record.isPinned === (pin === undefined)
+    // or about an earlier unpin. A copy that was lost or interrupted has no error, and must not wait among the retries of dead pins.
+    const isFailure = record !== undefined && record.error !== '' && !record.isDamaged && record.isPinned === (pin === undefined)
     schedule(cid, pin ?? null, isFailure ? { error: record.error, attempts: record.attempts ?? 1 } : { error: '', attempts: 0 })
   }
 

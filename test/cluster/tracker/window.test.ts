@@ -202,6 +202,18 @@ test('retries that would fill the memory hold up no missing pin behind them, and
   assert.deepEqual({ failed, queued, isPartial: world.tracker.isPartial }, { failed: 200, queued: 0, isPartial: true })
 })
 
+test('the copies of an emptied Kubo do not wait for the retries of dead pins', async () => {
+  await using world = await TrackerWorld.open({ tracker: { stalledMax: 2 } })
+  const dead = await wantDead(world)
+  for (const one of many(20, 'living pin')) world.want(one)
+  await until('all to be tried', () => world.tracker.counts().failed === 200 && world.tracker.counts().pinned === 20)
+  await world.restart(() => {
+    for (const one of dead) world.fake.faults.set(`pin/add ${one}`, { type: 'stuck' })
+    world.fake.pins.clear()
+  })
+  await until('the refill', () => world.fake.pins.size === 20)
+})
+
 test('a failed pin far down the list is retried, although sweeps come sooner than its turn', async () => {
   const revived = inline('dead 70')
   await using world = await restartWithStallingRetries(world => world.fake.faults.delete(`pin/add ${revived}`))
