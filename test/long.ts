@@ -1,6 +1,6 @@
 /**
  * `npm run test:long`: the random tests with a new seed and many more runs, and the durations that the docs promise. It is no part of the
- * merge gate. It runs one check at a time, and needs the machine to itself.
+ * merge gate. Checks that measure time run one at a time at the end, and need the machine to themselves.
  */
 import { spawnSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
@@ -14,6 +14,7 @@ import { type Check, root, runChecks, testFile } from './support/checks.ts'
 import { withoutEtcd } from './support/etcd.ts'
 
 const parts = ['sim', 'sim:copies', 'properties', 'durations', 'chaos:raft', 'chaos:etcd'] as const
+const timedParts: readonly string[] = ['durations', 'chaos:raft', 'chaos:etcd']
 const usage = `npm run test:long -- [--short] [--seed N] [PART...]
 
   --short   fewer seeds, runs and nemeses
@@ -74,7 +75,7 @@ const checksOf: Record<(typeof parts)[number], () => Check[]> = {
   sim: () => simulation('sim', 'test/sim/main.ts'),
   'sim:copies': () => simulation('sim:copies', 'test/sim-copies/main.ts'),
   properties: () =>
-    testFiles(/^import .*(\/fast-check\.ts'|\b(testSeed|seededRandom|givenSeed)\b)/m, {
+    testFiles(/^import .*(\/fast-check\.ts'|\b(testSeed|seededRandom|givenSeed|inputCount)\b)/m, {
       TEST_SEED: `${seed}`,
       TEST_RUNS_FACTOR: `${amounts.runsFactor}`
     }),
@@ -85,8 +86,10 @@ const checksOf: Record<(typeof parts)[number], () => Check[]> = {
 
 spawnSync(process.execPath, ['cli/bundle.js'], { cwd: root, stdio: 'inherit' })
 const kubo = await ensureKubo({ say: line => console.log(line) })
-const checks = parts.filter(part => named.length === 0 || named.includes(part)).flatMap(part => checksOf[part]())
+const checks = parts
+  .filter(part => named.length === 0 || named.includes(part))
+  .flatMap(part => checksOf[part]().map(check => ({ ...check, isExclusive: timedParts.includes(part) })))
 console.log(`Seed ${seed}, ${checks.length} checks. Each is printed as the command that repeats it.`)
-const hasPassed = await runChecks(checks, { isSerial: true, limitMs: 2 * 3_600_000, untested })
+const hasPassed = await runChecks(checks, { limitMs: 2 * 3_600_000, untested })
 console.log(`The seed was ${seed}`)
 process.exit(hasPassed ? 0 : 1)

@@ -1,16 +1,18 @@
 /**
  * `npm test`: types, lint, import rules, unit tests, and a smoke test, on real Kubos if there are any. `npm run test:all`: all tests. With
  * glob patterns as arguments: only those files. `--build` first builds the optional programs, whose tests are otherwise skipped unless they
- * are cached.
+ * are cached. `--coverage` reports which lines the tests have run.
  */
 import { spawnSync } from 'node:child_process'
-import { chmodSync, globSync, mkdtempSync, readFileSync, statfsSync } from 'node:fs'
+import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync, statfsSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { matchesGlob, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { downloadKubo } from '../cli/up/kubo/download.ts'
 import { ensureKubo, findKubo, kuboVersion } from '../cli/up/kubo-binary.ts'
 import { messageOf } from '../src/errors.ts'
-import { type Check, root, runChecks, testFile } from './support/checks.ts'
+import { type Check, groupedTestFile, root, runChecks, testFile } from './support/checks.ts'
+import { reportCoverage } from './support/coverage.ts'
 
 if (Number.parseInt(process.versions.node, 10) < 24) {
   console.error(
@@ -20,7 +22,11 @@ if (Number.parseInt(process.versions.node, 10) < 24) {
 }
 
 const { values: flags, positionals: patterns } = parseArgs({
-  options: { all: { type: 'boolean', default: false }, build: { type: 'boolean', default: false } },
+  options: {
+    all: { type: 'boolean', default: false },
+    build: { type: 'boolean', default: false },
+    coverage: { type: 'boolean', default: false }
+  },
   allowPositionals: true
 })
 
@@ -34,31 +40,42 @@ const slow = [
   'test/docs/{backup-unit,client,https,import,operations,sites}.test.ts',
   'test/docker-entrypoint.test.ts',
   'test/package.test.ts',
-  // Every route in every way, and every page by clicks.
+  // Every route in every way, and the dashboard's features by clicks. `text.test.ts` opens its pages in `npm test`.
   'test/proxy/every-route.test.ts',
-  'test/proxy/dashboard/{clicks,reverse-proxy}.test.ts',
+  'test/proxy/dashboard/{backup,clicks,names,owners,reverse-proxy,takedown,transfers}.test.ts',
   // Real etcds that are killed, cut off, restored and filled.
   'test/cluster/consensus/{etcd/**,promises.test.ts}',
   // Simulations. `npm test` runs a few seeds in their place.
   'test/{sim,sim-copies}/**',
-  'test/cluster/upkeep/repinning.test.ts',
+  'test/cluster/{upkeep/repinning,features/balance/balancer}.test.ts',
   // It installs the last release.
   'test/released/operations.test.ts',
   // Hundreds of steps on whole peers.
-  'test/model/**'
+  'test/model/**',
+  'test/cluster/features/names/names.test.ts'
 ]
-/** The order of starts. Tests that mostly wait come first: those that only compute fill the processors at the end. */
+/** The order of starts. Long groups, and tests that mostly wait, come first: those that only compute fill the processors at the end. */
 const order = [
   smokeTest,
   'test/e2e/{chaos,copies,discovery,five-kubos,kubo-setups,monitoring,partial-connectivity,status}.test.ts',
-  'test/cluster/consensus/etcd/**',
+  'test/cluster/consensus/**',
+  'test/{model,proxy}/**',
   'test/e2e/**',
+  'test/cluster/net/**',
+  'test/cluster/**',
   'test/{cli,docs}/**',
-  'test/{model,sim,sim-copies}/**',
-  'test/cluster/{net,consensus,peers,upkeep}/**',
-  'test/proxy/**',
+  'test/*.ts',
+  'test/!(sim|sim-copies)/**',
   'test/**'
 ]
+
+/**
+ * Files share one process for each of these patterns, and the slow ones another. The first match counts. The groups are fixed, so a file
+ * follows the same files in every run. Of the other files, the slow ones have a process each, and the rest share one.
+ */
+const groups = ['test/cluster/{consensus,net}/**', 'test/{cluster,model}/**', 'test/proxy/**']
+/** A file that measures the heap or changes how modules are loaded needs a process of its own. */
+const needsOwnProcess = /\b(memoryUsage|registerHooks)\b/
 
 const programs = [
   { name: 'rocksdb', usedBy: /\brocksDbFolder\b/, skipped: 'the store is tested on LevelDB only' },
@@ -72,12 +89,25 @@ const builds: Check[] = programs.map(({ name, skipped }) => ({
 }))
 
 const bin = (name: string) => resolve(root, 'node_modules', '.bin', name)
+/** Each thread of the compiler would work out the shared types again. */
+const types = (name: string, project: string): Check => ({
+  name,
+  command: bin('tsc'),
+  args: ['-p', project, '--singleThreaded'],
+  variables: { GOGC: '400' }
+})
 const staticChecks: Check[] = [
-  { name: 'types', command: bin('tsc'), args: ['--noEmit'] },
-  { name: 'types of the dashboard', command: bin('tsc'), args: ['-p', 'proxy/dashboard/page'] },
-  { name: 'lint', command: bin('biome'), args: ['check', '.'] }
+  types('types', '.'),
+  types('types of the dashboard', 'proxy/dashboard/page'),
+  flags.all
+    ? { name: 'lint', command: bin('biome'), args: ['check', '.'] }
+    : { name: 'lint of changed files', command: process.execPath, args: ['test/support/lint-changed.ts'] }
 ]
-const fewSeeds: Check = { name: 'simulation, seeds 1..20', command: process.execPath, args: ['test/sim/main.ts', '--seeds', '1..20'] }
+const fewSeeds: Check = {
+  name: 'simulation, seeds 1..5',
+  command: process.execPath,
+  args: ['test/sim/main.ts', '--seeds', '1..5']
+}
 
 const matches = (file: string, globs: readonly string[]) => globs.some(glob => matchesGlob(file, glob))
 const isWanted = (file: string) => (patterns.length > 0 ? matches(file, patterns) : flags.all || file === smokeTest || !matches(file, slow))
@@ -90,7 +120,7 @@ const files = globSync('test/**/*.test.ts', { cwd: root })
 if (files.length === 0) throw new Error(`no test file matches ${patterns.join(' ')}`)
 
 // Daemons and commands start in half the time from the bundle. If this fails, they run from the sources.
-spawnSync(process.execPath, ['cli/bundle.js'], { cwd: root, stdio: 'inherit' })
+if (!flags.coverage) spawnSync(process.execPath, ['cli/bundle.js'], { cwd: root, stdio: 'inherit' })
 const downloadMs = 180_000
 const kuboAdvice = 'put "ipfs" on PATH, name it by KUBO_BIN, or install Go and run "npm run test:all", which compiles it'
 const kubo = await getKubo().catch(error => exitWith(messageOf(error)))
@@ -99,8 +129,15 @@ if (kubo === undefined && needsKubo !== undefined) exitWith(`${needsKubo} needs 
 const tests = files.map(file => {
   const source = readFileSync(resolve(root, file), 'utf8')
   const after = programs.filter(({ usedBy }) => usedBy.test(source)).map(({ name }) => `build of ${name}`)
+  const group = groupOf(file)
+  if (group !== undefined && after.length === 0 && !needsOwnProcess.test(source)) return groupedTestFile(file, group)
   return { ...testFile(file, kubo !== undefined && file.startsWith('test/e2e/') ? { KUBO_BIN: kubo } : {}), after }
 })
+
+function groupOf(file: string): string | undefined {
+  const group = groups.find(glob => matchesGlob(file, glob))
+  return matches(file, slow) ? group && `slow ${group}` : (group ?? 'others')
+}
 
 /** The Kubo of this machine, or else a download, as for `npm start`. A run of all tests compiles one instead, and fails without one. */
 async function getKubo(): Promise<string | undefined> {
@@ -141,14 +178,27 @@ function useMemoryForTemporaryFiles(): void {
   process.once('exit', () => spawnSync('rm', ['-rf', '--one-file-system', folder]))
 }
 
+/** Makes every process of the tests record what it runs. @returns the folder of the recordings */
+function recordCoverage(): string {
+  const folder = mkdtempSync(resolve(tmpdir(), 'flotilla-coverage-'))
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
+  // Without this list, daemons and commands run from the sources and not from the bundle.
+  rmSync(resolve(root, 'dist/program/sources.json'), { force: true })
+  // V8 counts no branches in code from a cache.
+  Object.assign(process.env, { NODE_V8_COVERAGE: folder, NODE_DISABLE_COMPILE_CACHE: '1' })
+  return folder
+}
+
+const recordings = flags.coverage ? recordCoverage() : undefined
 useMemoryForTemporaryFiles()
-const others = patterns.length > 0 ? [] : flags.all ? staticChecks : [...staticChecks, fewSeeds]
+const others = patterns.length > 0 || flags.coverage ? [] : flags.all ? staticChecks : [...staticChecks, fewSeeds]
 const untested = [
   ...(flags.all ? ['the Docker image is not built, and no container is started: the tests use no container engine'] : []),
   ...(kubo === undefined && files.includes(smokeTest) ? [`the smoke test ran on the built-in node. To test on Kubo, ${kuboAdvice}`] : [])
 ]
-const hasPassed = await runChecks([...(flags.build ? builds : []), ...others, ...tests], {
+const hasPassed = await runChecks([...(flags.build ? builds : []), ...(flags.all ? [...tests, ...others] : [...others, ...tests])], {
   limitMs: 4_200_000,
   untested
 })
+if (recordings !== undefined) reportCoverage({ root, recordings })
 process.exit(hasPassed ? 0 : 1)

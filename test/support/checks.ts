@@ -1,8 +1,8 @@
 /** Runs checks, each once, as a program in a process group of its own with a time limit. Prints a line for each, and a summary. */
 import { spawn } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { availableParallelism, cpus } from 'node:os'
 import { resolve } from 'node:path'
+import { cpuSeconds, nextFilePattern, testMs } from './test-process.ts'
 
 export interface Check {
   readonly name: string
@@ -12,13 +12,15 @@ export interface Check {
   readonly variables?: Readonly<Record<string, string>>
   /** Names of checks that must have ended before this one starts. */
   readonly after?: readonly string[]
+  /** Test files of the same group run in one process, in their order. */
+  readonly group?: string
+  /** It measures time, so nothing runs beside it. It starts after the checks without this mark. */
+  readonly isExclusive?: boolean
   /** Makes it optional: if it fails, the run still passes, and this sentence is listed with the skipped tests. */
   readonly skippedOnFailure?: string
 }
 
 export interface ChecksOptions {
-  /** One check at a time, for those that measure time. Otherwise as many run as keep the processors busy. */
-  readonly isSerial?: boolean
   /** No check is started after this time. */
   readonly limitMs: number
   /** What the run never covers, for the list of skipped tests. */
@@ -38,23 +40,41 @@ export const root = resolve(import.meta.dirname, '../..')
 
 /** For a process that hangs. A single test times out earlier. */
 const checkMs = 1_200_000
-const testMs = 300_000
 /** A test that gets SIGTERM stops the daemons that it has started, which are in groups of their own. */
 const graceMs = 5_000
 /** If this much of a core was idle during a sample, one more check starts. */
 const idleCoresMin = 0.25
 const sampleMs = 500
 
+/**
+ * The processors are busy with other tests, so helper threads of the garbage collector only add work. A larger heap is collected less often.
+ * Most code of a test runs too briefly to repay its optimization, so V8 waits longer with that.
+ */
+const v8Options = [
+  '--single-threaded-gc',
+  '--initial-old-space-size=512',
+  '--min-semi-space-size=8',
+  '--invocation-count-for-maglev=1500',
+  '--invocation-count-for-turbofan=30000'
+]
+const nodeOptions = [...v8Options, '--import', './test/support/preload.ts', `--test-timeout=${testMs}`]
+
 /** The check that runs one test file. */
 export function testFile(file: string, variables: Readonly<Record<string, string>> = {}): Check {
-  const args = ['--import', './test/support/preload.ts', `--test-timeout=${testMs}`, '--test-reporter=spec', file]
-  return { name: file, command: process.execPath, args, variables }
+  return { name: file, command: process.execPath, args: [...nodeOptions, '--test-reporter=spec', file], variables }
+}
+
+/** The check that runs one test file in the process of its group. */
+export function groupedTestFile(file: string, group: string): Check {
+  return { name: file, command: process.execPath, args: [...nodeOptions, 'test/support/shared-process.ts'], group }
 }
 
 /** @returns whether all have passed */
 export async function runChecks(checks: readonly Check[], options: ChecksOptions): Promise<boolean> {
   const beganMs = performance.now()
-  const results = await runAll(checks, options)
+  const endMs = beganMs + options.limitMs
+  const { parallel = [], exclusive = [] } = Object.groupBy(checks, ({ isExclusive }) => (isExclusive ? 'exclusive' : 'parallel'))
+  const results = [...(await runAll(parallel, { isSerial: false, endMs })), ...(await runAll(exclusive, { isSerial: true, endMs }))]
   const failed = results.filter(isFailure)
   const unstarted = checks.filter(check => !results.some(result => result.check === check))
   const hasPassed = failed.length + unstarted.length === 0
@@ -79,23 +99,26 @@ export async function runChecks(checks: readonly Check[], options: ChecksOptions
  * Starts the checks in their order. One runs for each core. Many tests mostly wait for timers of real daemons, so more are started while the
  * processors are idle, up to three for each core.
  */
-function runAll(checks: readonly Check[], { isSerial = false, limitMs }: ChecksOptions): Promise<Result[]> {
+function runAll(checks: readonly Check[], { isSerial, endMs }: { readonly isSerial: boolean; readonly endMs: number }): Promise<Result[]> {
   const [runningMin, runningMax] = isSerial ? [1, 1] : [availableParallelism(), 3 * availableParallelism()]
-  const endMs = performance.now() + limitMs
-  const waiting = [...checks]
+  let waiting = [...checks]
   const unfinished = new Set(checks.map(nameOf))
   const results: Result[] = []
   const { promise, resolve } = Promise.withResolvers<Result[]>()
+  const report = (result: Result) => {
+    unfinished.delete(result.check.name)
+    results.push(result)
+    console.log(`${result.hasPassed ? 'ok    ' : isFailure(result) ? 'FAILED' : 'failed'} ${lineOf(result)}`)
+    if (!result.hasPassed) console.log(result.output)
+  }
   const fillUpTo = (wanted: number) => {
     while (running.size < wanted && performance.now() < endMs && !isEnding) {
-      const index = waiting.findIndex(({ after = [] }) => !after.some(name => unfinished.has(name)))
-      const [check] = index === -1 ? [] : waiting.splice(index, 1)
-      if (check === undefined) break
-      void run(check).then(result => {
-        unfinished.delete(check.name)
-        results.push(result)
-        console.log(`${result.hasPassed ? 'ok    ' : isFailure(result) ? 'FAILED' : 'failed'} ${lineOf(result)}`)
-        if (!result.hasPassed) console.log(result.output)
+      const first = waiting.find(({ after = [] }) => !after.some(name => unfinished.has(name)))
+      if (first === undefined) break
+      const others = waiting.filter(check => check !== first && check.group !== undefined && check.group === first.group)
+      waiting = waiting.filter(check => check !== first && !others.includes(check))
+      void run(first, others, report).then(unstarted => {
+        waiting.unshift(...unstarted)
         fillUpTo(runningMin)
       })
     }
@@ -127,19 +150,26 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.exit(1)
   })
 
-function run(check: Check): Promise<Result> {
-  const beganMs = performance.now()
-  const child = spawn(check.command, check.args, {
+/**
+ * Runs `first`, and then the `others` of its group, in one process.
+ *
+ * @returns the checks that the process has not reached
+ */
+function run(first: Check, others: readonly Check[], report: (result: Result) => void): Promise<Check[]> {
+  const files = first.group === undefined ? [] : [first, ...others].map(nameOf)
+  const child = spawn(first.command, [...first.args, ...files], {
     cwd: root,
-    env: { ...process.env, ...check.variables },
+    env: { ...process.env, ...first.variables },
     stdio: ['ignore', 'pipe', 'pipe'],
-    // A group of its own: what a test has started ends with it.
+    // A process group of its own: what a test has started ends with it.
     detached: true
   })
-  const pieces: Buffer[] = []
-  let cpuSeconds = 0
-  const note = (text: string) => pieces.push(Buffer.from(`${text}\n`))
-  const { promise, resolve } = Promise.withResolvers<Result>()
+  const reader = new ResultReader([first, ...others], result => {
+    limit.refresh()
+    report(result)
+  })
+  let usedSeconds = 0
+  const { promise, resolve } = Promise.withResolvers<Check[]>()
   const signalGroup = (signal: NodeJS.Signals) => {
     try {
       if (child.pid !== undefined) process.kill(-child.pid, signal)
@@ -154,22 +184,20 @@ function run(check: Check): Promise<Result> {
   }
   running.add(end)
   const limit = setTimeout(() => {
-    note(`It did not end within ${checkMs / 1_000} s, and was killed.`)
+    reader.add(`It did not end within ${checkMs / 1_000} s, and was killed.\n`)
     void end()
   }, checkMs)
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (piece: Buffer) => pieces.push(piece))
+  for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', (text: string) => reader.add(text))
   const finish = (code: number | null) => {
+    if (running.delete(end)) resolve(reader.end(code, usedSeconds))
     clearTimeout(limit)
-    running.delete(end)
-    const seconds = (performance.now() - beganMs) / 1_000
-    resolve({ check, seconds, cpuSeconds, hasPassed: code === 0, output: Buffer.concat(pieces).toString() })
   }
   child.on('error', error => {
-    note(error.message)
+    reader.add(`${error.message}\n`)
     finish(null)
   })
   child.on('exit', code => {
-    cpuSeconds = takeChildCpuSeconds()
+    usedSeconds = takeChildCpuSeconds()
     signalGroup('SIGKILL')
     // A program that is left in another group can keep the output open.
     setTimeout(finish, graceMs, code).unref()
@@ -178,20 +206,51 @@ function run(check: Check): Promise<Result> {
   return promise
 }
 
-let childTicksBefore = childTicks()
+/** Divides the output and the times of one process among the checks that it runs. */
+class ResultReader {
+  /** The first one is running. */
+  readonly #checks: Check[]
+  readonly #report: (result: Result) => void
+  #output = ''
+  #began = { atMs: performance.now(), usedSeconds: 0 }
+
+  constructor(checks: readonly Check[], report: (result: Result) => void) {
+    this.#checks = [...checks]
+    this.#report = report
+  }
+
+  add(text: string): void {
+    this.#output += text
+    while (this.#checks.length > 1) {
+      const line = nextFilePattern.exec(this.#output)
+      if (line === null) return
+      this.#finish(this.#output.slice(0, line.index), true, Number(line[1]))
+      this.#output = this.#output.slice(line.index + line[0].length)
+    }
+  }
+
+  /** @returns the checks that have not started */
+  end(code: number | null, usedSeconds: number): Check[] {
+    this.#finish(this.#output, code === 0 && this.#checks.length === 1, usedSeconds)
+    return this.#checks.splice(0)
+  }
+
+  #finish(output: string, hasPassed: boolean, usedSeconds: number): void {
+    const check = this.#checks.shift()
+    const atMs = performance.now()
+    const times = { seconds: (atMs - this.#began.atMs) / 1_000, cpuSeconds: usedSeconds - this.#began.usedSeconds }
+    this.#began = { atMs, usedSeconds }
+    if (check !== undefined) this.#report({ check, hasPassed, output, ...times })
+  }
+}
+
+let childSecondsBefore = cpuSeconds().children
 
 /** CPU time of the children that have ended since the last call. */
 function takeChildCpuSeconds(): number {
-  const before = childTicksBefore
-  childTicksBefore = childTicks()
-  return (childTicksBefore - before) / 100
-}
-
-/** `cutime` and `cstime` of proc_pid_stat(5), in hundredths of a second. */
-function childTicks(): number {
-  if (process.platform !== 'linux') return 0
-  const fields = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1)?.split(' ') ?? []
-  return Number(fields[13]) + Number(fields[14])
+  const before = childSecondsBefore
+  childSecondsBefore = cpuSeconds().children
+  return childSecondsBefore - before
 }
 
 const nameOf = ({ name }: Check) => name

@@ -15,6 +15,11 @@ export const givenPins = wholeNumberIn('TEST_PINS')
 /** Whether durations are asserted, and tables are run whole. */
 export const isLongRun = process.env.TEST_TIMED === '1'
 
+/** The number of inputs of a random test. The gate draws the same ones every time, so it takes `gate`; a new seed takes `long`. */
+export function inputCount({ gate, long }: { readonly gate: number; readonly long: number }): number {
+  return givenSeed === undefined ? gate : long
+}
+
 let isSeedPrinted = false
 
 /** The seed for a random test. It is printed, so that a failure can be repeated. */
