@@ -9,7 +9,7 @@ import timers from 'node:timers/promises'
 import type { Dispatcher } from 'undici'
 import { Agent } from '../../src/runtime/http-agent.ts'
 import type { Agenda } from '../sim/agenda.ts'
-import { takeOver, takeOverTimers } from '../sim/globals.ts'
+import { replace, takeOver, takeOverTimers } from '../sim/globals.ts'
 import type { Random } from '../sim/random.ts'
 
 export type Dispatch = (request: Dispatcher.DispatchOptions, handler: Dispatcher.DispatchHandler) => void
@@ -34,18 +34,4 @@ export function takeOverPlatform(agenda: Agenda, random: Random, dispatch: Dispa
   undo.use(replace(net, { createServer: refuse, connect: refuse }))
   syncBuiltinESMExports()
   return undo
-}
-
-/** Sets properties of `target` until the result is disposed. */
-export function replace(target: object, properties: Readonly<Record<string, unknown>>): Disposable {
-  const before = Object.keys(properties).map(name => [name, Object.getOwnPropertyDescriptor(target, name)] as const)
-  for (const [name, value] of Object.entries(properties)) Object.defineProperty(target, name, { value, configurable: true, writable: true })
-  return {
-    [Symbol.dispose]() {
-      for (const [name, descriptor] of before) {
-        if (descriptor) Object.defineProperty(target, name, descriptor)
-        else Reflect.deleteProperty(target, name)
-      }
-    }
-  }
 }

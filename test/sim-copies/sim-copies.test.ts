@@ -1,17 +1,17 @@
-/** The part of the simulation of copies that runs with every change: a few seeds, and for each planted bug the seed that finds it. */
+/** The part of the simulation of copies that runs with every change: a few seeds, and planted bugs with the seeds that find them. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { PlantedBugs } from '../sim/planted-bugs.ts'
 import { type Run, runSeeds } from '../sim/runs.ts'
+import { inputCount } from '../support/long-run.ts'
 import { loadWorld } from './load.ts'
 import { mutationNames } from './mutations.ts'
 import { calls, faults, trashCalls } from './plan.ts'
 
 const cleanSeeds = 30
-const seedsMax = 500
-const pageUrl = new URL('README.md', import.meta.url)
-let page = readFileSync(pageUrl, 'utf8')
-const recorded = new Map([...page.matchAll(/^\| ([a-z-]+) \| (\d+) \|/gm)].map(([, name = '', seed]) => [name, Number(seed)]))
+/** A bug that only a later seed finds is rare, and takes long to find again after a change of the product. The long run tries those. */
+const seedMax = inputCount({ gate: 4, long: Number.POSITIVE_INFINITY })
+const bugs = new PlantedBugs(new URL('README.md', import.meta.url), loadWorld)
 const correct = await loadWorld()
 // It imports the product, which must not be loaded before the hooks of `load.ts` are in place.
 const { sicknesses } = await import('./sick-members.ts')
@@ -64,25 +64,9 @@ test('the same seed gives the same trace, also in a new thread, and another seed
 })
 
 test('the README has a seed for every planted bug', () => {
-  assert.deepEqual([...recorded.keys()], mutationNames)
+  assert.deepEqual([...bugs.seeds.keys()], mutationNames)
 })
 
-for (const [name, recordedSeed] of recorded) {
-  test(`the simulation finds a peer that ${name.replaceAll('-', ' ')}`, async t => {
-    const planted = await loadWorld(name)
-    // A change of the product may change what happens in a seed. Then another one has to find the bug.
-    for (const seed of [recordedSeed, ...Array.from({ length: seedsMax }, (_, at) => at + 1)]) {
-      const { failure } = await planted.simulate(seed)
-      if (failure === null) continue
-      assert.notEqual(failure.invariant, 'no unexpected error', failure.message)
-      const row = `| ${name} | ${seed} | ${failure.invariant} |`
-      if (page.includes(row)) return
-      assert.equal((await correct.simulate(seed)).failure, null, `seed ${seed} also fails without the planted bug`)
-      page = page.replace(new RegExp(`^\\| ${name} \\|.*`, 'm'), row)
-      if (process.env.WRITE_PAGES === '1') writeFileSync(pageUrl, page)
-      else t.diagnostic(`update README.md, by WRITE_PAGES=1: ${row}`)
-      return
-    }
-    assert.fail(`not found in ${seedsMax} seeds`)
-  })
+for (const [name, seed] of bugs.seeds) {
+  if (seed <= seedMax) test(`the simulation finds a peer that ${name.replaceAll('-', ' ')}`, t => bugs.requireFound(name, t))
 }

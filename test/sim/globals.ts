@@ -76,3 +76,17 @@ class Timer {
     return this
   }
 }
+
+/** Sets properties of `target` until the result is disposed. */
+export function replace(target: object, properties: Readonly<Record<string, unknown>>): Disposable {
+  const before = Object.keys(properties).map(name => [name, Object.getOwnPropertyDescriptor(target, name)] as const)
+  for (const [name, value] of Object.entries(properties)) Object.defineProperty(target, name, { value, configurable: true, writable: true })
+  return {
+    [Symbol.dispose]() {
+      for (const [name, descriptor] of before) {
+        if (descriptor) Object.defineProperty(target, name, descriptor)
+        else Reflect.deleteProperty(target, name)
+      }
+    }
+  }
+}

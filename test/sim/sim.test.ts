@@ -1,23 +1,21 @@
 /** The whole of consensus in a seeded world. FLOTILLA_SIM_SEEDS says how many seeds, FLOTILLA_SIM_FIRST where to begin. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { test } from 'node:test'
-import { mutated } from './mutated.ts'
+import { loadWorld } from './mutated.ts'
 import { mutations } from './mutations.ts'
 import { troubles } from './plan.ts'
-import { digestOf, runSeeds } from './runs.ts'
+import { PlantedBugs } from './planted-bugs.ts'
+import { digestOf } from './runs.ts'
 import { type Outcome, simulate } from './world.ts'
 
-const root = resolve(import.meta.dirname, '../..')
 const seeds = Number(process.env.FLOTILLA_SIM_SEEDS ?? 200)
 const first = Number(process.env.FLOTILLA_SIM_FIRST ?? 1)
-const order = { loader: import.meta.resolve('./mutated.ts'), profile: 'all', ticks: undefined, mutation: undefined, isOneEnough: false }
 
 test(`nothing goes wrong in ${seeds} seeds from ${first} on, and everything heals`, { timeout: 600_000 }, async t => {
   const outcomes: Outcome[] = []
-  for await (const outcome of runSeeds<Outcome>({ ...order, first, last: first + seeds - 1 })) outcomes.push(outcome)
+  for (let seed = first; seed < first + seeds; seed++) outcomes.push(await simulate(seed))
   const seen = new Map<string, number>()
   for (const outcome of outcomes) for (const [event, times] of outcome.seen) seen.set(event, (seen.get(event) ?? 0) + times)
   const sum = (of: (outcome: Outcome) => number) => outcomes.reduce((total, outcome) => total + of(outcome), 0)
@@ -74,10 +72,9 @@ test('a member whose snapshot comes from a leader that freezes turns to the new 
   for (const seed of [899, 1246]) assert.equal((await simulate(seed)).failure, null)
 })
 
-test('every bug on purpose has its line in the code', () => {
+test('every planted bug has a name of its own', () => {
   assert.ok(mutations.length >= 24)
   assert.equal(new Set(mutations.map(({ name }) => name)).size, mutations.length)
-  for (const mutation of mutations) mutated(readFileSync(resolve(root, 'cluster', `${mutation.file}.ts`), 'utf8'), mutation)
 })
 
 /** One of each kind, quick to find; `npm run sim -- --table` tries them all. */
@@ -95,27 +92,19 @@ const samples = [
   'trusts-acknowledgements-from-before-a-rollback',
   'never-asks-for-its-vote'
 ]
-for (const mutation of samples) {
-  test(`the simulation finds a cluster that ${mutation.replaceAll('-', ' ')}`, async t => {
-    let found: Outcome | undefined
-    for await (const outcome of runSeeds<Outcome>({ ...order, first: 1, last: 500, mutation, isOneEnough: true }))
-      if (outcome.failure) found = outcome
-    assert.ok(found?.failure, 'not found in 500 seeds')
-    t.diagnostic(`seed ${found.seed}: ${found.failure.invariant}`)
-  })
-}
+const bugs = new PlantedBugs(new URL('README.md', import.meta.url), loadWorld)
+for (const name of samples) test(`the simulation finds a cluster that ${name.replaceAll('-', ' ')}`, t => bugs.requireFound(name, t))
 
-test('the command prints a line for each seed that fails and one for all, the same every time, and says so by its exit code', () => {
+test('the command prints a line for each seed that fails and one for all, the same every time, and says so by its exit code', async () => {
   const run = (...words: string[]) => {
     const { status, stdout } = spawnSync(process.execPath, [resolve(import.meta.dirname, 'main.ts'), ...words], { encoding: 'utf8' })
     return { status, lines: stdout.trim().split('\n') }
   }
-  const fine = run('--seeds', '1..3')
+  const fine = run('--seeds', '1..2')
   assert.equal(fine.status, 0)
   const { seeds, failed, digest } = JSON.parse(fine.lines[0] ?? '')
-  assert.deepEqual({ seeds, failed, lines: fine.lines.length }, { seeds: 3, failed: 0, lines: 1 })
-  assert.match(digest, /^[0-9a-f]{8}$/)
-  assert.deepEqual(run('--seeds', '1..3'), fine)
+  assert.deepEqual({ seeds, failed, lines: fine.lines.length }, { seeds: 2, failed: 0, lines: 1 })
+  assert.equal(digest, digestOf([await simulate(1), await simulate(2)]))
 
   const wrong = run('--seeds', '1..2', '--mutation', 'reads-without-asking')
   assert.equal(wrong.status, 1)

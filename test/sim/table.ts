@@ -21,9 +21,11 @@ export class Table {
 
   /** As they are now, whatever is written later. */
   range({ gte, lt }: Range, { reverse = false, limit = Number.POSITIVE_INFINITY } = {}): [Uint8Array, Uint8Array][] {
-    const names = this.#names.slice(this.#place(nameOf(gte)), this.#place(nameOf(lt)))
-    if (reverse) names.reverse()
-    return names.slice(0, limit).map(name => [Buffer.from(name, 'latin1'), this.#values.get(name) as Uint8Array])
+    const [first, end] = [this.#place(nameOf(gte)), this.#place(nameOf(lt))]
+    const names = reverse
+      ? this.#names.slice(Math.max(first, end - limit), end).reverse()
+      : this.#names.slice(first, Math.min(end, first + limit))
+    return names.map(name => [Buffer.from(name, 'latin1'), this.#values.get(name) as Uint8Array])
   }
 
   copy(): Table {
@@ -47,5 +49,6 @@ export class Table {
 }
 
 function nameOf(key: Uint8Array): string {
-  return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1')
+  // Reading `key.buffer` would make V8 move a short key out of its heap, which costs more than the lookup.
+  return Reflect.apply(String.fromCharCode, null, key)
 }

@@ -11,7 +11,7 @@ import type { PeerId } from '../../src/types.ts'
 import { newcomer } from '../support/newcomer.ts'
 import { Agenda } from './agenda.ts'
 import { Clients } from './client.ts'
-import { takeOver, takeOverTimers } from './globals.ts'
+import { replace, takeOver, takeOverTimers } from './globals.ts'
 import { Invariants } from './invariants.ts'
 import { History } from './machine.ts'
 import { fairWeather, Network } from './network.ts'
@@ -74,6 +74,8 @@ export async function simulate(seed: number, options: WorldOptions = {}): Promis
   const random = world.random.fork()
   using _globals = takeOver(world.agenda, random)
   using _timers = takeOverTimers(world.agenda, random)
+  // Stacks are costly, and no outcome shows them.
+  using _stacks = replace(Error, { stackTraceLimit: 0 })
   return await world.run()
 }
 
