@@ -12,6 +12,7 @@ import { readFault, readHello, readNamed } from '../../cluster/net/link.ts'
 import type { CallHandler } from '../../cluster/net/rpc.ts'
 import fc from '../support/fast-check.ts'
 import { excessOf } from '../support/growth.ts'
+import { inputCount } from '../support/long-run.ts'
 import { peerId } from '../support/newcomer.ts'
 
 // Loading a module registers its endpoints.
@@ -92,7 +93,7 @@ for (const [name, parse] of parsers) {
       const excess = await excessOf(work, { small: 1 << 13, factor, enough: excessMax })
       assert.ok(excess < excessMax, `${excess.toFixed(1)} times the time of as many short ones`)
     })
-    await fc.assert(property, { seed: 18, numRuns: 12, endOnFailure: true })
+    await fc.assert(property, { seed: 18, numRuns: inputCount({ gate: 6, long: 12 }), endOnFailure: true })
   })
 }
 

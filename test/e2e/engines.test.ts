@@ -8,7 +8,7 @@ import { Secret } from '../../src/secret.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import type { Pin } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
-import { clusterApiSuite } from '../support/cluster-api-suite.ts'
+import { clusterApiSuite, sharedSubject } from '../support/cluster-api-suite.ts'
 import { TestDaemon } from '../support/daemon.ts'
 import { Daemons } from '../support/daemons.ts'
 import { EtcdServers, withoutEtcd } from '../support/etcd.ts'
@@ -53,26 +53,15 @@ async function open(variables: Readonly<Record<string, string>>) {
   return { api, nextCid: async () => inline(`engines ${made++}`), [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }
 
-/** One daemon for all tests of a suite, which is emptied after each. */
-function emptied(variables: () => Readonly<Record<string, string>>) {
-  let opened: ReturnType<typeof open> | undefined
-  after(async () => (await opened)?.[Symbol.asyncDispose]())
-  return async () => {
-    opened ??= open(variables())
-    const { api, nextCid } = await opened
-    const empty = async () => {
-      for (const { cid } of await collect(api.allocations())) await api.unpin(cid)
-      for (const { id, state } of await api.invitations()) if (state === 'open') await api.revokeInvitation(id)
-    }
-    return { api, nextCid, [Symbol.asyncDispose]: empty }
-  }
-}
-
 clusterApiSuite(
   'a daemon with Raft',
-  emptied(() => ({}))
+  sharedSubject(() => open({}))
 )
-clusterApiSuite('a daemon with etcd', emptied(byEtcd), { skip: withoutEtcd })
+clusterApiSuite(
+  'a daemon with etcd',
+  sharedSubject(() => open(byEtcd())),
+  { skip: withoutEtcd }
+)
 
 test('pins move from Raft to etcd and back by export and import', { skip: withoutEtcd }, async () => {
   await using raft = await open({})

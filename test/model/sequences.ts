@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { messageOf } from '../../src/errors.ts'
 import { Random } from '../sim/random.ts'
 import { FeedCopy } from '../support/feed-copy.ts'
-import { runsFactor } from '../support/long-run.ts'
+import { givenSeed, runsFactor } from '../support/long-run.ts'
 import { until } from '../support/until.ts'
 import { type Engine, ModelCluster, peerNumbers } from './cluster.ts'
 import { Memory, type Operation, openings, operations } from './operations.ts'
@@ -27,6 +27,8 @@ interface Failure {
 
 const sequences = 6
 const drawsInSequence = 50
+/** Reading the views costs far more than a step. With the seed of the gate, those that need no waiting take turns. */
+const stepsPerView = givenSeed === undefined ? 4 : 1
 const shrinkMs = 60_000
 /** Time for background work. It only ends a run that has failed, and is short where a wrong failure cannot fail the test. */
 const patience = { firstMs: 30_000, shrinkingMs: 2_000 }
@@ -104,7 +106,7 @@ async function failureOf(cluster: ModelCluster, draws: readonly Draw[], patience
       steps.push(`peer ${world.via}: ${who} ${step.text}`)
       requireEqual('the outcome', await step.run(), step.apply())
       world.via = random.pick(peerNumbers)
-      await checks.compare({ actor: who, isEventual, withSlow: steps.length % 8 === 0 })
+      await checks.compare({ actor: who, isEventual, withSlow: steps.length % 8 === 0, step: steps.length })
       await world.learn()
     }
     await world.settle()
@@ -139,18 +141,23 @@ class Checks {
   async compare({
     actor,
     isEventual = false,
-    withSlow = false
+    withSlow = false,
+    step
   }: {
     actor?: Party
     isEventual?: boolean
     withSlow?: boolean
+    step?: number
   }): Promise<void> {
     const world = this.#world
     await world.cluster.catchUp()
     // Views that wait would otherwise poll side by side.
     if (isEventual) for (const name of ['the requests of each file', 'the trash']) await this.#view(operator, name, { isEventual })
     const names = Object.keys(views).filter(name => withSlow || !views[name]?.isSlow)
-    const all = parties.flatMap(who => names.map(name => this.#view(who, name, { actor, isEventual })))
+    const isDue = (turn: number) => step === undefined || (step + turn) % stepsPerView === 0
+    const all = parties.flatMap((who, party) =>
+      names.map((name, at) => this.#view(who, name, { actor, isEventual, isDue: isDue(party + at) }))
+    )
     for (const result of await Promise.allSettled(all)) if (result.status === 'rejected') throw result.reason
     for (const who of customers) {
       const others = new RegExp(`\\b(${parties.filter(other => other !== who).join('|')})\\b`)
@@ -189,14 +196,18 @@ class Checks {
     requireEqual(what, actual, expected)
   }
 
-  async #view(who: Party, name: string, { actor, isEventual }: { readonly actor?: Party | undefined; readonly isEventual: boolean }) {
+  async #view(
+    who: Party,
+    name: string,
+    { actor, isEventual, isDue = true }: { readonly actor?: Party | undefined; readonly isEventual: boolean; readonly isDue?: boolean }
+  ) {
     const [world, view] = [this.#world, views[name]]
     if (view === undefined || view.of?.includes(who) === false) return
     const what = `${name}, as ${who} sees it`
     const expected = view.expected(world.model, who, world)
     let actual: unknown = expected
     if (isEventual || view.isEventual) await this.eventually(`${what} at peer ${world.via}`, () => view.read(world, who), expected)
-    else actual = await view.read(world, who)
+    else if (isDue) actual = await view.read(world, who)
     // This holds whatever the model says.
     const isForeign = actor !== undefined && actor !== operator && who !== operator && who !== actor
     if (isForeign && !view.isSlow) requireEqual(`${what}, which ${actor} must not change`, actual, this.#seen.get(what))

@@ -6,26 +6,23 @@ import { FlotillaClient } from '../../src/browser.ts'
 import { isFault } from '../../src/errors.ts'
 import { bundled } from '../support/bundle.ts'
 import { testCid } from '../support/cids.ts'
-import { clusterApiSuite } from '../support/cluster-api-suite.ts'
+import { clusterApiSuite, sharedSubject } from '../support/cluster-api-suite.ts'
 import { openTestServer } from '../support/rest.ts'
-import { testCluster } from '../support/test-cluster.ts'
+import { startCluster, testCluster } from '../support/test-cluster.ts'
 
 /** A declared call adds some 50 bytes. The limit is there to catch a library or server code that gets into the bundle. */
 const bytesMax = 33 << 10
 let seed = 100
 
-clusterApiSuite('the client for browsers', async () => {
-  const server = await openTestServer(await testCluster({ peers: 2 }))
-  const client = new FlotillaClient({ address: server.url })
-  return {
-    api: client,
-    nextCid: async () => testCid(seed++),
-    async [Symbol.asyncDispose]() {
-      await client[Symbol.asyncDispose]()
-      await server[Symbol.asyncDispose]()
-    }
-  }
-})
+clusterApiSuite(
+  'the client for browsers',
+  sharedSubject(async () => {
+    const opened = new AsyncDisposableStack()
+    const server = opened.use(await openTestServer(opened.use(await startCluster({ peers: 2 }))))
+    const api = opened.use(new FlotillaClient({ address: server.url }))
+    return { api, nextCid: async () => testCid(seed++), [Symbol.asyncDispose]: () => opened.disposeAsync() }
+  })
+)
 
 test(`its bundle has at most ${bytesMax >> 10} KiB, and needs nothing of Node.js`, async () => {
   const { text, warnings } = await bundled()

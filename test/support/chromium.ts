@@ -11,6 +11,21 @@ export function findChromium(): string | undefined {
   return undefined
 }
 
+/** @param names host names that the browser resolves to this machine */
+export function launchChromium(program: string, names: readonly string[]): Promise<Browser> {
+  const rules = names.map(name => `MAP ${name} 127.0.0.1`).join(', ')
+  const args = [
+    // Root may run the tests in a container.
+    '--no-sandbox',
+    '--disable-dev-shm-usage',
+    // Emulating a GPU costs more CPU time than drawing without one.
+    '--disable-gpu',
+    '--disable-software-rasterizer',
+    ...(rules === '' ? [] : [`--host-resolver-rules=${rules}`])
+  ]
+  return chromium.launch({ executablePath: program, args })
+}
+
 export class TestPage implements AsyncDisposable {
   readonly #browser: Browser
   readonly #page: Page
@@ -22,10 +37,7 @@ export class TestPage implements AsyncDisposable {
 
   /** @param names host names that the browser resolves to this machine */
   static async open(program: string, { names = [] }: { readonly names?: readonly string[] } = {}): Promise<TestPage> {
-    const rules = names.map(name => `MAP ${name} 127.0.0.1`).join(', ')
-    // Without a sandbox, because root may run the tests in a container.
-    const args = ['--no-sandbox', '--disable-dev-shm-usage', ...(rules === '' ? [] : [`--host-resolver-rules=${rules}`])]
-    const browser = await chromium.launch({ executablePath: program, args })
+    const browser = await launchChromium(program, names)
     return new TestPage(browser, await browser.newPage())
   }
 

@@ -3,7 +3,7 @@
  * new cluster, and CIDs of content that every Kubo can pin at once.
  */
 import assert from 'node:assert/strict'
-import { suite, test } from 'node:test'
+import { after, suite, test } from 'node:test'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import type { AgreedPin } from '../../src/api/core.ts'
 import { PinCursor } from '../../src/api/pin-page.ts'
@@ -24,6 +24,21 @@ const unpinned = parseCid('bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa
 async function customer(api: ClusterApi, name: string): Promise<AsyncDisposable> {
   await api.addToken(name, { prefix: `${name}/` })
   return { [Symbol.asyncDispose]: async () => void (await api.removeToken(name)) }
+}
+
+/** One subject for all tests of a suite, which is emptied after each, and closed at the end of the file. */
+export function sharedSubject(open: () => Promise<Subject>): () => Promise<Subject> {
+  let opened: Promise<Subject> | undefined
+  after(async () => (await opened)?.[Symbol.asyncDispose]())
+  return async () => {
+    opened ??= open()
+    const { api, nextCid } = await opened
+    const empty = async () => {
+      for (const { cid } of await collect(api.allocations())) await api.unpin(cid)
+      for (const { id, state } of await api.invitations()) if (state === 'open') await api.revokeInvitation(id)
+    }
+    return { api, nextCid, [Symbol.asyncDispose]: empty }
+  }
 }
 
 export function clusterApiSuite(name: string, open: () => Promise<Subject>, { skip = false }: { skip?: string | false } = {}): void {

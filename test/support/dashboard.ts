@@ -1,9 +1,9 @@
 /** The dashboard in a real browser, in front of a peer of `test-cluster.ts`. */
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { type Browser, chromium, type Page } from 'playwright-core'
+import type { Browser, Page } from 'playwright-core'
 import type { Peer } from '../../cluster/peer.ts'
-import { findChromium } from './chromium.ts'
+import { findChromium, launchChromium } from './chromium.ts'
 import { openTestServer, type TestServer } from './rest.ts'
 
 const program = findChromium()
@@ -37,10 +37,9 @@ export class Dashboard implements AsyncDisposable {
 
   static async open(peer: Peer, settings: Parameters<typeof openTestServer>[1] = {}): Promise<Dashboard> {
     const server = await openTestServer(peer, settings)
-    // Without a sandbox, because root may run the tests in a container.
-    const names = `--host-resolver-rules=${proxyNames.map(name => `MAP ${name} 127.0.0.1`).join(',')}`
-    const browser = await chromium.launch({ executablePath: program ?? '', args: ['--no-sandbox', '--disable-dev-shm-usage', names] })
-    const context = await browser.newContext({ viewport: { width: 1_280, height: 800 } })
+    const browser = await launchChromium(program ?? '', proxyNames)
+    // An animation would be drawn sixty times a second.
+    const context = await browser.newContext({ viewport: { width: 1_280, height: 800 }, reducedMotion: 'reduce' })
     // Nothing but this machine is asked, whatever addresses a test makes up.
     await context.route(
       url => url.hostname !== '127.0.0.1' && !proxyNames.includes(url.hostname),
@@ -67,9 +66,9 @@ export class Dashboard implements AsyncDisposable {
 
   /** What the accessibility checker finds on the page as it is. */
   async violations(): Promise<readonly string[]> {
-    await this.page.evaluate(`${axe}; undefined`)
+    if (await this.page.evaluate('typeof axe === "undefined"')) await this.page.evaluate(`${axe}; undefined`)
     return this.page.evaluate<readonly string[]>(
-      'axe.run().then(({ violations }) => violations.map(({ id, nodes }) => id + ": " + nodes[0].html))'
+      'axe.run({ resultTypes: ["violations"] }).then(({ violations }) => violations.map(({ id, nodes }) => id + ": " + nodes[0].html))'
     )
   }
 

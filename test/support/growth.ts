@@ -5,7 +5,7 @@
 /**
  * @param work takes an input of the given size
  * @returns the time for one input of `factor` times the size, divided by the time for `factor` inputs of the size: about 1 if the time is
- *   linear, about `factor` if it is quadratic. The lowest result of several rounds; one that is far above `enough` ends the measurement.
+ *   linear, about `factor` if it is quadratic. The lowest result of several rounds; one that is far from `enough` ends the measurement.
  */
 export async function excessOf(
   work: (size: number) => Promise<void> | void,
@@ -17,8 +17,9 @@ export async function excessOf(
     const { user, system } = process.cpuUsage(start)
     return Math.max(1, user + system)
   }
-  await timed(small, factor)
+  await timed(small, 1)
   const [long, short] = [await timed(small * factor, 1), await timed(small, factor)]
+  if (long < (enough / 2) * short) return long / short
   if (long > 2 * enough * short && long > 100_000) {
     // One measurement may contain the collection of a heap that earlier tests have filled.
     const again = (await timed(small * factor, 1)) / short

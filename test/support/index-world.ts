@@ -2,6 +2,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { CID } from 'multiformats/cid'
 import { LocalIndex } from '../../cluster/features/block-index/block-index.ts'
 import { ClusterSearch } from '../../cluster/features/block-index/block-search.ts'
@@ -27,6 +28,7 @@ import { examplePin } from './pins.ts'
 import { until } from './until.ts'
 
 const log = openLog({ level: 'silent', name: 'test' })
+const stepsPerPoll = 200
 
 /** The dag-pb CID with the multihash of `testCid(seed)`. */
 export function nodeCid(seed: number | string): Cid {
@@ -96,7 +98,17 @@ export class IndexWorld implements AsyncDisposable {
 
   /** Like `until`, and moves the clock meanwhile. */
   run<T>(what: string, condition: () => T | Promise<T>, stepMs = 1_000): Promise<NonNullable<T>> {
-    return until(what, async () => (await condition()) || (await this.clock.advance(stepMs)) || undefined) as Promise<NonNullable<T>>
+    // `until` polls ever more rarely, so one step for each poll would slow the clock down.
+    const advance = async () => {
+      for (let step = 0; step < stepsPerPoll; step++) {
+        const value = await condition()
+        if (value) return value
+        await this.clock.advance(stepMs)
+        await sleep(5)
+      }
+      return undefined
+    }
+    return until(what, advance) as Promise<NonNullable<T>>
   }
 
   async settle<T>(work: Promise<T>, stepMs = 100): Promise<T> {

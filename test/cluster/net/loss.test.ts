@@ -201,8 +201,7 @@ test('a pause of this process is not taken for silence of its peers', async () =
   using _listening = a.onConnection((_peer, isUp) => {
     if (!isUp) losses++
   })
-  const end = performance.now() + 2_500
-  while (performance.now() < end) Math.sqrt(2)
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_500)
   const before = beats
   await until('a few beats', () => beats >= before + 4)
   assert.equal(losses, 0)

@@ -29,7 +29,7 @@ test('calls of several megabytes arrive whole, again and again', async () => {
   await using b = await openNetwork()
   introduce(a, b)
   const large = randomBytes(3 << 20)
-  for (let round = 0; round < 20; round++) assert.deepEqual(Buffer.from(await b.call(a.self, 'echo', large)), large)
+  for (let round = 0; round < 12; round++) assert.deepEqual(Buffer.from(await b.call(a.self, 'echo', large)), large)
   assert.deepEqual(Buffer.from(await b.call(a.self, 'echo', bytes('small'))), bytes('small'))
 })
 

@@ -7,6 +7,7 @@ import type { Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import fc from '../../support/fast-check.ts'
 import { listedPins } from '../../support/listed-pins.ts'
+import { inputCount } from '../../support/long-run.ts'
 import { examplePin } from '../../support/pins.ts'
 import { PinsetWorld } from '../../support/pinset-world.ts'
 import { collect } from '../../support/stream.ts'
@@ -80,7 +81,7 @@ test('a list shows the agreed pins, whatever has changed since the cache was fil
       await change()
       assert.deepEqual(await world.listed(), await world.agreed())
     }),
-    { numRuns: 100, endOnFailure: true }
+    { numRuns: inputCount({ gate: 20, long: 100 }), endOnFailure: true }
   )
   assert.equal(world.asked, 1)
   await world.unpin(...(await collect(world.pinset.pinset.list())))

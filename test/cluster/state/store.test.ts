@@ -115,7 +115,10 @@ for (const { engine, skip } of engines) {
       const [pieces, pieceRows, kept] = [480, 100, 20]
       const numbersOf = (piece: number) => Array.from({ length: pieceRows }, (_, place) => piece * pieceRows + place)
       for (let piece = 0; piece < pieces; piece++) {
-        const added = numbersOf(piece).map(number => ({ type: 'put', key: row(number), value: randomBytes(1_000) }) as const)
+        const noise = randomBytes(pieceRows * 1_000)
+        const added = numbersOf(piece).map(
+          (number, at) => ({ type: 'put', key: row(number), value: noise.subarray(at * 1_000, (at + 1) * 1_000) }) as const
+        )
         const removed = piece < kept ? [] : numbersOf(piece - kept).map(number => ({ type: 'delete', key: row(number) }) as const)
         await store.write([...added, ...removed], { sync: false })
       }

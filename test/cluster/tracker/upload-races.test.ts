@@ -4,9 +4,10 @@ import { test } from 'node:test'
 import type { Cid } from '../../../src/types.ts'
 import { Random } from '../../sim/random.ts'
 import { inline } from '../../support/cids.ts'
+import { inputCount } from '../../support/long-run.ts'
 import { TrackerWorld } from '../../support/tracker-world.ts'
 
-const seeds = 600
+const seeds = inputCount({ gate: 200, long: 600 })
 
 /** @returns what has happened, if the end is wrong */
 async function race(seed: number): Promise<string | undefined> {

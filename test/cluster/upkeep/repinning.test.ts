@@ -1,11 +1,9 @@
 /** Copies that are lost with members, in simulated time. */
 
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
-import { join } from 'node:path'
 import { test } from 'node:test'
-import { promisify } from 'node:util'
-import { givenSeed, runsFactor, testSeed } from '../../support/long-run.ts'
+import { inputCount, runsFactor, testSeed } from '../../support/long-run.ts'
+import { faulty } from '../../support/placement-run.ts'
 import { PlacementWorld, type WorldSettings } from '../../support/placement-world.ts'
 
 const minute = 60_000
@@ -111,12 +109,9 @@ test('content is fetched no faster than it may be', async () => {
 })
 
 const firstSeed = testSeed()
-const seeds = givenSeed === undefined ? 5 : 20 * runsFactor
+const seeds = inputCount({ gate: 2, long: 20 * runsFactor })
 test(`after crashes, flapping, slow and full Kubos every pin has its copies, and no removal left one below its minimum (${seeds} seeds)`, async () => {
-  // In a process of its own: the test runner follows every promise, which makes this five times as slow.
-  const program = join(import.meta.dirname, '../../support/placement-run.ts')
-  const { stdout } = await promisify(execFile)(process.execPath, [program, String(firstSeed), String(seeds)])
-  assert.equal(stdout, `${seeds} seeds from ${firstSeed} on: 0 failed\n`)
+  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) assert.deepEqual(await faulty(seed), [], `seed ${seed}`)
 })
 
 test('pins of a drained peer that no other peer can take are named until one can', async () => {

@@ -166,8 +166,14 @@ describe('the dashboard', { skip }, () => {
     const drop = async () => {
       const session = await page.context().newCDPSession(page)
       const data = { items: [], files: [site], dragOperationsMask: 1 }
-      for (const type of ['dragEnter', 'dragOver', 'drop'] as const)
-        await session.send('Input.dispatchDragEvent', { type, x: 600, y: 400, data })
+      const send = (type: 'dragEnter' | 'dragOver' | 'drop') => session.send('Input.dispatchDragEvent', { type, x: 600, y: 400, data })
+      // The page takes files only once it is drawn, and knows that the caller may add them.
+      await until('the page offers to take the folder', async () => {
+        await send('dragEnter')
+        await send('dragOver')
+        return page.locator('#drop').isVisible()
+      })
+      await send('drop')
     }
     const choose = (withHidden: boolean) => async () => {
       await dashboard.press('Add files or a CID')

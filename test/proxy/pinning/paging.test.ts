@@ -19,15 +19,17 @@ const times = {
   'with and without a time': (seed: number) => (seed % 2 === 0 ? 0 : someMs + (seed % 7))
 }
 
-for (const [client, beforeOf] of Object.entries(clients)) {
-  for (const [kind, timeOf] of Object.entries(times)) {
-    test(`a client in ${client} reads each pin once, of pins ${kind}`, async () => {
-      const cluster = await clusterWith(150, timeOf)
-      await using service = await TestService.open(cluster)
-      assert.deepEqual((await readAll(service, beforeOf, { limit: '10' })).toSorted(), [...(await cluster.pinset()).keys()].toSorted())
-      assert.equal((await readAll(service, beforeOf, { limit: '4', name: 'third', match: 'partial', status: 'pinned' })).length, 50)
-    })
-  }
+for (const [kind, timeOf] of Object.entries(times)) {
+  test(`of pins ${kind}`, async t => {
+    const cluster = await clusterWith(150, timeOf)
+    await using service = await TestService.open(cluster)
+    for (const [client, beforeOf] of Object.entries(clients)) {
+      await t.test(`a client in ${client} reads each pin once`, async () => {
+        assert.deepEqual((await readAll(service, beforeOf, { limit: '10' })).toSorted(), [...(await cluster.pinset()).keys()].toSorted())
+        assert.equal((await readAll(service, beforeOf, { limit: '4', name: 'third', match: 'partial', status: 'pinned' })).length, 50)
+      })
+    }
+  })
 }
 
 test('any number of pins without a time is read by milliseconds', async () => {

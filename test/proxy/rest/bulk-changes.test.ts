@@ -6,14 +6,14 @@ import { request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text as textOf } from 'node:stream/consumers'
-import { test } from 'node:test'
+import { after, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { gzipSync } from 'node:zlib'
 import { ReadAhead } from '../../../proxy/rest/read-ahead.ts'
 import { changeOfLine } from '../../../src/api/json/changes.ts'
 import { inline, testCid } from '../../support/cids.ts'
 import { openTestServer } from '../../support/rest.ts'
-import { startCluster, testCluster } from '../../support/test-cluster.ts'
+import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 const [a, b] = [inline('a'), inline('b')]
@@ -23,9 +23,13 @@ const changes = [
 ]
 const lines = changes.map(change => `${JSON.stringify(change)}\n`).join('')
 
+const shared = await testCluster().then(async cluster => ({ cluster, server: await openTestServer(cluster) }))
+after(() => shared.server[Symbol.asyncDispose]())
+
+/** Posts to a cluster without pins. */
 async function posted(body: string | Buffer, headers: Record<string, string> = {}) {
-  await using cluster = await startCluster()
-  await using server = await openTestServer(cluster)
+  const { cluster, server } = shared
+  for (const cid of (await cluster.pinset()).keys()) await cluster.unpin(cid)
   const answer = await fetch(`${server.url}/pins/changes`, { method: 'POST', body, headers })
   const documents = (await answer.text()).match(/.+/g)?.map(line => JSON.parse(line)) ?? []
   return { status: answer.status, documents, names: [...(await cluster.pinset()).values()].map(({ name }) => name) }

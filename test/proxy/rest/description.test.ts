@@ -7,6 +7,7 @@ import type { RouteDescription } from '../../../proxy/rest/route.ts'
 import { described } from '../../../proxy/rest/routes.ts'
 import { testCid } from '../../support/cids.ts'
 import fc from '../../support/fast-check.ts'
+import { inputCount } from '../../support/long-run.ts'
 import { failListsLate } from '../../support/overrides.ts'
 import { peerIds } from '../../support/peer-ids.ts'
 import { examplePin } from '../../support/pins.ts'
@@ -14,7 +15,7 @@ import { openTestServer, type TestServer } from '../../support/rest.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 
 const seed = 1218
-const requestsEach = 25
+const requestsEach = inputCount({ gate: 10, long: 25 })
 
 interface Schema {
   readonly type?: string
@@ -101,7 +102,7 @@ test(`every answer is described (seed ${seed})`, async () => {
     const operation = paths[path]?.[route.method.toLowerCase()]
     assert.ok(operation, `${route.method} ${path}`)
     if (left.includes(path)) continue
-    for (const target of fc.sample(requestTo(path, operation), { seed, numRuns: requestsEach })) {
+    for (const target of new Set(fc.sample(requestTo(path, operation), { seed, numRuns: requestsEach }))) {
       const request = `${route.method} ${target}`
       const pins = await cluster.pinset()
       for (const cid of [2, 3].map(testCid)) if (!pins.has(cid)) await cluster.pin(cid)

@@ -14,23 +14,28 @@ import { ClusterError, type Fault, isFault } from '../../../src/errors.ts'
 import type { IpfsPath } from '../../../src/types.ts'
 import { certificates } from '../../support/certificates.ts'
 import { testCid } from '../../support/cids.ts'
-import { clusterApiSuite } from '../../support/cluster-api-suite.ts'
+import { clusterApiSuite, sharedSubject } from '../../support/cluster-api-suite.ts'
 import { findNginx, Nginx } from '../../support/nginx.ts'
 import { failingStream, failListsLate, rejecting, watchFollows } from '../../support/overrides.ts'
 import { peerIds } from '../../support/peer-ids.ts'
 import { openTestServer, type TestServer } from '../../support/rest.ts'
 import { collect } from '../../support/stream.ts'
-import { type TestCluster, type TestClusterOptions, testCluster } from '../../support/test-cluster.ts'
+import { startCluster, type TestCluster, type TestClusterOptions, testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 const cid = testCid(1)
 const nginx = findNginx()
 let seed = 100
 
-clusterApiSuite('the typed client over HTTP', async () => {
-  const { client, [Symbol.asyncDispose]: close } = await open({}, { peers: 2 })
-  return { api: client, nextCid: async () => testCid(seed++), [Symbol.asyncDispose]: close }
-})
+clusterApiSuite(
+  'the typed client over HTTP',
+  sharedSubject(async () => {
+    const opened = new AsyncDisposableStack()
+    const server = opened.use(await openTestServer(opened.use(await startCluster({ peers: 2 }))))
+    const api = opened.use(new FlotillaClient({ address: server.url }))
+    return { api, nextCid: async () => testCid(seed++), [Symbol.asyncDispose]: () => opened.disposeAsync() }
+  })
+)
 
 const faults: readonly Fault[] = [
   { code: 'invalid' },

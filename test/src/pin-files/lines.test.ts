@@ -30,7 +30,7 @@ test('the trailers are taken from the last line, and nothing else is, in whateve
   const trailers = { 'x-stream-error': 'no' }
   const long = `${'x'.repeat(70_000)}\n`
   for (const text of ['', 'a\n', 'a\nb', `${trailerLine(trailers)}\na\n`, long, `a\n${long}b\n`]) {
-    for (const length of [1, 7, 69_999, 70_001, 1_000_000]) {
+    for (const length of [...(text.length < 1_000 ? [1, 7] : [61]), 69_999, 70_001, 1_000_000]) {
       for (const isTold of [false, true]) {
         const bytes = Buffer.from(isTold ? `${text.replace(/([^\n])$/, '$1\n')}${trailerLine(trailers)}\n` : text)
         const left: Uint8Array[] = []

@@ -49,7 +49,7 @@ async function survives(fault: MemberFault, pick: (leader: number) => readonly n
       [...all, ...all].map(async peer => {
         while (!isSettled) {
           await pin(peer, `pin ${++pins}`)
-          await new Promise(resolve => setTimeout(resolve, 20))
+          await new Promise(resolve => setTimeout(resolve, 150))
         }
       })
     )

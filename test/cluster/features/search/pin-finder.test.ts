@@ -9,6 +9,7 @@ import { cidBytes } from '../../../../src/text/codec.ts'
 import type { Cid, PeerId, Pin } from '../../../../src/types.ts'
 import { Random } from '../../../sim/random.ts'
 import { testCid } from '../../../support/cids.ts'
+import { inputCount } from '../../../support/long-run.ts'
 import { examplePin } from '../../../support/pins.ts'
 import { PinsetWorld } from '../../../support/pinset-world.ts'
 import { customerView, labelsOf, matchingRequests, requestOf, sharedPin } from '../../../support/shared-pins.ts'
@@ -102,7 +103,7 @@ async function open({ ownKeysMax = 0, ...settings }: Partial<SearchSettings> & {
 /** With few hits each search reads them one by one, with none it scans and asks for the nearest. */
 for (const hitsMax of [0, 30, 5_000]) {
   test(`pins that stay are shown once, in order, whatever changes between the pages (${hitsMax} hits)`, async () => {
-    for (let seed = 1; seed <= 6; seed++) {
+    for (let seed = 1; seed <= inputCount({ gate: 2, long: 6 }); seed++) {
       const random = new Random(seed)
       await using opened = await open({ hitsMax, removalsMin: 40, linesMax: 37, requestsMax: 4, ownKeysMax: seed % 2 === 0 ? 5_000 : 0 })
       const { world, finder } = opened
