@@ -30,8 +30,10 @@ export interface ShortageCounterParts extends CopyCountParts {
   readonly view: Pick<CopiesView, 'snapshot' | 'recorded'>
   readonly arrivals: Pick<Arrivals, 'of' | 'isDue' | 'sequence' | 'commit'>
   readonly members: () => readonly CopyHolder[]
-  /** Changes if a member reports that it has applied a change, has gained or lost a copy, or that a pin has failed. */
+  /** Changes if a member reports that it has applied a change, has gained a copy, or that a pin has failed. */
   readonly reportsKey: () => string
+  /** Changes with the lost copies and pins that the members report. */
+  readonly lossesKey: () => string
   /** Some pins have fewer holders than their minimum, whatever the Kubos have. */
   readonly isAnyUnplaced: () => boolean
   /** Lists the pins for which this peer has found no holders. `undefined` if it does not lead. */
@@ -57,6 +59,7 @@ const idleRest = { growth: 8, factorMax: 128 }
 interface Count {
   /** The members at the start. The count is invalid as soon as one of them comes or goes. `null` once it is. */
   readonly membersKey: string | null
+  readonly lossesKey: string
   readonly atMs: number
   readonly pins: number
   readonly tally: ShortageTally
@@ -152,8 +155,8 @@ export class ShortageCounter {
 
   /** A fingerprint of what a count and its checkpoint depend on, besides the members. */
   #inputsKey(): string {
-    const { pinset, reportsKey, arrivals, leader, isAnyUnplaced } = this.#parts
-    return [pinset.index, reportsKey(), arrivals.sequence, arrivals.isDue, leader(), isAnyUnplaced()].join()
+    const { pinset, reportsKey, lossesKey, arrivals, leader, isAnyUnplaced } = this.#parts
+    return [pinset.index, reportsKey(), lossesKey(), arrivals.sequence, arrivals.isDue, leader(), isAnyUnplaced()].join()
   }
 
   #validCount(): Count | null {
@@ -174,7 +177,10 @@ export class ShortageCounter {
       const counts = await countCopies(this.#parts, { members, peers: await snapshot.about(pins) }, pins, options)
       return counts.filter(count => (kind === 'short' ? kindOf(count) !== null : kindOf(count) === kind)).map(({ pin }) => pin)
     }
-    return this.#validCount()?.tally.byKind[kind].page(after, { pinset, select }) ?? scanPage(after, { pinset, select })
+    const count = this.#validCount()
+    // Health reports a loss before the next count, and advises a restore of exactly this list.
+    const isOutdated = count === null || (kind === 'unreachable' && count.lossesKey !== this.#parts.lossesKey())
+    return isOutdated ? scanPage(after, { pinset, select }) : count.tally.byKind[kind].page(after, { pinset, select })
   }
 
   /** @returns `null` if the members have changed meanwhile */
@@ -182,7 +188,8 @@ export class ShortageCounter {
     const { rpc, pinset, arrivals, leader, isAnyUnplaced, clock } = this.#parts
     const members = this.#parts.members()
     const tally = new ShortageTally(this.#keptMax)
-    const count = { membersKey: membersKeyOf(members), atMs: clock.monotonicMs(), pins: pinset.count, tally, haveAllAnswered: true }
+    const keys = { membersKey: membersKeyOf(members), lossesKey: this.#parts.lossesKey() }
+    const count = { ...keys, atMs: clock.monotonicMs(), pins: pinset.count, tally, haveAllAnswered: true }
     const makesCheckpoint = leader() === rpc.self && arrivals.isDue
     const checkpoint = { sequence: arrivals.sequence + 1, index: pinset.index, startedAt: clock.wallMs() }
     const needsScan = members.some(({ isSilent }) => isSilent) || isAnyUnplaced()

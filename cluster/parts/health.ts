@@ -78,6 +78,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
     view,
     ...holders,
     reportsKey: () => roster.peers.map(({ id }) => countsKeyOf(copiesReportOf(id))).join(),
+    lossesKey: () => roster.peers.map(({ id }) => lossesKeyOf(copiesReportOf(id))).join(),
     onChange: scheduleReport,
     isAnyUnplaced: () => upkeep.upkeep.short.count > 0,
     listUnplaced(kind, after) {
@@ -157,7 +158,11 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
 /** A pin that leaves the queue to be fetched changes no copy, so both states count as one. */
 function countsKeyOf(report: CopiesReport | undefined): string {
   const { queued = 0, pinning = 0, failed, unpinning, pinned } = report?.counts ?? {}
-  return [queued + pinning, failed, unpinning, pinned, report?.lost?.count, report?.applied].join(' ')
+  return [queued + pinning, failed, unpinning, pinned, report?.applied].join(' ')
+}
+
+function lossesKeyOf(report: CopiesReport | undefined): string {
+  return `${report?.lost?.count} ${report?.lost?.nowhere?.count}`
 }
 
 /** What is known of the copies of a member. */

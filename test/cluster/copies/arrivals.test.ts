@@ -77,6 +77,7 @@ class World extends CopiesWorld {
     await this.clock.advance(1_000)
     const counter = new ShortageCounter({
       reportsKey: () => '',
+      lossesKey: () => '',
       ...this.partsOf(leader),
       rpc: this.peer(leader).rpc,
       leader: () => leader,

@@ -23,6 +23,7 @@ class World extends CopiesWorld implements AsyncDisposable {
   /** That of the second peer, which has the first as its leader. */
   readonly nonLeader: ShortageCounter
   kuboOf = (id: PeerId): string => id
+  lossesKey = ''
   ofLeader: Shortage | null | undefined
   readonly #stop = new AbortController()
   readonly #running: Promise<void>
@@ -39,6 +40,7 @@ class World extends CopiesWorld implements AsyncDisposable {
       members: () => ids.map((id): CopyHolder => ({ id, kubo: this.kuboOf(id), isSilent: this.silent.has(id), isBusy: true })),
       arrivals: noArrivals,
       reportsKey: () => ids.map(id => this.peer(id).records.size).join(),
+      lossesKey: () => this.lossesKey,
       onChange: () => {},
       wasWithout: () => false,
       isAnyUnplaced: () => false
@@ -225,6 +227,15 @@ test('the pins that are counted are listed by any peer, without reading the othe
     assert.deepEqual(await short.list('short', damaged.cid), { cids: [fresh.cid], next: null, total: 2 })
   }
   assert.equal(world.scans, 0)
+})
+
+test('a pin that is reported as lost is listed before the next count, so that a restore finds it', async () => {
+  await using world = new World([[a], [a]])
+  await world.settles('none is missing')
+  const { cid } = world.sorted[0] ?? assert.fail()
+  world.peer(a).lack(cid, { ...intact, isDamaged: true })
+  world.lossesKey = 'one'
+  assert.deepEqual((await world.nonLeader.list('unreachable', null)).cids, [cid])
 })
 
 test('a list goes on behind the pins that the count has kept, and without a leader that lists', async () => {
