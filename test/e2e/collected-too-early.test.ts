@@ -8,11 +8,11 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
-/** Adds a file of 100 KB without a pin to the Kubo of a member: nobody else has it. */
-async function looseAt(world: KuboWorld, number: number): Promise<Cid> {
+/** Adds a file without a pin to the Kubo of the first member: nobody else has it. */
+async function addLoose(world: KuboWorld, bytes: Buffer<ArrayBuffer>, { onlyHash = false } = {}): Promise<Cid> {
   const form = new FormData()
-  form.append('file', new Blob([randomBytes(100_000)]))
-  const { text } = await world.kubo(number).call('add?pin=false&cid-version=1&chunker=size-10000&progress=false', form)
+  form.append('file', new Blob([bytes]))
+  const { text } = await world.kubo(0).call(`add?pin=false&cid-version=1&chunker=size-10000&progress=false&only-hash=${onlyHash}`, form)
   return parseCid((JSON.parse(text) as { Hash: string }).Hash)
 }
 
@@ -22,13 +22,16 @@ const isWhole = async (world: KuboWorld, number: number, cid: Cid) =>
 test('content that only a pin elsewhere waits for stays until that peer has it, and goes then', { timeout: 240_000 }, async () => {
   await using world = await KuboWorld.open({ peers: 3 })
   const { client } = world.peer(0)
-  const [waited, garbage] = [await looseAt(world, 0), await looseAt(world, 0)]
-  // The peer that is to hold it cannot fetch anything now.
+  const bytes = randomBytes(100_000)
+  const [waited, garbage] = [await addLoose(world, bytes, { onlyHash: true }), await addLoose(world, randomBytes(100_000))]
+  const holder = await world.idOf(1)
+  // A member without its Kubo gets no new pins, and loses those that another member can take.
+  for (const number of [0, 2]) await client.setDuty(await world.idOf(number), 'cordoned')
+  assert.deepEqual((await client.pin(waited, { replicationMin: 1, replicationMax: 1 })).allocations, [holder])
   await world.kubo(1).stop()
-  await client.pin(waited, { replicationMin: 1, replicationMax: 1, userAllocations: [await world.idOf(1)] })
+  await addLoose(world, bytes)
   // Another peer starts the collection.
   const collected = await collect(world.peer(2).client.collectGarbage())
-  const holder = await world.idOf(1)
   assert.deepEqual(
     collected.filter(({ peer, error }) => error !== '' && peer !== holder),
     []
