@@ -152,7 +152,7 @@ spec:
             periodSeconds: 30
             failureThreshold: 6
           resources:
-            requests: { cpu: 100m, memory: 512Mi }
+            requests: { cpu: 100m, memory: 1Gi }
           volumeMounts:
             - { name: flotilla, mountPath: /data/flotilla }
   volumeClaimTemplates:
