@@ -18,6 +18,16 @@ import { until } from '../../support/until.ts'
 
 const cid = testCid(1)
 
+/** After half a second an import reports progress, which sends status 200. This one reports only its end, however slow the machine is. */
+async function clusterWithoutProgress() {
+  const cluster = await testCluster()
+  const { importPins } = cluster
+  cluster.importPins = async function* (...call) {
+    for await (const progress of importPins(...call)) if (progress.done) yield progress
+  }
+  return cluster
+}
+
 suite('documents', () => {
   test('are one line of JSON without a character set, and carry the id of the request', async () => {
     const cluster = await testCluster()
@@ -147,7 +157,7 @@ suite('documents', () => {
   })
 
   test('an import takes a body of any length, and reports its progress', async () => {
-    const cluster = await testCluster()
+    const cluster = await clusterWithoutProgress()
     await using server = await openTestServer(cluster)
     const lines = Array.from({ length: 2_000 }, (_, at) => exportLine({ ...examplePin, cid: testCid(at) }))
     const answer = await fetch(`${server.url}/state/import?existing=keep`, { method: 'POST', body: lines.join('') })
@@ -418,7 +428,7 @@ suite('a body without an end', () => {
   }
 
   test('ends the connection behind a whole answer, whatever the path and the method', async () => {
-    await using server = await openTestServer(await testCluster())
+    await using server = await openTestServer(await clusterWithoutProgress())
     for (const [head, status] of [
       ['GET /id', 200],
       ['GET /nope', 404],
