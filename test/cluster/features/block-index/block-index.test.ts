@@ -59,11 +59,13 @@ test('without a need there is no folder and no walk; a need builds it, and it is
 test('a removed copy leaves no row, also after it was held, restored, or stopped halfway', async () => {
   await using world = await IndexWorld.open()
   const member = world.at(0)
-  await world.pin(a, leaves('a', 600))
-  await world.pin(b, [...leaves('b', 300), never])
-  await world.run('both have rows', () => member.index.status?.blocks === 601 + 256)
   let announced = 0
   member.index.onIndexed((_, { length }) => (announced += length))
+  await world.pin(a, leaves('a', 600))
+  await world.pin(b, [...leaves('b', 300), never])
+  // Rows are counted before they are announced.
+  await world.run('both have rows', () => member.index.status?.blocks === 601 + 256 && announced === 601 + 256)
+  announced = 0
   await member.hold(a)
   await world.run('it is held', async () => (await member.index.read(rows => rows.entry(a)))?.label === 'held')
   assert.deepEqual([await member.copiesWith(testCid('a 599')), announced], [[a], 0])
