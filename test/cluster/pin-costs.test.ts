@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { decodeMessage } from '../../cluster/consensus/codec.ts'
 import type { Store } from '../../cluster/state/store.ts'
+import { KuboTracker } from '../../cluster/tracker/tracker.ts'
 import type { Cid } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
@@ -43,7 +44,10 @@ test('a wait for the copies adds one call to each other holder, and one batch in
 
 /** Background work adds a fraction of a step to each pin, so only a whole further step fails. */
 function assertWithin(costs: Counts, limits: Counts): void {
-  const above = Object.entries(costs).filter(([name, cost]) => cost >= (limits[name] ?? 0) + 0.9 && !periodic.test(name))
+  // The leader answers a heartbeat reply with an empty append if entries are in flight.
+  const probes = costs['message heartbeat_reply'] ?? 0
+  const limitOf = (name: string) => (limits[name] ?? 0) + (name.startsWith('message append') ? probes : 0)
+  const above = Object.entries(costs).filter(([name, cost]) => cost >= limitOf(name) + 0.9 && !periodic.test(name))
   assert.deepEqual(above, [])
   for (const name of ['message append', 'Kubo pin/add', 'synced write']) assert.ok(name in costs, `${name} is counted`)
 }
@@ -55,6 +59,8 @@ async function costsOf(t: TestContext, pin: (cluster: TestCluster, cid: Cid) => 
   t.mock.method(MemoryDisk.prototype, 'open', function (this: MemoryDisk, ...args: Parameters<MemoryDisk['open']>) {
     return recording(open.apply(this, args), steps)
   })
+  // Periodic checks read the rows of the pins that are under way, so they would add more reads the slower the machine is.
+  t.mock.method(KuboTracker.prototype, 'operations', () => [])
   await using cluster = await startCluster({ peers: 3 })
   steps.length = 0
   const messages = t.mock.method(MemoryRpc.prototype, 'send').mock
