@@ -39,6 +39,7 @@ export function buildFollowers(
   const pinner = new ListPinner({
     store,
     kubo,
+    clock,
     log,
     lists: () =>
       [...pinset.table(publicationTable).values()].flatMap(({ name, list }) => (list === null ? [] : [[list.root, name] as const]))

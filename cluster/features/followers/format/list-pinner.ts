@@ -5,7 +5,8 @@
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { messageOf } from '../../../../src/errors.ts'
-import type { Abortable } from '../../../../src/runtime/lifetime.ts'
+import type { Clock } from '../../../../src/runtime/clock.ts'
+import { type Abortable, Limit } from '../../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../../src/runtime/log.ts'
 import type { Worker } from '../../../../src/runtime/worker.ts'
 import { parseCid } from '../../../../src/text/codec.ts'
@@ -24,12 +25,15 @@ export interface ListPinnerParts {
    */
   readonly unread?: () => Iterable<Cid>
   readonly kubo: Pick<Kubo, 'hasPin' | 'pin' | 'unpin'>
+  readonly clock: Pick<Clock, 'every'>
   readonly log: Log
 }
 
 const row = key('p/lists')
 const roots = z.array(z.string().transform(parseCid))
 const retryMs = 30_000
+/** Kubo reports progress twice a second. */
+const stallMs = 1_000
 
 export class ListPinner {
   readonly worker: Worker = { name: 'list pins', intervalMs: 1_000, work: signal => this.#work(signal) }
@@ -81,10 +85,10 @@ export class ListPinner {
     this.#reconciled = undefined
     for (const [cid, name] of wanted) {
       if (this.#held.has(cid)) continue
-      const pin = { cid, mode: 'recursive' } as const
-      if (!(await kubo.hasPin(pin, { signal }))) {
+      if (!(await kubo.hasPin({ cid, mode: 'recursive' }, { signal }))) {
         await this.#write(new Set([...(await this.#read()), cid]))
-        await kubo.pin({ ...pin, name: `published list ${name}` }, { signal })
+        // The previous list stays until the next pass has pinned the newest.
+        if ((await this.#fetch(cid, name, { signal })) === 'outdated') return
       }
       this.#held.add(cid)
     }
@@ -95,6 +99,30 @@ export class ListPinner {
       await this.#write(new Set([...(await this.#read())].filter(other => other !== cid)))
     }
     this.#reconciled = [...retained]
+  }
+
+  /**
+   * The other nodes unpin a list that was replaced, so its blocks may never arrive. A fetch that waited for them would hold up a garbage
+   * collection, and that in turn all other pins of this Kubo.
+   */
+  async #fetch(cid: Cid, name: string, { signal }: Abortable): Promise<'pinned' | 'outdated'> {
+    const { kubo, clock } = this.#parts
+    using limit = new Limit([signal])
+    let hasProgressed = false
+    using _watching = clock.every(stallMs, () => {
+      if (!hasProgressed && !this.#retained().has(cid)) limit.abort(new Error('the list is outdated'))
+      hasProgressed = false
+    })
+    const onProgress = () => {
+      hasProgressed = true
+    }
+    try {
+      await kubo.pin({ cid, mode: 'recursive', name: `published list ${name}` }, { signal: limit.signal, onProgress })
+      return 'pinned'
+    } catch (error) {
+      if (this.#retained().has(cid)) throw error
+      return 'outdated'
+    }
   }
 
   #retained(): ReadonlySet<Cid> {

@@ -92,7 +92,7 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
   const calls = opened.use(new PublisherCalls())
   const sources = opened.use(new Sources(kubo))
   const tasks = opened.use(new Tasks(logFailures(log)))
-  const pinner: ListPinner = new ListPinner({ store, kubo, log, lists: () => lists.roots(), unread: () => lists.unreadRoots() })
+  const pinner: ListPinner = new ListPinner({ store, kubo, clock, log, lists: () => lists.roots(), unread: () => lists.unreadRoots() })
   const lists = new ListScheduler({ ...parts, chosen, kubo, tracker, informer, calls, sources, pinner, tasks })
   const check = new KuboCheck({ kubo, log }, { hasLogin: Boolean(settings.kubo.authorization) })
   tasks.spawn(clock, informer.worker)
