@@ -422,4 +422,14 @@ test('a balance shows its plan, starts only with --yes in a script, and is stopp
   const started = await run('peers', 'balance', '--include-older', '--yes', '--no-wait', '--json')
   assert.equal(JSON.parse(started.out).state, 'running')
   assert.match((await run('peers', 'balance', '--stop')).out, /The balance was stopped[\s\S]*"flotilla ipfs gc" frees that space/)
+
+  const refusal = new ClusterError({ code: 'refused' }, 'there is nothing to balance')
+  cluster.startBalance = () => Promise.reject(refusal)
+  assert.equal((await run('peers', 'balance', '--include-older', '--yes')).code, 1)
+  cluster.startBalance = () => {
+    cluster.planBalance = async () => ({ ...plan, isEven: true, leftOut: [] })
+    return Promise.reject(refusal)
+  }
+  const overtaken = await run('peers', 'balance', '--include-older', '--yes')
+  assert.deepEqual([overtaken.code, /The disks are even/.test(overtaken.out)], [0, true])
 })

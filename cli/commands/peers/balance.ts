@@ -53,12 +53,18 @@ export const balanceCommand = command({
     if (status === null || (!stop && status.endedAt !== null)) {
       const plan = await planned(client, includesOlder)
       const isOnlyPlan = isDryRun || (plan.copies === 0 && !plan.isEstimate)
-      if (!options.json) printLines(planLines(plan))
-      else if (isOnlyPlan) printJson(balancePlanJson.write(plan))
-      if (isOnlyPlan) return
+      if (isOnlyPlan) return printPlan(plan, options)
+      if (!options.json) printPlan(plan, options)
       if (!yes && (options.json || !canAsk())) throw invalid('nothing was moved: add --yes to start, or --dry-run for the plan alone')
       if (!yes) await confirm('Start?')
-      status = await client.startBalance({ includesOlder })
+      try {
+        status = await client.startBalance({ includesOlder })
+      } catch (error) {
+        // New pins or a garbage collection may have evened out the disks since the plan.
+        const latest = isFault(error, 'refused') ? await planned(client, includesOlder) : undefined
+        if (!latest?.isEven) throw error
+        return printPlan(latest, options)
+      }
     }
     if (wait && !isDryRun) {
       if (!stop && !options.json) noteLine('The balance continues in the background. "flotilla peers balance --stop" stops it.')
@@ -105,6 +111,11 @@ async function followed(client: FlotillaClient, first: BalanceStatus): Promise<B
 /** `1.2 GB of 4.0 GB, 48.0 MB/s, about 1m left` */
 function progressOf({ bytes, bytesMax }: BalanceStatus, moves: Transfer | undefined): string {
   return [`${sizeOf(bytes)} of ${sizeOf(Math.max(bytes, bytesMax))}`, ...estimateTexts(moves ?? {})].join(', ')
+}
+
+function printPlan(plan: BalancePlan, { json }: { readonly json?: boolean | undefined }): void {
+  if (json) printJson(balancePlanJson.write(plan))
+  else printLines(planLines(plan))
 }
 
 function planLines({ isEven, peers, leftOut, unmoved, copies, bytes, bytesMax, isEstimate, movesSince }: BalancePlan): readonly string[] {
