@@ -51,20 +51,8 @@ export const balanceCommand = command({
     if (stop) await client.stopBalance()
     let status = await client.balance()
     if (status === null || (!stop && status.endedAt !== null)) {
-      const plan = await planned(client, includesOlder)
-      const isOnlyPlan = isDryRun || (plan.copies === 0 && !plan.isEstimate)
-      if (isOnlyPlan) return printPlan(plan, options)
-      if (!options.json) printPlan(plan, options)
-      if (!yes && (options.json || !canAsk())) throw invalid('nothing was moved: add --yes to start, or --dry-run for the plan alone')
-      if (!yes) await confirm('Start?')
-      try {
-        status = await client.startBalance({ includesOlder })
-      } catch (error) {
-        // New pins or a garbage collection may have evened out the disks since the plan.
-        const latest = isFault(error, 'refused') ? await planned(client, includesOlder) : undefined
-        if (!latest?.isEven) throw error
-        return printPlan(latest, options)
-      }
+      status = await planAndStart(client, { isDryRun, yes, includesOlder, json: options.json })
+      if (status === null) return
     }
     if (wait && !isDryRun) {
       if (!stop && !options.json) noteLine('The balance continues in the background. "flotilla peers balance --stop" stops it.')
@@ -75,6 +63,33 @@ export const balanceCommand = command({
     if (status.state === 'interrupted') throw new Failed()
   }
 })
+
+interface StartOptions {
+  readonly isDryRun: boolean
+  readonly yes: boolean
+  readonly includesOlder: boolean
+  readonly json: boolean
+}
+
+/** @returns `null` if it has only shown a plan */
+async function planAndStart(client: FlotillaClient, { isDryRun, yes, includesOlder, json }: StartOptions): Promise<BalanceStatus | null> {
+  const print = (plan: BalancePlan) => (json ? printJson(balancePlanJson.write(plan)) : printLines(planLines(plan)))
+  const plan = await planned(client, includesOlder)
+  const isOnlyPlan = isDryRun || (plan.copies === 0 && !plan.isEstimate)
+  if (isOnlyPlan || !json) print(plan)
+  if (isOnlyPlan) return null
+  if (!yes && (json || !canAsk())) throw invalid('nothing was moved: add --yes to start, or --dry-run for the plan alone')
+  if (!yes) await confirm('Start?')
+  try {
+    return await client.startBalance({ includesOlder })
+  } catch (error) {
+    // New pins or a garbage collection may have evened out the disks since the plan.
+    const latest = isFault(error, 'refused') ? await planned(client, includesOlder) : undefined
+    if (!latest?.isEven) throw error
+    print(latest)
+    return null
+  }
+}
 
 async function planned(client: FlotillaClient, includesOlder: boolean): Promise<BalancePlan> {
   using line = new ProgressLine()
@@ -111,11 +126,6 @@ async function followed(client: FlotillaClient, first: BalanceStatus): Promise<B
 /** `1.2 GB of 4.0 GB, 48.0 MB/s, about 1m left` */
 function progressOf({ bytes, bytesMax }: BalanceStatus, moves: Transfer | undefined): string {
   return [`${sizeOf(bytes)} of ${sizeOf(Math.max(bytes, bytesMax))}`, ...estimateTexts(moves ?? {})].join(', ')
-}
-
-function printPlan(plan: BalancePlan, { json }: { readonly json?: boolean | undefined }): void {
-  if (json) printJson(balancePlanJson.write(plan))
-  else printLines(planLines(plan))
 }
 
 function planLines({ isEven, peers, leftOut, unmoved, copies, bytes, bytesMax, isEstimate, movesSince }: BalancePlan): readonly string[] {
