@@ -81,6 +81,11 @@ test('events --since leaves out earlier events', async () => {
 test('metrics are listed by name, and those of a silent peer are alerts', async () => {
   const cluster = await testCluster({ peers: 3 })
   changeOverview(cluster, {}, [{ freeBytes: 12_345_678_901 }, {}, { role: 'unreachable', silentMs: 60_000 }])
+  // The graph is read twice, and the peers could report the links of their Kubos in between.
+  const peers = await Array.fromAsync(cluster.peers())
+  cluster.peers = async function* () {
+    yield* peers
+  }
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   assert.equal((await run('health', 'metrics')).out, 'freespace\nping\npinqueue\ntag:group\n')

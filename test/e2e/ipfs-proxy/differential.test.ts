@@ -6,6 +6,7 @@ import { isAtLeast } from '../../../src/kubo/versions.ts'
 import { until } from '../../support/until.ts'
 import { type Case, nowhere } from './case.ts'
 import { timedOutPinCases } from './cases/pins.ts'
+import type { Difference } from './compare.ts'
 import { commands, facts } from './coverage.ts'
 import { type Allowed, allowed, isAllowed, pending } from './differences.ts'
 import { type Asked, allCases, ask } from './differential.ts'
@@ -67,10 +68,16 @@ describe('nobody can tell the proxy from Kubo', () => {
     const [{ text }] = await Promise.all([kubo.kubo.call('dag/put', form), proxy.kubo.call('dag/put', form)])
     const incomplete: string = JSON.parse(text).Cid['/']
     for (const one of timedOutPinCases(incomplete)) {
-      const wrong = (await ask(one, kubo, proxy, 60_000)).filter(difference => !isAllowed(one.title, difference, allowed))
+      const found = await ask(one, kubo, proxy, 60_000)
+      const wrong = found.filter(difference => !isAllowed(one.title, difference, allowed) && !isOtherTimeoutText(difference))
       assert.deepEqual(wrong, [], one.title)
     }
     const failed = [nowhere, incomplete]
     await until('the pins are gone', async () => (await Array.fromAsync(client.allocations())).every(({ cid }) => !failed.includes(cid)))
   })
 })
+
+/** With progress, Kubo selects between the pin's error and the end of its context (`pin.go`). If both are ready, either text may come. */
+function isOtherTimeoutText({ kubo, proxy }: Difference): boolean {
+  return kubo === 'X-Stream-Error: pin: context deadline exceeded' && proxy === 'X-Stream-Error: context deadline exceeded'
+}
