@@ -100,9 +100,11 @@ export class Broadcaster implements AsyncDisposable {
       this.#pages.delete(key)
       throw error
     })
-    if (page.items.length > 0 || page.cursor === this.#cursor) return page
-    // The reader is ahead of this peer.
+    if (page.items.length > 0) return page
+    // An empty page may end at a cursor with the same key, so a reader would get it from the cache again and again, without any waiting.
     this.#pages.delete(key)
+    if (page.cursor === this.#cursor) return page
+    // The reader is ahead of this peer.
     const { missing } = page
     await this.#next()
     return { items: [], cursor, missing }
