@@ -252,3 +252,20 @@ test('a search finds every request of a pin, and an owner gets only the changes 
   assert.equal((await resumed(null))[0], '')
   assert.equal((await resumed(both, null))[0], 'a/contract removed')
 })
+
+test('readers that lag behind the heartbeats of an idle feed do not freeze the peer', async () => {
+  const network = new MemoryNetwork()
+  const [peer, other] = [new FeedPeer(a, network), new FeedPeer(b, network)]
+  await using _other = other.feed
+  await using feed = peer.feed
+  await using prompt = feed.pages()
+  await using slow = feed.pages()
+  await using slower = feed.pages()
+  await Promise.all([prompt, slow, slower].map(reader => reader.next()))
+  for (const reader of [prompt, slow, prompt, slower]) assert.deepEqual((await reader.next()).value?.items, [])
+
+  setImmediate(() => peer.apply(1, new Map([[testCid(1), 'new']])))
+  // A reader that never yields to the event loop gets a heartbeat before that change is applied.
+  await slower.next()
+  assert.equal(peer.index, 1)
+})
