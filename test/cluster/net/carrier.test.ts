@@ -1,7 +1,7 @@
 /** Streams for content between members, on real sockets. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { once } from 'node:events'
+import { once, setMaxListeners } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { finished } from 'node:stream/promises'
@@ -121,17 +121,33 @@ test('the streams of a member are bounded, and those that it does not dial expir
   await request()
 })
 
-test('a burst of streams has fewer handshakes at a time than the listener allows one address', async () => {
+// The handshakes stay unanswered. Both ends share this thread, so on a busy machine dozens of real ones would exceed the dial timeout.
+test('a burst of streams has fewer handshakes at a time than the listener allows one address', async t => {
   await using pair = await openPair()
-  const waiting = { now: 0, most: 0 }
-  using _ = pair.server.carrier.serve('greeting', stream => {
-    waiting.most = Math.max(waiting.most, ++waiting.now)
-    stream.write('hello', () => waiting.now--)
-    stream.end()
-  })
-  const greet = async () => String(await readAll(await pair.client.carrier.open(pair.server.self, 'greeting')))
-  assert.deepEqual(new Set(await Promise.all(Array.from({ length: 200 }, greet))), new Set(['hello']))
-  assert.ok(waiting.most <= 64, `${waiting.most} streams waited for their handshakes`)
+  const { client, server, served } = pair
+  const silent = createServer(socket => socket.on('error', () => {}).resume())
+  t.after(() => silent.close())
+  await once(silent.listen(0, '127.0.0.1'), 'listening')
+  const addressesOf = () => [`/ip4/127.0.0.1/tcp/${(silent.address() as AddressInfo).port}`]
+  using carrier = new Carrier({ rpc: client, clock: new ManualClock(), addressesOf })
+  const abort = new AbortController()
+  setMaxListeners(0, abort.signal)
+
+  const burst = Promise.allSettled(Array.from({ length: 200 }, () => carrier.open(server.self, 'test', abort)))
+  await once(silent, 'connection')
+  // Calls are served in order, so by now the server has seen every request for a ticket.
+  await client.call(server.self, 'echo', new Uint8Array())
+  const handshakes = served.length
+  abort.abort()
+  await burst
+
+  assert.ok(handshakes > 1 && handshakes <= 64, `${handshakes} handshakes began at once`)
+})
+
+test('open streams do not count against the limit of handshakes', async () => {
+  await using pair = await openPair()
+  for (let count = 0; count < 65; count++) await pair.open()
+  assert.equal(pair.served.filter(({ destroyed }) => !destroyed).length, 65)
 })
 
 test('after one failed handshake, a member that was just reached is dialled again', async () => {
