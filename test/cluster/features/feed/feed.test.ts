@@ -8,9 +8,10 @@ import type { PinChange } from '../../../../cluster/state/draft.ts'
 import type { LocalStatus } from '../../../../cluster/tracker/tracker-api.ts'
 import type { Scoped } from '../../../../src/api/call-options.ts'
 import type { Change, FeedOptions, FeedPage } from '../../../../src/api/feed.ts'
-import { systemClock } from '../../../../src/runtime/clock.ts'
+import { type Clock, systemClock } from '../../../../src/runtime/clock.ts'
 import type { Cid, ClusterEvent, Overview, PeerId, Pin } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
+import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryNetwork } from '../../../support/memory-rpc.ts'
 import { requestOf, sharedPin } from '../../../support/shared-pins.ts'
 import { startCluster } from '../../../support/test-cluster.ts'
@@ -36,7 +37,7 @@ class FeedPeer {
   readonly feed: Feed
   #recorder: ChangeRecorder
 
-  constructor(id: PeerId, network: MemoryNetwork, { isOld = false }: { isOld?: boolean } = {}) {
+  constructor(id: PeerId, network: MemoryNetwork, { isOld = false, clock = systemClock }: { isOld?: boolean; clock?: Clock } = {}) {
     const rpc = network.open(id)
     rpc.setMembers(ids.map(id => ({ id })))
     const listen = <T>(to: Set<T>, listener: T) => {
@@ -50,7 +51,7 @@ class FeedPeer {
         ...{ priorityPin: false, timestamp: 0, progress: null }
       })
     }
-    const record = () => new ChangeRecorder({ rpc, tracker, wantedPin: async () => undefined, clock: systemClock })
+    const record = () => new ChangeRecorder({ rpc, tracker, wantedPin: async () => undefined, clock })
     this.#recorder = record()
     if (!isOld) this.#recorder.start()
     this.restart = () => {
@@ -61,7 +62,7 @@ class FeedPeer {
     const peer = this
     this.feed = new Feed({
       self: id,
-      view: new CopiesView({ rpc, clock: systemClock }),
+      view: new CopiesView({ rpc, clock }),
       pinset: {
         get index() {
           return peer.index
@@ -79,7 +80,7 @@ class FeedPeer {
       overview: () => this.overview,
       clusterId: () => 'e2c5b7f0e2c5b7f0',
       requireState: () => {},
-      clock: systemClock
+      clock
     })
   }
 
@@ -254,18 +255,22 @@ test('a search finds every request of a pin, and an owner gets only the changes 
 })
 
 test('readers that lag behind the heartbeats of an idle feed do not freeze the peer', async () => {
-  const network = new MemoryNetwork()
-  const [peer, other] = [new FeedPeer(a, network), new FeedPeer(b, network)]
+  const [network, clock] = [new MemoryNetwork(), new ManualClock()]
+  // Reading the clock takes time, so a busy loop that waits for a heartbeat fails this test and does not hang it.
+  const monotonicMs = () => {
+    clock.jump(1)
+    return clock.monotonicMs()
+  }
+  const [peer, other] = [new FeedPeer(a, network, { clock: { ...clock, monotonicMs } }), new FeedPeer(b, network, { clock })]
   await using _other = other.feed
   await using feed = peer.feed
   await using prompt = feed.pages()
   await using slow = feed.pages()
   await using slower = feed.pages()
-  await Promise.all([prompt, slow, slower].map(reader => reader.next()))
-  for (const reader of [prompt, slow, prompt, slower]) assert.deepEqual((await reader.next()).value?.items, [])
+  await clock.settle(Promise.all([prompt, slow, slower].map(reader => reader.next())))
+  for (const reader of [prompt, slow, prompt, slower]) assert.deepEqual((await clock.settle(reader.next())).value?.items, [])
 
   setImmediate(() => peer.apply(1, new Map([[testCid(1), 'new']])))
   // A reader that never yields to the event loop gets a heartbeat before that change is applied.
-  await slower.next()
-  assert.equal(peer.index, 1)
+  assert.equal(await clock.settle(slower.next().then(() => peer.index)), 1)
 })
