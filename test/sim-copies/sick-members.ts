@@ -114,7 +114,8 @@ async function pinBeside(world: World, { content, through: { peer }, sick, repli
   if (peer === null) throw new Error('a healthy member does not run')
   const { cid } = content
   const signal = deadline(awaitedMs)
-  const hasTwoCopies = () => world.kubos.filter(({ pins }) => pins.has(cid)).length >= 2
+  // If two peers share a Kubo, the second `pin/add` suspends the pin that the first has made.
+  const hasTwoCopies = () => world.kubos.filter(({ pins, suspendedPins }) => pins.has(cid) || suspendedPins.has(cid)).length >= 2
   world.provider.add(content, null)
   try {
     const pin = () => peer.pin(cid, { ...replication, userAllocations: [sick.id], isPlacedByHand: false, signal })
