@@ -148,7 +148,9 @@ export const holdScripts: Scripts = {
       a.kubo.add(content, null)
       const [outcome] = await Array.fromAsync(peerB.restoreTrash({ cids: [cid] }))
       const isElsewhere = world.kubos.some(kubo => kubo !== a.kubo && kubo.canRead(content))
-      if (outcome?.content === 'present' && !isElsewhere && !world.plan.isKuboShared && !a.kubo.pins.has(cid))
+      // If the others have noticed the outage in time, `a` has got the pin, and makes its copy after the restore.
+      const isHolder = world.log.pins.get(cid)?.allocations.includes(a.id)
+      if (outcome?.content === 'present' && !isElsewhere && !isHolder && !world.plan.isKuboShared && !a.kubo.pins.has(cid))
         world.fail('a restore tells the truth about content', `${cid} is said to be present, but the next garbage collection takes it`)
     })
   },
