@@ -55,7 +55,7 @@ interface Assignment {
   readonly atMs: number
 }
 
-/** Older pins are left to `repinning.ts`. */
+/** Older pins are left to `repinning.ts`, as are those that this peer got with a snapshot. */
 const recentPinsMax = 10_000
 /** A client that pins and then waits begins its wait within this time. */
 const justChangedMs = 30_000

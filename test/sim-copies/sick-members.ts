@@ -64,6 +64,8 @@ export async function runSickMembers(
     await clock.sleep(reportsMs + random.below(5_000))
     const sick = random.any(random.pick([members, members.filter(({ id }) => id === log.leader)])) as Member
     const healthy = members.filter(({ kubo }) => kubo !== sick.kubo)
+    // A peer that is far enough behind for a snapshot would be a second sick member.
+    log.sendsSnapshots = false
     const pins = replications.flatMap(replication =>
       [true, false].map(async isAwaited => {
         const call = { content: unused.pop() as Block, through: random.any(healthy) as Member, sick, replication, isAwaited }
@@ -77,6 +79,7 @@ export async function runSickMembers(
     world.count(name)
     const end = begin(sick, world)
     await Promise.all(pins)
+    log.sendsSnapshots = true
     await end()
     await converge()
   }
