@@ -289,8 +289,11 @@ export class Reconciler {
   }
 
   async #sweepAndRefill(next: NextSweep, signal: AbortSignal): Promise<Pause> {
-    const { clock, hasCapacity } = this.#parts
+    const { records, clock, hasCapacity } = this.#parts
     const { recoverIntervalMs } = this.#settings
+    const isFirstRun = next.dueMs === Number.NEGATIVE_INFINITY
+    // The first sweep can take minutes, in which a restarted peer would seem to have no copies.
+    if (isFirstRun) await records.count(signal)
     const startMs = clock.monotonicMs()
     if (startMs >= next.dueMs || (this.#isSweepRequested && startMs >= next.earliestMs)) {
       this.#isSweepRequested = false

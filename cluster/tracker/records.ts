@@ -117,6 +117,11 @@ export class Records {
     this.#sweeps = value === undefined ? 0 : numberOf('', value)
   }
 
+  /** Makes the counts exact. It takes a small part of the time of a sweep, and does not need Kubo. */
+  async count(signal: AbortSignal): Promise<void> {
+    for await (const _ of this.all()) signal.throwIfAborted()
+  }
+
   /** The number of wanted pins that Kubo has. Exact once all records were listed from the beginning. */
   get pinned(): number {
     return this.#counts.pinned

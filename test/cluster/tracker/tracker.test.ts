@@ -251,6 +251,16 @@ test('what Kubo lost is pinned again when it comes back', async () => {
   assert.equal(world.fake.pinned.length, 41)
 })
 
+test('a restarted peer counts its copies before it has compared them with Kubo', async () => {
+  await using world = await TrackerWorld.open()
+  world.tracker.start()
+  for (const one of many(30)) world.want(one)
+  await world.idle()
+  await world.restart(() => void world.fake.faults.set('pin/ls', { type: 'hang' }))
+  await until('the copies to be counted', () => world.tracker.counts().pinned === 30)
+  assert.equal(world.tracker.recordsAgeMs, null)
+})
+
 test('a manual pin stays that is direct in place of a recursive one, or is made right after an upload', async () => {
   await using world = await TrackerWorld.open()
   world.tracker.start()
