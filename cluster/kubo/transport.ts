@@ -249,7 +249,7 @@ export class Transport implements AsyncDisposable {
         onResponseData(_controller, chunk) {
           try {
             if (onLine && status === 200) read(lines.push(chunk))
-            else if ((text += lines.decoder.write(chunk)).length > textMax) throw new SyntaxError('the response is too long')
+            else if ((text += lines.decoder.write(chunk)).length > textMax) throw new ResponseTooLong(textMax)
           } catch (error) {
             fail(error)
           }

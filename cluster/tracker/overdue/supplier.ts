@@ -13,8 +13,9 @@ import type { Cid, PeerId } from '../../../src/types.ts'
 import type { Bitswap } from '../../kubo/bitswap.ts'
 import type { BlockBatches } from '../../kubo/block-batches.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
+import { ResponseTooLong } from '../../kubo/transport.ts'
 import { blockBytesMax, OversizedBlocks, type RunningFetch } from './oversized-blocks.ts'
-import { overdueMs, type Want, Wantlist } from './wantlist.ts'
+import { emptyFile, overdueMs, type Want, Wantlist } from './wantlist.ts'
 
 /** The Kubos of the other members, one by one. CIDs are in version 1. */
 export interface MemberKubos {
@@ -49,6 +50,8 @@ const freshPause = { fromMs: 200, toMs: 3_000 }
 const readIntervalMs = 1_000
 /** While Bitswap is stuck, each level of a DAG waits for the next reading. */
 const stuckIntervalMs = 40
+/** The least pause between two readings for each leaked want. Reading those then takes a few percent of a core, however many they are. */
+const leakedWantMs = 0.1
 /** Kubo reports progress twice a second, so only a longer pause is a stall. */
 const stalledMs = 750
 /** Blocks in one question to a member. Each that it lacks delays the next question, so dead CIDs cost it 250 lookups a second at most. */
@@ -62,8 +65,6 @@ const readBlocksMax = 8
 const sendersMax = 4
 /** After this time a second member is asked for the same block, because the first may have frozen. */
 const hedgeMs = 2_000
-/** An empty file in version 1, with the default hash function. */
-const emptyFile = 'bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku' as Cid
 
 export class Supplier {
   readonly #parts: SupplierParts
@@ -88,6 +89,7 @@ export class Supplier {
   check(): void {
     const { fetches, clock } = this.#parts
     const nowMs = clock.monotonicMs()
+    if (nowMs - this.#readMs < leakedWantMs * this.#wantlist.leakedCount) return
     const pauses = fetches().map(({ idleMs }) => idleMs)
     const isIntervalOver = nowMs - this.#readMs >= readIntervalMs
     const isWorthReading = (ms: number) =>
@@ -110,7 +112,7 @@ export class Supplier {
     this.#calls.abort(new Error('no pin waits for blocks'))
     this.#calls[Symbol.dispose]()
     this.#calls = undefined
-    this.#wantlist.update([], this.#parts.clock.monotonicMs())
+    this.#wantlist.clear(this.#parts.clock.monotonicMs())
   }
 
   #checkWhileStuck(): void {
@@ -150,15 +152,15 @@ export class Supplier {
     for (const want of wants) if (want.isEmpty && this.#isNeeded(want)) await this.#supply(want, new Uint8Array(), signal)
   }
 
-  /** If Kubo's login does not allow the command, the one block that ordinary uploads lack is assumed to be wanted. */
+  /** While the list cannot be had, the one block that ordinary uploads lack is assumed to be wanted. */
   async #readWantlist(signal: AbortSignal): Promise<readonly string[]> {
     const { bitswap, clock, log } = this.#parts
     if (clock.monotonicMs() < this.#refusedUntilMs) return [emptyFile]
     try {
       return await bitswap.wantlist({ signal })
     } catch (error) {
-      if (!isFault(error, 'kubo_error') || error.fault.status !== 403) throw error
-      const reason = 'Kubo refuses /api/v0/bitswap/wantlist: add it to the AllowedPaths of this login'
+      const reason = lastingReasonOf(error)
+      if (reason === undefined) throw error
       if (!Number.isFinite(this.#refusedUntilMs)) log.warn({ reason }, 'blocks that Bitswap does not send cannot be found')
       this.#refusedUntilMs = clock.monotonicMs() + retryMaxMs
       return [emptyFile]
@@ -252,6 +254,7 @@ export class Supplier {
     want.suppliedMs = clock.monotonicMs()
     try {
       await bitswap.supply({ cid: want.cid, bytes }, { signal })
+      want.storedMs = clock.monotonicMs()
       return true
     } catch (error) {
       if (!signal.aborted) log.debug({ cid: want.cid, reason: messageOf(error) }, 'overdue block was not stored')
@@ -271,6 +274,13 @@ export class Supplier {
     const isUnderWay = want.senders.size > 1 || want.senders.values().some(sinceMs => nowMs - sinceMs < hedgeMs)
     return !isUnderWay && want.oversizeBytes === undefined && this.#isNeeded(want)
   }
+}
+
+/** Why the wantlist cannot be read, if that stays so until a person acts. */
+function lastingReasonOf(error: unknown): string | undefined {
+  if (error instanceof ResponseTooLong) return 'the wantlist of Kubo is too long to be read: restart Kubo to clear it'
+  const isRefused = isFault(error, 'kubo_error') && error.fault.status === 403
+  return isRefused ? 'Kubo refuses /api/v0/bitswap/wantlist: add it to the AllowedPaths of this login' : undefined
 }
 
 /** Kubo may want one block in both versions of its CID. */

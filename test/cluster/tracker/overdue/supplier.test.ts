@@ -1,7 +1,7 @@
 /** Which members are asked for overdue blocks, and when. Real Kubos are in test/e2e/overdue-blocks.test.ts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { KuboError } from '../../../../cluster/kubo/transport.ts'
+import { KuboError, ResponseTooLong } from '../../../../cluster/kubo/transport.ts'
 import { type MemberKubos, Supplier } from '../../../../cluster/tracker/overdue/supplier.ts'
 import { Tasks } from '../../../../src/runtime/lifetime.ts'
 import { openLog } from '../../../../src/runtime/log.ts'
@@ -16,7 +16,14 @@ const emptyFile = blockOf(new Uint8Array()).cid
 /** One fetch is stalled, and both members have all of `dags`. */
 function world() {
   const [clock, dags] = [new ManualClock(), new Dags()]
-  const kubo = { wants: new Set<Cid>(), stored: new Set<Cid>(), supplied: [] as Cid[], isRefusing: false }
+  const kubo = {
+    wants: new Set<Cid>(),
+    stored: new Set<Cid>(),
+    leaked: new Set<Cid>(),
+    supplied: [] as Cid[],
+    readings: 0,
+    error: null as Error | null
+  }
   const calls = { begun: [] as string[], running: 0, frozen: '' }
   const denied = new Set<Cid>()
   const blocksOf = (cids: readonly Cid[]) => cids.flatMap(cid => dags.below(cid).take(1).toArray())
@@ -39,7 +46,11 @@ function world() {
   const fetch = { root: dags.leaf(), nodes: 1, idleMs: 1_000, signal: new AbortController().signal, abort: assert.ifError }
   const supplier = new Supplier({
     bitswap: {
-      wantlist: async () => (kubo.isRefusing ? Promise.reject(new KuboError(403, 'Kubo RPC Access Denied')) : [...kubo.wants]),
+      async wantlist() {
+        if (kubo.error) throw kubo.error
+        kubo.readings++
+        return [...kubo.leaked, ...kubo.wants]
+      },
       async supply({ cid }) {
         kubo.supplied.push(cid)
         kubo.wants.delete(cid)
@@ -64,7 +75,10 @@ function world() {
     kubo.wants.add(cid)
     return cid
   }
-  return { clock, dags, kubo, calls, denied, supplier, want }
+  const leak = (count: number) => {
+    for (const cid of Array.from({ length: count }, () => dags.leaf())) for (const cids of [kubo.leaked, kubo.stored]) cids.add(cid)
+  }
+  return { clock, dags, kubo, calls, denied, supplier, want, leak }
 }
 
 test('an empty block is supplied at the first check, and another one when it is overdue, by one member', async () => {
@@ -145,9 +159,46 @@ test('a denied block is not supplied, and no member sends one that Kubo has', as
   assert.deepEqual([kubo.supplied, calls.begun], [[...kubo.stored], ['near sizes', 'far sizes']])
 })
 
-test('a Kubo whose login does not allow the wantlist still gets the empty file', async () => {
-  const { clock, kubo } = world()
-  kubo.isRefusing = true
+for (const [kind, error] of Object.entries({
+  'whose login does not allow the wantlist': new KuboError(403, 'Kubo RPC Access Denied'),
+  'whose wantlist is too long to be read': new ResponseTooLong(16 << 20)
+}))
+  test(`a Kubo ${kind} still gets the empty file`, async () => {
+    const { clock, kubo } = world()
+    kubo.error = error
+    await clock.advance(300)
+    assert.deepEqual(kubo.supplied, [emptyFile])
+  })
+
+test('wants that Kubo has leaked are supplied once and then one in ten seconds, also after the last pin has ended', async () => {
+  const { clock, kubo, supplier, leak } = world()
+  leak(100)
+  await clock.advance(5_000)
+  assert.equal(kubo.supplied.splice(0).length, 100)
+  supplier.reset()
+  await clock.advance(100_000)
+  assert.equal(kubo.supplied.length, 10)
+})
+
+test('a leaked want gets its block again after a garbage collection', async () => {
+  const { clock, kubo, calls, leak } = world()
+  leak(1)
+  await clock.advance(5_000)
+  kubo.stored.clear()
+  await clock.advance(10_000)
+  assert.deepEqual([kubo.supplied.length, calls.begun.at(-1)], [2, 'near read'])
+})
+
+test('more leaked wants than are followed do not delay the empty file, and make readings rare', async () => {
+  const { clock, kubo, want, leak } = world()
+  leak(20_001)
+  want(emptyFile)
   await clock.advance(300)
   assert.deepEqual(kubo.supplied, [emptyFile])
+
+  await clock.advanceUntil('many have been supplied', () => kubo.supplied.length > 5_000)
+  await clock.advance(5_000)
+  kubo.readings = 0
+  await clock.advance(5_000)
+  assert.ok(kubo.readings < 10, `${kubo.readings} readings`)
 })
