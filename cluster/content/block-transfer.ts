@@ -18,11 +18,13 @@ import { ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
+import { Watchdog } from '../../src/runtime/watchdog.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
+import { reasons } from '../health/availability.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { KuboBlocks } from './kubo-blocks.ts'
+import type { BlockRequest, KuboBlocks } from './kubo-blocks.ts'
 
 export interface BlockTransferParts {
   readonly self: PeerId
@@ -34,7 +36,7 @@ export interface BlockTransferParts {
   readonly members: () => readonly KnownPeer[]
   /** @throws ClusterError `not_ready` while this peer cannot know the deny rules */
   readonly requireState: () => void
-  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly clock: Pick<Clock, 'monotonicMs' | 'every'>
 }
 
 /** For blocks that are to go into this peer's Kubo. */
@@ -57,6 +59,8 @@ interface Search {
 export const transfersMax = 16
 /** For this time a member that was silent is not asked for blocks, or it would cost its time limit in every call. */
 export const silentMs = 60_000
+/** A member that is reported as down gets only this long for its next block. It is still asked, because the report may be out of date. */
+const downSilenceMs = 2_000
 /** A member is far if an empty call takes longer than this. That is four round trips. */
 const farMs = 100
 const probedMax = 5
@@ -187,14 +191,14 @@ export class BlockTransfer {
     cids: readonly Cid[],
     call: { left: Map<Cid, Search>; failures: Map<PeerId, string>; ahead: number; isUnverified: boolean; signal: AbortSignal | undefined }
   ): AsyncIterable<Block | MissingBlock> {
-    const { kubos, clock } = this.#parts
+    const { clock } = this.#parts
     const { left, failures, ahead, isUnverified, signal } = call
     let failure = failures.get(member.id) ?? this.#absenceOf(member)
     // What follows a denied or damaged block may lie below it.
     let isAheadWelcome = true
     try {
       const isAsked = failure === undefined && cids.length > 0
-      for await (const block of isAsked ? kubos.ask(member.id, { action: 'read', cids, ahead }, { signal }) : []) {
+      for await (const block of isAsked ? this.#askUnlessDown(member.id, { action: 'read', cids, ahead }, { signal }) : []) {
         const search = left.get(block.cid)
         if ('kind' in block) {
           isAheadWelcome = false
@@ -219,6 +223,17 @@ export class BlockTransfer {
     for (const cid of cids) left.get(cid)?.obstacles.push({ kind: 'unreachable', reason })
   }
 
+  /** A frozen Kubo or peer is reported within seconds, long before the time limit of a call. */
+  async *#askUnlessDown(peer: PeerId, request: BlockRequest, { signal }: Abortable): ReturnType<KuboBlocks['ask']> {
+    const { kubos, members, clock } = this.#parts
+    using limit = new Limit([signal])
+    using watchdog = new Watchdog(clock, downSilenceMs, () => {
+      if (members().some(member => member.id === peer && isDown(member)))
+        limit.abort(new ClusterError({ code: 'peer_unreachable', peer }, 'it or its Kubo does not answer'))
+    })
+    yield* watchdog.watch(kubos.ask(peer, request, limit))
+  }
+
   #reportUnanswered({ id }: KnownPeer, cids: readonly Cid[], left: ReadonlyMap<Cid, Search>): void {
     const blocks = cids.flatMap(cid => {
       const root = left.get(cid)?.root
@@ -233,7 +248,7 @@ export class BlockTransfer {
     return members.toSorted((a, b) => Number(b.id === sender) - Number(a.id === sender))
   }
 
-  /** For each root the members: its holders first, among equals this peer first, and the others in turn. */
+  /** For each root the members: its holders first, among equals this peer first, and the others in turn. Those that are down come last. */
   async #ordersOf(
     roots: ReadonlySet<Cid>,
     { onlyOthers = false, first: preferred }: ReadOrder = {}
@@ -245,7 +260,7 @@ export class BlockTransfer {
     const orderOf = async (root: Cid) => {
       const pin = await pinset.get(root)
       const rankOf = ({ id }: KnownPeer) => (id === preferred ? 2 : Number(pin && holds(id, pin)) || 0)
-      return [root, all.toSorted((a, b) => rankOf(b) - rankOf(a))] as const
+      return [root, all.toSorted((a, b) => Number(isDown(a)) - Number(isDown(b)) || rankOf(b) - rankOf(a))] as const
     }
     return new Map(await Promise.all([...roots].map(orderOf)))
   }
@@ -279,6 +294,10 @@ export class BlockTransfer {
   }
 }
 
+function isDown({ isAlive, unavailable }: KnownPeer): boolean {
+  return !isAlive || unavailable === reasons.kuboDown
+}
+
 /** What `find` or `write` has said about a block, with the name of the member if the cause lies there. */
 function noteAt(member: KnownPeer, note: MissingBlock): MissingBlock {
   if (note.kind === 'damaged') return { ...note, reason: `the Kubo of ${nameOf(member)} has it damaged: ${note.reason}` }
@@ -292,8 +311,8 @@ function obstacleAt(member: KnownPeer, { cid, kind, reason }: MissingBlock): Mis
 function verdictOf(cid: Cid, obstacles: Search['obstacles']): MissingBlock {
   const kind = missingKinds.findLast(kind => obstacles.some(obstacle => obstacle.kind === kind))
   if (kind === undefined) return { cid, kind: 'absent', reason: 'no peer has it' }
-  const reasons = obstacles.slice(0, 3).map(({ reason }) => reason)
-  return { cid, kind, reason: reasons.join('; ') }
+  const first = obstacles.slice(0, 3).map(({ reason }) => reason)
+  return { cid, kind, reason: first.join('; ') }
 }
 
 function named(error: unknown, member: KnownPeer): unknown {

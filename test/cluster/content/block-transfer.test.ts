@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { BlockTransfer, silentMs, transfersMax } from '../../../cluster/content/block-transfer.ts'
 import { DiskReserve } from '../../../cluster/content/disk-reserve.ts'
 import { KuboBlocks } from '../../../cluster/content/kubo-blocks.ts'
+import { reasons } from '../../../cluster/health/availability.ts'
 import type { BlockFault } from '../../../cluster/kubo/block-faults.ts'
 import type { Accept } from '../../../cluster/net/carrier.ts'
 import type { CarrierStream } from '../../../cluster/net/carrier-stream.ts'
@@ -31,6 +32,8 @@ function open(holders: readonly PeerId[]) {
     /** These members send wrong bytes. */
     rotten: new Set<PeerId>(),
     down: new Set<PeerId>(),
+    /** The Kubos of these members are reported as down. */
+    withoutKubo: new Set<PeerId>(),
     denied: new Set<Cid>(),
     /** Runs in a holder before each block that it sends. */
     before: async (_peer: PeerId, _sent: number, _signal: AbortSignal) => {}
@@ -76,7 +79,15 @@ function open(holders: readonly PeerId[]) {
       get: async () => ({ type: 'pin', allocations: holders }) as Pin
     },
     isDenied: cid => state.denied.has(cid),
-    members: () => [a, b, c].map(id => ({ id, name: id, ipfsId: null, ipfsAddresses: [], isAlive: !state.down.has(id) })),
+    members: () =>
+      [a, b, c].map(id => ({
+        id,
+        name: id,
+        ipfsId: null,
+        ipfsAddresses: [],
+        isAlive: !state.down.has(id),
+        unavailable: state.withoutKubo.has(id) ? reasons.kuboDown : undefined
+      })),
     reportDamage: (peer, blocks) => state.reported.push(...blocks.map(({ cid }) => `${peer} ${cid}`)),
     requireState() {},
     clock
@@ -118,6 +129,28 @@ test('a silent holder costs its time limit once, its call is aborted, and later 
   assert.deepEqual(await world.read([cid]), [cid])
 })
 
+for (const [part, reported] of [
+  ['Kubo', 'withoutKubo'],
+  ['peer', 'down']
+] as const)
+  test(`a holder whose ${part} freezes delays a read only until that is reported, and later reads not at all`, async () => {
+    await using world = open([b, c])
+    const { clock, state } = world
+    const cid = world.dags.leaf()
+    state.before = async (peer, _sent, signal) => void (peer === b && (await aborted(signal)))
+    void clock.sleep(5_000).then(() => state[reported].add(b))
+    for (let read = 0; read < 3; read++) assert.deepEqual(await world.read([cid]), [cid])
+    assert.deepEqual(state.asked, [b, c, c, c])
+    assert.ok(clock.monotonicMs() < 6_000, `it took ${clock.monotonicMs()} ms`)
+  })
+
+test('a Kubo that is back before its report says so gives its blocks', async () => {
+  await using world = open([b])
+  const cid = world.dags.leaf()
+  world.state.withoutKubo.add(b)
+  assert.deepEqual(await world.read([cid]), [cid])
+})
+
 test('a block is absent only if every member says so', async () => {
   await using world = open([a])
   const cid = new Dags().leaf()
@@ -127,7 +160,7 @@ test('a block is absent only if every member says so', async () => {
 })
 
 test('a block that a Kubo does not give is asked of the next holder, or fails alone with its reason', async () => {
-  const reasons = new Map<BlockFault, string>([
+  const texts = new Map<BlockFault, string>([
     ['corrupt', 'damaged: the copy of peer b is damaged'],
     ['unreadable', 'unreachable: at peer b, Kubo cannot read it: input/output error'],
     ['blocked', "unreachable: at peer b, it is on Kubo's own denylist"],
@@ -136,9 +169,9 @@ test('a block that a Kubo does not give is asked of the next holder, or fails al
   ])
   for (const holders of [[b], [b, c]]) {
     await using world = open(holders)
-    for (const fault of reasons.keys()) world.state.faults.set(world.dags.leaf(), fault)
+    for (const fault of texts.keys()) world.state.faults.set(world.dags.leaf(), fault)
     const [bad, good] = [[...world.state.faults.keys()], world.dags.leaf()]
-    assert.deepEqual(await world.read([...bad, good]), [good, ...(holders.includes(c) ? bad : reasons.values())])
+    assert.deepEqual(await world.read([...bad, good]), [good, ...(holders.includes(c) ? bad : texts.values())])
   }
 })
 
