@@ -32,8 +32,10 @@ export class PinLifecycle {
   readonly #random: Random
   readonly #documents: Document[] = []
   readonly #agreed = new Map<Cid, Expected>()
-  /** Pins that were made directly in a Kubo, with their names; `null` if the name may have changed. */
-  readonly #byHand = new Map<number, Map<Cid, string | null>>()
+  /** Pins that were made directly in a Kubo, with their names. */
+  readonly #byHand = new Map<number, Map<Cid, string>>()
+  /** Manual pins that an upload through the peer of their Kubo has replaced. The peer may or may not have known them by then. */
+  readonly #replaced = new Set<`${number} ${Cid}`>()
   #down: number | null = null
   #names = 0
   /** All calls, to explain a failure. */
@@ -93,13 +95,12 @@ export class PinLifecycle {
       }
       await until(
         `Kubo ${number} has no pin too many`,
-        async () => [...(await this.#pinsOf(number)).keys()].every(cid => wanted.has(cid)),
+        async () => [...(await this.#pinsOf(number)).keys()].every(cid => wanted.has(cid) || this.#replaced.has(`${number} ${cid}`)),
         settleMs
       )
       const names = await this.#pinsOf(number)
       for (const [cid, name] of this.#byHand.get(number) ?? [])
-        if (name === null) assert.ok(names.has(cid), `${cid}, pinned by hand in Kubo ${number}, is gone`)
-        else assert.equal(names.get(cid), name, `${cid}, pinned by hand in Kubo ${number}`)
+        assert.equal(names.get(cid), name, `${cid}, pinned by hand in Kubo ${number}`)
     }
   }
 
@@ -109,14 +110,14 @@ export class PinLifecycle {
     const document = this.#random.pick(this.#documents as [Document, ...Document[]])
     const name = this.#random.chance(0.5) ? this.#name() : undefined
     const named = name === undefined ? '' : `&pin-name=${name}`
-    const { status, text } = await this.#proxy(`add?cid-version=1&chunker=size-1024&quieter=true${named}`, document.content)
+    const through = this.#through()
+    const { status, text } = await this.#proxy(`add?cid-version=1&chunker=size-1024&quieter=true${named}`, document.content, through)
     this.history.push(`  ${document.cid} ${named}: ${status} ${text.trim()}`)
     assert.equal(status, 200, text)
     const before = this.#agreed.get(document.cid) ?? this.#fresh()
     this.#agreed.set(document.cid, { ...before, ...(name !== undefined && { name }), expireAt: null, mode: 'recursive' })
     document.isLoose = true
-    // Kubo may rename its own pin when the same content is added again.
-    for (const pins of this.#byHand.values()) if (pins.has(document.cid)) pins.set(document.cid, null)
+    if (this.#byHand.get(through)?.delete(document.cid)) this.#replaced.add(`${through} ${document.cid}`)
   }
 
   async #pinThroughProxy(): Promise<void> {
@@ -323,8 +324,8 @@ export class PinLifecycle {
     return this.#random.any(running) ?? 0
   }
 
-  #proxy(path: string, content?: Blob): Promise<{ status: number; text: string }> {
-    const [, host, port] = /^\/ip4\/([^/]+)\/tcp\/(\d+)/.exec(this.#cluster.peer(this.#through()).door) ?? []
+  #proxy(path: string, content?: Blob, through = this.#through()): Promise<{ status: number; text: string }> {
+    const [, host, port] = /^\/ip4\/([^/]+)\/tcp\/(\d+)/.exec(this.#cluster.peer(through).door) ?? []
     return post(`http://${host}:${port}/api/v0/${path}`, content)
   }
 
