@@ -109,12 +109,14 @@ export class Cluster implements AsyncDisposable {
       this.#run.isDraining = false
       await this.insist('peers', 'balance', '--yes', '--include-older', '--no-wait')
     })
-    await waitFor('the balance ends', async () => {
+    const progress = async () => {
       const status = await this.client.balance()
       if (status?.endedAt === null) return status.text
       this.#run.say(`balance: ${status?.text ?? 'nothing had to move'}`)
       if (status && status.bytes > 0) this.#run.count('balances')
-    })
+    }
+    // A balance pauses while any member is sick.
+    await waitFor('the balance ends', progress, hangMs, () => this.#run.isInFault)
   }
 
   /** Destroys a machine, and replaces it as docs/failures.md says. Content with a single copy would rightly be lost, so there is none. */
