@@ -36,6 +36,8 @@ const amounts = flags.short
   : { seeds: 2_000, runsFactor: 5, chaosSeconds: 15, everyNthNemesis: 1 }
 /** Each batch prints a line, which shows the progress. */
 const seedsInBatch = 200
+/** The longest file, with every case of a sick member, takes about 20 minutes. */
+const checkMs = 3_600_000
 const untested: string[] = []
 
 function simulation(script: string, program: string): Check[] {
@@ -88,8 +90,8 @@ spawnSync(process.execPath, ['cli/bundle.js'], { cwd: root, stdio: 'inherit' })
 const kubo = await ensureKubo({ say: line => console.log(line) })
 const checks = parts
   .filter(part => named.length === 0 || named.includes(part))
-  .flatMap(part => checksOf[part]().map(check => ({ ...check, isExclusive: timedParts.includes(part) })))
+  .flatMap(part => checksOf[part]().map(check => ({ ...check, isExclusive: timedParts.includes(part), limitMs: checkMs })))
 console.log(`Seed ${seed}, ${checks.length} checks. Each is printed as the command that repeats it.`)
-const hasPassed = await runChecks(checks, { limitMs: 2 * 3_600_000, untested })
+const hasPassed = await runChecks(checks, { limitMs: 4 * 3_600_000, untested })
 console.log(`The seed was ${seed}`)
 process.exit(hasPassed ? 0 : 1)

@@ -16,6 +16,8 @@ export interface Check {
   readonly group?: string
   /** It measures time, so nothing runs beside it. It starts after the checks without this mark. */
   readonly isExclusive?: boolean
+  /** It is killed after this time. Default: 20 minutes. */
+  readonly limitMs?: number
   /** Makes it optional: if it fails, the run still passes, and this sentence is listed with the skipped tests. */
   readonly skippedOnFailure?: string
 }
@@ -183,10 +185,11 @@ function run(first: Check, others: readonly Check[], report: (result: Result) =>
     return promise
   }
   running.add(end)
+  const { limitMs = checkMs } = first
   const limit = setTimeout(() => {
-    reader.add(`It did not end within ${checkMs / 1_000} s, and was killed.\n`)
+    reader.add(`It did not end within ${limitMs / 1_000} s, and was killed.\n`)
     void end()
-  }, checkMs)
+  }, limitMs)
   for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', (text: string) => reader.add(text))
   const finish = (code: number | null) => {
     if (running.delete(end)) resolve(reader.end(code, usedSeconds))

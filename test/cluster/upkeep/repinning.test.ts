@@ -110,6 +110,11 @@ test('content is fetched no faster than it may be', async () => {
 
 const firstSeed = testSeed()
 const seeds = inputCount({ gate: 2, long: 20 * runsFactor })
+// One test for each seed, because together they can exceed the time limit of a test.
+for (let seed = firstSeed; seed < firstSeed + seeds; seed++)
+  test(`after crashes, flapping, slow and full Kubos every pin has its copies, and no removal left one below its minimum (seed ${seed})`, async () => {
+    assert.deepEqual(await faulty(seed), [])
+  })
 test(`after crashes, flapping, slow and full Kubos every pin has its copies, and no removal left one below its minimum (${seeds} seeds)`, async () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) assert.deepEqual(await faulty(seed), [], `seed ${seed}`)
 })
