@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process'
 import { availableParallelism, cpus } from 'node:os'
 import { resolve } from 'node:path'
-import { cpuSeconds, nextFilePattern, testMs } from './test-process.ts'
+import { cpuSeconds, nextFilePattern, testMsOf } from './test-process.ts'
 
 export interface Check {
   readonly name: string
@@ -59,16 +59,19 @@ const v8Options = [
   '--invocation-count-for-maglev=1500',
   '--invocation-count-for-turbofan=30000'
 ]
-const nodeOptions = [...v8Options, '--import', './test/support/preload.ts', `--test-timeout=${testMs}`]
+
+function nodeOptions(variables: Check['variables'] = {}): string[] {
+  return [...v8Options, '--import', './test/support/preload.ts', `--test-timeout=${testMsOf({ ...process.env, ...variables })}`]
+}
 
 /** The check that runs one test file. */
 export function testFile(file: string, variables: Readonly<Record<string, string>> = {}): Check {
-  return { name: file, command: process.execPath, args: [...nodeOptions, '--test-reporter=spec', file], variables }
+  return { name: file, command: process.execPath, args: [...nodeOptions(variables), '--test-reporter=spec', file], variables }
 }
 
 /** The check that runs one test file in the process of its group. */
 export function groupedTestFile(file: string, group: string): Check {
-  return { name: file, command: process.execPath, args: [...nodeOptions, 'test/support/shared-process.ts'], group }
+  return { name: file, command: process.execPath, args: [...nodeOptions(), 'test/support/shared-process.ts'], group }
 }
 
 /** @returns whether all have passed */

@@ -7,7 +7,7 @@ import { run } from 'node:test'
 import { spec } from 'node:test/reporters'
 import { setImmediate as nextTask } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import { cpuSeconds, nextFileLine, testMs } from './test-process.ts'
+import { cpuSeconds, nextFileLine, testMsOf } from './test-process.ts'
 
 const variables = { ...process.env }
 
@@ -22,7 +22,7 @@ for (const [index, file] of process.argv.slice(2).entries()) {
 
 async function runFile(file: string): Promise<void> {
   let hasPassed = false
-  const events = run({ files: [file], isolation: 'none', timeout: testMs })
+  const events = run({ files: [file], isolation: 'none', timeout: testMsOf(variables) })
   events.on('test:summary', ({ success }) => {
     hasPassed = success
   })

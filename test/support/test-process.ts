@@ -1,8 +1,10 @@
 /** What the runner (`checks.ts`) and a process with several test files (`shared-process.ts`) both know. */
 import { readFileSync } from 'node:fs'
 
-/** The time limit of one test. */
-export const testMs = 300_000
+/** The time limit of one test in a process with these variables. It grows with the number of inputs. */
+export function testMsOf({ TEST_RUNS_FACTOR: factor }: Readonly<Record<string, string | undefined>>): number {
+  return 300_000 * (Number(factor) || 1)
+}
 
 /** Says that a file has passed and the next one begins, with the CPU time of the process so far. */
 export const nextFileLine = (seconds: number): string => `--- next file, after ${seconds.toFixed(2)} s of CPU time`
