@@ -182,13 +182,22 @@ addEventListener('keydown', event => {
     add()
   } else if (event.key === '/') {
     event.preventDefault()
-    if (!document.getElementById('search')) location.hash = '#/pins'
-    setTimeout(() => document.getElementById('search')?.focus())
+    focusSearch()
   }
 })
 
+function focusSearch(): void {
+  const search = document.getElementById('search')
+  if (search) return search.focus()
+  // This listener runs after the one that draws the page. A timer could fire before both.
+  addEventListener('hashchange', () => document.getElementById('search')?.focus(), { once: true })
+  location.hash = '#/pins'
+}
+
 const drop = byId('drop')
 const hasFiles = ({ dataTransfer }: DragEvent) => dataTransfer?.types.includes('Files') === true
+// A drop is refused unless the last event was cancelled, and that is `dragenter` if the element under the pointer has just changed.
+addEventListener('dragenter', event => hasFiles(event) && event.preventDefault())
 addEventListener('dragover', event => {
   if (!hasFiles(event)) return
   event.preventDefault()

@@ -166,14 +166,15 @@ describe('the dashboard', { skip }, () => {
     const drop = async () => {
       const session = await page.context().newCDPSession(page)
       const data = { items: [], files: [site], dragOperationsMask: 1 }
-      const send = (type: 'dragEnter' | 'dragOver' | 'drop') => session.send('Input.dispatchDragEvent', { type, x: 600, y: 400, data })
+      const send = (type: 'dragEnter' | 'dragOver' | 'drop', x = 600) => session.send('Input.dispatchDragEvent', { type, x, y: 400, data })
       // The page takes files only once it is drawn, and knows that the caller may add them.
       await until('the page offers to take the folder', async () => {
         await send('dragEnter')
         await send('dragOver')
         return page.locator('#drop').isVisible()
       })
-      await send('drop')
+      // On another element, as if a row had just been redrawn under the pointer. The last event before the drop is then `dragenter`.
+      await send('drop', 20)
     }
     const choose = (withHidden: boolean) => async () => {
       await dashboard.press('Add files or a CID')
@@ -295,7 +296,7 @@ describe('the dashboard', { skip }, () => {
     await page.keyboard.press('Enter')
     await dashboard.see('Use the cluster from anywhere.')
     await page.keyboard.press('/')
-    await page.waitForFunction(`document.activeElement?.id === 'search'`)
+    await page.locator('#search:focus').waitFor()
   })
 
   test('without a majority, reading goes on and buttons say why they do nothing', async () => {
