@@ -42,6 +42,8 @@ export class PinStorm {
   readonly #random: Random
   readonly #scale: (typeof scales)[keyof typeof scales]
   readonly #documents: Document[] = []
+  /** Both versions of the documents whose updates have failed. An update may fail after it has removed the old pin. */
+  readonly #undecided: (readonly [from: Cid, to: Cid])[] = []
   readonly #stop = new AbortController()
   readonly #running: Promise<void>[] = []
   #names = 0
@@ -71,6 +73,8 @@ export class PinStorm {
     // These CIDs contain their content, and have no blocks.
     for await (const { cid } of client.allocations()) if (!cid.startsWith('bafkqa')) agreed.push(cid)
     for (const { cid } of this.#documents) if (!agreed.includes(cid)) missing.push(`${cid} is not agreed any more`)
+    for (const [from, to] of this.#undecided)
+      if (!agreed.includes(from) && !agreed.includes(to)) missing.push(`neither ${from} nor its update ${to} is agreed`)
     const statusesOf = async (cid: Cid) =>
       [...(await client.status(cid)).peers.values()].map(({ status, error }) => `${status} ${error}`.trim())
     const endMs = performance.now() + settleMs
@@ -163,8 +167,13 @@ export class PinStorm {
       const { proxy, kubo } = random.pick(this.#sites)
       // Adds the new version to one Kubo, pins it there, and then updates the pin of the cluster.
       const cid = await added(`${kubo}/api/v0/add`, bytesOf(random, random.pick(this.#scale.blocks) * 1_024))
-      const { status } = await post(`${proxy}/api/v0/pin/update?arg=${document.cid}&arg=${cid}`)
-      if (status !== 200) return false
+      const answer = await post(`${proxy}/api/v0/pin/update?arg=${document.cid}&arg=${cid}`).catch(() => undefined)
+      if (answer?.status !== 200) {
+        // No call uses it again, because pinning a version that is gone would wait for its blocks.
+        this.#documents.splice(this.#documents.indexOf(document), 1)
+        this.#undecided.push([document.cid, cid])
+        return false
+      }
       document.cid = cid
       return true
     } finally {
