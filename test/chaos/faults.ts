@@ -15,6 +15,8 @@ export interface InjectedFault {
   readonly alone: readonly ChaosPeer[]
   /** When the fault began, if it needed preparation. */
   readonly beganMs?: number
+  /** The members of etcd are cut off from each other too. How long they take to elect a leader afterwards is not up to the peers. */
+  readonly splitsEtcd?: boolean
   /** Afterwards all peers run and reach each other. @throws Error where the cluster does not do its part */
   heal(): Promise<void>
 }
@@ -76,7 +78,9 @@ export async function cut(
   promises: Parameters<typeof injectedFault>[2] = {}
 ): Promise<InjectedFault> {
   await world.bridge.cutWhere(isCut)
-  return injectedFault(what, () => world.bridge.heal(), promises)
+  const members = world.etcd?.numbers ?? []
+  const splitsEtcd = members.some(from => members.some(to => from !== to && isCut(from, to)))
+  return { ...injectedFault(what, () => world.bridge.heal(), promises), splitsEtcd }
 }
 
 export async function frozen(world: World, victims: readonly ChaosPeer[]): Promise<InjectedFault> {

@@ -164,9 +164,13 @@ class Round {
     this.#say(`${fault.what}, for ${holdMs} ms`)
     const held = sleep(holdMs)
     await Promise.all([held, this.#expectToGoOn(fault, beganMs), this.#expectRefusal(fault, holdMs)])
-    const healedMs = performance.now()
+    let healedMs = performance.now()
     try {
       await fault.heal()
+      if (fault.splitsEtcd) {
+        await this.#world.etcd?.leader()
+        healedMs = performance.now()
+      }
     } catch (error) {
       this.#violations.push(`not undone: ${messageOf(error)}`)
       return

@@ -22,6 +22,8 @@ export interface CallOptions extends Abortable {
 
 interface Session {
   readonly http: ClientHttp2Session
+  /** Closes it at once, also while it connects. */
+  readonly destroy: () => void
   readonly endpoint: string
   /** {@link Endpoints.attempt} when it was opened. */
   readonly attempt: number
@@ -106,6 +108,11 @@ export class EtcdConnection implements Disposable {
     }
   }
 
+  /** Connects, unless it is connected. Calls do so by themselves. @throws EtcdError */
+  async connect(): Promise<void> {
+    await this.#connected()
+  }
+
   /** Closes the connection after a short grace period for calls in flight. The next call reconnects to the same member. */
   retire(): void {
     if (this.#current !== undefined) this.#drain(this.#current)
@@ -117,7 +124,7 @@ export class EtcdConnection implements Disposable {
     if (session === undefined) return
     session.isRetired = true
     this.#forget(session)
-    session.http.destroy()
+    session.destroy()
   }
 
   [Symbol.dispose](): void {
@@ -219,7 +226,7 @@ export class EtcdConnection implements Disposable {
   #drop(session: Session, failure: unknown): void {
     session.failure ??= failure
     this.#forget(session)
-    session.http.destroy()
+    session.destroy()
     if (!session.isRetired) this.#endpoints.failOver(session.attempt)
   }
 
@@ -230,7 +237,7 @@ export class EtcdConnection implements Disposable {
     this.#forget(session)
     setTimeout(() => {
       session.failure ??= new Error('this peer has given the connection up')
-      session.http.destroy()
+      session.destroy()
     }, drainMs).unref()
   }
 
@@ -258,14 +265,17 @@ export class EtcdConnection implements Disposable {
     const { connect } = await import('node:http2')
     if (this.#isClosed) throw stopping()
     const { current: endpoint, attempt } = this.#endpoints
-    const http = connect(endpoint, {
-      settings: { initialWindowSize: windowBytes },
-      ...(ca && { ca }),
-      ...(cert && { cert }),
-      ...(key && { key })
-    })
+    const socket = new AbortController()
+    const tls = { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) }
+    const options = { settings: { initialWindowSize: windowBytes }, signal: socket.signal, ...tls }
+    const http = connect(endpoint, options)
+    const destroy = () => {
+      http.destroy()
+      // The session alone would wait for a socket that still connects: two minutes, if the machine is switched off.
+      socket.abort()
+    }
     const isExpired = cert !== undefined && hasExpired(cert)
-    const session: Session = { http, endpoint, attempt, failure: undefined, isRetired: false, isExpired }
+    const session: Session = { http, destroy, endpoint, attempt, failure: undefined, isRetired: false, isExpired }
     this.#current = session
     http.on('error', error => {
       session.failure ??= error
@@ -287,7 +297,7 @@ export class EtcdConnection implements Disposable {
           : describeFailure(session, cause, `no connection within ${connectMs} ms`)
         reject(new EtcdError(reason, { endpoint, cause }))
       }
-      const timer = setTimeout(() => http.destroy(), connectMs)
+      const timer = setTimeout(destroy, connectMs)
       http.once('connect', () => {
         // Node.js also emits this for a connection that was destroyed meanwhile. Its `close` follows.
         if (http.destroyed) return

@@ -14,22 +14,33 @@ const cutOffMs = 1_500
 /** Refusals for longer than this are not an election, and will not end by themselves. */
 const electionMs = 10_000
 
+export interface ConnectivityParts {
+  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly onChange: () => void
+  /** Called at the first of consecutive reads without a response. */
+  readonly onSilence: () => void
+}
+
 export class Connectivity {
   readonly #settings: EtcdSettings
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #onChange: () => void
+  readonly #onSilence: () => void
   #readError: unknown = null
   #watchError: unknown = null
   #cutOffSinceMs: number | null = null
   /** Consecutive reads without a response. Each has gone to the next endpoint. */
   #silentReads = 0
+  /** During these reads, no member has accepted a connection. */
+  #isUnreachable = false
   #failingSinceMs: number | null = null
   #hasCaughtUp = false
 
-  constructor(settings: EtcdSettings, { clock, onChange }: { readonly clock: Pick<Clock, 'monotonicMs'>; readonly onChange: () => void }) {
+  constructor(settings: EtcdSettings, { clock, onChange, onSilence }: ConnectivityParts) {
     this.#settings = settings
     this.#clock = clock
     this.#onChange = onChange
+    this.#onSilence = onSilence
   }
 
   get isConnected(): boolean {
@@ -47,14 +58,21 @@ export class Connectivity {
     this.#cutOffSinceMs = isSilent ? (this.#cutOffSinceMs ?? nowMs) : null
     this.#failingSinceMs = error === null ? null : (this.#failingSinceMs ?? nowMs)
     this.#silentReads = isSilent ? this.#silentReads + 1 : 0
+    if (!isSilent) this.#isUnreachable = false
+    if (this.#silentReads === 1) this.#onSilence()
     // While the peer fails over from member to member, the error of one says more than the silence of another.
     if (isSilent && this.#readError !== null && !this.#areAllSilent) return
     this.#change(() => (this.#readError = error))
   }
 
+  /** Call it if no member accepts a connection. The reads would take seconds to find that out, one member after another. */
+  noteUnreachable(): void {
+    this.#isUnreachable = this.#silentReads > 0
+  }
+
   /** One read per endpoint is not enough: each member is silent until it has noticed that the leader is lost. */
   get #areAllSilent(): boolean {
-    return this.#silentReads > this.#settings.endpoints.length
+    return this.#isUnreachable || this.#silentReads > this.#settings.endpoints.length
   }
 
   /** @param error that has ended the watch, or `null` while it goes on */

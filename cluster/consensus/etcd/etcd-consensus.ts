@@ -91,7 +91,8 @@ export class EtcdConsensus implements Consensus {
       this.#isFull = isFull
     }
     this.#probes = new MemberProbes({ keys, clock, onFull }, settings.etcd)
-    this.#connectivity = new Connectivity(settings.etcd, { clock, onChange })
+    const onSilence = () => this.#tasks.run('etcd reachability', stop => this.#checkReachability(stop))
+    this.#connectivity = new Connectivity(settings.etcd, { clock, onChange, onSilence })
     const shared = { ...parts, etcd: this.#etcd, keys }
     this.#mirror = new Mirror({ ...shared, etcd: this.#watching, onChange, onWatchApplied: () => this.#connectivity.noteWatch(null) })
     this.#reads = new Reads({
@@ -282,6 +283,10 @@ export class EtcdConsensus implements Consensus {
       this.#changes.expire(this.#connectivity.proposalTimeoutMs(this.#settings.proposals.timeoutMs))
     } while (this.#changes.hasPending)
     this.#isExpiring = false
+  }
+
+  async #checkReachability(stop: AbortSignal): Promise<void> {
+    if (!(await this.#probes.isAnyReachable(stop))) this.#connectivity.noteUnreachable()
   }
 
   async #keepMirroring(stop: AbortSignal): Promise<void> {

@@ -58,11 +58,29 @@ export class MemberProbes {
     return Array.from(this.#members.keys(), endpoint => ({
       name: 'etcd probes',
       intervalMs: probeMs,
-      setUp: () => ({ endpoint, etcd: new EtcdConnection({ ...this.#settings, endpoints: [endpoint] }), failingSinceMs: undefined }),
+      setUp: () => ({ endpoint, etcd: this.#connectionTo(endpoint), failingSinceMs: undefined }),
       // A login, and a connection that is being made, ignore the signal. They end when the connection is disposed of.
       work: (signal, probed) => unlessAborted(this.#probe(probed, signal), signal),
       tearDown: ({ etcd }) => etcd[Symbol.dispose]()
     }))
+  }
+
+  /** Whether any member accepts a connection. All are tried at the same time. */
+  async isAnyReachable(signal: AbortSignal): Promise<boolean> {
+    const connections = this.#settings.endpoints.map(endpoint => this.#connectionTo(endpoint))
+    try {
+      await unlessAborted(Promise.any(connections.map(etcd => etcd.connect())), signal)
+      return true
+    } catch {
+      signal.throwIfAborted()
+      return false
+    } finally {
+      for (const etcd of connections) etcd[Symbol.dispose]()
+    }
+  }
+
+  #connectionTo(endpoint: string): EtcdConnection {
+    return new EtcdConnection({ ...this.#settings, endpoints: [endpoint] })
   }
 
   async #probe(probed: Probed, signal: AbortSignal): Promise<Pause> {

@@ -2,22 +2,33 @@ import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { createServer } from 'node:http2'
-import type { AddressInfo } from 'node:net'
-import { test } from 'node:test'
+import { connect } from 'node:net'
+import { describe, test } from 'node:test'
+import { Worker } from 'node:worker_threads'
 import { EtcdConnection } from '../../../../cluster/consensus/etcd/connection.ts'
 import { framed } from '../../../../cluster/consensus/etcd/frames.ts'
 
-test('a connection that was given up, and is made in that moment, does not stop the next ones', async () => {
-  await using server = createServer().listen(0, '127.0.0.1')
+async function answeringServer() {
+  const server = createServer().listen(0, '127.0.0.1')
   server.on('stream', stream => {
     stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true })
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))
     stream.end(framed(Buffer.from('yes')))
   })
   await once(server, 'listening')
-  const endpoints = [`http://127.0.0.1:${(server.address() as AddressInfo).port}`]
+  return server
+}
+
+const urlOf = server => `http://127.0.0.1:${server.address().port}`
+
+function connectionTo(endpoints) {
   const files = { caFile: null, certFile: null, keyFile: null }
-  using etcd = new EtcdConnection({ endpoints, ...files, prefix: '', user: '', password: null, leaseMs: 2_000 })
+  return new EtcdConnection({ endpoints, ...files, prefix: '', user: '', password: null, leaseMs: 2_000 })
+}
+
+test('a connection that was given up, and is made in that moment, does not stop the next ones', async () => {
+  await using server = await answeringServer()
+  using etcd = connectionTo([urlOf(server)])
 
   // This process stands still while the system connects, as on a busy machine: then the time is over before the connection is seen.
   const pause = () => {
@@ -27,4 +38,36 @@ test('a connection that was given up, and is made in that moment, does not stop 
   subscribe('net.client.socket', pause)
   await assert.rejects(etcd.call('/test', new Uint8Array()), /no connection within/)
   assert.equal(Buffer.from(await etcd.call('/test', new Uint8Array())).toString(), 'yes')
+})
+
+/** An address that drops connection attempts, like a machine that is switched off: a port whose queue of connections is full. */
+async function silentAddress() {
+  const listener = new Worker(
+    `const server = require('node:net').createServer().listen({ port: 0, host: '127.0.0.1', backlog: 1 }, () => {
+      require('node:worker_threads').parentPort.postMessage(server.address().port)
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
+    })`,
+    { eval: true, execArgv: [] }
+  )
+  const [port] = await once(listener, 'message')
+  const queued = Array.from({ length: 4 }, () => connect(port, '127.0.0.1'))
+  await Promise.any(queued.map(socket => once(socket, 'connect')))
+  return {
+    address: `127.0.0.1:${port}`,
+    async [Symbol.asyncDispose]() {
+      for (const socket of queued) socket.destroy()
+      await listener.terminate()
+    }
+  }
+}
+
+describe('a member whose machine does not answer', { concurrency: true, timeout: 10_000 }, () => {
+  for (const scheme of ['http', 'https'])
+    test(`is given up after the timeout for a connection, with ${scheme}`, async () => {
+      await using silent = await silentAddress()
+      await using server = await answeringServer()
+      using etcd = connectionTo([`${scheme}://${silent.address}`, urlOf(server)])
+      await assert.rejects(etcd.call('/test', new Uint8Array()), /no connection within/)
+      assert.equal(Buffer.from(await etcd.call('/test', new Uint8Array())).toString(), 'yes')
+    })
 })
