@@ -78,7 +78,7 @@ export class Supplier {
   #isReading = false
   #isCheckingOften = false
   #readMs = Number.NEGATIVE_INFINITY
-  #refusedUntilMs = Number.NEGATIVE_INFINITY
+  #unreadableUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: SupplierParts) {
     this.#parts = parts
@@ -155,14 +155,14 @@ export class Supplier {
   /** While the list cannot be had, the one block that ordinary uploads lack is assumed to be wanted. */
   async #readWantlist(signal: AbortSignal): Promise<readonly string[]> {
     const { bitswap, clock, log } = this.#parts
-    if (clock.monotonicMs() < this.#refusedUntilMs) return [emptyFile]
+    if (clock.monotonicMs() < this.#unreadableUntilMs) return [emptyFile]
     try {
       return await bitswap.wantlist({ signal })
     } catch (error) {
       const reason = lastingReasonOf(error)
       if (reason === undefined) throw error
-      if (!Number.isFinite(this.#refusedUntilMs)) log.warn({ reason }, 'blocks that Bitswap does not send cannot be found')
-      this.#refusedUntilMs = clock.monotonicMs() + retryMaxMs
+      if (!Number.isFinite(this.#unreadableUntilMs)) log.warn({ reason }, 'blocks that Bitswap does not send cannot be found')
+      this.#unreadableUntilMs = clock.monotonicMs() + retryMaxMs
       return [emptyFile]
     }
   }
