@@ -87,9 +87,14 @@ export async function pageOf(api: Api, filter: ListFilter, { owner, limits = lis
       `none of the ${scanned} youngest requests is one of these: ask for a cid, for an exact name, or for some before a time`
     )
   }
-  const tied = found.slice(limit).filter(isTiedWithLast).length
-  const results = await withStatus(api, found.slice(0, tied > limits.tiedMax ? limit : limit + tied), call)
-  return { count: Math.max(found.length, results.length + Number(isTruncated)), results }
+  for (;;) {
+    const tied = found.slice(limit).filter(isTiedWithLast).length
+    const page = found.slice(0, tied > limits.tiedMax ? limit : limit + tied)
+    const results = await withStatus(api, page, call)
+    if (results.length === page.length) return { count: Math.max(found.length, results.length + Number(isTruncated)), results }
+    // Pins that were removed meanwhile must not be counted, and later ones take their place.
+    found.splice(0, page.length, ...results)
+  }
 }
 
 /** The requests to check: those of the given CIDs, those of unfinished pins, or all of the user's. */

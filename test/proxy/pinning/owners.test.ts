@@ -168,6 +168,24 @@ test('what a list costs is bounded, and what it counts', async () => {
   assert.ok(few.count > few.results.length)
 })
 
+test('a pin that is removed while a list is made is not counted, and the page stays full', async () => {
+  const cluster = await testCluster()
+  for (let at = 0; at < 3; at++) await cluster.pin(testCid(at), { name: `pin ${at}`, timestamp: 1_000 + at })
+  let removal: Promise<unknown> | undefined
+  const api: Parameters<typeof pageOf>[0] = {
+    allocation: (...args) => cluster.allocation(...args),
+    requested: options => cluster.requested(options),
+    async *statuses(options) {
+      await (removal ??= cluster.unpin(testCid(2)))
+      yield* cluster.statuses(options)
+    }
+  }
+  const filter = readFilter({ status: 'queued,pinning,pinned,failed', limit: '2' })
+  const reader = { takenBytes: 0, isAwaited: false, giveUp() {}, onDone() {} }
+  const { count, results } = await pageOf(api, filter, { owner: { user: '', isAlone: true }, reader })
+  assert.deepEqual([count, results.map(({ pin }) => pin.name)], [2, ['pin 1', 'pin 0']])
+})
+
 test('a pin holds some hundred requests; the next one is refused with the reason', async () => {
   const cluster = await testCluster()
   await using service = await TestService.open(cluster)
