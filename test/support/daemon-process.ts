@@ -3,6 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { bin } from './command.ts'
 import { killOnExit } from './kill-on-exit.ts'
+import { sendSignal } from './send-signal.ts'
 import { until } from './until.ts'
 
 export type Command = readonly [file: string, ...words: string[]]
@@ -60,7 +61,7 @@ export class DaemonProcess implements AsyncDisposable {
   }
 
   signal(signal: NodeJS.Signals): void {
-    this.#child.kill(signal)
+    sendSignal(this.#child, signal)
   }
 
   /** Resolves when the process has ended for any reason. @returns the exit code, `null` after a signal */

@@ -9,6 +9,7 @@ import type { EtcdSettings } from '../../cluster/consensus/etcd/settings.ts'
 import { EtcdLinks } from './etcd-links.ts'
 import { killOnExit } from './kill-on-exit.ts'
 import { freeBase } from './ports.ts'
+import { sendSignal } from './send-signal.ts'
 import { until } from './until.ts'
 
 const run = promisify(execFile)
@@ -185,7 +186,7 @@ export class EtcdServers implements AsyncDisposable {
   async kill(at: number, signal: 'SIGKILL' | 'SIGSTOP' | 'SIGCONT' = 'SIGKILL'): Promise<void> {
     const { process: child } = this.#member(at)
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return
-    child.kill(signal)
+    sendSignal(child, signal)
     if (signal === 'SIGKILL') await once(child, 'exit')
   }
 

@@ -9,6 +9,7 @@ import { prepareKubo, setSetting } from '../../cli/up/local-kubo.ts'
 import { recommendedSettings } from '../../src/kubo/recommended-settings.ts'
 import { killOnExit } from './kill-on-exit.ts'
 import { freePorts } from './ports.ts'
+import { sendSignal } from './send-signal.ts'
 import { until } from './until.ts'
 
 export type KuboConfig = Record<string, Record<string, unknown>>
@@ -126,7 +127,7 @@ export class TestKubo implements AsyncDisposable {
   }
 
   freeze(): void {
-    this.#process?.kill('SIGSTOP')
+    if (this.#process) sendSignal(this.#process, 'SIGSTOP')
   }
 
   thaw(): void {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { createServer } from 'node:http2'
-import { connect } from 'node:net'
+import { type AddressInfo, connect, type Server } from 'node:net'
 import { describe, test } from 'node:test'
 import { Worker } from 'node:worker_threads'
 import { EtcdConnection } from '../../../../cluster/consensus/etcd/connection.ts'
@@ -19,9 +19,9 @@ async function answeringServer() {
   return server
 }
 
-const urlOf = server => `http://127.0.0.1:${server.address().port}`
+const urlOf = (server: Server) => `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 
-function connectionTo(endpoints) {
+function connectionTo(endpoints: string[]) {
   const files = { caFile: null, certFile: null, keyFile: null }
   return new EtcdConnection({ endpoints, ...files, prefix: '', user: '', password: null, leaseMs: 2_000 })
 }
