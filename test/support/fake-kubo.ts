@@ -14,6 +14,7 @@ import type { Block } from './kubo-model/blocks.ts'
 import { commands } from './kubo-model/commands.ts'
 import { CommandError, ModelKubo, notFound, type Swarm } from './kubo-model/model-kubo.ts'
 import { type Reply, socketReply } from './kubo-model/reply.ts'
+import { kuboIds } from './peer-ids.ts'
 
 export type Fault =
   /** Reads the request and never answers. */
@@ -305,11 +306,16 @@ export class FakeKubo implements AsyncDisposable {
     return {
       providers: (_, { cid }) => Array.from({ length: this.providers.get(cid) ?? 0 }, (_, number) => `node ${number}`),
       canFetch: () => true,
-      addressOf: id => `/ip4/127.0.0.1/tcp/4001${this.relayed.has(id) ? '/p2p/relay/p2p-circuit' : ''}`,
+      addressOf: id => `/ip4/127.0.0.1/tcp/${swarmPortOf(id)}${this.relayed.has(id) ? '/p2p/relay/p2p-circuit' : ''}`,
       dial: () => true,
       hangUp: (_, id) => void this.relayed.delete(id)
     }
   }
+}
+
+/** A peer dials no Kubo that has the address of its own. After a few seconds it would open a tunnel, which is a problem in `health`. */
+function swarmPortOf(id: string): number {
+  return 4001 + Math.max(0, (kuboIds as readonly string[]).indexOf(id))
 }
 
 /** The mode of which a call lists all pins, or `null` if it is no such call. */

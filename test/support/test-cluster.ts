@@ -90,7 +90,6 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
   for (const [number, id] of kuboIds.slice(0, peers).entries()) {
     const kubo = opened.use(await FakeKubo.start({ id }))
     kubo.maxBytes = 100e9
-    // Kubos that are not connected would get tunnels through their peers, which is a problem in `health`.
     for (const other of kuboIds.slice(0, peers)) if (other !== id) kubo.connections.add(other)
     prepare?.(kubo, number)
     const settings = { ...settingsOf(number, kubo, folder, options.files?.[number]), ...options.settings }
