@@ -147,7 +147,8 @@ async function* refill(cluster: StoredCluster): Rows {
   await cluster.emptyKubo(number)
   const fill = async () => {
     await cluster.startKubo(number)
-    await untilPinned(pinned => pinned < goodPins)
+    // The first few missing pins are found, and pinned again, before the sweep has found the others.
+    await untilPinned(pinned => pinned < goodPins / 2)
     await untilPinned(pinned => pinned === goodPins)
   }
   yield ['refill of an empty Kubo', await timed(cluster, number, fill)]

@@ -331,8 +331,10 @@ export class Reconciler {
     try {
       if (startMs < listing.dueMs) await this.#spotCheck(signal)
       else {
-        const pins = await this.#findRemoved(signal)
-        this.#comparedMs = Math.max(this.#comparedMs, startMs)
+        const { pins, isComplete } = await this.#findRemoved(signal)
+        // Otherwise the records are known to be wrong until the sweep, which may have to wait. No earlier comparison vouches for them.
+        this.#comparedMs = isComplete ? Math.max(this.#comparedMs, startMs) : Number.NEGATIVE_INFINITY
+        if (!isComplete) this.requestSweep()
         const endMs = clock.monotonicMs()
         listing.dueMs = endMs + Math.max(this.#listIntervalMs, listRestFactor * Math.min(endMs - startMs, pins * listedPinMsMax))
       }
@@ -554,8 +556,12 @@ export class Reconciler {
     this.#spotCursor = undefined
   }
 
-  /** Lists all pins of Kubo, and looks up the wanted ones that are not in the list. @returns how many pins Kubo has */
-  async #findRemoved(signal: AbortSignal): Promise<number> {
+  /**
+   * Lists all pins of Kubo, and looks up the wanted ones that are not in the list.
+   *
+   * @returns how many pins Kubo has, and whether all removed ones were marked: only a sweep can handle many
+   */
+  async #findRemoved(signal: AbortSignal): Promise<{ pins: number; isComplete: boolean }> {
     const { kubo, records, clock } = this.#parts
     const startMs = clock.wallMs()
     const listed = new BloomFilter()
@@ -568,8 +574,7 @@ export class Reconciler {
       if (++removed > removedMax) break
       await this.markLost(cidFromBytes(key))
     }
-    if (removed > removedMax) this.requestSweep()
-    return listed.size
+    return { pins: listed.size, isComplete: removed <= removedMax }
   }
 
   async #isRemoved(cid: Cid, { mode }: CopyRecord, signal: AbortSignal): Promise<boolean> {

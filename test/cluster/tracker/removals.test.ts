@@ -71,3 +71,17 @@ test('another Kubo is swept at once', async () => {
   world.fake.id = 'another'
   await until('a sweep', async () => (await generation()) !== before)
 })
+
+test('after a list that lacks many pins, the records count as unchecked until a sweep has corrected them', async () => {
+  await using world = await pinned(300)
+  await until('a check', () => world.tracker.recordsAgeMs !== null)
+  const sweep = Promise.withResolvers<void>()
+  using _ = { [Symbol.dispose]: () => sweep.resolve() }
+  world.onWantedListed = () => sweep.promise
+  world.fake.pins.clear()
+  await until('the removal check has pinned some again', () => world.fake.pins.size >= 100, 60_000)
+  await world.clock.sleep(1_000)
+  assert.equal(world.tracker.recordsAgeMs, null)
+  sweep.resolve()
+  await until('all pins, and a check', () => world.fake.pins.size === 300 && world.tracker.recordsAgeMs !== null)
+})
