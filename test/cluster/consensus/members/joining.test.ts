@@ -60,6 +60,8 @@ test('a newcomer that first meets a peer without a leader is let in by the next 
 
 test('a peer that was a member before gets its vote again, though it first reads of the one it had', async () => {
   await using peers = await TestPeers.open()
+  // Thousands of pins are proposed at once, so the last one waits for all others.
+  peers.proposalTimeoutMs = 60_000
   await three(peers)
   const leader = peers.leader()!
   const gone = [1, 2, 3].find(number => number !== leader)!

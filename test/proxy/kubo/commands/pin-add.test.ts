@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import { testCid } from '../../../support/cids.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { watchFollows } from '../../../support/overrides.ts'
@@ -94,9 +95,11 @@ test('a pin that times out gets the message of Kubo, and is rolled back', async 
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   cluster.hold(cid)
-  const { status, text } = await call(proxy, `pin/add?arg=${cid}&timeout=50ms`)
+  // A timeout before the step of pinning has another message.
+  const { status, text } = await call(proxy, `pin/add?arg=${cid}&timeout=2s`)
   assert.deepEqual([status, JSON.parse(text).Message], [500, 'pin: context deadline exceeded'])
-  assert.ok(!(await cluster.pinset()).has(cid))
+  // The answer waits only briefly for the rollback.
+  await until('the rollback', async () => !(await cluster.pinset()).has(cid))
 })
 
 test('a call that fails leaves a pin of before as it was, also where it asked for more of it', async () => {
@@ -109,8 +112,10 @@ test('a call that fails leaves a pin of before as it was, also where it asked fo
     await cluster.pin(cid, options)
     for (const name of ['', '&name=other']) {
       assert.equal((await call(proxy, `pin/add?arg=${cid}&timeout=50ms${name}`)).status, 500)
-      const { expireAt, metadata, replicationMin, replicationMax, ...rest } = (await cluster.pinset()).get(cid) ?? assert.fail()
-      assert.deepEqual({ name: rest.name, mode: rest.mode, metadata, replicationMin, replicationMax, expireAt }, options)
+      await until('the pin is as before', async () => {
+        const { expireAt, metadata, replicationMin, replicationMax, ...rest } = (await cluster.pinset()).get(cid) ?? assert.fail()
+        return isDeepStrictEqual({ name: rest.name, mode: rest.mode, metadata, replicationMin, replicationMax, expireAt }, options)
+      })
     }
   }
 })
