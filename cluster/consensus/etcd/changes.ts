@@ -189,19 +189,20 @@ export class Changes {
       try {
         const { isDone, revision, ranges } = await this.#ask(transaction, { onSend })
         const [found, head] = ranges.map(({ rows }) => rows[0])
-        const ahead = isDone ? 1 : slot.ahead(found?.value)
-        if (ahead === 1) {
-          slot.number++
+        const outcome = isDone ? 'applied' : slot.outcomeOf(found?.value)
+        if (outcome === 'applied') {
+          slot.advance(outcome)
           onFull(false)
           this.#agreed(group, isDone ? revision : (found?.changedAt ?? revision))
           return true
         }
-        if (ahead !== 0) {
+        if (outcome === 'lost') {
           this.#failWithLostSlots(group, { mayBeApplied })
           return false
         }
         // An earlier attempt that got no answer may still be in transit. It must not be carried out after the next plan.
-        if (mayBeApplied && !(await slots.fence(slot))) continue
+        if (outcome === 'fenced') slot.advance(outcome)
+        else if (mayBeApplied && !(await slots.fence(slot))) continue
         if ((head?.writes ?? 0) < metadata.headVersion) await this.#pause()
         else await mirror.reached(head?.changedAt ?? 0, { signal: this.#stopping.signal })
         this.#planAgain(group)
@@ -225,7 +226,7 @@ export class Changes {
     const { keys, mirror } = this.#parts
     return {
       when: [slot.isUnchanged, ...isNotRestored(keys, mirror.metadata), ...plans.flatMap(({ guards }) => comparisonsOf(guards, keys))],
-      steps: [slot.increment, newHead(keys), ...plans.flatMap(({ writes }) => stepsOf(writes, keys))],
+      steps: [slot.stepTo('applied'), newHead(keys), ...plans.flatMap(({ writes }) => stepsOf(writes, keys))],
       otherwise: [
         { type: 'range', key: slot.key },
         { type: 'range', key: keys.head }

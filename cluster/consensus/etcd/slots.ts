@@ -11,10 +11,16 @@ import type { Comparison, Step } from './messages.ts'
 import type { MirrorContext } from './mirror.ts'
 import { transact } from './transactions.ts'
 
+/** What became of the transaction that was sent with a slot's number. `fenced`: it was not carried out, and no longer can be. */
+export type SlotOutcome = 'applied' | 'pending' | 'fenced' | 'lost'
+
+/** What is added to the counter. The two differ, because the response to a fence can be lost too, and it must not pass for the transaction. */
+const increments = { applied: 1, fenced: 2 } as const
+
 export class Slot {
   readonly key: Uint8Array
   readonly lease: number
-  number = 0
+  #number = 0
 
   constructor(key: Uint8Array, lease: number) {
     this.key = key
@@ -23,16 +29,26 @@ export class Slot {
 
   /** True until the next transaction of this slot is carried out. */
   get isUnchanged(): Comparison {
-    return { key: this.key, value: encoded(this.number) }
+    return { key: this.key, value: encoded(this.#number) }
   }
 
-  get increment(): Step {
-    return { type: 'put', key: this.key, value: encoded(this.number + 1), lease: this.lease }
+  /** The step that records this outcome in etcd. */
+  stepTo(outcome: keyof typeof increments): Step {
+    return { type: 'put', key: this.key, value: encoded(this.#number + increments[outcome]), lease: this.lease }
   }
 
-  /** How many transactions were carried out beyond those that this peer knows of; `null` if the slot is gone. */
-  ahead(value: Uint8Array | undefined): number | null {
-    return value === undefined ? null : Buffer.from(value).readUIntBE(0, 6) - this.number
+  /** Call it once etcd is known to have this outcome. */
+  advance(outcome: keyof typeof increments): void {
+    this.#number += increments[outcome]
+  }
+
+  /** @param value of the slot in etcd; `undefined` if it is gone */
+  outcomeOf(value: Uint8Array | undefined): SlotOutcome {
+    if (value === undefined) return 'lost'
+    const ahead = Buffer.from(value).readUIntBE(0, 6) - this.#number
+    if (ahead === increments.applied) return 'applied'
+    if (ahead === increments.fenced) return 'fenced'
+    return ahead === 0 ? 'pending' : 'lost'
   }
 }
 
@@ -69,10 +85,10 @@ export class Slots {
     }
   }
 
-  /** Increments the counter, so that a transaction still in transit fails. @returns false if that was carried out, or the slot is gone */
+  /** Increments the counter, so that a transaction still in transit fails. @returns false if the slot has changed, or is gone */
   async fence(slot: Slot): Promise<boolean> {
-    const { isDone } = await transact(this.#parts.etcd, { when: [slot.isUnchanged], steps: [slot.increment] })
-    if (isDone) slot.number++
+    const { isDone } = await transact(this.#parts.etcd, { when: [slot.isUnchanged], steps: [slot.stepTo('fenced')] })
+    if (isDone) slot.advance('fenced')
     return isDone
   }
 }

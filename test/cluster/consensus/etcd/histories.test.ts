@@ -3,6 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { EtcdConnection } from '../../../../cluster/consensus/etcd/connection.ts'
+import { EtcdError } from '../../../../cluster/consensus/etcd/etcd-error.ts'
+import { Slots } from '../../../../cluster/consensus/etcd/slots.ts'
 import { decodeResult, encodeOperation, type PinOperation } from '../../../../cluster/state/operations.ts'
 import { ClusterError, isFault } from '../../../../src/errors.ts'
 import type { Operation } from '../../../chaos/history.ts'
@@ -135,6 +138,36 @@ test('connections that are cut every 250 ms', { skip: withoutEtcd }, async () =>
       relay.cut().heal()
     }
   })
+})
+
+test('a change is not acknowledged because the answer to its fence was lost', { skip: withoutEtcd }, async ({ mock }) => {
+  await using peers = await EtcdPeers.open()
+  const [one, other] = await Promise.all([peers.start(1), peers.start(2)])
+  const cid = inline('contested')
+  const pin = async ({ consensus }: typeof one, name: string) => {
+    const { result } = await consensus.propose(encodeOperation({ type: 'pin', pin: { ...examplePin, cid, name }, basedOn: 0 }))
+    return decodeResult(result).status
+  }
+  const cut = () => new EtcdError('the connection was cut', { endpoint: '' })
+  const { call } = EtcdConnection.prototype
+  const { mock: fences } = mock.method(Slots.prototype, 'fence')
+  const faults = new Set(['request', 'answer to the fence'])
+  mock.method(EtcdConnection.prototype, 'call', async function (this: EtcdConnection, ...args: Parameters<typeof call>) {
+    const [path, , options] = args
+    if (options?.onSend && faults.delete('request')) {
+      options.onSend()
+      await pin(other, 'winner')
+      throw cut()
+    }
+    const answer = await call.apply(this, args)
+    const isFence = path.endsWith('/Txn') && options === undefined && fences.callCount() > 0
+    if (isFence && faults.delete('answer to the fence')) throw cut()
+    return answer
+  })
+
+  assert.equal(await pin(one, 'loser'), 'conflict')
+  assert.equal((await one.pinset.get(cid))?.name, 'winner')
+  assert.equal(faults.size, 0)
 })
 
 test('a change that etcd may still carry out is not said to have failed', { skip: withoutEtcd }, async () => {
