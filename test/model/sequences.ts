@@ -72,6 +72,8 @@ async function shrunk(cluster: ModelCluster, all: readonly Draw[], first: Failur
       const fewer = draws.toSpliced(at, size)
       const next = await failureOf(cluster, fewer, patience.shrinkingMs)
       if (next === undefined || checkOf(next) !== checkOf(first)) at += size
+      // The cluster is shared. If it fails before any step, the fault has stayed in it, and no further attempt says anything.
+      else if (next.length === 0) return failure
       else [draws, failure] = [fewer.slice(0, next.length), next]
     }
   }
