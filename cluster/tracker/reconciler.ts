@@ -332,9 +332,12 @@ export class Reconciler {
       if (startMs < listing.dueMs) await this.#spotCheck(signal)
       else {
         const { pins, isComplete } = await this.#findRemoved(signal)
-        // Otherwise the records are known to be wrong until the sweep, which may have to wait. No earlier comparison vouches for them.
-        this.#comparedMs = isComplete ? Math.max(this.#comparedMs, startMs) : Number.NEGATIVE_INFINITY
-        if (!isComplete) this.requestSweep()
+        if (isComplete) this.#comparedMs = Math.max(this.#comparedMs, startMs)
+        else {
+          // The records are known to be wrong until the sweep, which may have to wait. No earlier comparison vouches for them.
+          this.#comparedMs = Number.NEGATIVE_INFINITY
+          this.requestSweep()
+        }
         const endMs = clock.monotonicMs()
         listing.dueMs = endMs + Math.max(this.#listIntervalMs, listRestFactor * Math.min(endMs - startMs, pins * listedPinMsMax))
       }
