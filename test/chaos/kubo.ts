@@ -1,4 +1,5 @@
 /** A real Kubo beside a peer, in the same network of its own, and what can be done to it. */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import { readFile, rm, writeFile } from 'node:fs/promises'
@@ -6,6 +7,7 @@ import { join } from 'node:path'
 import { prepareKubo } from '../../cli/up/local-kubo.ts'
 import type { Cid } from '../../src/types.ts'
 import { emptyRepository, kuboProgram } from '../support/kubo.ts'
+import { sendSignal } from '../support/send-signal.ts'
 import { until } from '../support/until.ts'
 import { addressOf, namespaceOf } from './bridge.ts'
 
@@ -84,7 +86,7 @@ export class ChaosKubo {
 
   async freeze(): Promise<void> {
     await this.#change(async () => {
-      this.#isFrozen = this.#child?.kill('SIGSTOP') ?? false
+      this.#isFrozen = this.#child !== undefined && sendSignal(this.#child, 'SIGSTOP')
     })
   }
 

@@ -1,4 +1,5 @@
 /** The processes of a soak, each with a log file, and the scan of these logs. */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { appendFileSync, closeSync, createReadStream, openSync, readdirSync } from 'node:fs'
@@ -11,6 +12,7 @@ import { bin } from '../support/command.ts'
 import type { Command } from '../support/daemon-process.ts'
 import { killOnExit } from '../support/kill-on-exit.ts'
 import { kuboProgram, TestKubo } from '../support/kubo.ts'
+import { sendSignal } from '../support/send-signal.ts'
 import { hangMs, type Run } from './run.ts'
 
 export type Variables = Readonly<Record<string, string>>
@@ -54,7 +56,7 @@ export class Service {
 
   /** @returns what lets it continue */
   freeze(): () => void {
-    this.#child?.kill('SIGSTOP')
+    if (this.#child) sendSignal(this.#child, 'SIGSTOP')
     return () => this.#child?.kill('SIGCONT')
   }
 

@@ -2,12 +2,14 @@
  * A TCP relay on loopback that can cut connections without notice, as a network does, or change their bytes; and a host that accepts no
  * connections.
  */
+
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import type { Multiaddr } from '../../src/types.ts'
+import { sendSignal } from './send-signal.ts'
 
 export interface RelayChanges {
   readonly toServer?: ((bytes: Buffer) => Buffer) | undefined
@@ -77,13 +79,14 @@ function same(bytes: Buffer): Buffer {
 }
 
 /** A frozen process with a full queue of connections, so that new connections get no answer. */
-export async function unresponsiveHost(): Promise<AsyncDisposable & { readonly address: Multiaddr }> {
+export async function unresponsiveHost(): Promise<AsyncDisposable & { readonly port: number; readonly address: Multiaddr }> {
   const child = fork(join(import.meta.dirname, 'unresponsive-host.ts'), { execArgv: [] })
   const [port] = (await once(child, 'message')) as [number]
-  child.kill('SIGSTOP')
+  sendSignal(child, 'SIGSTOP')
   const fillers = Array.from({ length: 8 }, () => connect(port, '127.0.0.1').on('error', () => {}))
   await once(fillers[0] as Socket, 'connect') // the array has eight
   return {
+    port,
     address: parseMultiaddr(`/ip4/127.0.0.1/tcp/${port}`),
     async [Symbol.asyncDispose]() {
       for (const filler of fillers) filler.destroy()

@@ -2,13 +2,22 @@
 import type { ChildProcess } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 
-const stopMs = 5_000
+const stopMs = 30_000
 
-export function sendSignal(child: ChildProcess, signal: NodeJS.Signals): void {
-  if (!child.kill(signal) || signal !== 'SIGSTOP' || process.platform !== 'linux') return
-  // One thread must get a processor to take the signal. On a busy machine, the others can answer requests until then.
+/** @returns false if the process has already ended */
+export function sendSignal(child: ChildProcess, signal: NodeJS.Signals): boolean {
+  const wasSent = child.kill(signal)
+  if (wasSent && signal === 'SIGSTOP' && process.platform === 'linux') waitForStop(child)
+  return wasSent
+}
+
+/** One thread must get a processor to take the signal. On a busy machine, the others can answer requests until then. */
+function waitForStop(child: ChildProcess): void {
   const endMs = performance.now() + stopMs
-  while (!isStoppedOrEnded(child) && performance.now() < endMs) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1)
+  while (!isStoppedOrEnded(child)) {
+    if (performance.now() > endMs) throw new Error(`Process ${child.pid} has not stopped within ${stopMs / 1_000} s`)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1)
+  }
 }
 
 function isStoppedOrEnded({ pid }: ChildProcess): boolean {

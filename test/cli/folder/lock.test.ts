@@ -10,6 +10,7 @@ import { initFolder } from '../../../cli/folder/peer-folder.ts'
 import { openStore } from '../../../cluster/state/open-store.ts'
 import { isFault } from '../../../src/errors.ts'
 import { bin } from '../../support/command.ts'
+import { sendSignal } from '../../support/send-signal.ts'
 import { until } from '../../support/until.ts'
 
 const lockModule = resolve(import.meta.dirname, '../../../cli/folder/lock.ts')
@@ -75,8 +76,7 @@ test('a process that is stopped holds its folder', async () => {
   await using folder = await temporaryFolder()
   const { child } = await ownerIn(folder.path)
   try {
-    child.kill('SIGSTOP')
-    await until('it is stopped', async () => /^State:\s+T/m.test(await readFile(`/proc/${child.pid}/status`, 'utf8')))
+    sendSignal(child, 'SIGSTOP')
     await assert.rejects(lockFolder(folder.path), new RegExp(`in use by process ${child.pid}`))
   } finally {
     child.kill('SIGKILL')

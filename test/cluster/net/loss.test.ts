@@ -1,4 +1,5 @@
 /** Peers that die, freeze, come back, and move. */
+
 import assert from 'node:assert/strict'
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -14,6 +15,7 @@ import { parseMultiaddr } from '../../../src/text/codec.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { introduce, memberOf, openNetwork, placeOf } from '../../support/network.ts'
 import { Relay, unresponsiveHost } from '../../support/relay.ts'
+import { sendSignal } from '../../support/send-signal.ts'
 import { until } from '../../support/until.ts'
 
 const nothing = new Uint8Array()
@@ -145,7 +147,7 @@ test('a frozen peer is noticed, takes no memory meanwhile, and is linked again w
   await using b = await neighbour(a)
   const changes: boolean[] = []
   using _listening = a.onConnection((_peer, isUp) => changes.push(isUp))
-  b.child.kill('SIGSTOP')
+  sendSignal(b.child, 'SIGSTOP')
   const call = assert.rejects(a.call(b.id, 'echo', nothing), error => isUnreachable(error) && /stopped answering/.test(String(error)))
   let taken = 0
   await until('the queue is full', () => {
@@ -177,7 +179,7 @@ test('among thirty members each is asked less often, and a frozen one is still n
   const absent = await Promise.all(Array.from({ length: 29 }, async () => ({ id: (await createIdentity()).id, addresses: [] })))
   const known = { id: b.id, addresses: [] }
   a.setMembers([known, ...absent])
-  b.child.kill('SIGSTOP')
+  sendSignal(b.child, 'SIGSTOP')
   const since = beats
   await until('it is noticed', () => !a.isConnected(b.id))
   // It is checked at every third tick. It is given up at the third check at the earliest, and at the seventh if an answer was on its way.

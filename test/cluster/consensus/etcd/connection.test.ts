@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { createServer } from 'node:http2'
-import { type AddressInfo, connect, type Server } from 'node:net'
+import type { AddressInfo, Server } from 'node:net'
 import { describe, test } from 'node:test'
-import { Worker } from 'node:worker_threads'
 import { EtcdConnection } from '../../../../cluster/consensus/etcd/connection.ts'
 import { framed } from '../../../../cluster/consensus/etcd/frames.ts'
+import { unresponsiveHost } from '../../../support/relay.ts'
 
 async function answeringServer() {
   const server = createServer().listen(0, '127.0.0.1')
@@ -40,33 +40,12 @@ test('a connection that was given up, and is made in that moment, does not stop 
   assert.equal(Buffer.from(await etcd.call('/test', new Uint8Array())).toString(), 'yes')
 })
 
-/** An address that drops connection attempts, like a machine that is switched off: a port whose queue of connections is full. */
-async function silentAddress() {
-  const listener = new Worker(
-    `const server = require('node:net').createServer().listen({ port: 0, host: '127.0.0.1', backlog: 1 }, () => {
-      require('node:worker_threads').parentPort.postMessage(server.address().port)
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
-    })`,
-    { eval: true, execArgv: [] }
-  )
-  const [port] = await once(listener, 'message')
-  const queued = Array.from({ length: 4 }, () => connect(port, '127.0.0.1'))
-  await Promise.any(queued.map(socket => once(socket, 'connect')))
-  return {
-    address: `127.0.0.1:${port}`,
-    async [Symbol.asyncDispose]() {
-      for (const socket of queued) socket.destroy()
-      await listener.terminate()
-    }
-  }
-}
-
 describe('a member whose machine does not answer', { concurrency: true, timeout: 10_000 }, () => {
   for (const scheme of ['http', 'https'])
     test(`is given up after the timeout for a connection, with ${scheme}`, async () => {
-      await using silent = await silentAddress()
+      await using silent = await unresponsiveHost()
       await using server = await answeringServer()
-      using etcd = connectionTo([`${scheme}://${silent.address}`, urlOf(server)])
+      using etcd = connectionTo([`${scheme}://127.0.0.1:${silent.port}`, urlOf(server)])
       await assert.rejects(etcd.call('/test', new Uint8Array()), /no connection within/)
       assert.equal(Buffer.from(await etcd.call('/test', new Uint8Array())).toString(), 'yes')
     })

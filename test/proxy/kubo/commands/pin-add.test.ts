@@ -112,10 +112,13 @@ test('a call that fails leaves a pin of before as it was, also where it asked fo
     await cluster.pin(cid, options)
     for (const name of ['', '&name=other']) {
       assert.equal((await call(proxy, `pin/add?arg=${cid}&timeout=50ms${name}`)).status, 500)
-      await until('the pin is as before', async () => {
+      const optionsNow = async () => {
         const { expireAt, metadata, replicationMin, replicationMax, ...rest } = (await cluster.pinset()).get(cid) ?? assert.fail()
-        return isDeepStrictEqual({ name: rest.name, mode: rest.mode, metadata, replicationMin, replicationMax, expireAt }, options)
-      })
+        return { name: rest.name, mode: rest.mode, metadata, replicationMin, replicationMax, expireAt }
+      }
+      // After a timeout, the assertion shows the difference.
+      await until('the rollback', async () => isDeepStrictEqual(await optionsNow(), options)).catch(() => {})
+      assert.deepEqual(await optionsNow(), options)
     }
   }
 })
