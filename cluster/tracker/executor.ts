@@ -98,13 +98,13 @@ export class Executor {
   readonly batches: PinBatches
   /** CIDs that Kubo should not announce when it pins them. */
   readonly unannounced = new Recent<Cid, true>(1_000)
+  /** CIDs that were unpinned, and stay ours only because Kubo may still complete an interrupted pin. The next attempt removes the entry. */
+  readonly interrupted = new Recent<Cid, true>(1_000)
   /** Wanted pins that Kubo has got, and did not have whole before. */
   arrived = 0
   readonly #parts: ExecutorParts
   readonly #settings: ExecutorSettings
   readonly #announcements: Announcements
-  /** CIDs that were unpinned, and stay ours only because Kubo may still complete an interrupted pin. */
-  readonly #interrupted = new Recent<Cid, true>(1_000)
   /** Calls of {@link ensurePinned} under way, and those among them that are past their lookup and claim. */
   #begun = 0
   #adding = 0
@@ -295,7 +295,7 @@ export class Executor {
   async #recordUnpinned(attempt: Attempt, before: CopyRecord): Promise<void> {
     if (!attempt.isCurrent()) return
     const { cid, followsPin } = attempt.operation()
-    if (followsPin) this.#interrupted.set(cid, true)
+    if (followsPin) this.interrupted.set(cid, true)
     // Kubo may still complete an interrupted pin, so that stays ours until it was unpinned once more. The record is not deleted, because
     // a list that Kubo is sending may still contain the pin.
     await this.#write(attempt, before, { ...before, ...this.newRecord(before.mode), isOurs: followsPin })
@@ -368,24 +368,30 @@ export class Executor {
   }
 
   async #readRecord(attempt: Attempt, cid: Cid): Promise<CopyRecord | undefined> {
-    const { records, names, onReadmitted } = this.#parts
+    const { records, onReadmitted } = this.#parts
     const { signal } = attempt
     const { mayBeEvicted } = attempt.operation()
     const record = await records.get(cid)
     if (mayBeEvicted && records.hasFailed(record)) onReadmitted()
     if (mayBeEvicted) attempt.report({ type: 'learned', facts: { mayBeEvicted: false } })
     signal.throwIfAborted()
-    if (!this.#interrupted.get(cid) || !record?.isOurs || record.name === undefined) return record
-    // A pin that Kubo has completed late has the name of that call. With any other name, or none, it is a manual one.
-    const name = await names.nameOf({ cid, mode: record.mode }, { signal })
+    if (!this.interrupted.get(cid)) return record
+    const isReplaced = record !== undefined && (await this.#hasOtherName(cid, record, { signal }))
     signal.throwIfAborted()
-    this.#interrupted.delete(cid)
-    if (name === null || isName(record.name, name)) return record
+    this.interrupted.delete(cid)
+    if (!isReplaced) return record
     attempt.report({ type: 'learned', facts: { isAdopted: false } })
     const manual = this.#asManual(record)
     await this.#write(attempt, record, manual)
     signal.throwIfAborted()
     return manual
+  }
+
+  /** A pin that Kubo has completed late has the name of that call. With any other name, or none, it is a manual one. */
+  async #hasOtherName(cid: Cid, { isOurs, name, mode }: CopyRecord, options: Abortable): Promise<boolean> {
+    if (!isOurs || name === undefined) return false
+    const present = await this.#parts.names.nameOf({ cid, mode }, options)
+    return present !== null && !isName(name, present)
   }
 
   /** With its old generation, a running sweep would delete the record, and the next upload would take the manual pin for ours. */

@@ -35,6 +35,8 @@ export interface ReconcilerParts {
   readonly isHeld: (cid: Cid) => Promise<boolean>
   /** Whether an operation owns the record of `cid`. Such CIDs are skipped. */
   readonly isOwned: (cid: Cid) => boolean
+  /** Whether Kubo may still complete an interrupted pin of `cid`, so that its unpin will be repeated. */
+  readonly isInterrupted: (cid: Cid) => boolean
   /** Whether Kubo answers, and there is a record for each of its pins. */
   readonly isReady: () => boolean
   /** Whether another operation fits into memory; without `kind`, whatever it is. */
@@ -542,6 +544,8 @@ export class Reconciler {
     await this.#parts.records.update([...changes.keys()], (cid, now) => {
       const change = changes.get(cid)
       if (change === undefined || now === undefined || this.#parts.isOwned(cid)) return undefined
+      // Without its record, a pin that Kubo completes late would count as manual, and stay for good.
+      if (change.after === null && this.#parts.isInterrupted(cid)) return undefined
       return now.generation === change.before.generation && now.version === change.before.version ? change.after : undefined
     })
   }

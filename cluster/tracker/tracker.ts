@@ -124,6 +124,7 @@ export class KuboTracker implements Tracker {
         ...detector,
         held: options => holds.held(options),
         isHeld,
+        isInterrupted: cid => this.#scheduler.deferred.has(cid) && this.#executor.interrupted.get(cid) === true,
         hasCapacity: kind => {
           if (kind === 'retries') return this.#scheduler.hasCapacityForRetry
           return kind === 'pins' ? this.#scheduler.hasCapacityForPin : this.#scheduler.hasCapacity

@@ -50,3 +50,44 @@ for (const isWantedAgain of [false, true]) {
     assert.ok(world.fake.pins.has(cid))
   })
 }
+
+/** Unpins during `pin/add`, and has a sweep run before that unpin is repeated. */
+async function interruptAndSweep(world: TrackerWorld) {
+  world.tracker.start()
+  await world.idle()
+  world.fake.faults.set('pin/add', { type: 'hang' })
+  world.want(cid, { name: 'first' })
+  await until('the pin to begin', () => world.fake.count('pin/add') === 1)
+  world.release(cid)
+  await until('the unpin to end', () => world.fake.count('pin/rm') === 1 && [...world.tracker.operations()].length === 0)
+  world.fake.faults.delete('pin/add')
+  await world.tracker.recover()
+  await world.clock.sleep(1_000)
+  assert.ok((world.tracker.recordsAgeMs ?? Infinity) <= 1_000, 'the sweep has run')
+  assert.equal(world.fake.count('pin/rm'), 1)
+}
+
+test('an interrupted pin is removed if Kubo completes it after a sweep', async () => {
+  await using world = await TrackerWorld.open()
+  await interruptAndSweep(world)
+
+  world.fake.pins.set(cid, { mode: 'recursive', name: 'first' })
+
+  await until('the copy to go', () => !world.fake.pins.has(cid))
+})
+
+test('long after an interrupted pin, a copy stays ours if an upload drops its name', async () => {
+  await using world = await TrackerWorld.open()
+  await interruptAndSweep(world)
+  await world.clock.sleep(60_000)
+  world.want(cid, { name: 'second' })
+  await world.untilStatus(cid, 'pinned')
+
+  world.fake.pins.set(cid, { mode: 'recursive', name: '' })
+  await world.tracker.adopt(cid)
+  world.want(cid, { name: 'second' })
+  await world.idle()
+  world.release(cid)
+
+  await until('the copy to go', () => !world.fake.pins.has(cid))
+})

@@ -10,12 +10,15 @@ import { streamOf } from '../../support/stream.ts'
 const many = (count: number): Cid[] => Array.from({ length: count }, (_, index) => inline(`pin ${index}`))
 const cid = inline('pin 0')
 
-function reconcilerOf(parts: Omit<ReconcilerParts, 'hasCapacity' | 'schedule'>) {
+function reconcilerOf(parts: Omit<ReconcilerParts, 'hasCapacity' | 'schedule' | 'isInterrupted'>) {
   const scheduled: string[] = []
   const schedule: ReconcilerParts['schedule'] = (cid, pin) => void scheduled.push(`${pin ? 'pin' : 'unpin'} ${cid}`)
   return {
     scheduled,
-    reconciler: new Reconciler({ ...parts, schedule, hasCapacity: () => true }, { recoverIntervalMs: 1e9, takesOver: false })
+    reconciler: new Reconciler(
+      { ...parts, schedule, hasCapacity: () => true, isInterrupted: () => false },
+      { recoverIntervalMs: 1e9, takesOver: false }
+    )
   }
 }
 
