@@ -390,8 +390,8 @@ export class Executor {
   /** A pin that Kubo has completed late has the name of that call. With any other name, or none, it is a manual one. */
   async #hasOtherName(cid: Cid, { isOurs, name, mode }: CopyRecord, options: Abortable): Promise<boolean> {
     if (!isOurs || name === undefined) return false
-    const present = await this.#parts.names.nameOf({ cid, mode }, options)
-    return present !== null && !isName(name, present)
+    const actual = await this.#parts.names.nameOf({ cid, mode }, options)
+    return actual !== null && !isName(name, actual)
   }
 
   /** With its old generation, a running sweep would delete the record, and the next upload would take the manual pin for ours. */

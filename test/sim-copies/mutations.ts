@@ -190,7 +190,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'takes-a-manual-pin-for-an-interrupted-one',
     file: 'tracker/executor',
-    line: 'this.#interrupted.set(cid, true)',
+    line: 'this.interrupted.set(cid, true)',
     wrong: 'null'
   },
   {
