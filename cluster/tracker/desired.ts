@@ -130,7 +130,9 @@ export class DesiredPins {
       // This is repeated until the slowest holder has fetched the pin. The others must not read all its blocks each time.
       if (pin.allocations.length > 1 && !(await this.#areEnough(pin, { readsBlocks: false, signal }))) return false
       if (!(await this.#areEnough(pin, { readsBlocks: true, signal }))) return false
-      // The pin may have come back to this peer while the others were reading. A new hold also changes its version.
+      // The pin may have come back to this peer while the others were reading, and this peer may have fallen behind meanwhile.
+      await this.#parts.readBarrier({ signal })
+      // A new hold also changes the version.
       return (await pinset.get(cid))?.version === pin.version
     } catch {
       signal?.throwIfAborted()

@@ -230,6 +230,17 @@ test('a copy stays if the pin changes on either side while the other one is read
   }
 })
 
+test('a copy stays if this peer falls behind while the other one is read, and the pin has come back to it', async () => {
+  const members = three()
+  const [lagging, holder] = members
+  for (const member of members) member.apply(on([b]), 5)
+  holder.hasPin = true
+  holder.onRead = () => {
+    lagging.barrier = async () => lagging.apply(on([a, b]), 6)
+  }
+  assert.equal(await isSpare(lagging), false)
+})
+
 test('no Kubo reads its copy until enough holders have one', async () => {
   const members = three()
   const [first, second, third] = members
