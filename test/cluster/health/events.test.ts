@@ -90,10 +90,14 @@ test('a page of events goes back in time, without a gap, over all peers', async 
 
 test('events survive a restart and a damaged file, and a disk that takes nothing is no error', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-events-'))
+  let wallMs = Date.now()
+  const clock = { ...systemClock, wallMs: () => wallMs }
   const start = (within = folder) => {
+    // A restart takes time. Within the same millisecond, a new event could get the number of a stored one.
+    wallMs += 1_000
     const file = new EventFile({ folder: within, log })
     const rpc = new MemoryNetwork().open(ids[0] as PeerId)
-    const events = new Events({ rpc, members: () => [{ id: ids[0] as PeerId, name: 'a' }], file, clock: systemClock, log })
+    const events = new Events({ rpc, members: () => [{ id: ids[0] as PeerId, name: 'a' }], file, clock, log })
     events.start()
     return { file, events }
   }
