@@ -10,6 +10,7 @@ import { z } from 'zod'
 import { isEmptyBlock } from '../../src/blocks/verify.ts'
 import { ClusterError, isFault, refused } from '../../src/errors.ts'
 import { settingOf } from '../../src/kubo/recommended-settings.ts'
+import { hasWrapped, parseRepoStat } from '../../src/kubo/repo-stat.ts'
 import { isAtLeast, recommendedKubo } from '../../src/kubo/versions.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { parseCid } from '../../src/text/codec.ts'
@@ -425,7 +426,7 @@ export class Kubo implements AsyncDisposable {
   async space({ signal }: Abortable = {}): Promise<{ readonly repoBytes: number; readonly maxBytes: number }> {
     // "No limit" is 2^64 - 1, which loses precision as a number. That does not matter here.
     const { RepoSize, StorageMax } = await this.#transport.json('repo/stat?size-only=true', schemas.repoStat, { signal })
-    return { repoBytes: RepoSize, maxBytes: StorageMax }
+    return { repoBytes: hasWrapped(RepoSize) ? 0 : RepoSize, maxBytes: StorageMax }
   }
 
   /** Free bytes on the disk of the repository. `null` if Kubo does not say. */
@@ -440,9 +441,8 @@ export class Kubo implements AsyncDisposable {
   async size({ isSizeOnly, signal }: Abortable & { isSizeOnly: boolean }): Promise<Omit<RepositorySize, 'peer' | 'error'>> {
     const path = `repo/stat?size-only=${isSizeOnly}`
     const text = await this.#transport.call({ path, signal: deadline(this.#settings.requestTimeoutMs, signal) })
-    // Read the numbers from the text, because a number in JavaScript cannot hold 2^64 - 1.
-    const field = (name: string) => BigInt(new RegExp(`"${name}":(\\d{1,20})[,}]`).exec(text)?.[1] ?? 0)
-    return { repoBytes: field('RepoSize'), maxBytes: field('StorageMax'), objects: field('NumObjects') }
+    const { RepoSize, StorageMax, NumObjects } = parseRepoStat(text)
+    return { repoBytes: RepoSize, maxBytes: StorageMax, objects: NumObjects }
   }
 
   /** Runs a garbage collection, and yields each removed block and each error. There is no time limit except `signal`. */

@@ -1,4 +1,5 @@
 /** `repo/stat` and `repo/gc` for the Kubos of all peers. */
+import { parseRepoStat, type RepoStat } from '../../../src/kubo/repo-stat.ts'
 import type { Collected, PeerId } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
 import { goJson, xmlText } from './command-answer.ts'
@@ -12,12 +13,6 @@ const uint64Max = 2n ** 64n - 1n
 /** Maximum of error messages in the final error. */
 const failuresMax = 100
 
-interface Sums {
-  readonly RepoSize: bigint
-  readonly StorageMax: bigint
-  readonly NumObjects: bigint
-}
-
 /**
  * Sizes and numbers of objects are sums over the peers that answer in time. A header names the other peers. Path and version are those of the Kubo behind
  * the proxy.
@@ -27,9 +22,7 @@ export async function repositorySize(context: CommandContext): Promise<void> {
   const sizeOnly = call.flag('size-only', false)
   const startMs = performance.now()
   const own = await kubo.text('repo/stat', { 'size-only': String(sizeOnly) }, signal)
-  // Parsed from text, because a JavaScript number cannot hold 2^64 - 1.
-  const field = (name: keyof Sums) => BigInt(new RegExp(`"${name}":(\\d{1,20})[,}]`).exec(own)?.[1] ?? 0)
-  const sums = { RepoSize: field('RepoSize'), StorageMax: field('StorageMax'), NumObjects: field('NumObjects') }
+  const sums = { ...parseRepoStat(own) }
   const limitMs = Math.max(timeoutMinMs, Math.ceil(timeoutFactor * (performance.now() - startMs)))
   const missing: PeerId[] = []
   for await (const { peer, repoBytes, maxBytes, objects, error } of api.repositories({ which: 'others', sizeOnly, limitMs, signal })) {
@@ -53,7 +46,7 @@ function sum(a: bigint, b: bigint): bigint {
 
 function sizeText(
   { call }: CommandContext,
-  sums: Sums,
+  sums: RepoStat,
   info: { readonly RepoPath: string; readonly Version: string },
   sizeOnly: boolean
 ): string {

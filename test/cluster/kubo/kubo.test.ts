@@ -250,6 +250,15 @@ test('a pin is there in the mode that was asked for, a path is resolved to its C
   assert.deepEqual(await kubo.space(), { repoBytes: 1_000, maxBytes: 10_000 })
 })
 
+test('a repository whose size has wrapped around below zero is empty, not full', async () => {
+  await using fake = await FakeKubo.start()
+  await using kubo = fake.client()
+  // The answer of Kubo 0.43.1 after an add, SIGKILL, a restart and `repo gc`.
+  fake.faults.set('repo/stat', { type: 'body', text: '{"RepoSize":18446744073709382247,"StorageMax":10000000000,"NumObjects":0}' })
+  assert.deepEqual(await kubo.space(), { repoBytes: 0, maxBytes: 10_000_000_000 })
+  assert.deepEqual(await kubo.size({ isSizeOnly: true }), { repoBytes: 0n, maxBytes: 10_000_000_000n, objects: 0n })
+})
+
 test('a node that is reached through a relay only does not count as connected', async () => {
   await using fake = await FakeKubo.start()
   await using kubo = fake.client()
