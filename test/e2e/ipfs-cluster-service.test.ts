@@ -39,7 +39,8 @@ for (const [consensus, count] of [
     await using folder = await temporaryFolder()
     const at = (name: string) => join(folder.path, name)
     const [go, own] = [at('go'), { FLOTILLA_PATH: at('own') }]
-    await run(program, ['--config', go, 'init', '--consensus', consensus])
+    // Its "state export" closes the store while a goroutine of CRDT may still read it. Pebble, the default, then panics; LevelDB does not.
+    await run(program, ['--config', go, 'init', '--consensus', consensus, ...(consensus === 'crdt' ? ['--datastore', 'leveldb'] : [])])
     await pipeline(Readable.from(exportBytes(pins(count))), createWriteStream(at('made')))
     await run(program, ['--config', go, 'state', 'import', '--force', at('made')])
 
