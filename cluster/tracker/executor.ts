@@ -387,7 +387,7 @@ export class Executor {
     return manual
   }
 
-  /** A pin that Kubo has completed late has the name of that call. With any other name, or none, it is a manual one. */
+  /** A pin that Kubo has completed late has the name of the interrupted `pin/add`. With any other name, or none, it is a manual one. */
   async #hasOtherName(cid: Cid, { isOurs, name, mode }: CopyRecord, options: Abortable): Promise<boolean> {
     if (!isOurs || name === undefined) return false
     const actual = await this.#parts.names.nameOf({ cid, mode }, options)
