@@ -3,6 +3,7 @@
  * unchanged. Waiting changes are grouped into transactions, a few of which run at a time. A change is answered once the mirror has it.
  */
 import { setImmediate as endOfTurn } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { ClusterError, invalid, messageOf } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Plan, RowMachine } from '../../state/state-machine.ts'
@@ -205,8 +206,8 @@ export class Changes {
         else if (mayBeApplied && !(await slots.fence(slot))) continue
         if ((head?.writes ?? 0) < metadata.headVersion) await this.#pause()
         else await mirror.reached(head?.changedAt ?? 0, { signal: this.#stopping.signal })
-        this.#planAgain(group)
-        return true
+        // Not awaited, because errors of the next transaction must not count for this one.
+        return this.#retryAfterConflict(slot, group)
       } catch (error) {
         if (this.#stopping.signal.aborted) return false
         if (isSent && !(error instanceof EtcdError && error.isRefusal)) mayBeApplied = true
@@ -259,13 +260,36 @@ export class Changes {
     }
   }
 
-  /** Queues changes whose guards have failed, so that they are planned on the newer state. */
-  #planAgain({ changes }: Group): void {
+  /**
+   * Queues the changes whose guards have failed, so that they are planned on the newer state. The rest of the group is sent without them,
+   * because a row that other peers keep changing must not hold up unrelated changes.
+   *
+   * @returns whether the slot can be used again
+   */
+  async #retryAfterConflict(slot: Slot, failed: Group): Promise<boolean> {
+    const { changes } = failed
     for (const change of changes) {
       change.isSent = false
       change.isFresh = true
     }
-    this.#pending.requeue(changes)
+    const unaffected = changes.length > 1 ? await this.#unaffectedIn(failed) : new Group()
+    // Only a smaller group skips the queue, so that its attempts end.
+    const rest = unaffected.changes.length < changes.length ? unaffected : new Group()
+    this.#pending.requeue(changes.filter(change => !rest.changes.includes(change)))
+    return rest.changes.length === 0 || this.#commit(slot, rest)
+  }
+
+  /** The changes whose guards are still the same on the newer state, with new plans. */
+  async #unaffectedIn({ changes, plans }: Group): Promise<Group> {
+    const { machine, mirror } = this.#parts
+    const group = new Group()
+    for (const [at, change] of changes.entries()) {
+      // A change that cannot be planned goes back to the queue, where its caller gets the error.
+      const plan = await machine.plan(change.data, mirror.metadata.index + 1).catch(() => undefined)
+      if (plan === undefined || plan.writes.length === 0 || change.isSettled) continue
+      if (isDeepStrictEqual(plan.guards, plans[at]?.guards)) group.add(change, plan)
+    }
+    return group
   }
 
   /** Answers the changes once the mirror has them. */

@@ -10,18 +10,25 @@ import { ClusterError } from '../../../../src/errors.ts'
 
 /** A transaction that was carried out: revision 5. */
 const done = Uint8Array.of(0x0a, 2, 0x18, 5, 0x10, 1)
+const unchangedSlot = [0x1a, 12, 0x0a, 10, 0x12, 8, 0x2a, 6, 0, 0, 0, 0, 0, 0]
+const headWrittenOnce = [0x1a, 6, 0x0a, 4, 0x12, 2, 0x20, 1]
+/** A transaction whose guards have failed. */
+const conflict = Uint8Array.of(0x0a, 2, 0x18, 5, ...unchangedSlot, ...headWrittenOnce)
 
 /** @param reach called before each transaction is sent @param rows that each change writes */
 function world(reach: () => Promise<void>, rows = 1) {
   const sent: string[] = []
   const planned: Uint8Array[] = []
   const time = { ms: 0 }
+  /** While `isOn`, another peer changes the rows of the changes named "contended" just before each transaction. */
+  const race = { isOn: true, revision: 1 }
   const parts = {
     machine: {
       async plan(data: Uint8Array) {
         planned.push(data)
         const writes = Array.from({ length: rows }, (_, row) => ({ type: 'put', key: Uint8Array.of(...data, row), value: data }))
-        return { guards: [], writes, result: data }
+        const changedAt = Buffer.from(data).includes('contended') ? race.revision : 0
+        return { guards: [{ key: data, changedAt }], writes, result: data }
       }
     },
     mirror: { metadata: { index: 1, headVersion: 1 }, reached: async () => {} },
@@ -33,7 +40,8 @@ function world(reach: () => Promise<void>, rows = 1) {
         await reach()
         if (onSend?.() === false) throw new EtcdError('not sent', { endpoint: '', isRefusal: true })
         sent.push(Buffer.from(request).toString('latin1'))
-        return done
+        race.revision++
+        return race.isOn && Buffer.from(request).includes('contended') ? conflict : done
       }
     },
     keys: new Keys('test/'),
@@ -43,7 +51,7 @@ function world(reach: () => Promise<void>, rows = 1) {
   } as unknown as ChangesParts
   const changes = new Changes(parts, { countMax: 100, bytesMax: 1_000, timeoutMs: 1_000 })
   return {
-    ...{ sent, planned, time, changes },
+    ...{ sent, planned, time, race, changes },
     propose: (name: string) => changes.propose(Buffer.from(name), {}),
     [Symbol.asyncDispose]: () => changes.stop(new ClusterError({ code: 'not_ready' }, 'the test is over'))
   }
@@ -85,4 +93,19 @@ test('changes that each need a transaction of their own, as those of an import, 
   await using opened = world(async () => {}, 125)
   await Promise.all(Array.from({ length: 16 }, (_, number) => opened.propose(`entry ${number}`)))
   assert.deepEqual([opened.sent.length, opened.planned.length], [16, 16])
+})
+
+test('a change whose rows other peers keep changing does not hold up the rest of its group', async () => {
+  const transactionsMax = 20
+  await using opened = world(async () => {
+    if (opened.sent.length === transactionsMax) opened.race.isOn = false
+  })
+  const { sent, race, propose } = opened
+  const contended = propose('contended')
+  await Promise.all([propose('first'), propose('second')])
+  assert.ok(race.isOn, `they have waited for ${sent.length} transactions`)
+  race.isOn = false
+  await contended
+  const applied = sent.filter(text => !text.includes('contended'))
+  assert.deepEqual([applied.length, applied[0]?.includes('first'), applied[0]?.includes('second')], [1, true, true])
 })
