@@ -155,6 +155,8 @@ describe('a proxy whose Kubo is down', { timeout: 300_000 }, () => {
     test('the ipfs program reads, imports, pins and unpins', async () => {
       const [root = ''] = cids
       await untilWorking(2)
+      // The proxy confirms the outage after the peer has reported it. Until then, it passes the body of a read to its own Kubo.
+      await until('the proxy has confirmed the outage', async () => (await call(proxy(), 'cat', { body: form(`${root}/a`) })).text === 'a')
       assert.match(await ipfs(['ls', root]), /inner\//)
       assert.equal((await ipfs(['refs', root])).split('\n').length, 4)
       assert.equal(await ipfs(['cat'], { input: `${root}/inner/c` }), 'inner/c')
