@@ -9,7 +9,7 @@ import { buffer } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import type { Resolution } from '../../src/api/gateway-hosts.ts'
-import { Caddy, findCaddy } from '../support/caddy.ts'
+import { Caddy, findCaddy, obtainCertificate } from '../support/caddy.ts'
 import { certificates } from '../support/certificates.ts'
 import { testCid } from '../support/cids.ts'
 import { freePorts } from '../support/ports.ts'
@@ -54,6 +54,7 @@ function openGateway(section: object = {}) {
 
 /** By HTTP/2 only, and with a certificate that is valid for `host`. */
 async function get({ port, caddy }: { port: number; caddy: Caddy }, host: string, path: string, headers = {}) {
+  await obtainCertificate(port, host)
   const ca = [readFileSync(caddy.authorityFile), certificates.wildcard.cert]
   const session = connect(`https://127.0.0.1:${port}`, { servername: host, ca }).on('error', () => {})
   try {

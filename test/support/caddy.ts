@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'node:tls'
 import { certificates } from './certificates.ts'
 import { killOnExit } from './kill-on-exit.ts'
@@ -13,6 +14,22 @@ import { until } from './until.ts'
 export function findCaddy(): string | undefined {
   const { status, stdout } = spawnSync('sh', ['-c', 'command -v caddy'], { encoding: 'utf8' })
   return status === 0 ? stdout.trim() : undefined
+}
+
+/**
+ * Makes one handshake, in which Caddy may issue the certificate of `name`, and waits until every client finds it valid. Caddy does not
+ * backdate it, and OpenSSL compares with time(), which on Linux still shows the previous second for some milliseconds.
+ * @throws Error if Caddy refuses the handshake
+ */
+export async function obtainCertificate(port: number, name: string): Promise<void> {
+  const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false, ...(name !== '127.0.0.1' && { servername: name }) })
+  try {
+    await once(socket, 'secureConnect')
+    const ageMs = Date.now() - Date.parse(socket.getPeerCertificate().valid_from)
+    if (ageMs < 1_000) await sleep(1_000 - ageMs)
+  } finally {
+    socket.destroy()
+  }
 }
 
 interface CaddySettings {
@@ -97,10 +114,10 @@ async function launch(program: string, { folder, port, name }: { folder: string;
   await until('Caddy has its certificate', () => {
     if (child.exitCode !== null) throw new Error(`Caddy has ended with ${child.exitCode}`)
     if (awaited.length > 0) return false
-    const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false, ...(name !== '127.0.0.1' && { servername: name }) })
-    return once(socket, 'secureConnect')
-      .then(Boolean, () => false)
-      .finally(() => socket.destroy())
+    return obtainCertificate(port, name).then(
+      () => true,
+      () => false
+    )
   }).catch(cause => {
     child.kill('SIGKILL')
     throw new Error(`Caddy does not start: ${log}`, { cause })
