@@ -93,7 +93,7 @@ export function ipfsProxyPage(): string {
       '  Three settings have no option, so it prefers a member with the same values. With a different `UnixFSHAMTDirectorySizeThreshold` or `UnixFSHAMTDirectorySizeEstimation`,',
       '  `add` fails for a folder that may be large enough to be sharded. With a different `UnixFSPBNodeFieldOrder` it always fails.',
       '- **Calls under way** move to a member if their answer has not begun, and at most 8 MiB of an upload have been sent. Other uploads fail, and so do reads whose',
-      '  arguments are in the body, until the outage is detected. A download that has begun waits for a frozen Kubo.',
+      '  arguments are in the body, unless the outage was already known. A download that has begun waits for a frozen Kubo.',
       '- A member takes no calls if its IPFS proxy is off, or if this peer cannot dial it.'
     ].join('\n'),
     '## Differences from Kubo',
