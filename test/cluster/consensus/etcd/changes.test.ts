@@ -51,7 +51,7 @@ function world(reach: () => Promise<void>, rows = 1) {
   } as unknown as ChangesParts
   const changes = new Changes(parts, { countMax: 100, bytesMax: 1_000, timeoutMs: 1_000 })
   return {
-    ...{ sent, planned, time, race, changes },
+    ...{ sent, planned, time, race, changes, machine: parts.machine },
     propose: (name: string) => changes.propose(Buffer.from(name), {}),
     [Symbol.asyncDispose]: () => changes.stop(new ClusterError({ code: 'not_ready' }, 'the test is over'))
   }
@@ -109,3 +109,43 @@ test('a change whose rows other peers keep changing does not hold up the rest of
   const applied = sent.filter(text => !text.includes('contended'))
   assert.deepEqual([applied.length, applied[0]?.includes('first'), applied[0]?.includes('second')], [1, true, true])
 })
+
+test('after a conflict, a change that has become invalid fails alone, and one that has become needless is not sent', async () => {
+  await using opened = world(async () => {})
+  const { sent, machine, propose } = opened
+  const plan = machine.plan.bind(machine)
+  machine.plan = async (data, index) => {
+    const name = sent.length === 0 ? '' : String(data)
+    if (name === 'invalid') throw new Error('the pin is gone')
+    if (name === 'contended') opened.race.isOn = false
+    return { ...(await plan(data, index)), ...(name === 'needless' && { writes: [] }) }
+  }
+  const [, needless] = await Promise.all([
+    assert.rejects(propose('invalid'), /the pin is gone/),
+    propose('needless'),
+    propose('contended'),
+    propose('good')
+  ])
+  assert.equal(needless.index, 1, 'it is answered from the mirror, and not by a transaction')
+  assert.deepEqual(namesIn(sent, /invalid|needless|contended|good/g), ['invalid needless contended good', 'good', 'contended'])
+})
+
+test('a group that meets a second conflict shrinks again, and each change is applied once', async () => {
+  await using opened = world(async () => {
+    opened.race.isOn = opened.sent.length < 2
+  })
+  const { sent, machine, propose } = opened
+  const plan = machine.plan.bind(machine)
+  machine.plan = async (data, index) => {
+    const planned = await plan(data, index)
+    const isNotYetContended = String(data) === 'contended-later' && sent.length < 2
+    return isNotYetContended ? { ...planned, guards: [{ key: data, changedAt: 0 }] } : planned
+  }
+  await Promise.all(['contended-first', 'contended-later', 'good'].map(propose))
+  assert.deepEqual(namesIn(sent, /first|later|good/g), ['first later good', 'later good', 'good', 'later first'])
+})
+
+/** The names of the changes in each transaction. */
+function namesIn(transactions: readonly string[], names: RegExp): string[] {
+  return transactions.map(text => [...new Set(text.match(names))].join(' '))
+}
