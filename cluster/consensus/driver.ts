@@ -12,7 +12,7 @@ import type { ConsensusStatus, Proposed } from './consensus.ts'
 import { folderIdentity } from './folder-identity.ts'
 import { IdleHeartbeat } from './idle-heartbeat.ts'
 import { IndexWaiters } from './index-waiters.ts'
-import { campaignEarly, DiskStallDetector, transferLeadership } from './leadership.ts'
+import { type CampaignOptions, campaignEarly, DiskStallDetector, transferLeadership } from './leadership.ts'
 import { Applier, CatchUp, type Step } from './log/apply.ts'
 import { DeferredWrites } from './log/deferred-writes.ts'
 import { orCannotStart } from './log/storage.ts'
@@ -72,6 +72,8 @@ export class Driver implements AsyncDisposable {
   #currentWrite: Promise<void> | undefined
   /** Set once this peer stops or has failed. Every later call fails with it. */
   #stopError: ClusterError | undefined
+  #hasLostConnection = false
+  #isCampaigningAfterReconnect = false
   #lastObserved: Pick<Raft, 'term' | 'leader' | 'role'> | undefined
   #onStatus: () => void = () => {}
 
@@ -435,17 +437,17 @@ export class Driver implements AsyncDisposable {
   }
 
   #onConnection(peer: PeerId, isUp: boolean): void {
-    const { leader, role } = this.#core
     if (isUp) this.#onConnected(peer)
-    if (this.#stopError || isUp || leader !== peer || role === 'leader' || this.members.removedAt !== null) return
+    else this.#onDisconnected(peer)
+  }
+
+  #onDisconnected(peer: PeerId): void {
+    this.#hasLostConnection = true
+    const { leader, role } = this.#core
+    if (this.#stopError || leader !== peer || role === 'leader' || this.members.removedAt !== null) return
     this.#core.forgetLeader()
     this.#watchLeader()
-    const campaign = () => {
-      this.#tryOrStop(() => this.#core.campaign())
-      this.#wake()
-    }
-    const options = { forMs: this.#settings.timing.electionMs, signal: this.#stopping.signal }
-    void campaignEarly({ ...this.#parts, core: () => this.#core, campaign }, peer, options)
+    void this.#campaignEarly({ isObsolete: () => this.#parts.rpc.isConnected(peer) })
   }
 
   #onConnected(peer: PeerId): void {
@@ -454,6 +456,28 @@ export class Driver implements AsyncDisposable {
     // It may be back with an older disk and not say so: a machine that was reverted with its memory, or a peer of 0.3.0.
     this.#core.forgetMatch(peer)
     this.#rollbackGuard.ask(peer)
+    if (this.#hasLostConnection && this.#core.leader === null) void this.#campaignAfterReconnect()
+  }
+
+  /** A partition that left no side a majority may have healed. Without this, the election would wait for up to two election timeouts. */
+  async #campaignAfterReconnect(): Promise<void> {
+    if (this.#isCampaigningAfterReconnect) return
+    this.#isCampaigningAfterReconnect = true
+    // If there is a leader, its heartbeat comes first.
+    await this.#parts.clock.sleep(this.#settings.timing.heartbeatMs, { signal: this.#stopping.signal }).catch(() => {})
+    await this.#campaignEarly({
+      isObsolete: () => this.#stopError !== undefined || this.members.removedAt !== null || this.#rollbackGuard.isWaiting
+    })
+    this.#isCampaigningAfterReconnect = false
+  }
+
+  #campaignEarly({ isObsolete }: Pick<CampaignOptions, 'isObsolete'>): Promise<void> {
+    const campaign = () => {
+      this.#tryOrStop(() => this.#core.campaign())
+      this.#wake()
+    }
+    const options = { forMs: this.#settings.timing.electionMs, isObsolete, signal: this.#stopping.signal }
+    return campaignEarly({ ...this.#parts, core: () => this.#core, campaign }, options)
   }
 
   // ---- stopping and failures ----

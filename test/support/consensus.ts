@@ -38,6 +38,8 @@ export class TestPeers implements AsyncDisposable {
   readonly network = new MemoryNetwork()
   readonly peers = new Map<number, TestPeer>()
   readonly fatal: unknown[] = []
+  /** Running peers follow its changes. */
+  readonly timing = { tickMs: 10, electionMs: 150, heartbeatMs: 30 }
   /** Whether new peers need an invitation. */
   invitesOnly = false
   /** The tables of the peers that are started from now on. */
@@ -124,7 +126,7 @@ export class TestPeers implements AsyncDisposable {
         onFatal: error => this.fatal.push(error)
       },
       {
-        timing: { tickMs: 10, electionMs: 150, heartbeatMs: 30 },
+        timing: this.timing,
         proposals: { timeoutMs: this.proposalTimeoutMs, countMax: 5_000, bytesMax: 16 << 20 },
         snapshots: { log: longLog, transfer: { chunkBytes: 1_000, bytesPerSecond: 1e9, idleMs: 1_000 }, ...snapshots },
         self: newcomer(number)

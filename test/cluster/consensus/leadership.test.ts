@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { DiskStallDetector, transferLeadership } from '../../../cluster/consensus/leadership.ts'
 import type { FollowerProgress, RaftStatus } from '../../../cluster/raft/types.ts'
 import { openStore } from '../../../cluster/state/open-store.ts'
@@ -55,6 +56,25 @@ test('what was given to a leader that nobody hears is given to the next one, and
   assert.equal(new Set(places).size, names.length)
   for (const peer of peers.peers.values()) await until('all pins', () => hasAll(peer, [...names, 'meanwhile']))
   for (const peer of peers.peers.values()) assert.equal(peer.pinset.count, names.length + 1)
+  assert.deepEqual(peers.fatal, [])
+})
+
+test('when a partition without a majority heals, the peers elect a leader without waiting for the election timeout', async () => {
+  await using peers = await TestPeers.open()
+  await three(peers)
+  const all = [...peers.peers.values()]
+  const links = all.flatMap(from => all.filter(to => to !== from).map(to => ({ from, to })))
+  const announce = (isUp: boolean) => {
+    for (const { from, to } of links) for (const listener of from.rpc.connectionListeners) listener(to.id, isUp)
+  }
+  for (const { from, to } of links) peers.network.cut(from.id, to.id)
+  announce(false)
+  await until('no peer knows a leader', () => all.every(({ consensus }) => consensus.status().leader === null))
+  await sleep(2 * peers.timing.electionMs) // The campaigns that the loss of the leader has started are over.
+  peers.timing.electionMs = 3_600_000
+  peers.network.heal()
+  announce(true)
+  await pin(peers.get(await until('a leader', () => peers.leader())), 'healed')
   assert.deepEqual(peers.fatal, [])
 })
 
