@@ -72,6 +72,7 @@ export class Driver implements AsyncDisposable {
   #currentWrite: Promise<void> | undefined
   /** Set once this peer stops or has failed. Every later call fails with it. */
   #stopError: ClusterError | undefined
+  /** Until a connection was lost, a new one is part of a normal start, and no reason for an early campaign. */
   #hasLostConnection = false
   #isCampaigningAfterReconnect = false
   #lastObserved: Pick<Raft, 'term' | 'leader' | 'role'> | undefined

@@ -21,7 +21,8 @@ export interface CampaignOptions {
 
 /**
  * Campaigns before the election timeout is over. Safe if a leader is alive: the others refuse their pre-votes. Repeats it until a leader is
- * known, because the others may notice a lost or restored connection later than this peer, and votes may split. Never rejects.
+ * known or `forMs` has passed, because the others may notice a lost or restored connection later than this peer, and votes may split.
+ * Never rejects.
  */
 export async function campaignEarly(
   { clock, random, core, campaign }: CampaignParts,
