@@ -32,6 +32,8 @@ test('Kubo takes a list with its name, and refuses an older one', async () => {
   await blocks.putName(key.ipnsName, second)
   assert.deepEqual(readRecord(key.ipnsName, await blocks.getName(key.ipnsName)).sequence, 2)
   await assert.rejects(blocks.putName(key.ipnsName, record(1)), /old|better|sequence|newer/i)
+  await blocks.putName(key.ipnsName, record(1), { isUnchecked: true })
+  assert.equal(readRecord(key.ipnsName, await blocks.getName(key.ipnsName)).sequence, 2, 'the later record wins over an unchecked put')
   await assert.rejects(blocks.putName(new SigningKey(SigningKey.newSeed()).ipnsName, second))
   const { text } = await daemon.call(`name/resolve?arg=${key.ipnsName}`)
   assert.match(text, new RegExp(cid))

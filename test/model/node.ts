@@ -13,6 +13,7 @@ import { Neighbours } from '../../cli/up/built-in-node/neighbours.ts'
 import { type Call, type Commands, createRpcServer } from '../../cli/up/built-in-node/rpc.ts'
 import { RpcError } from '../../cli/up/built-in-node/rpc-error.ts'
 import { Store } from '../../cli/up/built-in-node/store.ts'
+import { ownRecord } from '../../cluster/features/ipns/ipns-record.ts'
 import type { Cid } from '../../src/types.ts'
 import { testCid } from '../support/cids.ts'
 import { broken, type File, files, sizes } from './reference.ts'
@@ -100,7 +101,9 @@ function extended(commands: Commands, { blocks, records }: Published): Commands 
     'name/put': {
       options: { 'allow-offline': 'flag', force: 'flag' },
       async *run(call) {
-        records.set(call.arg, await uploadOf(call))
+        const [record, stored] = [await uploadOf(call), records.get(call.arg)]
+        // Like Kubo, this ignores an older record, which a restarted peer may put before it has caught up.
+        if (stored === undefined || ownRecord(stored).sequence < ownRecord(record).sequence) records.set(call.arg, record)
         yield {}
       }
     }

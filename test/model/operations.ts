@@ -472,6 +472,8 @@ function restoreState({ world, model, memory, random }: Context): Step | undefin
     who: operator,
     text: `restores state ${memory.states.indexOf(saved)}${withRemoved ? ', with a removed list' : ''}`,
     async run() {
+      // A restored list takes its sequence number from the clock, which the model outruns by signing many lists a second.
+      if (model.published === null) world.cluster.published.records.clear()
       const items = await Array.fromAsync(saved.pages, page =>
         world.rest(operator, client => client.restoreState(page, { withRemoved: withRemoved && page.lists.length > 0 }))
       )
