@@ -85,7 +85,9 @@ test('the examples have the fields that the API answers with', async () => {
   await fetch(`${server.url}/pins/${cid}?name=site&replication-min=1&replication-max=2&meta-owner=ann`, { method: 'POST', headers })
   await cluster.addToken('site', { prefix: 'site/' })
   await cluster.addToken('freespace', { prefix: 'freespace/' })
-  await cluster.publish('books', { addresses: ['https://a.example'] })
+  const publication = await cluster.publish('books', { addresses: ['https://a.example'] })
+  // The list is built in the background, and only during a build does the real answer have `progress`.
+  cluster.publications = async () => [publication]
   await cluster.pin(testCid(2))
   await fetch(`${server.url}/pins/${testCid(2)}`, { method: 'DELETE', headers })
   await cluster.deny(testCid(3), { reason: 'phishing' })
