@@ -33,21 +33,24 @@ export class ChaosKubo {
   readonly unpinnedManually = new Set<Cid>()
   readonly #folder: string
   readonly #binary: string
+  readonly #niceness: number
   #child: ChildProcess | undefined
   #isFrozen = false
   #epoch = 0
   #changes = 0
 
-  private constructor(number: number, folder: string, binary: string) {
+  private constructor(number: number, folder: string, binary: string, niceness: number) {
     this.number = number
     this.url = `http://${addressOf(number)}:${ports.rpc}`
     this.#folder = folder
     this.#binary = binary
+    this.#niceness = niceness
   }
 
-  static async prepare(number: number, dir: string): Promise<ChaosKubo> {
+  /** @param options.niceness is added to that of the harness, as by `nice -n` */
+  static async prepare(number: number, dir: string, { niceness }: { readonly niceness: number }): Promise<ChaosKubo> {
     const binary = await kuboProgram()
-    const kubo = new ChaosKubo(number, join(dir, `kubo-${number}`), binary)
+    const kubo = new ChaosKubo(number, join(dir, `kubo-${number}`), binary, niceness)
     await kubo.#initialize()
     return kubo
   }
@@ -56,7 +59,8 @@ export class ChaosKubo {
     if (this.#child !== undefined) return
     await this.#change(async () => {
       const log = openSync(`${this.#folder}.log`, 'a')
-      this.#child = spawn('nsenter', [`--net=/run/netns/${namespaceOf(this.number)}`, this.#binary, 'daemon'], {
+      const command = ['nice', '-n', `${this.#niceness}`, this.#binary, 'daemon']
+      this.#child = spawn('nsenter', [`--net=/run/netns/${namespaceOf(this.number)}`, ...command], {
         env: { ...process.env, IPFS_PATH: this.#folder },
         stdio: ['ignore', log, log]
       })

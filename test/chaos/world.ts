@@ -40,6 +40,11 @@ const readyMs = 60_000
 const stockMs = 60_000
 /** Between two tries of a client that waits for the cluster to go on. */
 const tryMs = 100
+/**
+ * Kubos that collect garbage saturate the processors, which all machines of a round share. At equal priority, a timed round would mostly
+ * measure how long a restarted peer waits in the run queue. An untimed round does not lower it: tests beside it would starve its Kubos.
+ */
+const collectingNiceness = 10
 
 export class World implements AsyncDisposable {
   readonly bridge: Bridge
@@ -84,7 +89,8 @@ export class World implements AsyncDisposable {
     world.etcd = etcd
     try {
       const founders = peers.slice(0, settings.founders)
-      if (settings.kubos) for (const { number } of founders) world.kubos.push(await ChaosKubo.prepare(number, settings.dir))
+      const niceness = settings.isTimed && settings.kubos === 'collected' ? collectingNiceness : 0
+      if (settings.kubos) for (const { number } of founders) world.kubos.push(await ChaosKubo.prepare(number, settings.dir, { niceness }))
       await Promise.all(world.kubos.map(kubo => kubo.start()))
       await world.#begin(founders, settings)
       return world
