@@ -100,7 +100,7 @@ export const rows = {
       'disable_repinning',
       flag,
       false,
-      'Do not replace copies that are lost with a peer, and do not add copies up to the maximum. ipfs-cluster writes true into its files: remove the key there.'
+      'Do not replace copies that are lost with a peer or keep failing, and do not add copies up to the maximum. ipfs-cluster writes true into its files: remove the key there.'
     ),
     monitorPingIntervalMs: row('monitor_ping_interval', duration({ leastMs: 100 }), 15_000, 'Longest time between two health reports.')
   }),

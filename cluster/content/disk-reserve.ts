@@ -1,10 +1,9 @@
 /** Keeps imported blocks out of the reserve of Kubo's disk. After one failed write, Kubo's database refuses all others until a restart. */
 import type { Block } from '../../src/blocks/types.ts'
-import { refused } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { formatSize } from '../../src/text/size.ts'
+import { CopyError } from '../kubo/copy-errors.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import { diskFullPrefix } from '../kubo/kubo-faults.ts'
 
 interface DiskReserveParts {
   readonly kubo: Pick<Kubo, 'diskSpace'>
@@ -35,7 +34,10 @@ export class DiskReserve {
     const shownBytes = this.#endedBytes
     const diskBytes = await kubo.diskSpace({ signal })
     if (diskBytes !== null && diskBytes - (this.#admittedBytes - shownBytes) - neededBytes < reserveBytes())
-      throw refused(`${diskFullPrefix}only ${formatSize(diskBytes)} left: add space or a peer; "flotilla ipfs gc" removes unpinned blocks`)
+      throw new CopyError(
+        'disk_full',
+        `the disk of its Kubo has only ${formatSize(diskBytes)} left: add space or a peer; "flotilla ipfs gc" removes unpinned blocks`
+      )
     this.#admittedBytes += neededBytes
     return { [Symbol.dispose]: () => void (this.#endedBytes += neededBytes) }
   }

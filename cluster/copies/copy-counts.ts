@@ -1,9 +1,9 @@
 /** Counts the copies of pins from the exceptions of their holders, and says of a pin without a copy whether it is lost or has never arrived. */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin, ShortageKind } from '../../src/types.ts'
-import { notProvided } from '../kubo/kubo-faults.ts'
-import { cancelledError } from '../tracker/records.ts'
+import type { CopyErrorCode } from '../kubo/copy-errors.ts'
 import type { Arrival, Arrivals } from './arrivals.ts'
+import type { Copy } from './copy.ts'
 import type { CopiesView, PeerCopies } from './view.ts'
 
 /** A member, as far as its copies are concerned. */
@@ -38,6 +38,8 @@ export interface CopyCount {
   readonly isUncertain: boolean
   /** The holders that have found nobody to fetch it from, or were told to stop looking. */
   readonly notFoundBy: readonly PeerId[]
+  /** The holders that have said that they lack their copy, each with its status. */
+  readonly lacking: readonly (readonly [PeerId, Copy])[]
 }
 
 interface Holders {
@@ -88,10 +90,12 @@ function counterOfHolders({ arrivals, wasWithout }: CopyCountParts, { members, p
   return pin => {
     const { cid, type, allocations, replicationMin } = pin
     // A meta-pin only refers to other pins and has no content.
-    if (type === 'meta-pin') return { pin, intact: 0, wanted: 0, arrival: 'arrived', isMoving: false, isUncertain: false, notFoundBy: [] }
+    if (type === 'meta-pin')
+      return { pin, intact: 0, wanted: 0, arrival: 'arrived', isMoving: false, isUncertain: false, notFoundBy: [], lacking: [] }
     const expected: string[] = []
     const intact: string[] = []
     const notFoundBy: PeerId[] = []
+    const lacking: [PeerId, Copy][] = []
     let arrival = arrivals.of(pin)
     let isUncertain = false
     for (const id of allocations.length === 0 ? everyPeer : allocations) {
@@ -101,16 +105,27 @@ function counterOfHolders({ arrivals, wasWithout }: CopyCountParts, { members, p
       const lack = copies ? copies.lackOf(pin) : 'unknown'
       if (lack === null && !intact.includes(kubo)) intact.push(kubo)
       if (lack === null || lack === 'lost') arrival = 'arrived'
-      if (lack === 'missing' && isNotFound(copies?.exceptions.get(cid)?.status.error)) notFoundBy.push(id)
+      const copy = copies?.lackingCopy(pin)
+      if (copy) lacking.push([id, copy])
+      if (lack === 'missing' && isNotFound(copy?.errorCode)) notFoundBy.push(id)
       isUncertain ||= lack === 'unknown' && kubos.has(id) && !wasWithout(id, cid)
     }
     const wanted = Math.max(allocations.length === 0 ? 1 : replicationMin, expected.length)
-    return { pin, intact: intact.length, wanted, arrival, isMoving: false, isUncertain: isUncertain && arrival !== 'never', notFoundBy }
+    return {
+      pin,
+      intact: intact.length,
+      wanted,
+      arrival,
+      isMoving: false,
+      isUncertain: isUncertain && arrival !== 'never',
+      notFoundBy,
+      lacking
+    }
   }
 }
 
-function isNotFound(error = ''): boolean {
-  return error === cancelledError || error.includes(notProvided)
+function isNotFound(code: CopyErrorCode | undefined): boolean {
+  return code === 'cancelled' || code === 'not_provided'
 }
 
 /** The members that are no holders are asked only before a pin is called lost, or is first said to have never arrived. */

@@ -1,14 +1,16 @@
 /** The calls between peers about copies. */
 import { z } from 'zod'
 import { type PinMode, shortageFilters, statuses } from '../../src/types.ts'
+import { receivedCode } from '../kubo/copy-errors.ts'
 import { binaryCid, bytes, converted, type Decoded, empty, endpoint, tuple, typed } from '../net/endpoint.ts'
 import type { LocalStatus } from '../tracker/tracker-api.ts'
 import { plainCopy } from './copy.ts'
 
-const localStatus = typed<LocalStatus>(
+const sentStatus = typed<LocalStatus>(
   z.object({
     status: z.enum(statuses),
     error: z.string(),
+    errorCode: z.string().optional(),
     attemptCount: z.number(),
     priorityPin: z.boolean(),
     timestamp: z.number(),
@@ -26,6 +28,11 @@ const localStatus = typed<LocalStatus>(
     nextAttempt: z.number().optional()
   })
 )
+
+const localStatus = converted(sentStatus, {
+  decode: (sent): LocalStatus => (sent.status === 'pin_error' ? { ...sent, errorCode: receivedCode(sent.errorCode, sent.error) } : sent),
+  encode: status => status
+})
 
 /** Sends a pinned copy as its timestamp alone. */
 const compactStatus = converted(z.union([z.number(), localStatus]), {
@@ -128,6 +135,8 @@ export const recoverWaitMs = 60_000
 /** Recovers one pin, or all for `null`. */
 export const recoverCopy = endpoint('pins/recover', { request: binaryCid.nullable(), response: empty, timeoutMs: recoverWaitMs + 5_000 })
 export const cancelFetch = endpoint('pins/cancel', { request: binaryCid, response: empty, timeoutMs: 5_000 })
+/** Tells a former holder that another member has made the copy which kept failing there with this error. 0.4.0 does not serve it. */
+export const copyReplaced = endpoint('copies/replaced', { request: z.string(), response: empty, timeoutMs: 5_000 })
 
 /** `unsure`: Kubo has the pin, but it is damaged, cannot be checked, or has an operation. Or Kubo does not answer, and had the pin before. */
 export type Finding = (typeof findingCodes)[number]

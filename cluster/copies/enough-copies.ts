@@ -3,7 +3,7 @@ import type { WaitLevel } from '../../src/api/core.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { CopyProgress, PeerId, Pin, PinProgress } from '../../src/types.ts'
 import { reasons, type Unavailability } from '../health/availability.ts'
-import { isFaultOfKubo } from '../kubo/kubo-faults.ts'
+import { isFaultOfKubo } from '../kubo/copy-errors.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Copy } from './copy.ts'
 
@@ -66,7 +66,7 @@ export function countCopies(pin: Pin, holders: readonly KnownPeer[], copies: Rea
 /** Why a holder cannot get its copy now, as a clause that names it. `undefined` if it has the copy, or may still get it. */
 export function faultOf({ id, name, unavailable }: KnownPeer, copy: Copy | undefined): string | undefined {
   if (copy?.status === 'pinned') return undefined
-  if (copy?.status === 'pin_error' && isFaultOfKubo(copy.error)) return `${name || id} cannot store it (${copy.error})`
+  if (copy?.status === 'pin_error' && isFaultOfKubo(copy.errorCode)) return `${name || id} cannot store it (${copy.error})`
   if (!unavailable?.isSick) return undefined
   // A blocked Kubo still confirms a pin that it has, and a collection waits for the pins that have begun.
   if (unavailable === reasons.kuboBlocked && (copy === undefined || copy.progress?.nodes)) return undefined

@@ -8,6 +8,7 @@ import { type CopyRecord, isLost, type Records } from '../tracker/records.ts'
 import type { LocalStatus, Tracker } from '../tracker/tracker-api.ts'
 import { fingerprint, notStarted, plainCopy } from './copy.ts'
 import {
+  copyReplaced,
   copyStatus,
   type Exception,
   type Exceptions,
@@ -22,7 +23,7 @@ import type { Sizes } from './sizes.ts'
 export interface LocalCopiesParts {
   readonly rpc: Pick<Rpc, 'self' | 'handle'>
   readonly pinset: Pick<Pinset, 'get' | 'watch'>
-  readonly tracker: Pick<Tracker, 'status' | 'confirmed' | 'prioritize' | 'operations' | 'isPartial' | 'kuboError'>
+  readonly tracker: Pick<Tracker, 'status' | 'confirmed' | 'prioritize' | 'operations' | 'isPartial' | 'kuboError' | 'onReplaced'>
   readonly records: Pick<Records, 'get'>
   readonly sizes: Pick<Sizes, 'of' | 'measured'>
   /** Log index up to which this peer has applied. */
@@ -93,6 +94,7 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
     return pins.filter(({ mode }, at) => isIntact(records[at], mode)).map(({ cid }) => cid)
   })
 
+  copyReplaced.serve(rpc, error => tracker.onReplaced(error).then(() => null))
   measureCopies.serve(rpc, pins => parts.sizes.measured(pins))
 
   function operations({ statuses }: ExceptionsQuery) {

@@ -19,7 +19,7 @@ import type { Rpc } from '../net/rpc.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Arrivals } from './arrivals.ts'
 import { type CidPage, pinsOf, type Scan, scanPage, sortedAfter } from './cid-pages.ts'
-import { type CopyCountParts, type CopyHolder, countCopies, kindOf, membersKeyOf } from './copy-counts.ts'
+import { type CopyCount, type CopyCountParts, type CopyHolder, countCopies, kindOf, membersKeyOf } from './copy-counts.ts'
 import { listShortage, queryPinsMax } from './endpoints.ts'
 import { ShortageTally } from './shortage-tally.ts'
 import { type CopiesView, exceptionalCids, type Snapshot } from './view.ts'
@@ -43,7 +43,18 @@ export interface ShortageCounterParts extends CopyCountParts {
   readonly leader: () => PeerId | null
   /** Called when the number of lost or never arrived pins has changed. */
   readonly onChange: () => void
+  readonly observer: CountObserver
   readonly clock: Clock
+}
+
+/** Acts on what the counts find. */
+export interface CountObserver {
+  /** It needs the next count soon, even if no figure changes. */
+  readonly isWatching: boolean
+  /** Called at least for each pin that lacks a copy. */
+  onCounted(count: CopyCount): void
+  /** Called after each complete count. */
+  onCountEnd(): void
 }
 
 const intervalMs = 1_000
@@ -130,7 +141,7 @@ export class ShortageCounter {
   }
 
   async #countIfDue(rest: Rest, stop: AbortSignal): Promise<void> {
-    const { clock, ofLeader } = this.#parts
+    const { clock, ofLeader, observer } = this.#parts
     if (ofLeader() !== undefined) {
       this.#last = null
       return
@@ -138,11 +149,12 @@ export class ShortageCounter {
     const startMs = clock.monotonicMs()
     const previous = this.#validCount()
     const inputsKey = this.#inputsKey()
-    if (inputsKey !== rest.inputsKey) rest.idleFactor = restFactor
+    if (inputsKey !== rest.inputsKey || observer.isWatching) rest.idleFactor = restFactor
     if (previous !== null && startMs < rest.endMs + rest.idleFactor * rest.tookMs) return
 
     const before = this.withoutCopy
     const count = await this.#count({ signal: stop })
+    if (count !== null) observer.onCountEnd()
     this.#last = count ?? (this.#last && { ...this.#last, membersKey: null })
     if (!isDeepStrictEqual(before, this.withoutCopy)) this.#parts.onChange()
 
@@ -201,7 +213,10 @@ export class ShortageCounter {
       if (membersKeyOf(this.#parts.members()) !== count.membersKey) return null
       const peers = await snapshot.about(batch)
       count.haveAllAnswered &&= peers.every(({ error }) => error === '')
-      for (const copies of await countCopies(this.#parts, { members, peers }, batch, options)) tally.add(copies)
+      for (const copies of await countCopies(this.#parts, { members, peers }, batch, options)) {
+        tally.add(copies)
+        this.#parts.observer.onCounted(copies)
+      }
     }
     // A member has no exception for a pin that it has not applied.
     if (areAllListed) checkpoint.index = Math.min(checkpoint.index, ...snapshot.peers.map(({ applied }) => applied))

@@ -168,6 +168,12 @@ export class PeerCopies {
     if (this.error !== '' || !this.isComplete) return 'unknown'
     return this.exceptions.get(cid)?.lack ?? (version <= this.applied ? null : 'missing')
   }
+
+  /** The status of a copy that the peer has said it lacks. Needs the same detail. */
+  lackingCopy(pin: Pin): Copy | undefined {
+    const exception = this.exceptions.get(pin.cid)
+    return exception?.lack && this.lackOf(pin) !== 'unknown' ? exception.status : undefined
+  }
 }
 
 /** The CIDs that are an exception on any of the peers. */

@@ -3,7 +3,7 @@ import { kuboShortcoming } from '../../src/kubo/versions.ts'
 import { isLoopback } from '../../src/text/address.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { PeerHealth, PeerId } from '../../src/types.ts'
-import { isLoginRefusal } from '../kubo/kubo-faults.ts'
+import { type CopyErrorCode, receivedCode } from '../kubo/copy-errors.ts'
 import { reasons, type Unavailability } from './availability.ts'
 import { namesOf, peerNames } from './name-lists.ts'
 import { type DetectedProblem, detected, ofPeer, type PeerCheck, type ReportOf } from './problem.ts'
@@ -27,13 +27,21 @@ export function unfitKubo({ isAlone }: { readonly isAlone: boolean }): PeerCheck
 }
 
 export const failingKubo: PeerCheck = ({ id, name, kuboError }, report) => {
+  const error = report.kuboFailure?.text ?? report.kuboPinError
   // A Kubo that is down or full has a problem of its own.
-  if (!isReported(reasons.kuboFailing, report) || kuboError !== '' || isReported(reasons.full, report)) return []
-  const { kuboPinError: error = '' } = report
-  const remedy = isLoginRefusal(error)
-    ? 'Allow /api/v0/pin for the secret of this peer (API.Authorizations)'
-    : 'Check its disk, and then restart that Kubo: after one failed write, its database refuses all others until then'
-  return detected('kubo-cannot-pin', ofPeer(id, 'act'), `${name} ${reasons.kuboFailing.text}: ${error.replace(/\.$/, '')}`, remedy)
+  if (error === undefined || kuboError !== '' || isReported(reasons.full, report)) return []
+  const what = `${name} ${reasons.kuboFailing.text}: ${error.replace(/\.$/, '')}`
+  const outlook = isReported(reasons.kuboFailing, report)
+    ? 'New pins go to other peers meanwhile, as far as these can take them'
+    : 'It gets new pins again, and this problem ends when it has made a copy'
+  return detected('kubo-cannot-pin', ofPeer(id, 'act'), what, remedyFor(receivedCode(report.kuboFailure?.code, error)), outlook)
+}
+
+function remedyFor(code: CopyErrorCode): string {
+  if (code === 'login_refused') return 'Allow /api/v0/pin for the secret of this peer (API.Authorizations)'
+  if (code === 'other')
+    return 'Other peers could make the same copies: check the log, disk and connections of that Kubo, and then restart it'
+  return 'Check its disk, and then restart that Kubo: after one failed write, its database refuses all others until then'
 }
 
 export const blockedKubo: PeerCheck = ({ id, name }, report) => {

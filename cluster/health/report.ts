@@ -118,6 +118,8 @@ const shape = z.object({
   isKuboBlocked: z.boolean().optional(),
   /** See `Tracker.kuboPinError`. */
   kuboPinError: z.string().optional(),
+  /** See `Tracker.kuboFailure`. */
+  kuboFailure: z.object({ code: z.string(), text: z.string() }).optional(),
   /** For each member that it cannot reach: the id, for how many milliseconds, and whether it has had a report from it since starting. */
   away: z.array(z.tuple([z.string(), z.number(), z.boolean()])).optional(),
   /** Members that it reaches only through a relay, each with that relay. */

@@ -11,13 +11,13 @@ import { carHeader, cborLink, readCar } from '../../src/blocks/car.ts'
 import { blockCid, blockCidOf, partsOf, rawCid, rawCodec, withCodec } from '../../src/blocks/cids.ts'
 import { sectionBytesMax, sectionHead } from '../../src/blocks/sections.ts'
 import type { Block, SizedBlock } from '../../src/blocks/types.ts'
-import { isFault } from '../../src/errors.ts'
+import { isFault, messageOf } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import { blockBuffer } from '../../src/runtime/chunks.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { cidBytes, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
-import { type FaultyBlock, faultyBlock } from './block-faults.ts'
+import { blockFaultOf, type FaultyBlock, faultyBlock } from './block-faults.ts'
 import { badResponse, type Transport } from './transport.ts'
 
 /** Calls of `block/get` at a time. So few blocks are not worth a list. */
@@ -119,6 +119,19 @@ export class BlockBatches {
     const arrayHead = encode(new Array(length).fill(0)).subarray(0, -length)
     const list = await this.#putCbor(Buffer.concat([arrayHead, links]), signal)
     await this.#transport.bytes(`refs?arg=${list}&arg=${list}&offline=true`, { bytesMax: answerBytesMax, signal })
+  }
+
+  /**
+   * Stores a small block that Kubo cannot have yet, because it skips the write of a known one. This takes none of Kubo's locks.
+   * @returns Kubo's error; empty if it has stored the block; `undefined` if it is down or slow, or has refused the call
+   */
+  async probeWrite({ signal }: Abortable): Promise<string | undefined> {
+    try {
+      await this.#putCbor(encode(['flotilla write probe', Math.random()]), signal)
+      return ''
+    } catch (error) {
+      return blockFaultOf(error) === undefined ? undefined : messageOf(error)
+    }
   }
 
   /** About the bytes of these blocks, without their children. @param cids in version 1 @throws ClusterError, also if one is missing */

@@ -12,7 +12,8 @@ import { tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import type { BlockBatches } from './block-batches.ts'
 import { type FaultyBlock, faultyBlock } from './block-faults.ts'
-import { type KuboPin, unreadablePrefix } from './kubo-pin.ts'
+import { type Damage, unreadable } from './copy-errors.ts'
+import type { KuboPin } from './kubo-pin.ts'
 
 export interface CopyCheckerParts {
   readonly batches: Pick<BlockBatches, 'readEach' | 'getOversized'>
@@ -42,7 +43,7 @@ export interface CheckOptions extends Abortable {
 export interface Verdict {
   readonly pin: KuboPin
   /** Describes one bad block of the copy. `null` if the copy is intact. */
-  readonly damage: string | null
+  readonly damage: Damage | null
 }
 
 type Finding = FoundBlock | FaultyBlock
@@ -136,7 +137,8 @@ export class CopyChecker {
 
   async *#decided(frontier: Frontier<KuboPin>, signal: AbortSignal | undefined): AsyncGenerator<FaultyBlock | Verdict> {
     for (const { root: pin, missing } of frontier.decided.splice(0)) {
-      const damage = missing.find(({ kind }) => kind === 'damaged')?.reason ?? null
+      const bad = missing.find(({ kind }) => kind === 'damaged' || kind === 'unreachable')
+      const damage: Damage | null = bad ? { code: bad.kind === 'damaged' ? 'bad_block' : 'unreadable', text: bad.reason } : null
       // The frontier itself gives up on an inline block whose links it cannot read.
       if (damage === null && missing.length > 0) yield* this.#verdictOfKubo(pin, signal)
       else yield { pin, damage }
@@ -163,10 +165,9 @@ export class CopyChecker {
   }
 }
 
-/** The text for the record of a copy. `isDamage` and `isUnreadable` recognise it. */
-export function describeDamage({ cid, fault, message }: FaultyBlock): string {
-  if (fault === 'absent') return `block ${cid} is missing`
-  return fault === 'corrupt' ? `block ${cid} is corrupt` : `${unreadablePrefix}${message}`
+export function describeDamage({ cid, fault, message }: FaultyBlock): Damage {
+  if (fault === 'absent') return { code: 'bad_block', text: `block ${cid} is missing` }
+  return fault === 'corrupt' ? { code: 'bad_block', text: `block ${cid} is corrupt` } : unreadable(message)
 }
 
 /** The next blocks to read. Those that are known to be intact are decided at once. */
@@ -191,7 +192,7 @@ function* fail(
   { block, fault, pins }: { readonly block: OpenBlock; readonly fault: FaultyBlock; readonly pins: readonly KuboPin[] }
 ): Generator<FaultyBlock | Verdict> {
   const damage = describeDamage(fault)
-  frontier.fail(block, { cid: block.cid, kind: 'damaged', reason: damage })
+  frontier.fail(block, { cid: block.cid, kind: damage.code === 'bad_block' ? 'damaged' : 'unreachable', reason: damage.text })
   yield fault
   for (const pin of pins) if (pin.cid === block.root) yield { pin, damage }
 }

@@ -23,19 +23,3 @@ export function nameInKubo(name: string): string {
   while (((bytes[end] ?? 0) & 0xc0) === 0x80) end--
   return bytes.toString('utf8', 0, end)
 }
-
-/** Begins the description of an unreadable copy. Descriptions of damage are stored in records, so later versions have to recognise them. */
-export const unreadablePrefix = 'Kubo cannot read its blocks: '
-
-/** In records up to 0.2.0, only these errors count as unreadable blocks, and they have another prefix. */
-const legacyUnreadable = /different hash than requested|failed to decode|unexpected EOF|input\/output error/
-
-/** Whether blocks exist, but cannot be read. Kubo fetches only blocks that are missing. */
-export function isUnreadable(description: string): boolean {
-  return description.startsWith(unreadablePrefix) || legacyUnreadable.test(description)
-}
-
-/** Whether a result of `Kubo.missing` describes damage. Records of version 0.1.0 may instead hold the error of a refused check. */
-export function isDamage(description: string): boolean {
-  return / is (missing|corrupt)$/.test(description) || isUnreadable(description)
-}

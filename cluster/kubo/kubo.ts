@@ -8,7 +8,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { isEmptyBlock } from '../../src/blocks/verify.ts'
-import { ClusterError, isFault, refused } from '../../src/errors.ts'
+import { isFault, refused } from '../../src/errors.ts'
 import { settingOf } from '../../src/kubo/recommended-settings.ts'
 import { hasWrapped, parseRepoStat } from '../../src/kubo/repo-stat.ts'
 import { isAtLeast, recommendedKubo } from '../../src/kubo/versions.ts'
@@ -20,9 +20,9 @@ import { BlockBatches } from './block-batches.ts'
 import { BlockReplacer } from './block-replacer.ts'
 import { Blocks } from './blocks.ts'
 import { CopyChecker } from './copy-checker.ts'
-import { notProvided } from './kubo-faults.ts'
+import { type Damage, notProvided, unreadable } from './copy-errors.ts'
 import { Names } from './kubo-names.ts'
-import { type KuboPin, type NamedPin, nameInKubo, unreadablePrefix } from './kubo-pin.ts'
+import { type KuboPin, type NamedPin, nameInKubo } from './kubo-pin.ts'
 import { LocalBlocks, linksIn } from './local-blocks.ts'
 import { Providing } from './providing.ts'
 import { StallTimeout } from './stall-timeout.ts'
@@ -268,19 +268,19 @@ export class Kubo implements AsyncDisposable {
    * Has Kubo read all blocks of a pin from its own store. This takes none of Kubo's locks. There is no time limit, because Kubo may need
    * minutes, and answers only at the end. Only {@link checker} is sure to notice wrong bytes.
    *
-   * @returns a sentence that says what is missing or unreadable; `null` if the copy is complete
+   * @returns what is missing or unreadable; `null` if the copy is complete
    * @throws ClusterError `kubo_error` if there is no verdict: Kubo may refuse the command, or a proxy may time out
    */
-  async missing({ cid, mode }: KuboPin, { signal }: Abortable = {}): Promise<string | null> {
+  async missing({ cid, mode }: KuboPin, { signal }: Abortable = {}): Promise<Damage | null> {
     try {
       await this.measure({ cid, mode }, { signal })
       return null
     } catch (error) {
       if (!(error instanceof KuboError)) throw error
       const [, block] = /could not find (\w+)$/.exec(error.message) ?? []
-      if (block !== undefined) return `block ${block} is missing`
+      if (block !== undefined) return { code: 'bad_block', text: `block ${block} is missing` }
       // Whatever the message is: Kubo has tried to read the blocks, and could not.
-      if (error.hasCommandFailed && !/context canceled$/.test(error.message)) return `${unreadablePrefix}${error.message}`
+      if (error.hasCommandFailed && !/context canceled$/.test(error.message)) return unreadable(error.message)
       throw error
     }
   }
@@ -495,7 +495,7 @@ export class Kubo implements AsyncDisposable {
       if (await isDone?.()) return
     }
     const seconds = Math.round(pinTimeoutMs / 1_000)
-    throw new ClusterError({ code: 'timeout' }, `no block arrived for ${seconds} s: ${notProvided}`)
+    throw notProvided(`no block arrived for ${seconds} s`)
   }
 
   async #countPins(pins: number, signal: AbortSignal | undefined, call: Promise<unknown>): Promise<void> {

@@ -66,7 +66,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
     wasWithout: (peer: PeerId, cid: Cid) => missing.wasWithout(peer, cid),
     areAllPlaced() {
       const { leader } = status()
-      if (leader === self) return upkeep.upkeep.short.count === 0
+      if (leader === self) return upkeep.repinner.short.count === 0
       const report = leader === null ? undefined : monitor.of(leader)?.report
       return report !== undefined && report.short === undefined
     }
@@ -80,11 +80,9 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
     reportsKey: () => roster.peers.map(({ id }) => countsKeyOf(copiesReportOf(id))).join(),
     lossesKey: () => roster.peers.map(({ id }) => lossesKeyOf(copiesReportOf(id))).join(),
     onChange: scheduleReport,
-    isAnyUnplaced: () => upkeep.upkeep.short.count > 0,
-    listUnplaced(kind, after) {
-      if (!isLeader()) return undefined
-      return kind === 'stuck' ? upkeep.repinner.listStuck(after) : upkeep.upkeep.listShort(after)
-    },
+    observer: upkeep.repinner.failing,
+    isAnyUnplaced: () => upkeep.repinner.short.count > 0,
+    listUnplaced: (kind, after) => (isLeader() ? upkeep.repinner.list(kind, after) : undefined),
     ofLeader() {
       const { leader } = status()
       const last = leader === null || leader === self || !network.isConnected(leader) ? undefined : monitor.of(leader)

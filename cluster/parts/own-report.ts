@@ -31,20 +31,14 @@ interface HealthSources {
 
 export function ownReport(
   { settings: { version, invitesOnly }, clock, pinset, network, agreed, ipfs }: LowerLayers,
-  {
-    neighbours,
-    peers: { roster, absences, removal, capabilities },
-    copies: { lost },
-    upkeep: { upkeep, repinner },
-    strayError
-  }: ReportSources,
+  { neighbours, peers: { roster, absences, removal, capabilities }, copies: { lost }, upkeep: { repinner }, strayError }: ReportSources,
   { disk, episodes, notices, arrivals, shortPins }: HealthSources
 ): Report {
   const { tracker, informer, kuboSetup, findability, proxyKubo, missing } = ipfs
   const etcdMembers = agreed.consensus.etcdMembers?.()
   const problems = episodes.reportSection
   const stray = strayError()
-  const { fetching } = tracker
+  const { fetching, kuboFailure } = tracker
   const counted = agreed.isLeader() ? shortPins.own : undefined
   const restoring = repinner.reportSection
   const { pinning, queued, failed, unpinning, pinned, held } = tracker.counts()
@@ -71,6 +65,7 @@ export function ownReport(
     arrivals: arrivals.sequence,
     counts: { pinning, queued, failed, unpinning, pinned },
     ...(fetching && { fetching }),
+    ...(kuboFailure && { kuboFailure: { code: kuboFailure.code, text: kuboFailure.text } }),
     ...(held && { held }),
     ...(lost.reportSection && { lost: lost.reportSection }),
     ...(tracker.inspectionError && { inspectionError: tracker.inspectionError }),
@@ -84,6 +79,6 @@ export function ownReport(
     ...(neighbours.throughPeers.length > 0 && { kubosThroughPeers: neighbours.throughPeers }),
     ...(missing.own.length > 0 && { missing: [...missing.own] }),
     ...(removal.leaving.length > 0 && { leaving: [...removal.leaving] }),
-    ...(upkeep.short.count > 0 && { short: { count: upkeep.short.count, named: [...upkeep.short.named] } })
+    ...(repinner.short.count > 0 && { short: { count: repinner.short.count, named: [...repinner.short.named] } })
   }
 }

@@ -6,8 +6,8 @@ import { BulkChanges } from '../pins/bulk-changes.ts'
 import { ExportImport } from '../pins/export-import.ts'
 import { Owners } from '../pins/owners.ts'
 import { Pins } from '../pins/pins.ts'
+import { expiryWorker } from '../upkeep/expiry.ts'
 import { Repinner } from '../upkeep/repinning.ts'
-import { expiryWorker, Upkeep } from '../upkeep/upkeep.ts'
 import type { CopiesParts } from './copies.ts'
 import { liveFactors } from './live-settings.ts'
 import type { LowerLayers } from './lower-layers.ts'
@@ -45,12 +45,13 @@ export function buildUpkeep(lower: LowerLayers, { peers, pins, copies }: { peers
   const { candidates, roster, absences } = peers
   const shared = { pinset, pins, candidates, isLeader: agreed.isLeader, emit, clock, log }
   return {
-    upkeep: new Upkeep(shared),
     expiry: expiryWorker(shared, { intervalMs: settings.expiryIntervalMs }),
     repinner: new Repinner(
       {
         ...shared,
         view: copies.view,
+        rpc: lower.network,
+        dutyOf: peer => peers.duties.of(peer),
         nameOf: peer => nameOf(roster.peers, peer),
         awayMs: peer => absences.of(peer),
         balanceBytes: () => features.parts.hooks.balance.bytesLeft()

@@ -58,12 +58,15 @@ export class PinSearch implements Disposable {
 
   /** The next matching pins, which may have changed since. May be empty. `undefined` if there is nothing left to search. */
   async next(): Promise<readonly Cid[] | undefined> {
-    if (this.#changed.size > 0) {
-      const found = [...this.#changed]
-      this.#changed.clear()
-      return found
-    }
+    if (this.#changed.size > 0) return this.takeChanged()
     return this.#end === null ? undefined : this.#page(this.#end)
+  }
+
+  /** The matching pins that have changed. The pass does not advance. */
+  takeChanged(): readonly Cid[] {
+    const found = [...this.#changed]
+    this.#changed.clear()
+    return found
   }
 
   [Symbol.dispose](): void {

@@ -8,7 +8,6 @@ import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import type { Cid, Collected, Pin, PinStatus } from '../../src/types.ts'
 import type { PinStatuses } from '../copies/status.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
-import { isUnreadable } from '../kubo/kubo-pin.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 
@@ -95,9 +94,9 @@ export class GarbageCollector {
     if (pin === undefined || pin.type === 'meta-pin' || (await covers(kubo, pin, { signal }))) return
     const damage = await kubo.missing(pin, { signal })
     // All of it may be here, and readable again later.
-    if (damage !== null && isUnreadable(damage))
+    if (damage?.code === 'unreadable')
       throw refused(
-        `nothing was collected: ${cid} is whole on no peer, and may be here (${damage}). Once it is whole again, or unpinned, garbage can be collected`
+        `nothing was collected: ${cid} is whole on no peer, and may be here (${damage.text}). Once it is whole again, or unpinned, garbage can be collected`
       )
     if (damage !== null) {
       // Without its root nothing of it is here.

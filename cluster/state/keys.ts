@@ -16,6 +16,7 @@
  * | `p/successor/` cid bytes, list slot | at a follower: the new version of a chosen pin | features/followers/volunteer/chosen-pins.ts |
  * | `p/generation` | number of the last reconciliation with Kubo | tracker/records.ts |
  * | `p/scrub` | progress of the scrub; `p/inspection` is that of 0.3.0, which hashed nothing | tracker/scrub-passes.ts |
+ * | `p/failure/` kind | why this peer's Kubo fails to store pins; empty if it does not | tracker/kubo-failures.ts |
  * | `p/checkpoint` | which pins have never been complete | copies/arrivals.ts |
  * | `p/lists` | roots of published lists that this peer's Kubo has for the cluster | features/followers/format/list-pinner.ts |
  * | `p/denied/` multihash, cid bytes | the same bytes: a block below a denied one, which Kubo still has to remove | features/takedown/leftovers.ts |

@@ -10,8 +10,9 @@ import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, FetchProgress, Multiaddr, PinMode } from '../../src/types.ts'
 import { blockFaultOf } from '../kubo/block-faults.ts'
+import { isDamage, unreadable } from '../kubo/copy-errors.ts'
 import { isPinnedRecursively, type Kubo } from '../kubo/kubo.ts'
-import { isDamage, type KuboPin, type NamedPin, nameInKubo, unreadablePrefix } from '../kubo/kubo-pin.ts'
+import { type KuboPin, type NamedPin, nameInKubo } from '../kubo/kubo-pin.ts'
 import type { PinNames } from '../kubo/pin-names.ts'
 import { Announcements } from './announcements.ts'
 import { Lookups } from './lookups.ts'
@@ -49,6 +50,8 @@ export interface ExecutorParts extends Pick<PinBatchesParts, 'onBatchBytes'> {
   readonly queue: Pick<Queue, 'count' | 'adaptTo' | 'wasPostponed'>
   /** Called if an operation begins for a CID whose failure was evicted from memory. */
   readonly onReadmitted: () => void
+  /** Called for each wanted pin that Kubo has got, and did not have whole before. */
+  readonly onArrived: () => void
   /** Whether Kubo may remove its copy of a CID now. `false` if that cannot be found out. */
   readonly isSpare: (cid: Cid, options: Abortable) => Promise<boolean>
   /** Whether the trash holds a CID, so that its copy stays. */
@@ -100,8 +103,6 @@ export class Executor {
   readonly unannounced = new Recent<Cid, true>(1_000)
   /** CIDs that were unpinned, and stay ours only because Kubo may still complete an interrupted pin. The next attempt removes the entry. */
   readonly interrupted = new Recent<Cid, true>(1_000)
-  /** Wanted pins that Kubo has got, and did not have whole before. */
-  arrived = 0
   readonly #parts: ExecutorParts
   readonly #settings: ExecutorSettings
   readonly #announcements: Announcements
@@ -159,7 +160,7 @@ export class Executor {
       // so it stays. Replacing it would leave a moment without any pin.
       held = { mode: 'recursive' }
     }
-    if (before?.isDamaged && isDamage(before.error)) await this.#repair(attempt, { ...pin, mode: held.mode }, before.error)
+    if (before?.isDamaged && isDamage(before.errorCode)) await this.#repair(attempt, { ...pin, mode: held.mode }, before.error)
     // Records of earlier versions have no name, and neither has that of an upload which came during this attempt.
     let knownName = givenName ?? record?.name
     // An old Kubo does not report the name, and listing all names for each pin would take too long.
@@ -181,7 +182,7 @@ export class Executor {
       await records.writeLater([{ cid, before: record, after }])
       record = after
     }
-    if (!before?.isPinned || before.isDamaged || before.version === 0) this.arrived++
+    if (!before?.isPinned || before.isDamaged || before.version === 0) this.#parts.onArrived()
   }
 
   /**
@@ -333,7 +334,7 @@ export class Executor {
   }
 
   /** Writes a failure or cancellation into the record, so that it survives a restart, unless the operation has changed meanwhile. */
-  async recordFailure({ cid, pin, state, error, attempts }: Operation, isUnchanged: () => boolean): Promise<void> {
+  async recordFailure({ cid, pin, state, error, errorCode, attempts }: Operation, isUnchanged: () => boolean): Promise<void> {
     const { records } = this.#parts
     const before = await records.get(cid)
     const cancelled = state.name === 'cancelled' ? pin : null
@@ -342,8 +343,8 @@ export class Executor {
     const record = { ...(before ?? this.newRecord(pin?.mode ?? 'recursive')), generation: records.generation }
     // The version of a cancelled pin shows whether it was requested again since.
     const change = cancelled
-      ? { error, attempts: 1, version: cancelled.version }
-      : { error: record.isDamaged ? record.error : error, attempts }
+      ? { error, errorCode, attempts: 1, version: cancelled.version }
+      : { ...(!record.isDamaged && { error, errorCode }), attempts }
     await records.write([{ cid, before, after: { ...record, ...change } }])
   }
 
@@ -451,6 +452,7 @@ export class Executor {
   /** Health asks a person to act on unreadable copies. A corrupt one counts among them only once its repair has failed. */
   async #recordUnreadable(attempt: Attempt, block: StuckBlock): Promise<void> {
     const before = await this.#parts.records.get(attempt.operation().cid)
-    if (before?.isDamaged) await this.#write(attempt, before, { ...before, error: `${unreadablePrefix}${describeStuck(block)}` })
+    const { code, text } = unreadable(describeStuck(block))
+    if (before?.isDamaged) await this.#write(attempt, before, { ...before, error: text, errorCode: code })
   }
 }

@@ -3,13 +3,13 @@
  * the disk. Size and providers are requested only for pins that take time.
  */
 
-import { ClusterError, isFault } from '../../src/errors.ts'
+import { isFault } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
 import { formatSize } from '../../src/text/size.ts'
 import type { Cid } from '../../src/types.ts'
+import { CopyError, notProvided } from '../kubo/copy-errors.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import { diskFullPrefix, notProvided } from '../kubo/kubo-faults.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import type { Attempt } from './executor.ts'
 import { isRunning, type Operation } from './operation.ts'
@@ -255,8 +255,7 @@ export class FetchMonitor {
       idleMs = nowMs - state.progressMs
     }
     if (longest === undefined || idleMs < timeSliceMsOf(longest.operation().attempts)) return false
-    const reason = `no block arrived for ${Math.round(idleMs / 1_000)} s, and other pins wait: ${notProvided}`
-    longest.abort(new ClusterError({ code: 'timeout' }, reason))
+    longest.abort(notProvided(`no block arrived for ${Math.round(idleMs / 1_000)} s, and other pins wait`))
     return true
   }
 
@@ -280,8 +279,8 @@ export class FetchMonitor {
     const isTaken = await this.#parts.onNoSpace(attempt.operation().cid, missing ?? 0).catch(() => false)
     if (isTaken || diskBytes === null) return
     const need = missing === undefined ? '' : `, and this pin needs ${formatSize(missing)} more`
-    const reason = `${diskFullPrefix}${formatSize(diskBytes)} left${need}: make room there, or add a peer`
-    attempt.abort(new ClusterError({ code: 'refused' }, reason))
+    const reason = `the disk of its Kubo has ${formatSize(diskBytes)} left${need}: make room there, or add a peer`
+    attempt.abort(new CopyError('disk_full', reason))
   }
 
   async #findProviders({ operation, report, signal }: Attempt, idleMs: number): Promise<void> {

@@ -14,6 +14,7 @@ export function statusFromOperation(operation: Operation, nowMs: number, kuboErr
   const shown = {
     status,
     error,
+    ...(status === 'pin_error' && { errorCode: operation.errorCode ?? 'other' }),
     attemptCount: attempts,
     priorityPin: isPriority,
     timestamp,
@@ -72,7 +73,8 @@ export function statusFromRecord(
   if (record?.isPinned && !record.isDamaged && (record.version >= wanted.version || !isBehind)) {
     return kuboError === '' ? { ...rest, status: 'pinned', progress: fetched } : { ...rest, status: 'cluster_error', error: kuboError }
   }
-  if (record?.error) return { ...rest, status: 'pin_error', error: record.error, attemptCount: record.attempts ?? 1 }
+  if (record?.error)
+    return { ...rest, status: 'pin_error', error: record.error, errorCode: record.errorCode ?? 'other', attemptCount: record.attempts ?? 1 }
   if (isBehind) return { ...rest, status: 'pin_queued', error: kuboError }
   return { ...rest, status: 'unexpectedly_unpinned', error: 'the item should be pinned but it is not' }
 }

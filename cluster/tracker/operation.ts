@@ -7,6 +7,7 @@
  *        |______ failed | cancelled
  */
 import type { Cid, FetchProgress } from '../../src/types.ts'
+import type { CopyErrorCode } from '../kubo/copy-errors.ts'
 import type { Wanted } from './tracker-api.ts'
 
 export interface Operation extends Facts {
@@ -17,6 +18,8 @@ export interface Operation extends Facts {
   readonly state: State
   /** Why the last attempt failed. Empty if none has failed since the pin was last requested. */
   readonly error: string
+  /** Only meaningful with an `error`. */
+  readonly errorCode?: CopyErrorCode | undefined
   /** Consecutive failed attempts. */
   readonly attempts: number
   /** Consecutive attempts that ended because Kubo stopped answering. */
@@ -72,7 +75,7 @@ export interface Running {
 }
 
 /** What the record of a CID says about earlier attempts, and since when an unpin has been deferred. */
-export type History = Partial<Pick<Operation, 'error' | 'attempts' | 'sinceMs'>> & { readonly isCancelled?: boolean }
+export type History = Partial<Pick<Operation, 'error' | 'errorCode' | 'attempts' | 'sinceMs'>>
 
 export type OperationEvent =
   | { readonly type: 'want'; readonly pin: Wanted }
@@ -91,7 +94,13 @@ export type AttemptEvent =
   | { readonly type: 'calling' | 'preempted' | 'succeeded' }
   | { readonly type: 'progress'; readonly progress: FetchProgress }
   | { readonly type: 'blocked'; readonly isBlocked: boolean }
-  | { readonly type: 'failed'; readonly reason: string; readonly isKuboGone: boolean; readonly backoffMs: number }
+  | {
+      readonly type: 'failed'
+      readonly reason: string
+      readonly code: CopyErrorCode
+      readonly isKuboGone: boolean
+      readonly backoffMs: number
+    }
 
 export interface Context {
   readonly monotonicMs: number
@@ -139,7 +148,7 @@ function advance(operation: Operation, event: OperationEvent, context: Context):
       return { ...operation, state: { name: 'preparing', startedMs: nowMs, progressMs: nowMs, isBlocked: false } }
     case 'cancel':
       if (pin === null || state.name === 'cancelled') return operation
-      return { ...operation, state: { name: 'cancelled', wasRunning: isRunning(state) }, error: event.reason }
+      return { ...operation, state: { name: 'cancelled', wasRunning: isRunning(state) }, error: event.reason, errorCode: 'cancelled' }
     case 'recover':
       return operation.error === '' ? operation : recover({ ...operation, error: '', attempts: 0 }, context)
     case 'retry':
@@ -177,12 +186,13 @@ function advanceAttempt(operation: Operation, state: Running, event: OperationEv
 }
 
 function create(cid: Cid, pin: Wanted | null, replaced: Operation | undefined, history: History, context: Context): Operation {
-  const { error = '', attempts = 0, sinceMs = context.monotonicMs, isCancelled = false } = history
+  const { error = '', errorCode, attempts = 0, sinceMs = context.monotonicMs } = history
   const operation: Operation = {
     cid,
     pin: pin && slim(pin),
     state: { name: 'cancelled', wasRunning: false },
     error,
+    errorCode,
     attempts,
     interruptions: 0,
     followsPin: replaced !== undefined && (replaced.followsPin || replaced.state.name === 'pinning' || replaced.interruptions > 0),
@@ -201,7 +211,7 @@ function create(cid: Cid, pin: Wanted | null, replaced: Operation | undefined, h
     providers: undefined,
     providersAfterMs: stallMs / 2
   }
-  return isCancelled ? operation : enqueue(operation, context)
+  return errorCode === 'cancelled' ? operation : enqueue(operation, context)
 }
 
 function enqueue(operation: Operation, { wallMs, priorityMaxAgeMs, priorityMaxRetries }: Context): Operation {
@@ -217,7 +227,11 @@ function recover(operation: Operation, context: Context): Operation {
   return state.name === 'pinning' && !isProgressing(operation, context) ? create(cid, pin, operation, {}, context) : operation
 }
 
-function fail(operation: Operation, { reason, isKuboGone, backoffMs }: AttemptEvent & { type: 'failed' }, context: Context): Operation {
+function fail(
+  operation: Operation,
+  { reason, code, isKuboGone, backoffMs }: AttemptEvent & { type: 'failed' },
+  context: Context
+): Operation {
   const interruptions = operation.interruptions + 1
   // Most likely this operation is not why Kubo is gone. It waits for Kubo like all others, and the attempt does not count.
   if (isKuboGone && interruptions < interruptionsMax) return enqueue({ ...operation, interruptions }, context)
@@ -225,6 +239,7 @@ function fail(operation: Operation, { reason, isKuboGone, backoffMs }: AttemptEv
     ...operation,
     state: { name: 'failed', retryAtMs: context.monotonicMs + backoffMs },
     error: isKuboGone ? `Kubo went away ${interruptionsMax} times while it worked on this: ${reason}` : reason,
+    errorCode: code,
     attempts: operation.attempts + 1,
     interruptions: 0,
     nextAttempt: context.wallMs + Math.round(backoffMs)

@@ -22,7 +22,8 @@ import { type Pause, Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import { type CopyRecord, cancelledError, hasMode, isHeldCopy, meets, type Records } from './records.ts'
+import type { History } from './operation.ts'
+import { type CopyRecord, hasMode, isCancelled, isHeldCopy, meets, type Records } from './records.ts'
 import type { Wanted } from './tracker-api.ts'
 
 export interface ReconcilerParts {
@@ -42,7 +43,7 @@ export interface ReconcilerParts {
   /** Whether another operation fits into memory; without `kind`, whatever it is. */
   readonly hasCapacity: (kind?: Finding['difference']) => boolean
   /** Starts an operation. `pin` is `null` to unpin. */
-  readonly schedule: (cid: Cid, pin: Wanted | null, history: FailureHistory) => void
+  readonly schedule: (cid: Cid, pin: Wanted | null, history: History) => void
   readonly onUnreachable: (reason: string) => void
   readonly emit: (topic: string, text: string) => void
   readonly clock: Clock
@@ -56,15 +57,6 @@ export interface ReconcilerSettings {
   readonly takesOver: boolean
   /** Time between two lists of the removal check. The default notices a removed pin within a minute. For tests. */
   readonly listIntervalMs?: number | undefined
-}
-
-/** What a record says about earlier attempts. */
-interface FailureHistory {
-  /** Why the last attempt failed, and how many failed in a row. */
-  readonly error: string
-  readonly attempts: number
-  /** The pin was cancelled, and has not been requested since. */
-  readonly isCancelled?: boolean
 }
 
 /** What the merge has found for one CID. */
@@ -253,14 +245,12 @@ export class Reconciler {
       if (pin && this.backlog.failures === 0) this.onEvicted()
       return
     }
-    if (pin && record?.error === cancelledError) {
-      const isCancelled = record.version >= pin.version
-      return schedule(cid, pin, { error: isCancelled ? record.error : '', attempts: 0, isCancelled })
-    }
+    if (pin && record && isCancelled(record))
+      return schedule(cid, pin, record.version >= pin.version ? { error: record.error, errorCode: 'cancelled' } : {})
     // The error in a record belongs to this operation only if that has not succeeded. If Kubo has a wanted pin, the error is about its blocks
     // or about an earlier unpin. A copy that was lost or interrupted has no error, and must not wait among the retries of dead pins.
     const isFailure = record !== undefined && record.error !== '' && !record.isDamaged && record.isPinned === (pin === undefined)
-    schedule(cid, pin ?? null, isFailure ? { error: record.error, attempts: record.attempts ?? 1 } : { error: '', attempts: 0 })
+    schedule(cid, pin ?? null, isFailure ? { error: record.error, errorCode: record.errorCode, attempts: record.attempts ?? 1 } : {})
   }
 
   /** Call it if Kubo lacks a pin that its record says it has. */
@@ -476,6 +466,7 @@ export class Reconciler {
           generation: sweep,
           timestamp,
           error: isDamaged ? error : '',
+          errorCode: now?.errorCode,
           name,
           heldBytes
         }
@@ -591,7 +582,7 @@ export class Reconciler {
 }
 
 function isFailedFetch(record: CopyRecord | undefined): boolean {
-  return record !== undefined && !record.isPinned && !record.isDamaged && record.error !== '' && record.error !== cancelledError
+  return record !== undefined && !record.isPinned && !record.isDamaged && record.error !== '' && !isCancelled(record)
 }
 
 function isWantedCopy({ isPinned, version }: CopyRecord): boolean {

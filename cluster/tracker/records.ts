@@ -4,7 +4,7 @@
  */
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
-import { isUnreadable } from '../kubo/kubo-pin.ts'
+import { type CopyErrorCode, codeOfLegacyText, copyErrorCodes } from '../kubo/copy-errors.ts'
 import { key, numberKey, numberOf, prefixRange } from '../state/keys.ts'
 import type { Store, WriteOp } from '../state/store.ts'
 
@@ -29,6 +29,8 @@ export interface CopyRecord {
   readonly timestamp: number
   /** Why the last attempt failed. Empty if it did not. */
   readonly error: string
+  /** Only meaningful with an `error`. */
+  readonly errorCode?: CopyErrorCode | undefined
   /** How many attempts failed in a record; at most 15 are stored. Only meaningful with an `error`, and then 1 if absent. */
   readonly attempts?: number
   /**
@@ -56,8 +58,10 @@ export interface RecordChange {
   readonly after: CopyRecord | null
 }
 
-/** The error in the record of a cancelled pin. The record has the version that the pin had when it was cancelled. */
-export const cancelledError = 'it was cancelled: "flotilla pin recover" with its CID, or another "pin add", begins anew'
+/** The record of a cancelled pin has the version that the pin had when it was cancelled. */
+export function isCancelled({ error, errorCode }: CopyRecord): boolean {
+  return error !== '' && errorCode === 'cancelled'
+}
 
 /** The name in the record of a pin that gets a new one: by an upload, or because Kubo makes a direct pin recursive. */
 export function eitherName(one: string, other: string): string {
@@ -304,9 +308,10 @@ export function hasMode({ isPinned, mode }: CopyRecord, wanted: PinMode): boolea
 }
 
 /** Whether Kubo once had this wanted pin, and does not have it whole now. */
-export function isLost({ isPinned, isDamaged, version, error }: CopyRecord): boolean {
+export function isLost(record: CopyRecord): boolean {
+  const { isPinned, isDamaged, version } = record
   // The record of a cancelled pin has a version, too.
-  return version > 0 && (!isPinned || isDamaged) && error !== cancelledError
+  return version > 0 && (!isPinned || isDamaged) && !isCancelled(record)
 }
 
 /** Whether the record stands for a copy that is held. */
@@ -341,7 +346,7 @@ class Counts {
     if (!record || record.version === 0) return
     if (record.isPinned && !record.isDamaged) this.pinned += step
     else if (isLost(record)) this.lost += step
-    if (record.isDamaged && isLost(record) && isUnreadable(record.error)) this.unreadable += step
+    if (record.isDamaged && isLost(record) && record.errorCode === 'unreadable') this.unreadable += step
   }
 }
 
@@ -352,6 +357,11 @@ const attemptsMax = 15
 const namedFlag = 1
 /** A held copy has no version, so that field has its size instead: this number minus the bytes, or -1 if they are unknown. */
 const heldBase = -2
+/**
+ * The code of an error is the fraction of the generation: its position, from 1, in these steps. So earlier releases, which write no
+ * fraction, can still read the record.
+ */
+const codeStep = 1 / 256
 
 function encode(record: CopyRecord): Uint8Array {
   const { isOurs, isPinned, isDamaged, mode, version, generation, timestamp, error, attempts = 1, name, heldBytes } = record
@@ -364,7 +374,8 @@ function encode(record: CopyRecord): Uint8Array {
   if (error !== '' && attempts > 1) value[0] |= Math.min(attempts, attemptsMax) << 4
   if (isNamed) value[0] |= namedFlag << 4
   value.writeDoubleBE(isHeldCopy(record) ? heldBase - (heldBytes ?? -1) : version, 1)
-  value.writeDoubleBE(generation, 9)
+  const codeNumber = error === '' ? 0 : 1 + copyErrorCodes.indexOf(record.errorCode ?? 'other')
+  value.writeDoubleBE(generation + codeNumber * codeStep, 9)
   value.writeDoubleBE(timestamp, 17)
   text.copy(value, headerBytes)
   return value
@@ -379,15 +390,21 @@ function decode(value: Uint8Array): CopyRecord {
   const error = end < 0 ? text : text.slice(0, end)
   const name = attempts === namedFlag ? text : end < 0 ? undefined : text.slice(end + 1)
   const version = bytes.readDoubleBE(1)
+  const generation = bytes.readDoubleBE(9)
+  const codeNumber = (generation % 1) / codeStep
+  const isDamaged = (flags & 8) !== 0
   return {
     isOurs: (flags & 1) !== 0,
     isPinned: (flags & 2) !== 0,
-    isDamaged: (flags & 8) !== 0,
+    isDamaged,
     mode: flags & 4 ? 'direct' : 'recursive',
     version: Math.max(0, version),
-    generation: bytes.readDoubleBE(9),
+    generation: Math.floor(generation),
     timestamp: bytes.readDoubleBE(17),
     error,
+    ...(error !== '' && {
+      errorCode: codeNumber === 0 ? codeOfLegacyText(error, { isDamaged }) : (copyErrorCodes[codeNumber - 1] ?? 'other')
+    }),
     ...(attempts > namedFlag && { attempts }),
     ...(name !== undefined && { name }),
     ...(version < 0 && { heldBytes: version > heldBase ? null : heldBase - version })

@@ -230,7 +230,7 @@ export class Repairer {
 /** The text for the status of the copy. */
 export function describeStuck(block: StuckBlock): string {
   const name = block.fault === 'absent' || block.fault === 'corrupt' ? '' : ` (block ${block.cid})`
-  return `${describeDamage(block)}${name}; ${block.reason}`
+  return `${describeDamage(block).text}${name}; ${block.reason}`
 }
 
 function remember(blocks: Map<Cid, StuckBlock>, block: StuckBlock): void {

@@ -11,10 +11,12 @@ import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
+import { codeOfError } from '../kubo/copy-errors.ts'
 import { jittered, retryMinMs } from '../kubo/retries.ts'
 import { Watchers } from '../state/watchers.ts'
 import type { Attempt, Executor, Waiter } from './executor.ts'
 import { type FetchMonitor, missingBytesOf, Preempted } from './fetch-monitor.ts'
+import type { KuboFailures } from './kubo-failures.ts'
 import { isProgressing, isRunning, type Operation, type OperationEvent, ownsAttempt, statusOf, transition } from './operation.ts'
 import type { Queue } from './queue.ts'
 import type { Reconciler } from './reconciler.ts'
@@ -28,7 +30,7 @@ export interface SchedulerParts {
   readonly backlog: Pick<Reconciler, 'drop' | 'onEvicted' | 'wake' | 'review' | 'backlog' | 'isCounting'>
   readonly tasks: Tasks
   readonly onUnreachable: (reason: string) => void
-  readonly onFailed: (cid: Cid, reason: string) => void
+  readonly failures: Pick<KuboFailures, 'diagnose' | 'onFailed'>
   readonly emit: (topic: string, text: string) => void
   readonly onIdle: () => void
   readonly clock: Clock
@@ -281,7 +283,7 @@ export class Scheduler {
   }
 
   async #attempt(cid: Cid): Promise<void> {
-    const { executor, monitor, backlog } = this.#parts
+    const { executor, monitor, backlog, failures } = this.#parts
     const operation = this.dispatch(cid, { type: 'start' })
     if (operation?.state.name !== 'preparing') return
     const abort = new AbortController()
@@ -300,8 +302,11 @@ export class Scheduler {
         if (attempt.isCurrent() && (outcome === 'deferred' || operation.followsPin)) this.#defer(operation)
       }
     } catch (error) {
+      // A waiting call ends at an error of the content, and fails over at one of Kubo. So the cause is found before the failure shows.
+      const mayBeKubosFault = operation.pin !== null && (isFault(error, 'kubo_error') || isFault(error, 'refused'))
+      const cause = mayBeKubosFault ? await failures.diagnose(error, { isRetry: operation.attempts > 0 }) : error
       this.#aborts.delete(cid)
-      return this.#fail(cid, error)
+      return this.#fail(cid, cause)
     }
     this.#aborts.delete(cid)
     this.dispatch(cid, { type: 'succeeded' })
@@ -333,11 +338,12 @@ export class Scheduler {
     const isKuboGone = isFault(error, 'kubo_unreachable')
     if (isKuboGone) onUnreachable(messageOf(error))
     const backoffMs = this.#backoffMs(retryMinMs * 2 ** before.attempts)
-    const after = this.dispatch(cid, { type: 'failed', reason: messageOf(error), isKuboGone, backoffMs })
+    const code = codeOfError(error)
+    const after = this.dispatch(cid, { type: 'failed', reason: messageOf(error), code, isKuboGone, backoffMs })
     if (after?.state.name !== 'failed') return
     const { pin, attempts, error: reason } = after
-    log.warn({ cid, attempt: attempts, reason }, pin ? 'pin failed' : 'unpin failed')
-    this.#parts.onFailed(cid, reason)
+    log.warn({ cid, attempt: attempts, code, reason }, pin ? 'pin failed' : 'unpin failed')
+    this.#parts.failures.onFailed(cid, { code, text: reason })
     // Only the first failure is an event. The status shows the others.
     if (attempts === 1) emit('pins failed', `${cid} ${pin ? 'could not be pinned' : 'could not be removed'}: ${reason}`)
     // Failed operations must not fill the memory. Those above an eighth of it are evicted, and retried after the next sweep.

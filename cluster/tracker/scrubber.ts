@@ -247,21 +247,21 @@ export class Scrubber {
       this.#refusal = ''
       close(pin.cid)
       const record = copies.get(pin.cid)
-      const error = damage ?? (record?.isDamaged ? record.error : null)
-      if (error === null) intact.push(pin)
-      else await this.#recordDamage(pin.cid, error)
+      if (damage !== null) await this.#recordDamage(pin.cid, { error: damage.text, errorCode: damage.code })
+      else if (record?.isDamaged) await this.#recordDamage(pin.cid, record)
+      else intact.push(pin)
     }
     return intact
   }
 
-  async #recordDamage(cid: Cid, error: string): Promise<void> {
+  async #recordDamage(cid: Cid, { error, errorCode }: Pick<CopyRecord, 'error' | 'errorCode'>): Promise<void> {
     const { records, isOwned, onDamaged, log } = this.#parts
     let isRecorded = false
     await records.updateAll([cid], (_, now) => {
       // Only its operation may write a record, and the pin may have been removed during the check.
       if (isOwned(cid)) this.#postpone(cid, '')
       isRecorded = now?.isPinned === true && !isOwned(cid)
-      return now && isRecorded ? { ...now, isDamaged: true, error } : undefined
+      return now && isRecorded ? { ...now, isDamaged: true, error, errorCode } : undefined
     })
     if (!isRecorded) return
     log.warn({ cid, damage: error }, 'pin is damaged')

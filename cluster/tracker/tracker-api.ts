@@ -1,6 +1,7 @@
 /** The tracker as the rest of the peer sees it. It makes this peer's Kubo hold the wanted pins, and reports their status. */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, FetchProgress, Multiaddr, PinMode, Status } from '../../src/types.ts'
+import type { CopyErrorCode } from '../kubo/copy-errors.ts'
 import type { HeldCopies } from './records.ts'
 
 /** A pin that this peer should hold. */
@@ -31,6 +32,8 @@ export interface LocalStatus {
     | 'unexpectedly_unpinned'
   >
   readonly error: string
+  /** Set if the status is `pin_error`. */
+  readonly errorCode?: CopyErrorCode
   readonly attemptCount: number
   readonly priorityPin: boolean
   /** Unix milliseconds of the last change of status. */
@@ -38,6 +41,14 @@ export interface LocalStatus {
   readonly progress: FetchProgress | null
   /** Unix milliseconds of the next retry. If that is past, the retry is queued or runs. If absent, the next sweep retries. */
   readonly nextAttempt?: number
+}
+
+/** Why a Kubo that answers fails to store pins. */
+export interface KuboFailure {
+  readonly code: CopyErrorCode
+  readonly text: string
+  /** It gets no new pins. `false` while it gets some again, because only a pin can show that it has recovered. */
+  readonly isExcluded: boolean
 }
 
 export interface TrackerCounts {
@@ -66,6 +77,8 @@ export interface Tracker extends AsyncDisposable {
   review(cid: Cid): void
   /** Call it for a restored pin whose content no Kubo has. While it is wanted and missing here, it counts as lost instead of new. */
   markGone(cid: Cid): Promise<void>
+  /** Call it if another member has made a copy in place of one that kept failing here with `error`. */
+  onReplaced(error: string): Promise<void>
   /** Stops fetching a pin that is still wanted, until {@link recover}, or {@link want} with a newer version. */
   cancel(cid: Cid): void
   /**
@@ -136,6 +149,8 @@ export interface Tracker extends AsyncDisposable {
   readonly kuboGoneMs: number | null
   /** Whether Kubo answers, but has been unable to begin a pin for seconds, because a garbage collection has its pin lock or waits for it. */
   readonly isKuboBlocked: boolean
-  /** A recent error that would fail any pin, such as a failed write, unless Kubo has made a pin or was restarted since. */
+  /** Set until Kubo is seen to work again (`kubo-failures.ts`). */
+  readonly kuboFailure: KuboFailure | undefined
+  /** The text of that failure while this peer is to get no new pins. */
   readonly kuboPinError: string | undefined
 }

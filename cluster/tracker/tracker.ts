@@ -15,25 +15,26 @@ import { Presence } from '../kubo/presence.ts'
 import type { Store } from '../state/store.ts'
 import { Executor, type ExecutorParts, type ExecutorSettings } from './executor.ts'
 import { FetchMonitor, type FetchMonitorParts } from './fetch-monitor.ts'
+import { KuboFailures, type KuboFailuresParts } from './kubo-failures.ts'
 import { statusFromOperation, statusFromRecord } from './local-status.ts'
 import { Supplier, type SupplierSources } from './overdue/supplier.ts'
 import { Ownership } from './ownership.ts'
 import { Prefetcher, type PrefetchSources } from './prefetch/prefetcher.ts'
 import { Queue } from './queue.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
-import { cancelledError, meets, type RecordListener, Records } from './records.ts'
+import { meets, type RecordListener, Records } from './records.ts'
 import { Repairer, type RepairerParts } from './repairer.ts'
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
 import { Scrubber, type ScrubberParts } from './scrubber.ts'
 import { StartGroups } from './start-groups.ts'
-import type { LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
-import { WriteFailures } from './write-failures.ts'
+import type { KuboFailure, LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
 
 export interface TrackerParts extends Pick<FetchMonitorParts, 'space' | 'onNoSpace' | 'onKuboChange'>, Pick<ExecutorParts, 'isSpare'> {
   readonly kubo: ExecutorParts['kubo'] &
     RepairerParts['kubo'] &
     FetchMonitorParts['kubo'] &
     ScrubberParts['kubo'] &
+    KuboFailuresParts['kubo'] &
     Pick<Kubo, 'id' | 'version' | 'pins'>
   readonly store: Store
   /** The pins that this peer should hold, in the order of CID bytes, after `after`. */
@@ -83,7 +84,8 @@ export class KuboTracker implements Tracker {
   readonly #scheduler: Scheduler
   readonly #startGroups: StartGroups
   readonly #ownership: Ownership
-  readonly #writeFailures: WriteFailures
+  readonly #failures: KuboFailures
+  #arrived = 0
   #isStarted = false
   /** When Kubo last came back from an outage, on the monotonic clock. It may have lost pins meanwhile. */
   #kuboBackMs = Number.NEGATIVE_INFINITY
@@ -138,10 +140,14 @@ export class KuboTracker implements Tracker {
 
     // The scheduler has the executor perform the operations.
     const names = new PinNames({ ...parts, isUnpinning: cid => this.#scheduler.operations.get(cid)?.pin === null })
-    const errorOf = (cid: Cid) => this.#scheduler.operations.get(cid)?.error
-    this.#writeFailures = new WriteFailures({ arrived: () => this.arrived, errorOf, clock: parts.clock })
+    const errorCodeOf = (cid: Cid) => {
+      const operation = this.#scheduler.operations.get(cid)
+      return operation?.error ? operation.errorCode : undefined
+    }
+    const failures = new KuboFailures({ ...parts, errorCodeOf, tasks })
+    this.#failures = failures
     const isSpare = async (cid: Cid, options: Abortable) => {
-      this.#writeFailures.requireSoundDatabase()
+      failures.requireSoundDatabase()
       return (await parts.isSpare(cid, options)) && !this.#ownership.isProtected(cid)
     }
     const supplier = new Supplier({
@@ -183,7 +189,11 @@ export class KuboTracker implements Tracker {
         queue,
         isSpare,
         isHeld,
-        onReadmitted: () => reconciler.onReadmitted()
+        onReadmitted: () => reconciler.onReadmitted(),
+        onArrived: () => {
+          this.#arrived++
+          failures.onArrived()
+        }
       },
       settings
     )
@@ -191,10 +201,7 @@ export class KuboTracker implements Tracker {
     this.#executor = executor
     this.#monitor = monitor
     this.#startGroups = new StartGroups({ queue, batches: executor.batches, clock: parts.clock })
-    const onFailed = (cid: Cid, reason: string) => {
-      if (this.#writeFailures.add(cid, reason)) parts.onKuboChange()
-    }
-    this.#scheduler = new Scheduler({ ...parts, onFailed, queue, executor, monitor, backlog: reconciler, tasks, onUnreachable }, settings)
+    this.#scheduler = new Scheduler({ ...parts, failures, queue, executor, monitor, backlog: reconciler, tasks, onUnreachable }, settings)
     this.#ownership = new Ownership({ scheduler: this.#scheduler, executor, reconciler, records, names, signal: tasks.signal })
   }
 
@@ -207,7 +214,12 @@ export class KuboTracker implements Tracker {
   }
 
   get kuboPinError(): string | undefined {
-    return this.#writeFailures.error
+    const failure = this.kuboFailure
+    return failure?.isExcluded ? failure.text : undefined
+  }
+
+  get kuboFailure(): KuboFailure | undefined {
+    return this.#failures.current
   }
 
   get kuboGoneMs(): number | null {
@@ -220,7 +232,7 @@ export class KuboTracker implements Tracker {
   }
 
   get arrived(): number {
-    return this.#executor.arrived
+    return this.#arrived
   }
 
   get missingBytes(): number {
@@ -263,6 +275,7 @@ export class KuboTracker implements Tracker {
       this.#reconciler.sweepWorker,
       this.#reconciler.reviewWorker,
       this.#scheduler.worker,
+      this.#failures.worker,
       this.#scrubber.worker,
       this.#scrubber.retryWorker
     )
@@ -298,8 +311,14 @@ export class KuboTracker implements Tracker {
     })
   }
 
+  onReplaced(error: string): Promise<void> {
+    return this.#failures.onReplaced(error)
+  }
+
   cancel(cid: Cid): void {
-    this.#scheduler.dispatch(cid, { type: 'cancel', reason: cancelledError })
+    // COMPAT(0.4.0): such a leader knows a cancelled pin by this sentence.
+    const reason = 'it was cancelled: "flotilla pin recover" with its CID, or another "pin add", begins anew'
+    this.#scheduler.dispatch(cid, { type: 'cancel', reason })
   }
 
   prefetch(cid: Cid): void {
@@ -464,7 +483,7 @@ export class KuboTracker implements Tracker {
     queue.resume()
     this.#parts.onKuboChange()
     if (!wasAway) return
-    this.#writeFailures.clear()
+    this.#failures.onKuboBack()
     this.#kuboBackMs = this.#parts.clock.monotonicMs()
     this.#reconciler.requestSweep()
   }

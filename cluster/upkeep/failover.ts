@@ -6,6 +6,7 @@
  * A former holder that has got the copy after all keeps it until the new holders have theirs (`tracker/desired.ts`).
  */
 import { ClusterError, messageOf } from '../../src/errors.ts'
+import { isPlacedByHand } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -20,7 +21,7 @@ import type { CopiesView } from '../copies/view.ts'
 import { reasons } from '../health/availability.ts'
 import type { EmitEvent } from '../health/events.ts'
 import type { LastReport } from '../health/monitor.ts'
-import { isFaultOfKubo } from '../kubo/kubo-faults.ts'
+import { isFaultOfKubo } from '../kubo/copy-errors.ts'
 import type { Pins } from '../pins/pins.ts'
 import { type Candidate, replaceHolders } from '../placement/allocator.ts'
 import type { PinChange } from '../state/draft.ts'
@@ -90,7 +91,7 @@ export class Failover {
   }
 
   /**
-   * Replaces holders of one version of a pin, as far as other members can take it.
+   * Replaces holders of one version of a pin, as far as other members can take it. A pin that was placed by hand waits for its holders.
    *
    * @param faults for each member that must not hold the pin, a clause that names it and says why
    * @returns whether the pin has other holders now
@@ -102,7 +103,8 @@ export class Failover {
   ): Promise<boolean> {
     const { pins, candidates, emit, log } = this.#parts
     if ((this.#recent.get(cid)?.moves ?? 0) >= movesMax) return false
-    const holdersOf = (pin: Pin) => (pin.version === version ? replaceHolders(pin, [...faults.keys()], candidates()) : undefined)
+    const holdersOf = (pin: Pin) =>
+      pin.version === version && !isPlacedByHand(pin) ? replaceHolders(pin, [...faults.keys()], candidates()) : undefined
     try {
       const isMoved = await pins.setHolders(cid, holdersOf, { signal })
       if (isMoved) emit('pins given away', `${cid} goes to another peer, because ${[...faults.values()].join(' and ')}`)
@@ -116,7 +118,7 @@ export class Failover {
   }
 
   #remember({ cid, before, after }: PinChange): void {
-    if (after === undefined || after.allocations.length === 0) return void this.#recent.delete(cid)
+    if (after === undefined || after.allocations.length === 0 || isPlacedByHand(after)) return void this.#recent.delete(cid)
     const { version, allocations } = after
     const known = this.#recent.get(cid)
     const added = allocations.filter(peer => !before?.allocations.includes(peer))
@@ -196,6 +198,6 @@ function mayFailPins({ unavailable }: KnownPeer): boolean {
 }
 
 /** Another member would fail too, and a new version would restart a fetch that a user has cancelled. */
-function hasFailedByItself({ status, error }: Copy): boolean {
-  return status === 'pin_error' && !isFaultOfKubo(error)
+function hasFailedByItself({ status, errorCode }: Copy): boolean {
+  return status === 'pin_error' && !isFaultOfKubo(errorCode)
 }

@@ -14,9 +14,10 @@ interface MoveProgressParts {
   readonly clock: Clock
 }
 
-/** See `RepinnerSettings`. */
-interface Limits {
+export interface MoveLimits {
+  /** The most pins that new holders are fetching at the same time. */
   readonly pinsAtOnce: number
+  /** The average rate at which all peers together fetch content for this. 0 means no limit. */
   readonly bytesPerSecond: number
 }
 
@@ -45,14 +46,14 @@ const dutyCycle = 0.1
 
 export class MoveProgress {
   readonly #parts: MoveProgressParts
-  readonly #limits: Limits
+  readonly #limits: MoveLimits
   #meter: TransferMeter | undefined
   #count: Count | undefined
   readonly #running = new Set<Move>()
   /** When the last move ended, or the next may begin, on the monotonic clock. */
   #idleSinceMs = Number.NEGATIVE_INFINITY
 
-  constructor(parts: MoveProgressParts, limits: Limits) {
+  constructor(parts: MoveProgressParts, limits: MoveLimits) {
     this.#parts = parts
     this.#limits = limits
   }

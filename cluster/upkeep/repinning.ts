@@ -1,354 +1,280 @@
 /**
- * Chooses new holders for pins of members that are lost or drained, and more holders for pins below their maximum. The leader does this
- * for all. A member that is away keeps its pins for a while, because most members come back. If it does, this stops.
+ * The leader gives pins the holders that they lack. A pin whose holders are no members, or too few, gets others at once. The other moves
+ * keep to the limits of `moves.ts`: those away from lost and drained members, those of copies that keep failing, and those up to a pin's
+ * maximum. A member that is away keeps its pins for a while, because most members come back. If it does, this stops.
  *
  * The new holders fetch the content by themselves. A former holder removes its copy only after that (`desired.ts`), so no pin loses a copy.
- * The number of pins in flight is limited, and a pin counts until its new holders have it. So a slow Kubo slows this down.
  */
 
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Log } from '../../src/runtime/log.ts'
 import type { Pause, Worker } from '../../src/runtime/worker.ts'
 import { formatDuration } from '../../src/text/codec.ts'
+import { counted } from '../../src/text/counted.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import { type CidPage, PinTally } from '../copies/cid-pages.ts'
-import { fingerprint, notStarted } from '../copies/copy.ts'
-import type { CopiesView } from '../copies/view.ts'
+import { type CidPage, type PinTally, pinsOf } from '../copies/cid-pages.ts'
+import type { EmitEvent } from '../health/events.ts'
 import { namesOf } from '../health/name-lists.ts'
 import type { Report } from '../health/report.ts'
-import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
-import type { Cause, Pins } from '../pins/pins.ts'
-import { type Candidate, canTake, relocate } from '../placement/allocator.ts'
-import type { Pinset } from '../state/pinset.ts'
-import { type Move, MoveProgress } from './move-progress.ts'
-import type { UpkeepParts } from './upkeep.ts'
+import type { PinSearchParts } from '../pins/pin-search.ts'
+import type { Pins } from '../pins/pins.ts'
+import type { Candidate } from '../placement/allocator.ts'
+import { FailingCopies, type FailingCopiesParts } from './failing-copies.ts'
+import { HolderRules } from './holder-rules.ts'
+import type { MoveLimits } from './move-progress.ts'
+import { Moves, type MovesParts } from './moves.ts'
+import { RepinSearch, type Situation } from './repin-search.ts'
 
-export interface RepinnerParts extends Omit<UpkeepParts, 'pins'> {
-  readonly pinset: PinSearchParts['pinset'] & Pick<Pinset, 'get'>
-  readonly pins: Pick<Pins, 'relocate'>
-  readonly view: Pick<CopiesView, 'copy'>
+export interface RepinnerParts extends MovesParts, Pick<FailingCopiesParts, 'rpc' | 'dutyOf'> {
+  readonly pinset: PinSearchParts['pinset'] & MovesParts['pinset']
+  readonly pins: Pick<Pins, 'relocate' | 'setHolders'>
+  readonly view: MovesParts['view'] & FailingCopiesParts['view']
+  /** All members, as placement sees them. */
+  readonly candidates: () => readonly Candidate[]
+  readonly isLeader: () => boolean
   /** How long a member has been away. 0 if it is there. */
   readonly awayMs: (peer: PeerId) => number
   readonly nameOf: (peer: PeerId) => string
   /** What a running balance still has to move. */
   readonly balanceBytes: () => number | undefined
+  readonly emit: EmitEvent
+  readonly log: Log
 }
 
-export interface RepinnerSettings {
+export interface RepinnerSettings extends MoveLimits {
   /**
-   * A member may be away for this time before other members get its pins. `null` means that this never happens, and that no pin gets more
-   * copies than it has.
+   * A member may be away for this time before other members get its pins. `null` means that this never happens, that failing copies stay,
+   * and that no pin gets more copies than it has.
    */
   readonly delayMs: number | null
-  /** The most pins that new holders are fetching at the same time. */
-  readonly pinsAtOnce: number
-  /** The average rate at which all peers together fetch content for this. 0 means no limit. */
-  readonly bytesPerSecond: number
 }
 
-/**
- * The pins that a round looks for, in this order. `short`: a running holder has the content. `without source`: no running holder has it, so
- * these come later, or they would delay the others. `filling`: the pin is below its maximum. `all`: any of these.
- */
-type Stage = 'short' | 'without source' | 'filling' | 'all'
-
-/** Time between two checks of the members. */
+/** Time between two checks of the members, also while moves wait for the limits. */
 const idleMs = 1_000
-/** All pins are checked again after this time, even if nothing changed. */
-const roundMs = 3_600_000
 /** The most pins in one event. */
 const eventPinsMax = 100
-/** Reading all pins may use this share of one processor. */
-const dutyCycle = 0.1
+/** Reading all pins may use this share of one processor. A pass through a million pins then takes about a minute. */
+const dutyCycle = 0.2
 /** A new leader waits at most this long before it begins, because holders that the last leader has chosen are still fetching. */
 const settleMsMax = 30_000
-/** Time limit of one call to a new holder. */
-const waitMs = 5_000
-/** After this time without progress a pin no longer counts as in flight, because it may have no provider. */
-const stalledMs = 15_000
-
-interface MoveOptions extends Abortable {
-  readonly isBalance?: boolean
-}
+/** Another pass finds the pins beyond this number. */
+const waitingMax = 10_000
+const notLeading: Situation = { rules: new HolderRules([]), mayRepair: false, mayFill: false }
 
 export class Repinner {
+  readonly moves: Moves
+  readonly failing: FailingCopies
   readonly #parts: RepinnerParts
   readonly #settings: RepinnerSettings
-  readonly #progress: MoveProgress
-  readonly #running = new Set<Promise<void>>()
-  /** Those among them that are moves of a balance. */
-  #balancing = 0
-  /** The members at the last check. Empty while this peer does not lead. */
-  #candidates: readonly Candidate[] = []
-  #byId: ReadonlyMap<PeerId, Candidate> = new Map()
-  /** A fingerprint of the members. If it changes, all pins are checked again. Empty while there is nothing to do. */
-  #membersKey = ''
-  #stage: Stage = 'all'
+  /** The pins that the search has found, and that wait for the limits. */
+  readonly #waiting = new Set<Cid>()
+  /** The moved pins that are in no event yet, by reason. */
+  readonly #unreported = new Map<string, Cid[]>()
+  /** Set while this peer leads. */
+  #search: RepinSearch | undefined
+  #situation = notLeading
   #ledSinceMs: number | null = null
   /** Since when all members have been running. `null` while one is down. */
   #stableSinceMs: number | null = null
-  #roundAtMs = 0
-  #throttledUntilMs = 0
   #moved = 0
-  /** Pins that lack copies or are on a drained peer, and that no other peer can take. From the last complete search. */
-  #stuck = new PinTally()
-  /** The same for the running search. */
-  #stuckSoFar = new PinTally()
 
   constructor(parts: RepinnerParts, settings: RepinnerSettings) {
     this.#parts = parts
     this.#settings = settings
-    this.#progress = new MoveProgress(parts, settings)
+    this.moves = new Moves(parts, settings)
+    this.failing = new FailingCopies({ ...parts, candidates: () => (settings.delayMs === null ? [] : this.#situation.rules.candidates) })
   }
 
   /** `undefined` while this peer does not lead. */
   get reportSection(): Report['restoring'] {
-    if (this.#ledSinceMs === null) return undefined
-    const lost = this.#candidates.filter(({ isLost }) => isLost).map(({ id }) => id)
-    const { summary } = this.#stuck
-    const stuck = this.#isDegraded && summary.count > 0 ? { stuck: summary } : {}
+    if (this.#search === undefined) return undefined
+    const { rules } = this.#situation
+    const lost = rules.candidates.filter(({ isLost }) => isLost).map(({ id }) => id)
+    const { summary } = this.#search.tallies.stuck
+    const stuck = rules.isDegraded && summary.count > 0 ? { stuck: summary } : {}
     const balanceBytes = this.#parts.balanceBytes()
-    const moves = this.#progress.read(balanceBytes)
+    const moves = this.moves.progress.read(balanceBytes)
     const progress = { ...(moves && { moves }), ...((this.isRepairing || balanceBytes !== undefined) && { hasMore: true }) }
-    return { delayMs: this.#settings.delayMs, lost, moved: this.#moved, running: this.#running.size, ...stuck, ...progress }
+    return { delayMs: this.#settings.delayMs, lost, moved: this.#moved, running: this.moves.running.size, ...stuck, ...progress }
   }
 
-  /** Whether pins of a lost or drained member are getting new holders, or are about to. */
+  /** Whether failing copies, or pins of a lost or drained member, are getting new holders or are about to. */
   get isRepairing(): boolean {
-    return this.#isDegraded && (this.#membersKey === '' || this.#stage !== 'all')
+    const { rules, mayRepair } = this.#situation
+    const isSearching = !mayRepair || this.#search?.pass !== undefined
+    return (rules.isDegraded && isSearching) || Object.values(this.failing.due).some(({ size }) => size > 0)
   }
 
-  /** One page of the pins that {@link reportSection} counts as stuck. */
-  async listStuck(after: Cid | null): Promise<CidPage> {
-    if (!this.#isDegraded) return { cids: [], next: null, total: 0 }
-    const matches = (pin: Pin) => this.#causeOf(pin) === null && this.#isStuck(pin)
-    return this.#stuck.page(after, { pinset: this.#parts.pinset, select: pins => pins.filter(matches) })
+  /** Pins with fewer holders than their minimum, which no other member can take. None are known if this peer does not lead. */
+  get short(): PinTally['summary'] {
+    return this.#search?.tallies.unplaced.summary ?? { count: 0, named: [] }
   }
 
-  readonly worker: Worker<PinSearch> = {
+  /** One page of the pins that {@link short} counts, or that {@link reportSection} counts as stuck. */
+  async list(kind: 'unplaced' | 'stuck', after: Cid | null): Promise<CidPage> {
+    const { rules } = this.#situation
+    if (this.#search === undefined || (kind === 'stuck' && !rules.isDegraded)) return { cids: [], next: null, total: 0 }
+    const matches = (pin: Pin) => (kind === 'stuck' ? rules.isStuck(pin) : rules.isUnplaced(pin))
+    return this.#search.tallies[kind].page(after, { pinset: this.#parts.pinset, select: pins => pins.filter(matches) })
+  }
+
+  readonly worker: Worker = {
     name: 'copies',
     intervalMs: idleMs,
-    setUp: () => new PinSearch({ pinset: this.#parts.pinset, matches: (pin, isListed) => this.#needsMove(pin, isListed) }),
-    work: (stop, search) => this.#searchAndRepin(search, stop),
-    tearDown: async search => {
-      search[Symbol.dispose]()
-      this.#progress.dropCount()
-      await Promise.all(this.#running)
+    work: signal => this.#work({ signal }),
+    tearDown: async () => {
+      this.#endSearch()
+      await Promise.all(this.moves.running)
     }
   }
 
-  async #searchAndRepin(search: PinSearch, stop: AbortSignal): Promise<Pause> {
-    const { clock } = this.#parts
-    if (this.#isRoundDue()) search.again()
-    const startedMs = clock.monotonicMs()
-    const found = this.#membersKey === '' ? undefined : await search.next()
-    const tookMs = clock.monotonicMs() - startedMs
-    if (found !== undefined) {
-      if (!(await this.#repin(found, { signal: stop }))) search.again()
-      return tookMs * (1 / dutyCycle - 1)
+  async #work({ signal }: Abortable): Promise<Pause> {
+    const { pinset, clock, log } = this.#parts
+    this.#refresh()
+    if (this.#situation === notLeading) {
+      this.#endSearch()
+      return idleMs
     }
-    if (this.#running.size === 0) this.#progress.dropCount()
-    if (this.#membersKey !== '' && this.#stage !== 'all') this.#beginNextStage(search)
-    return idleMs
-  }
-
-  #beginNextStage(search: PinSearch): void {
-    if (this.#stage === 'without source') this.#stuck = this.#stuckSoFar
-    this.#stuckSoFar = new PinTally()
-    this.#stage = this.#stage === 'short' ? 'without source' : this.#stage === 'without source' && this.#isStable ? 'filling' : 'all'
-    if (this.#stage !== 'all') search.again()
-  }
-
-  get #isDegraded(): boolean {
-    return this.#candidates.some(({ isLost, isDraining }) => isLost || isDraining)
-  }
-
-  get #settleMs(): number {
-    return Math.min(settleMsMax, this.#settings.delayMs ?? settleMsMax)
-  }
-
-  get #isStable(): boolean {
-    const { delayMs } = this.#settings
-    return delayMs !== null && this.#stableSinceMs !== null && this.#parts.clock.monotonicMs() - this.#stableSinceMs >= this.#settleMs
-  }
-
-  #isRoundDue(): boolean {
-    const nowMs = this.#parts.clock.monotonicMs()
-    const before = this.#membersKey
-    this.#refreshMembers()
-    const isSettled = this.#ledSinceMs !== null && nowMs - this.#ledSinceMs >= this.#settleMs
-    this.#membersKey = isSettled && (this.#isDegraded || this.#isStable) ? [this.#isStable, ...this.#candidates.map(keyOf)].join() : ''
-    if (this.#membersKey !== before) this.#progress.dropCount()
-    if (this.#membersKey === '' || (this.#membersKey === before && nowMs - this.#roundAtMs < roundMs)) return false
-    this.#roundAtMs = nowMs
-    this.#stage = this.#isDegraded ? 'short' : 'filling'
-    return true
-  }
-
-  #refreshMembers(): void {
-    const { isLeader, candidates, clock } = this.#parts
-    const nowMs = clock.monotonicMs()
-    this.#ledSinceMs = isLeader() ? (this.#ledSinceMs ?? nowMs) : null
-    this.#candidates = this.#ledSinceMs === null ? [] : candidates()
-    this.#byId = new Map(this.#candidates.map(candidate => [candidate.id, candidate]))
-    const areAllUp = this.#candidates.length > 0 && this.#candidates.every(({ isAlive, isLost }) => isAlive && !isLost)
-    this.#stableSinceMs = areAllUp ? (this.#stableSinceMs ?? nowMs) : null
-    if (!this.#isDegraded) this.#moved = 0
-  }
-
-  #needsMove(pin: Pin, isListed: boolean): boolean {
-    if (this.#causeOf(pin) !== null) return true
-    // In this stage a pin that needs new holders and gets none has no peer that can take it.
-    if (!isListed || this.#stage !== 'without source' || !this.#isStuck(pin)) return false
-    this.#stuckSoFar.add(pin.cid)
-    return false
-  }
-
-  /** Whether a pin needs new holders. */
-  #isStuck({ allocations, replicationMin }: Pin): boolean {
-    if (this.#membersKey === '' || allocations.length === 0) return false
-    const holders = allocations.map(id => this.#byId.get(id))
-    const eligible = holders.filter(holder => holder && !holder.isLost && !holder.isDraining).length
-    return holders.some(holder => holder?.isDraining) || eligible < Math.max(1, replicationMin)
-  }
-
-  /** Why a pin gets new holders now, or `null` if it needs none. Must be fast, because it runs for every pin and every change. */
-  #causeOf(pin: Pin): Cause | null {
-    const { cid, allocations: current, replicationMin, replicationMax } = pin
-    if (this.#membersKey === '' || current.length === 0) return null
-    const placement = { cid, replicationMin, replicationMax, current, preferred: [], candidates: this.#candidates }
-    const holders = current.map(id => this.#byId.get(id))
-    if (holders.some(holder => holder?.isLost || holder?.isDraining)) {
-      const hasSource = holders.some(holder => holder?.isAlive && !holder.isLost)
-      if (!hasSource && this.#stage === 'short') return null
-      if (relocate(placement) !== current) return 'lost'
-    }
-    return this.#mayFill(pin) && relocate(placement, { isFilling: true }) !== current ? 'filling' : null
-  }
-
-  /** Whether a pin may get more copies. Not while a member is away, because its pins would end up with more copies than asked for. */
-  #mayFill({ allocations, replicationMax, type }: Pin): boolean {
-    if (type !== 'pin' || allocations.length >= replicationMax || (this.#stage !== 'filling' && this.#stage !== 'all') || !this.#isStable)
-      return false
-    return this.#candidates.some(candidate => canTake(candidate) && !allocations.includes(candidate.id))
-  }
-
-  /** @returns whether all pins were dealt with */
-  async #repin(cids: readonly Cid[], { signal }: Abortable): Promise<boolean> {
-    const { pinset, pins, log } = this.#parts
-    const moved = new Map<string, Cid[]>()
+    const search = (this.#search ??= new RepinSearch({ pinset, clock, situation: () => this.#situation }))
+    if (search.restartIfDue()) this.#dropWaiting()
     try {
-      for (const cid of cids) {
-        await this.awaitCapacity({ signal })
-        // Lost members may be back, and another peer may lead.
-        this.#refreshMembers()
-        const before = await pinset.get(cid)
-        const cause = before === undefined ? null : this.#causeOf(before)
-        if (before === undefined || cause === null || (await pins.relocate([cid], { cause, signal })) === 0) continue
-        this.#moved++
-        this.#progress.onMoved(cid, { key: `${this.#stage} ${this.#membersKey}`, matches: pin => this.#causeOf(pin) !== null })
-        const reason = this.#reasonOf(before, cause)
-        const batch = moved.get(reason) ?? []
-        moved.set(reason, [...batch, cid])
-        if (batch.length + 1 >= eventPinsMax) this.#recordEvents(moved)
-        const after = await pinset.get(cid)
-        if (after) void this.trackFetch(after, before, { signal })
-      }
-      return true
+      return await this.#step(search, { signal })
     } catch (error) {
       signal?.throwIfAborted()
       if (!(error instanceof ClusterError)) throw error
+      // There is no leader, or it is overloaded.
       log.info({ reason: messageOf(error) }, 'copies not restored yet')
-      return false
-    } finally {
-      this.#recordEvents(moved)
+      search.again()
+      return idleMs
     }
   }
 
-  #recordEvents(moved: Map<string, readonly Cid[]>): void {
-    for (const [reason, cids] of moved) {
-      const what = cids.length === 1 ? '1 pin got new holders' : `${cids.length} pins got new holders`
-      this.#parts.emit('pins given to new holders', `${what}, because ${reason}: ${namesOf(cids)}`)
+  async #step(search: RepinSearch, { signal }: Abortable): Promise<Pause> {
+    const { clock } = this.#parts
+    const startedMs = clock.monotonicMs()
+    const found = await search.next({ isBusy: this.#waiting.size > 0 })
+    const restMs = (clock.monotonicMs() - startedMs) * (1 / dutyCycle - 1)
+    await this.#sortOut(search, found, { signal })
+    // While the pass can go on, moves only use its rest.
+    const canSearch = search.pass === 'misplaced' || (search.pass !== undefined && this.#waiting.size === 0)
+    const untilMs = clock.monotonicMs() + (canSearch ? Math.max(1, restMs) : idleMs)
+    for (let queue = this.#nextQueue(search); queue !== undefined; queue = this.#nextQueue(search)) {
+      if (!(await this.moves.admitsRepair({ untilMs, signal }))) return 'none'
+      await this.#moveFirst(search, queue, { signal })
     }
-    moved.clear()
+    this.#reportMoves()
+    if (search.pass !== undefined) return restMs
+    if (this.moves.running.size === 0) this.moves.progress.dropCount()
+    return idleMs
   }
 
-  #reasonOf({ allocations }: Pin, cause: Cause): string {
-    if (cause === 'filling') return 'there is room for more copies'
+  /** Gives the misplaced pins new holders, and queues the others. */
+  async #sortOut(search: RepinSearch, found: readonly Cid[], { signal }: Abortable): Promise<void> {
+    const { pinset, pins, emit } = this.#parts
+    const misplaced: Cid[] = []
+    for await (const pin of pinsOf(pinset, found)) {
+      if (this.#situation.rules.isMisplaced(pin)) misplaced.push(pin.cid)
+      else if (this.#waiting.size < waitingMax) this.#waiting.add(pin.cid)
+      // The pass for misplaced pins is followed by others anyway.
+      else if (search.pass !== 'misplaced') search.again()
+    }
+    const moved = misplaced.length === 0 ? 0 : await pins.relocate(misplaced, { signal })
+    if (moved > 0)
+      emit('pins given to members', `${counted(moved, 'pin')} got new holders, because some were missing: ${namesOf(misplaced)}`)
+  }
+
+  /** The pins whose turn it is. Those with one copy left go first, whatever has cost them the others. */
+  #nextQueue({ pass }: RepinSearch): Set<Cid> | undefined {
+    const { due } = this.failing
+    const findsLastCopies = pass === 'misplaced' || pass === 'last copy'
+    const queues = findsLastCopies ? [due['last copy'], this.#waiting, due.short] : [due['last copy'], due.short, this.#waiting]
+    return queues.find(({ size }) => size > 0)
+  }
+
+  async #moveFirst(search: RepinSearch, queue: Set<Cid>, options: Abortable): Promise<void> {
+    const [cid] = queue
+    if (cid === undefined) return
+    queue.delete(cid)
+    // Lost members may be back, and another peer may lead.
+    this.#refresh()
+    const pin = await this.#parts.pinset.get(cid)
+    if (pin !== undefined) await (queue === this.#waiting ? this.#repin(search, pin, options) : this.#replaceFailing(pin, options))
+  }
+
+  async #repin(search: RepinSearch, before: Pin, { signal }: Abortable): Promise<void> {
+    const { pinset, pins } = this.#parts
+    const { cid } = before
+    const need = search.needOf(before)
+    if (need === null || (await pins.relocate([cid], { cause: need === 'filling' ? need : 'lost', signal })) === 0) return
+    this.#moved++
+    // The pins that have a source are one piece of work to an operator.
+    const key = need === 'last copy' ? 'short' : need
+    this.moves.progress.onMoved(cid, { key, matches: pin => search.needOf(pin, key) !== null })
+    this.#noteMove(cid, need === 'filling' ? 'there is room for more copies' : this.#absencesOf(before))
+    const after = await pinset.get(cid)
+    if (after) void this.moves.trackFetch(after, before, { signal })
+  }
+
+  async #replaceFailing(before: Pin, options: Abortable): Promise<void> {
+    const { pinset, nameOf } = this.#parts
+    const { cid } = before
+    const replaced = await this.failing.replace(before, options)
+    if (replaced === undefined) return
+    this.#noteMove(cid, `${nameOf(replaced.peer)} keeps failing to make its copy`)
+    const after = await pinset.get(cid)
+    const confirm = (isComplete: boolean) => (isComplete ? this.failing.confirm(cid, replaced, options) : undefined)
+    if (after) void this.moves.trackFetch(after, before, options).then(confirm)
+  }
+
+  #refresh(): void {
+    const { isLeader, candidates, clock } = this.#parts
+    const { delayMs } = this.#settings
+    const nowMs = clock.monotonicMs()
+    const hasSettled = (sinceMs: number | null) => sinceMs !== null && nowMs - sinceMs >= Math.min(settleMsMax, delayMs ?? settleMsMax)
+    this.#ledSinceMs = isLeader() ? (this.#ledSinceMs ?? nowMs) : null
+    const rules = this.#ledSinceMs === null ? notLeading.rules : new HolderRules(candidates())
+    const areAllUp = rules.candidates.length > 0 && rules.candidates.every(({ isAlive, isLost }) => isAlive && !isLost)
+    this.#stableSinceMs = areAllUp ? (this.#stableSinceMs ?? nowMs) : null
+    const mayRepair = rules.isDegraded && hasSettled(this.#ledSinceMs)
+    const mayFill = delayMs !== null && hasSettled(this.#stableSinceMs)
+    this.#situation = this.#ledSinceMs === null ? notLeading : { rules, mayRepair, mayFill }
+    if (!rules.isDegraded) this.#moved = 0
+  }
+
+  #endSearch(): void {
+    this.#search?.[Symbol.dispose]()
+    this.#search = undefined
+    this.failing.clear()
+    this.#dropWaiting()
+    this.#reportMoves()
+  }
+
+  #dropWaiting(): void {
+    this.#waiting.clear()
+    this.moves.progress.dropCount()
+  }
+
+  #noteMove(cid: Cid, reason: string): void {
+    const cids = this.#unreported.get(reason) ?? []
+    this.#unreported.set(reason, cids)
+    if (cids.push(cid) >= eventPinsMax) this.#reportMoves()
+  }
+
+  #reportMoves(): void {
+    for (const [reason, cids] of this.#unreported)
+      this.#parts.emit('pins given to new holders', `${counted(cids.length, 'pin')} got new holders, because ${reason}: ${namesOf(cids)}`)
+    this.#unreported.clear()
+  }
+
+  #absencesOf({ allocations }: Pin): string {
     const { nameOf, awayMs } = this.#parts
     const reasons = allocations.flatMap(id => {
-      const holder = this.#byId.get(id)
+      const holder = this.#situation.rules.byId.get(id)
       // Round to minutes, so that pins with the same reason share an event.
       if (holder?.isLost) return [`${nameOf(id)} has been away for ${formatDuration(Math.floor(awayMs(id) / 60_000) * 60_000)}`]
       return holder?.isDraining ? [`${nameOf(id)} is being drained`] : []
     })
     return reasons.join(' and ')
   }
-
-  /** Returns once the limits allow another pin. A repair does not wait for the moves of a balance, whose peer may be off for maintenance. */
-  async awaitCapacity({ signal, isBalance }: MoveOptions): Promise<void> {
-    const { clock } = this.#parts
-    while (this.#running.size - (isBalance ? 0 : this.#balancing) >= this.#settings.pinsAtOnce) await Promise.race(this.#running)
-    const restMs = this.#throttledUntilMs - clock.monotonicMs()
-    if (restMs > 0) await clock.sleep(restMs, { signal })
-  }
-
-  /** Counts the pin as in flight until the new holders have it, or have failed. Resolves then, and never rejects. */
-  trackFetch(pin: Pin, before: Pin, { signal, isBalance }: MoveOptions): Promise<void> {
-    const added = pin.allocations.filter(id => !before.allocations.includes(id))
-    const move = this.#progress.begin(added)
-    const running = Promise.all(added.map(peer => this.#fetched(peer, pin, { ...move, signal })))
-      .then(copies => {
-        if (copies.every(({ isPinned }) => isPinned)) move.meter.add({ pins: 1 })
-        this.#throttle(copies.reduce((sum, { bytes }) => sum + bytes, 0))
-      })
-      // This fails only if `signal` aborts.
-      .catch(() => {})
-      .finally(() => {
-        this.#running.delete(running)
-        if (isBalance) this.#balancing--
-        this.#progress.end(move, this.#throttledUntilMs)
-      })
-    this.#running.add(running)
-    if (isBalance) this.#balancing++
-    return running
-  }
-
-  #throttle(bytes: number): void {
-    const { bytesPerSecond } = this.#settings
-    if (bytesPerSecond === 0) return
-    this.#throttledUntilMs = Math.max(this.#throttledUntilMs, this.#parts.clock.monotonicMs()) + (1_000 * bytes) / bytesPerSecond
-  }
-
-  /** @returns how many bytes `peer` has fetched for the pin, as far as its Kubo says */
-  async #fetched(
-    peer: PeerId,
-    pin: Pin,
-    { meter, copies, signal }: Move & Abortable
-  ): Promise<{ readonly bytes: number; readonly isPinned: boolean }> {
-    const { view, clock, pinset } = this.#parts
-    let known = notStarted
-    let progressMs = clock.monotonicMs()
-    let bytes = 0
-    for (;;) {
-      const copy = await view.copy(peer, pin, { known, waitMs, signal })
-      copies.set(peer, copy)
-      const added = (copy.progress?.bytes ?? 0) - bytes
-      if (added > 0) meter.add({ bytes: added })
-      bytes += Math.max(0, added)
-      if (copy.status !== 'pinning' && copy.status !== 'pin_queued') return { bytes, isPinned: copy.status === 'pinned' }
-      const now = fingerprint(copy)
-      const nowMs = clock.monotonicMs()
-      // A pin that is still queued on the new holder does not count as stalled.
-      if (now !== known || copy.status === 'pin_queued') progressMs = nowMs
-      known = now
-      if (nowMs - progressMs >= stalledMs || (await pinset.get(pin.cid))?.version !== pin.version) return { bytes, isPinned: false }
-    }
-  }
-}
-
-/** The properties of a member that decide which pins it gets. If one changes, all pins are checked again. */
-function keyOf(candidate: Candidate): string {
-  const { id, isLost, isDraining, isLeaving, kuboId } = candidate
-  return [id, kuboId, ...[isLost, isDraining, isLeaving, canTake(candidate)].map(Number)].join(' ')
 }

@@ -32,6 +32,9 @@ export type Invariant =
   | 'a restore tells the truth about content'
   | 'every pin reaches its copies'
   | 'a pin completes if enough members are healthy'
+  | 'copies leave a broken member'
+  | 'copies move a bounded number of times'
+  | 'a broken member is named, and gets no new pins'
   | 'no unexpected error'
 
 /** A read barrier, and some calls. */
@@ -159,6 +162,11 @@ export class Invariants {
       if ((before?.expireAt ?? Number.POSITIVE_INFINITY) > epochMs + this.#nowMs)
         this.#world.fail('a pin ends only if it is unpinned or has expired', `${cid} has ended`)
     }
+  }
+
+  /** How often a pin has changed since `sinceMs`. */
+  changesOf(cid: Cid, sinceMs: number): number {
+    return this.#history.get(cid)?.filter(({ atMs }) => atMs > sinceMs).length ?? 0
   }
 
   applied(cids: ReadonlySet<Cid>): void {

@@ -99,8 +99,8 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'leaves-pins-with-a-removed-peer',
-    file: 'upkeep/upkeep',
-    line: 'this.#isMisplaced(pin, isListed)',
+    file: 'upkeep/repin-search',
+    line: 'rules.isMisplaced(pin)',
     wrong: 'false'
   },
   {
@@ -269,7 +269,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'never-repairs-lost-blocks',
     file: 'tracker/executor',
-    line: 'before?.isDamaged && isDamage(before.error)',
+    line: 'before?.isDamaged && isDamage(before.errorCode)',
     wrong: 'false'
   },
   {
@@ -396,7 +396,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'fails-a-pin-for-one-full-disk',
     file: 'copies/enough-copies',
-    line: 'isFaultOfKubo(copy.error)',
+    line: 'isFaultOfKubo(copy.errorCode)',
     wrong: 'false'
   },
   {
@@ -404,6 +404,24 @@ export const mutations: readonly Mutation[] = [
     file: 'upkeep/failover',
     line: 'this.#sickBefore.has(id)',
     wrong: 'false'
+  },
+  {
+    name: 'leaves-a-failing-copy-where-it-is',
+    file: 'upkeep/failing-copies',
+    line: 'intact > 0 || isMoving',
+    wrong: 'false'
+  },
+  {
+    name: 'moves-dead-content',
+    file: 'upkeep/failing-copies',
+    line: 'intact > 0 || isMoving',
+    wrong: 'true'
+  },
+  {
+    name: 'forgets-a-broken-kubo-at-a-restart',
+    file: 'tracker/kubo-failures',
+    line: 'Buffer.from(error)',
+    wrong: 'Buffer.of()'
   },
   {
     name: 'writes-without-evicting-the-key-cache',

@@ -66,7 +66,7 @@ export interface Plan {
   readonly files: number
   readonly steps: number
   /** What the run ends with. */
-  readonly ending?: 'prefetches' | 'balance' | 'sick members' | 'corruption'
+  readonly ending?: 'prefetches' | 'balance' | 'sick members' | 'corruption' | 'broken disk' | 'broken pinner'
   /** Where the ending with sick members begins in its list, so that a few seeds have all sicknesses. */
   readonly firstSickness?: number
   /** Each step is one of these. Some are here several times. */
@@ -97,6 +97,7 @@ export function planOf(random: Random, profile: string): Plan {
 export function withEnding(plan: Plan, seed: number): Plan {
   if (seed % 8 === 1) return { ...plan, ending: 'prefetches' }
   if (seed % 8 === 5) return { ...plan, ending: 'corruption' }
+  if (seed % 8 === 6) return { ...plan, ending: seed % 16 === 6 ? 'broken disk' : 'broken pinner' }
   // The pins must move long before `repin_delay`.
   if (seed % 8 === 3 || seed % 8 === 7) return { ...plan, ending: 'sick members', firstSickness: seed, repinDelayMs: 600_000 }
   return seed % 8 === 2 || seed % 16 === 8 ? { ...plan, ending: 'balance', repinDelayMs: 30_000 } : plan

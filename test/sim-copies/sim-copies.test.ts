@@ -31,6 +31,8 @@ test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every k
     'pinned by blocks',
     'ended holds',
     'rolled-back machines',
+    'broken disk',
+    'broken pinner',
     'restored as present',
     'prefetched rounds',
     'imports of blocks',

@@ -14,6 +14,7 @@ import { SimulatedServer } from '../support/kubo-model/simulated-server.ts'
 import { swarmOf } from '../support/kubo-model/swarm.ts'
 import { MemoryNetwork } from '../support/memory-rpc.ts'
 import { runBalance } from './balances.ts'
+import { runBrokenMember } from './broken-member.ts'
 import { Clients } from './clients.ts'
 import { AgreedLog } from './consensus.ts'
 import { files, simulatedContent, smallFiles, withNames } from './content.ts'
@@ -256,6 +257,7 @@ export class World {
     if (plan.ending === 'balance') await runBalance(this, steps.fork(), run)
     if (plan.ending === 'sick members') await runSickMembers(this, steps.fork(), run)
     if (plan.ending === 'corruption') await runCorruption(this, steps.fork(), run)
+    if (plan.ending === 'broken disk' || plan.ending === 'broken pinner') await runBrokenMember(this, steps.fork(), plan.ending, run)
     if (plan.unpinDelayMs === 0) return
     await runScript(this, steps.fork(), holdScripts)
     await this.#converge(clients, faults)

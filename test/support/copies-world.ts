@@ -26,8 +26,8 @@ export const intact: CopyRecord = {
   error: ''
 }
 
-export function copy(status: LocalStatus['status'], error = ''): LocalStatus {
-  return { ...plainCopy(status, 1, error), priorityPin: false }
+export function copy(status: LocalStatus['status'], error = '', errorCode?: LocalStatus['errorCode']): LocalStatus {
+  return { ...plainCopy(status, 1, error), priorityPin: false, ...(errorCode && { errorCode }) }
 }
 
 /** For waits whose holders no other member can replace. */
@@ -150,6 +150,7 @@ export class CopiesPeer {
         return tracker.status(pin.cid, pin)
       },
       prioritize: pinset.watch,
+      onReplaced: async () => {},
       operations: () => this.operations,
       get isPartial() {
         return peer.isPartial
@@ -182,3 +183,5 @@ export class CopiesPeer {
     this.operations.set(cid, copy('pinning'))
   }
 }
+
+export const noObserver = { isWatching: false, onCounted() {}, onCountEnd() {} }

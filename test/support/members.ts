@@ -6,11 +6,12 @@
 import type { Bootstrap } from '../../cluster/consensus/raft-consensus.ts'
 import { lastCopiesOf } from '../../cluster/copies/last-copies.ts'
 import { CopyVerifier } from '../../cluster/copies/verify.ts'
+import { CopiesView } from '../../cluster/copies/view.ts'
 import { PeerRemoval } from '../../cluster/peers/removal.ts'
 import { ExportImport } from '../../cluster/pins/export-import.ts'
 import { Pins } from '../../cluster/pins/pins.ts'
 import { type Candidate, holds } from '../../cluster/placement/allocator.ts'
-import { Upkeep } from '../../cluster/upkeep/upkeep.ts'
+import { Repinner } from '../../cluster/upkeep/repinning.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import { openLog } from '../../src/runtime/log.ts'
@@ -31,7 +32,7 @@ export interface Member {
   readonly pins: Pins
   readonly transfer: ExportImport
   readonly removal: PeerRemoval
-  readonly upkeep: Upkeep
+  readonly upkeep: Repinner
 }
 
 export class Members implements AsyncDisposable {
@@ -47,7 +48,7 @@ export class Members implements AsyncDisposable {
     this.peers = peers
   }
 
-  /** Starts three voters. `hasUpkeep`: whether the leader runs `Upkeep`. */
+  /** Starts three voters. `hasUpkeep`: whether the leader runs the repinner, with repinning disabled. */
   static async open({ hasUpkeep = true } = {}): Promise<Members> {
     const members = new Members(await TestPeers.open())
     const founders = members.peers.found(1, 2, 3)
@@ -150,15 +151,24 @@ export class Members implements AsyncDisposable {
       // A fast clock, so that waiting for other members to fetch ends within 300 ms.
       clock: { ...clock, monotonicMs: () => 50 * clock.monotonicMs() }
     })
-    const upkeep = new Upkeep({
-      emit: () => {},
-      pinset,
-      pins,
-      candidates,
-      isLeader: () => consensus.status().role === 'leader',
-      clock,
-      log
-    })
+    const upkeep = new Repinner(
+      {
+        rpc,
+        view: new CopiesView({ rpc, clock }),
+        dutyOf: () => 'full',
+        awayMs: () => 0,
+        nameOf: String,
+        balanceBytes: () => undefined,
+        emit: () => {},
+        pinset,
+        pins,
+        candidates,
+        isLeader: () => consensus.status().role === 'leader',
+        clock,
+        log
+      },
+      { delayMs: null, pinsAtOnce: 1, bytesPerSecond: 0 }
+    )
     if (hasUpkeep) this.#tasks.spawn(clock, upkeep.worker)
     const transfer = new ExportImport(
       { ...withoutFeatures, canBatch: () => false, consensus, pinset, clock, candidates, requireState },

@@ -29,7 +29,6 @@ import { DesiredPins } from '../../cluster/tracker/desired.ts'
 import { Records } from '../../cluster/tracker/records.ts'
 import { KuboTracker } from '../../cluster/tracker/tracker.ts'
 import { Repinner, type RepinnerSettings } from '../../cluster/upkeep/repinning.ts'
-import { Upkeep } from '../../cluster/upkeep/upkeep.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { openLog } from '../../src/runtime/log.ts'
@@ -325,9 +324,20 @@ export class PlacementWorld implements Disposable {
     )
     const isLeader = () => this.leader === member
     const shared = { emit: () => {}, nameOf: (peer: PeerId) => peer, awayMs: (peer: PeerId) => absences.of(peer) }
-    const upkeep = new Upkeep({ pinset, pins, candidates, isLeader, clock, log, ...shared })
     const repinner = new Repinner(
-      { pinset, pins, view, candidates, isLeader, balanceBytes: () => record.bytesLeft, clock, log, ...shared },
+      {
+        pinset,
+        pins,
+        view,
+        rpc,
+        dutyOf: peer => duties.of(peer),
+        candidates,
+        isLeader,
+        balanceBytes: () => record.bytesLeft,
+        clock,
+        log,
+        ...shared
+      },
       this.#settings
     )
     const record = new BalanceRecord({ consensus, pinset, capabilities: { require: () => {} }, ...shared })
@@ -363,7 +373,6 @@ export class PlacementWorld implements Disposable {
     run(this.#apply(member, life, { state, store, clock }))
     run(this.#report(member, { ownReport, clock }))
     run(this.#lead(member, { desired, clock }))
-    run(runWorker(upkeep.worker, { clock, signal: stop.signal }))
     run(runWorker(repinner.worker, { clock, signal: stop.signal }))
     run(runWorker(balancer.worker, { clock, signal: stop.signal }))
   }

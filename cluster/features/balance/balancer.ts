@@ -16,18 +16,19 @@ import type { CopiesView } from '../../copies/view.ts'
 import { unavailabilityOf } from '../../health/availability.ts'
 import type { Pins } from '../../pins/pins.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import type { Repinner, RepinnerSettings } from '../../upkeep/repinning.ts'
-import type { UpkeepParts } from '../../upkeep/upkeep.ts'
+import type { Repinner, RepinnerParts, RepinnerSettings } from '../../upkeep/repinning.ts'
 import { type BalanceCallsParts, type MeasuredMember, measuredMembers } from './balance-calls.ts'
 import { isSettled, Leveller, withMoves } from './balance-plan.ts'
 import { type BalanceRecord, totalsOf } from './balance-record.ts'
 import { type AgreedBalance, type Move, movesMax } from './balance-table.ts'
 
-export interface BalancerParts extends Omit<UpkeepParts, 'pins' | 'pinset'>, Pick<BalanceCallsParts, 'sizes' | 'reportOf'> {
+export interface BalancerParts
+  extends Pick<RepinnerParts, 'candidates' | 'isLeader' | 'emit' | 'clock' | 'log'>,
+    Pick<BalanceCallsParts, 'sizes' | 'reportOf'> {
   readonly record: BalanceRecord
   readonly pinset: Pick<Pinset, 'get' | 'list'>
   readonly pins: Pick<Pins, 'setHolders'>
-  readonly repinner: Pick<Repinner, 'awaitCapacity' | 'trackFetch' | 'isRepairing'>
+  readonly repinner: Pick<Repinner, 'moves' | 'isRepairing'>
   readonly view: Pick<CopiesView, 'copy' | 'manual'>
   /** The bytes of pins; `null` where no holder knows them. Calls `onMeasuring` if one of those is still being measured. */
   readonly measure: (pins: readonly Pin[], options: Abortable & { readonly onMeasuring: () => void }) => Promise<readonly (number | null)[]>
@@ -304,7 +305,7 @@ export class Balancer {
       using limit = new Limit([cancelled], { ms: watchMs })
       const mayBegin =
         !isHeldBack() &&
-        (await repinner.awaitCapacity({ signal: limit.signal, isBalance: true }).then(
+        (await repinner.moves.awaitCapacity({ signal: limit.signal }).then(
           () => true,
           () => false
         ))
@@ -316,8 +317,8 @@ export class Balancer {
     return pin && hasBoth(pin, move) ? pin : isMoved(pin, move) ? 'moved' : isHeldBack() ? 'open' : 'dropped'
   }
 
-  #track({ to }: Move, pin: Pin, { cancelled }: Step): Promise<void> {
-    return this.#parts.repinner.trackFetch(
+  #track({ to }: Move, pin: Pin, { cancelled }: Step): Promise<unknown> {
+    return this.#parts.repinner.moves.trackFetch(
       pin,
       { ...pin, allocations: pin.allocations.filter(id => id !== to) },
       { signal: cancelled, isBalance: true }

@@ -10,7 +10,7 @@ import { inParallel } from '../../../src/runtime/pool.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { contentMax, contentMs, type Finding, findContent, settleContent } from '../../copies/endpoints.ts'
 import { covers, type Kubo } from '../../kubo/kubo.ts'
-import { isUnreadable, type KuboPin } from '../../kubo/kubo-pin.ts'
+import type { KuboPin } from '../../kubo/kubo-pin.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import { holds } from '../../placement/allocator.ts'
 import type { Pinset } from '../../state/pinset.ts'
@@ -96,7 +96,7 @@ export class RestoredContent {
       await readBarrier({ signal })
       await unlessAborted(tracker.recover({ cid: pin.cid }), signal)
     }
-    return isUnreadable(damage) ? 'unsure' : 'no'
+    return damage.code === 'unreadable' ? 'unsure' : 'no'
   }
 
   async #keep(cid: Cid, options: Abortable): Promise<void> {

@@ -1,9 +1,10 @@
 /** Fails the fetches that wait for a block which is too large to be copied. The wantlist does not say which pin wants a block. */
 import { blockCid } from '../../../src/blocks/cids.ts'
-import { messageOf, refused } from '../../../src/errors.ts'
+import { messageOf } from '../../../src/errors.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { Cid } from '../../../src/types.ts'
+import { CopyError } from '../../kubo/copy-errors.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import type { Want } from './wantlist.ts'
 
@@ -73,6 +74,6 @@ function failIfAmong(sizes: ReadonlyMap<Cid, number>, cid: Cid, fetch: RunningFe
   const size = sizes.get(blockCid(cid))
   if (size === undefined) return false
   const cause = `block ${cid} has ${size} bytes, and only blocks of up to ${blockBytesMax / 1e6} MB can be copied between peers`
-  fetch.abort(refused(`${cause}: add the content again in smaller blocks`))
+  fetch.abort(new CopyError('oversized_block', `${cause}: add the content again in smaller blocks`))
   return true
 }

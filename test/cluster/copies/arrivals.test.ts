@@ -4,10 +4,10 @@ import { Arrivals, type ArrivalsParts } from '../../../cluster/copies/arrivals.t
 import { countCopies, isLostEverywhere, kindOf } from '../../../cluster/copies/copy-counts.ts'
 import { giveUpCopiesOf } from '../../../cluster/copies/given-up.ts'
 import { ShortageCounter } from '../../../cluster/copies/shortage.ts'
-import { notProvided } from '../../../cluster/kubo/kubo-faults.ts'
+import type { CopyErrorCode } from '../../../cluster/kubo/copy-errors.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
-import { CopiesWorld, copy, intact } from '../../support/copies-world.ts'
+import { CopiesWorld, copy, intact, noObserver } from '../../support/copies-world.ts'
 import { MemoryNetwork } from '../../support/memory-rpc.ts'
 import { MemoryDisk } from '../../support/memory-store.ts'
 
@@ -61,10 +61,10 @@ class World extends CopiesWorld {
   }
 
   /** Makes `holder` the only holder, which finds nobody to fetch the pin from. */
-  failAt(holder: PeerId, cid: Cid, error = notProvided): void {
+  failAt(holder: PeerId, cid: Cid, code: CopyErrorCode = 'not_provided'): void {
     this.change(cid, { allocations: [holder] })
     this.peer(holder).lack(cid)
-    this.peer(holder).operations.set(cid, copy('pin_error', error))
+    this.peer(holder).operations.set(cid, copy('pin_error', 'any sentence', code))
   }
 
   partsOf(self: PeerId) {
@@ -76,6 +76,7 @@ class World extends CopiesWorld {
   async count(leader = a) {
     await this.clock.advance(1_000)
     const counter = new ShortageCounter({
+      observer: noObserver,
       reportsKey: () => '',
       lossesKey: () => '',
       ...this.partsOf(leader),
@@ -134,7 +135,7 @@ test('a pin that moves is not lost while its former holder has it, or does not s
 
 test('a failure is not blamed on the content if the disk is full, another member has it, or a member is silent', async () => {
   const world = await new World(ids).start()
-  world.failAt(a, one, 'no space left on device')
+  world.failAt(a, one, 'write_failed')
   world.failAt(a, two)
   world.peer(b).records.set(two, intact)
   world.failAt(a, three)

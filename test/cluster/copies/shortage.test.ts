@@ -8,7 +8,7 @@ import { runWorker } from '../../../src/runtime/worker.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import { type Cid, type PeerId, type Pin, type Shortage, type ShortageKind, shortageKinds } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
-import { CopiesWorld, intact, noArrivals } from '../../support/copies-world.ts'
+import { CopiesWorld, intact, noArrivals, noObserver } from '../../support/copies-world.ts'
 import { until } from '../../support/until.ts'
 
 const ids = ['peer-a', 'peer-b', 'peer-c'] as [PeerId, PeerId, PeerId]
@@ -39,6 +39,7 @@ class World extends CopiesWorld implements AsyncDisposable {
       leader: () => a,
       members: () => ids.map((id): CopyHolder => ({ id, kubo: this.kuboOf(id), isSilent: this.silent.has(id), isBusy: true })),
       arrivals: noArrivals,
+      observer: noObserver,
       reportsKey: () => ids.map(id => this.peer(id).records.size).join(),
       lossesKey: () => this.lossesKey,
       onChange: () => {},

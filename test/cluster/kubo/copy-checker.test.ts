@@ -28,5 +28,7 @@ for (const [what, block] of [
     })
     assert.deepEqual(await Array.fromAsync(checker.verdicts([pin])), [{ pin, damage: null }])
     error = new KuboError(200, `ipld: could not find ${testCid(1)}`)
-    assert.deepEqual(await Array.fromAsync(checker.verdicts([pin])), [{ pin, damage: `block ${testCid(1)} is missing` }])
+    assert.deepEqual(await Array.fromAsync(checker.verdicts([pin])), [
+      { pin, damage: { code: 'bad_block', text: `block ${testCid(1)} is missing` } }
+    ])
   })

@@ -35,7 +35,7 @@ function world({ whole, parts = [], lost = [], refusal, isBusy = false }: WorldO
       hasPin: async () => false,
       missing: async ({ cid, mode }) => {
         if (whole.includes(cid) || (mode === 'direct' && parts.includes(cid))) return null
-        return 'block x is missing'
+        return { code: 'bad_block', text: 'block x is missing' }
       },
       async *collect() {
         calls.push('collect')

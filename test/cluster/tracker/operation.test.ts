@@ -10,7 +10,7 @@ const cid = inline('operation')
 const pinOf = (version: number, mode: PinMode = 'recursive') => ({ cid, mode, name: '', origins: [], timestamp: 0, version })
 const want = (version: number, mode?: PinMode) => ({ type: 'want', pin: pinOf(version, mode) }) as const
 const release = (version: number) => ({ type: 'release', version }) as const
-const failed = { type: 'failed', reason: 'not found', isKuboGone: false, backoffMs: 5_000 } as const
+const failed = { type: 'failed', reason: 'not found', code: 'other', isKuboGone: false, backoffMs: 5_000 } as const
 const interrupted = { ...failed, reason: 'connection refused', isKuboGone: true } as const
 const cancel = { type: 'cancel', reason: 'cancelled' } as const
 const progress = { type: 'progress', progress: { nodes: 1, bytes: 100 } } as const

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { openStore } from '../../../cluster/state/open-store.ts'
 import type { Store } from '../../../cluster/state/store.ts'
-import { type CopyRecord, cancelledError, Records } from '../../../cluster/tracker/records.ts'
+import { type CopyRecord, Records } from '../../../cluster/tracker/records.ts'
 import { inline } from '../../support/cids.ts'
 import { collect } from '../../support/stream.ts'
 
@@ -45,6 +45,7 @@ test('a record comes back as it was written, errors cut to what a record may cos
     mode: 'direct',
     version: 2 ** 50,
     error: 'x'.repeat(1_000),
+    errorCode: 'unreadable',
     attempts: 7
   }
   await records.write([
@@ -64,7 +65,7 @@ test('a record keeps the name that Kubo was given, also an empty one, and beside
     assert.deepEqual(await records.get(a), { ...record, name })
     for (const attempts of [1, 7]) {
       await records.write([{ cid: a, before: await records.get(a), after: { ...record, name, error: 'gone', attempts } }])
-      assert.deepEqual(await records.get(a), { ...record, name, error: 'gone', ...(attempts > 1 && { attempts }) })
+      assert.deepEqual(await records.get(a), { ...record, name, error: 'gone', errorCode: 'other', ...(attempts > 1 && { attempts }) })
     }
   }
 })
@@ -76,7 +77,7 @@ test('pins that Kubo had and does not have whole are counted, and cancelled or n
   await records.write([
     { cid: a, before: undefined, after: gone },
     { cid: b, before: undefined, after: { ...record, isDamaged: true, error: 'block x is missing' } },
-    { cid: c, before: undefined, after: { ...gone, error: cancelledError } },
+    { cid: c, before: undefined, after: { ...gone, error: 'any sentence', errorCode: 'cancelled' } },
     { cid: inline('new'), before: undefined, after: { ...gone, version: 0 } },
     { cid: inline('there'), before: undefined, after: record }
   ])
@@ -95,6 +96,31 @@ test('a record of version 0.1.0 is read as it was meant', async () => {
   assert.ok(key && value)
   await opened.store.write([{ type: 'put', key, value }], { sync: false })
   assert.deepEqual(await opened.records.get(a), record)
+})
+
+test('each code keeps its number on disk, and the sentences that 0.4.0 stored get theirs', async () => {
+  await using opened = await openRecords()
+  const codeOf = async (flags: string, generation: number, text: string) => {
+    const value = Buffer.concat([Buffer.from(flags.padEnd(50, '0'), 'hex'), Buffer.from(text)])
+    value.writeDoubleBE(generation, 9)
+    await opened.store.write([{ type: 'put', key: Buffer.from('6b2f0155000161', 'hex'), value }], { sync: false })
+    return (await opened.records.get(a))?.errorCode
+  }
+  const stored = [
+    ['other', '0b', 'Kubo RPC Access Denied'],
+    ['cancelled', '01', 'it was cancelled: "flotilla pin recover" with its CID, or another "pin add", begins anew'],
+    ['not_provided', '01', 'no block arrived for 120 s: no reachable node seems to have the content'],
+    ['oversized_block', '01', 'block x has 9000000 bytes: add the content again in smaller blocks'],
+    ['bad_block', '0b', 'block x is corrupt'],
+    ['unreadable', '0b', 'Kubo cannot read its blocks: block x is corrupt'],
+    ['disk_full', '01', 'the disk of its Kubo has 1 MB left: make room there, or add a peer'],
+    ['write_failed', '01', 'pin: write blocks/temp: input/output error'],
+    ['database_failed', '01', 'write datastore/000003.log: no space left on device'],
+    ['login_refused', '01', 'Kubo RPC Access Denied']
+  ] as const
+  for (const [at, [code, flags, text]] of stored.entries())
+    assert.deepEqual([await codeOf(flags, 2, text), await codeOf(flags, 2 + (at + 1) / 256, 'reworded')], [code, code])
+  assert.equal(await codeOf('01', 2 + 200 / 256, 'it was cancelled: by a later version'), 'other')
 })
 
 test('a read sees what is still being written', async () => {

@@ -9,9 +9,9 @@ import { inline } from '../../support/cids.ts'
 import { detectorParts, heldRecord } from '../../support/detector-parts.ts'
 
 const [one, two] = [inline('one'), inline('two')]
-const damage = 'a block is missing'
+const damage = { code: 'bad_block', text: 'a block is missing' } as const
 
-type DamageOf = (pin: KuboPin) => Promise<string | null>
+type DamageOf = (pin: KuboPin) => Promise<typeof damage | null>
 
 function kuboWith(damageOf: DamageOf): ScrubberParts['kubo'] {
   return {
@@ -109,7 +109,7 @@ test('damage to a pin that has an operation when the scrub reaches it is recorde
 
 /** Reads end when the test says so, and callers never wait for them. */
 async function slowReads(cids = [one]) {
-  const state = { nowMs: 0, reads: [] as ((damage: string | null) => void)[] }
+  const state = { nowMs: 0, reads: [] as ((found: typeof damage | null) => void)[] }
   const parts = await detectorParts(cids)
   const clock = { ...parts.clock, monotonicMs: () => state.nowMs, sleep: () => parts.clock.advance(0) }
   const kubo = kuboWith(() => new Promise(resolve => state.reads.push(resolve)))

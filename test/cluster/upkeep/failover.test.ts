@@ -6,6 +6,7 @@ import { type MemberState, unavailabilityOf } from '../../../cluster/health/avai
 import type { Report } from '../../../cluster/health/report.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import { Failover } from '../../../cluster/upkeep/failover.ts'
+import { withPlacedMark } from '../../../src/pin-requests.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import type { PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -79,6 +80,8 @@ test('the leader moves a copy that a sick holder lacks, but not one that it has,
     [{ isKuboBlocked: true }, copy('pinning'), 'a,c'],
     [{ isKuboBlocked: true }, receiving, 'a,b'],
     [{ kuboPinError: 'full' }, copy('pin_error', 'write 3.log: no space left on device'), 'a,c'],
+    [{ kuboPinError: 'full' }, copy('pin_error', 'any sentence', 'write_failed'), 'a,c'],
+    [{ kuboPinError: 'full' }, copy('pin_error', 'no space left on device', 'cancelled'), 'a,b'],
     [{ isCordoned: true }, copy('pinning'), 'a,b'],
     [{}, copy('pinning'), 'a,b']
   ] as const) {
@@ -88,6 +91,16 @@ test('the leader moves a copy that a sick holder lacks, but not one that it has,
     if (status) world.peer(b).operations.set(cid, status)
     assert.equal(await lead(), holders, JSON.stringify([state, status]))
   }
+})
+
+test('a pin that was placed by hand stays with its sick holder, and a call that waits for it names that holder', async () => {
+  const { world, states, lead, wait, holders } = cluster({ metadata: withPlacedMark({}, true) })
+  states.set(b, down)
+  world.peer(b).lack(cid)
+  world.peer(b).operations.set(cid, copy('pin_queued'))
+  assert.equal(await lead(), 'a,b')
+  assert.match(await wait(), /needs 2 copies, but .*b gets no answer from its Kubo/)
+  assert.equal(holders(), 'a,b')
 })
 
 test('an unreachable holder keeps a pin that it had at its last report, even if the pin was renamed since', async () => {

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { PeerId } from '../../../src/types.ts'
 import { inputCount, runsFactor, testSeed } from '../../support/long-run.ts'
 import { faulty } from '../../support/placement-run.ts'
 import { PlacementWorld, type WorldSettings } from '../../support/placement-world.ts'
@@ -95,6 +96,22 @@ test('without repinning nothing moves', async () => {
   assert.equal(world.moves, 0)
 })
 
+test('a copy that keeps failing is not due to move without repinning', async () => {
+  for (const [delayMs, due] of [
+    [minute, 1],
+    [null, 0]
+  ] as const) {
+    using world = await PlacementWorld.open({ ...settings, delayMs })
+    await world.fill(1, { min: 2 })
+    await world.run(5_000)
+    const [pin] = await world.pins()
+    const { failing } = world.leader?.life?.repinner ?? assert.fail()
+    for (const attemptCount of [1, 3])
+      failing.onCounted({ pin, intact: 1, lacking: [['peer-1', { status: 'pin_error', attemptCount }]] } as never)
+    assert.equal(failing.due['last copy'].size, due)
+  }
+})
+
 test('content is fetched no faster than it may be', async () => {
   // Each pin has 1 MB.
   using world = await PlacementWorld.open({ ...settings, bytesPerSecond: 1_000_000, delayMs: minute })
@@ -115,8 +132,28 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++)
   test(`after crashes, flapping, slow and full Kubos every pin has its copies, and no removal left one below its minimum (seed ${seed})`, async () => {
     assert.deepEqual(await faulty(seed), [])
   })
-test(`after crashes, flapping, slow and full Kubos every pin has its copies, and no removal left one below its minimum (${seeds} seeds)`, async () => {
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) assert.deepEqual(await faulty(seed), [], `seed ${seed}`)
+
+test('pins with one copy left get their new holders before the others', async () => {
+  using world = await PlacementWorld.open({ ...settings, fetchMs: 5_000, delayMs: minute })
+  await world.fill(200, { min: 3 })
+  await world.fill(200, { min: 2 })
+  const lost = world.members[4] ?? assert.fail()
+  world.kill(lost)
+  await world.run(5 * minute)
+  const moved = (await world.pins()).filter(({ version }) => version > 2).sort((one, other) => one.version - other.version)
+  assert.equal(moved.map(({ replicationMin }) => replicationMin).join(''), '2'.repeat(80) + '3'.repeat(120))
+})
+
+test('a pin whose holder is no member gets another at once, also while repairs wait for the rate limit', async () => {
+  using world = await PlacementWorld.open({ ...settings, delayMs: minute, bytesPerSecond: 1_000 })
+  await world.fill(200, { min: 2 })
+  world.kill(world.members[4] ?? assert.fail())
+  await world.run(3 * minute)
+  assert.ok((await world.short()) > 0)
+  const { pins, pinset } = world.leader?.life ?? assert.fail()
+  const { cid } = (await world.pins())[0] ?? assert.fail()
+  await Promise.all([pins.setHolders(cid, () => ['peer-0', 'stranger'] as PeerId[], {}), world.run(5_000)])
+  assert.match((await pinset.get(cid))?.allocations.join() ?? '', /^peer-0,peer-\d$/)
 })
 
 test('pins of a drained peer that no other peer can take are named until one can', async () => {
@@ -129,7 +166,7 @@ test('pins of a drained peer that no other peer can take are named until one can
   await Promise.all([first.life?.duties.set(drained.id, 'drained'), world.run(3 * minute)])
   const { count, named } = first.life?.repinner.reportSection?.stuck ?? {}
   assert.deepEqual([count, named?.length], [20, 3])
-  const stuck = async () => (await first.life?.repinner.listStuck(null))?.cids
+  const stuck = async () => (await first.life?.repinner.list('stuck', null))?.cids
   assert.deepEqual((await stuck())?.toSorted(), [...drained.kubo.pins.keys()].sort())
   for (const { kubo } of [first, second]) kubo.room = Number.POSITIVE_INFINITY
   await world.run(5 * minute)

@@ -95,7 +95,7 @@ test('the leader reports pins that lack holders, and none when there are enough'
   await until('it is reported', () => short())
   assert.deepEqual(short(), { count: 1, named: [pin.cid] })
   const leading = members.all.find(({ upkeep }) => upkeep.short.count > 0)
-  assert.deepEqual(await leading?.upkeep.listShort(null), { cids: [pin.cid], next: null, total: 1 })
+  assert.deepEqual(await leading?.upkeep.list('unplaced', null), { cids: [pin.cid], next: null, total: 1 })
   await members.start(4, members.peers.join(1))
   await belongsTo(members, pin.cid, 4)
   await until('there is nothing to report', () => short() === undefined)

@@ -32,6 +32,8 @@ export class SimulatedServer {
   errorRate = 0
   /** As with `API.Authorizations` that lacks the secret of the peer. */
   refusesLogin = false
+  /** Commands that always fail, with an error that no client knows. */
+  brokenCommands: readonly string[] = []
   readonly #parts: SimulatedServerParts
 
   constructor(parts: SimulatedServerParts) {
@@ -72,6 +74,7 @@ export class SimulatedServer {
     try {
       signal.throwIfAborted()
       if (kubo.isFrozen) await kubo.work(1, { signal })
+      if (this.brokenCommands.includes(command)) throw new CommandError('datastore: state 0x7f is not valid')
       if (fault === 'before') throw unknownError()
       const receivedMs = kubo.clock.monotonicMs()
       await run(kubo, { peer: client.name, command, query: new URLSearchParams(query), file, receivedMs, signal, emit })

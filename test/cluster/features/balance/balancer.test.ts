@@ -205,7 +205,7 @@ test('a repair does not wait for the moves of a balance to a peer whose Kubo is 
   const { repinner } = world.leader?.life ?? assert.fail()
   assert.equal(repinner.reportSection?.running, settings.pinsAtOnce)
   let mayBegin = false
-  void repinner.awaitCapacity({}).then(() => (mayBegin = true))
+  void repinner.moves.admitsRepair({ untilMs: world.agenda.now + 500 }).then(isAdmitted => (mayBegin = isAdmitted))
   await world.run(1_000)
   assert.ok(mayBegin)
 })

@@ -23,7 +23,10 @@ function twoPeers() {
     const content = new RestoredContent({
       rpc,
       pinset: { get: async cid => (state.hasApplied ? { ...examplePin, cid, allocations: ids } : undefined) },
-      kubo: { missing: async ({ cid }) => (number === 0 && cid === kept ? null : `block ${cid} is missing`), hasPin: async () => false },
+      kubo: {
+        missing: async ({ cid }) => (number === 0 && cid === kept ? null : { code: 'bad_block', text: `block ${cid} is missing` }),
+        hasPin: async () => false
+      },
       tracker: {
         get kuboError() {
           return state.kuboError

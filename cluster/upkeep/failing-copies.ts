@@ -1,0 +1,161 @@
+/**
+ * Finds the copies that keep failing although another member has the content, whatever their error, and gives them to other members. It
+ * learns of them from the leader's count of copies, and the repinner decides when each one moves.
+ *
+ * Only failures since the content was seen elsewhere count, because the earlier ones may have had no source.
+ */
+import { isPlacedByHand } from '../../src/pin-requests.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { Recent } from '../../src/runtime/recent.ts'
+import type { Cid, MachineDuty, PeerId, Pin } from '../../src/types.ts'
+import type { Copy } from '../copies/copy.ts'
+import type { CopyCount } from '../copies/copy-counts.ts'
+import { copyReplaced } from '../copies/endpoints.ts'
+import type { CountObserver } from '../copies/shortage.ts'
+import type { CopiesView } from '../copies/view.ts'
+import type { CopyErrorCode } from '../kubo/copy-errors.ts'
+import type { Caller } from '../net/endpoint.ts'
+import type { Pins } from '../pins/pins.ts'
+import { type Candidate, replaceHolders } from '../placement/allocator.ts'
+
+export interface FailingCopiesParts {
+  readonly pins: Pick<Pins, 'setHolders'>
+  readonly view: Pick<CopiesView, 'read'>
+  readonly rpc: Caller
+  /** The members. Empty while no copy may move. */
+  readonly candidates: () => readonly Candidate[]
+  readonly dutyOf: (peer: PeerId) => MachineDuty
+  readonly clock: Pick<Clock, 'monotonicMs'>
+}
+
+/** A holder that was replaced, and the error of its copy. */
+export interface Replaced {
+  readonly peer: PeerId
+  readonly error: string
+}
+
+/** A failed copy, as it was when it was first seen or last got further. Of several for one pin, one is watched at a time. */
+interface Watch {
+  readonly peer: PeerId
+  readonly attempts: number
+  readonly nodes: number
+  readonly sinceMs: number
+}
+
+/** A copy moves after this many further attempts that have not got further. */
+const attemptsMin = 2
+/** It also moves after this time, because a peer with many failures retries them rarely, and does not count all attempts. */
+const failingMsMax = 3_600_000
+/** A pin that fails on every member must not go from one to the next for good. */
+const movesMax = 3
+const movesPeriodMs = 86_400_000
+/** Later counts find the pins beyond this number. Half of it is reserved for those with one copy left. */
+const watchedMax = 50_000
+/** No other member would do better with the first two. A peer gives away by itself what does not fit, because it knows the size. */
+const stayingCodes: readonly (CopyErrorCode | undefined)[] = ['cancelled', 'oversized_block', 'disk_full']
+
+export class FailingCopies implements CountObserver {
+  /** The pins whose copy should move now: those with one copy left, and the others. */
+  readonly due = { 'last copy': new Set<Cid>(), short: new Set<Cid>() } as const
+  readonly #parts: FailingCopiesParts
+  readonly #watched = new Map<Cid, Watch>()
+  /** The watched pins that the running count has met. */
+  readonly #counted = new Set<Cid>()
+  /** The members that a pin has left, and when it last moved. It does not return to them. */
+  readonly #left = new Recent<Cid, { readonly peers: readonly PeerId[]; readonly atMs: number }>(2 * watchedMax)
+
+  constructor(parts: FailingCopiesParts) {
+    this.#parts = parts
+  }
+
+  get isWatching(): boolean {
+    return this.#watched.size > 0
+  }
+
+  onCounted({ pin, intact, isMoving, lacking }: CopyCount): void {
+    const { cid } = pin
+    const hasSource = intact > 0 || isMoving
+    const failing = hasSource ? lacking.find(([peer, copy]) => this.#hasFailed(peer, copy)) : undefined
+    if (failing === undefined) return
+    const need = intact <= 1 ? 'last copy' : 'short'
+    if (!this.#watched.has(cid) && this.#watched.size >= (need === 'last copy' ? watchedMax : watchedMax / 2)) return
+    const [peer, copy] = failing
+    if (this.#holdersWithout(peer, pin) === undefined) return
+    this.#counted.add(cid)
+    if (this.#keepsFailing(cid, peer, copy)) this.due[need].add(cid)
+  }
+
+  onCountEnd(): void {
+    for (const cid of this.#watched.keys()) if (!this.#counted.has(cid)) this.#forget(cid)
+    this.#counted.clear()
+  }
+
+  /** Call it while this peer does not lead, because it does not count then. */
+  clear(): void {
+    this.#counted.clear()
+    this.onCountEnd()
+  }
+
+  /** Replaces the holder of a copy that is due, if it still fails. @throws ClusterError if the change cannot be agreed */
+  async replace(pin: Pin, { signal }: Abortable): Promise<Replaced | undefined> {
+    const { view, pins, clock } = this.#parts
+    const { cid, version } = pin
+    const peer = this.#watched.get(cid)?.peer
+    if (peer === undefined) return undefined
+    // A count of millions of pins is minutes old.
+    const copies = await view.read(peer, { pins: [pin], detail: 'lack' }, { signal })
+    const copy = copies.lackingCopy(pin)
+    if (!copy || !this.#hasFailed(peer, copy) || !this.#keepsFailing(cid, peer, copy)) return undefined
+    const holdersOf = (latest: Pin) => (latest.version === version ? this.#holdersWithout(peer, latest) : undefined)
+    if (!(await pins.setHolders(cid, holdersOf, { signal }))) return undefined
+    this.#forget(cid)
+    this.#left.set(cid, { peers: [...this.#leftBy(cid), peer], atMs: clock.monotonicMs() })
+    return { peer, error: copy.status === 'pin_error' ? copy.error : '' }
+  }
+
+  /** Call it once the new holder has its copy, which shows that the content was not at fault. Never rejects. */
+  async confirm(cid: Cid, { peer, error }: Replaced, { signal }: Abortable): Promise<void> {
+    this.#left.delete(cid)
+    // A former holder that misses this call gets the next one.
+    if (error !== '') await copyReplaced.call(this.#parts.rpc, peer, error, { signal }).catch(() => {})
+  }
+
+  /** A member that is known to fail may have millions of queued copies, which need not all fail first. */
+  #hasFailed(peer: PeerId, { status, errorCode }: Copy): boolean {
+    const isFailed = status === 'pin_error' ? !stayingCodes.includes(errorCode) : status === 'pin_queued' && this.#isFailingMember(peer)
+    return isFailed && this.#parts.dutyOf(peer) !== 'maintenance'
+  }
+
+  #isFailingMember(peer: PeerId): boolean {
+    return this.#parts.candidates().some(({ id, kuboPinError }) => id === peer && kuboPinError !== undefined)
+  }
+
+  /** Updates the watch of a failed copy. It begins anew if an attempt has got further, so a long fetch keeps what it has. */
+  #keepsFailing(cid: Cid, peer: PeerId, { attemptCount: attempts, progress }: Copy): boolean {
+    const nowMs = this.#parts.clock.monotonicMs()
+    const nodes = progress?.nodes ?? 0
+    const watch = this.#watched.get(cid)
+    if (watch?.peer !== peer || nodes > watch.nodes) {
+      this.#watched.set(cid, { peer, attempts, nodes, sinceMs: nowMs })
+      return false
+    }
+    return this.#isFailingMember(peer) || attempts >= watch.attempts + attemptsMin || nowMs - watch.sinceMs >= failingMsMax
+  }
+
+  /** `undefined` if the pin has to stay as it is. */
+  #holdersWithout(peer: PeerId, pin: Pin): readonly PeerId[] | undefined {
+    const left = this.#leftBy(pin.cid)
+    if (!pin.allocations.includes(peer) || isPlacedByHand(pin) || left.length >= movesMax) return undefined
+    return replaceHolders(pin, [peer, ...left.filter(id => !pin.allocations.includes(id))], this.#parts.candidates())
+  }
+
+  #leftBy(cid: Cid): readonly PeerId[] {
+    const left = this.#left.get(cid)
+    return left && this.#parts.clock.monotonicMs() - left.atMs < movesPeriodMs ? left.peers : []
+  }
+
+  #forget(cid: Cid): void {
+    for (const pins of [this.#watched, this.#counted, this.due['last copy'], this.due.short]) pins.delete(cid)
+  }
+}

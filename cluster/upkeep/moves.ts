@@ -1,0 +1,128 @@
+/**
+ * Limits the pins that are in flight to new holders, for repairs, drains and balances together. A pin counts until its new holders have
+ * it, so a slow Kubo slows the moves down.
+ */
+import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { Wakeup } from '../../src/runtime/worker.ts'
+import type { PeerId, Pin } from '../../src/types.ts'
+import { fingerprint, notStarted } from '../copies/copy.ts'
+import type { CopiesView } from '../copies/view.ts'
+import type { Pinset } from '../state/pinset.ts'
+import { type Move, type MoveLimits, MoveProgress } from './move-progress.ts'
+
+export interface MovesParts {
+  readonly pinset: Pick<Pinset, 'get' | 'list'>
+  readonly view: Pick<CopiesView, 'copy'>
+  readonly clock: Clock
+}
+
+interface MoveOptions extends Abortable {
+  readonly isBalance?: boolean
+}
+
+/** Time limit of one call to a new holder. */
+const waitMs = 5_000
+/** After this time without progress a pin no longer counts as in flight, because it may have no provider. */
+const stalledMs = 15_000
+
+export class Moves {
+  readonly progress: MoveProgress
+  readonly #parts: MovesParts
+  readonly #settings: MoveLimits
+  readonly #running = new Set<Promise<boolean>>()
+  /** Those among them that are moves of a balance. */
+  #balancing = 0
+  #throttledUntilMs = 0
+  readonly #ended = new Wakeup()
+
+  constructor(parts: MovesParts, settings: MoveLimits) {
+    this.#parts = parts
+    this.#settings = settings
+    this.progress = new MoveProgress(parts, settings)
+  }
+
+  get running(): ReadonlySet<Promise<unknown>> {
+    return this.#running
+  }
+
+  /** Returns once the limits allow another move of a balance. */
+  async awaitCapacity({ signal }: Abortable): Promise<void> {
+    const { clock } = this.#parts
+    while (this.#running.size >= this.#settings.pinsAtOnce) await Promise.race(this.#running)
+    const restMs = this.#throttledUntilMs - clock.monotonicMs()
+    if (restMs > 0) await clock.sleep(restMs, { signal })
+  }
+
+  /**
+   * Waits until the limits allow another repair. That does not wait for the moves of a balance, whose peer may be off for maintenance.
+   *
+   * @returns `false` once the monotonic clock has reached `untilMs`
+   */
+  async admitsRepair({ untilMs, signal }: { readonly untilMs: number } & Abortable): Promise<boolean> {
+    const { clock } = this.#parts
+    for (let nowMs = clock.monotonicMs(); nowMs < untilMs; nowMs = clock.monotonicMs()) {
+      const isFull = this.#running.size - this.#balancing >= this.#settings.pinsAtOnce
+      if (!isFull && nowMs >= this.#throttledUntilMs) return true
+      const nextMs = isFull ? untilMs : Math.min(untilMs, this.#throttledUntilMs)
+      await sleepUnlessWoken(clock, Math.ceil(nextMs - nowMs), { woken: this.#ended.reset(), signal })
+    }
+    return false
+  }
+
+  /** Counts the pin as in flight until the new holders have it, or have failed. Never rejects. @returns whether they all have it */
+  trackFetch(pin: Pin, before: Pin, { signal, isBalance }: MoveOptions): Promise<boolean> {
+    const added = pin.allocations.filter(id => !before.allocations.includes(id))
+    const move = this.progress.begin(added)
+    const running = Promise.all(added.map(peer => this.#fetched(peer, pin, { ...move, signal })))
+      .then(copies => {
+        const isComplete = copies.every(({ isPinned }) => isPinned)
+        if (isComplete) move.meter.add({ pins: 1 })
+        this.#throttle(copies.reduce((sum, { bytes }) => sum + bytes, 0))
+        return isComplete
+      })
+      // This fails only if `signal` aborts.
+      .catch(() => false)
+      .finally(() => {
+        this.#running.delete(running)
+        if (isBalance) this.#balancing--
+        this.progress.end(move, this.#throttledUntilMs)
+        this.#ended.wake()
+      })
+    this.#running.add(running)
+    if (isBalance) this.#balancing++
+    return running
+  }
+
+  #throttle(bytes: number): void {
+    const { bytesPerSecond } = this.#settings
+    if (bytesPerSecond === 0) return
+    this.#throttledUntilMs = Math.max(this.#throttledUntilMs, this.#parts.clock.monotonicMs()) + (1_000 * bytes) / bytesPerSecond
+  }
+
+  /** @returns how many bytes `peer` has fetched for the pin, as far as its Kubo says */
+  async #fetched(
+    peer: PeerId,
+    pin: Pin,
+    { meter, copies, signal }: Move & Abortable
+  ): Promise<{ readonly bytes: number; readonly isPinned: boolean }> {
+    const { view, clock, pinset } = this.#parts
+    let known = notStarted
+    let progressMs = clock.monotonicMs()
+    let bytes = 0
+    for (;;) {
+      const copy = await view.copy(peer, pin, { known, waitMs, signal })
+      copies.set(peer, copy)
+      const added = (copy.progress?.bytes ?? 0) - bytes
+      if (added > 0) meter.add({ bytes: added })
+      bytes += Math.max(0, added)
+      if (copy.status !== 'pinning' && copy.status !== 'pin_queued') return { bytes, isPinned: copy.status === 'pinned' }
+      const now = fingerprint(copy)
+      const nowMs = clock.monotonicMs()
+      // A pin that is still queued on the new holder does not count as stalled.
+      if (now !== known || copy.status === 'pin_queued') progressMs = nowMs
+      known = now
+      if (nowMs - progressMs >= stalledMs || (await pinset.get(pin.cid))?.version !== pin.version) return { bytes, isPinned: false }
+    }
+  }
+}
