@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { refused } from '../src/errors.ts'
 import { systemClock } from '../src/runtime/clock.ts'
-import type { PeerId } from '../src/types.ts'
+import type { PeerId, Pin } from '../src/types.ts'
 import { type ClusterMetadata, readMetadata } from './consensus/etcd/cluster-metadata.ts'
 import { folderIdentityOf } from './consensus/folder-identity.ts'
 import { type LogPosition, StoppedLog } from './consensus/log/stopped-log.ts'
@@ -17,12 +17,14 @@ import { nothingDenied } from './pins/pin-hooks.ts'
 import type { Factors } from './placement/replication.ts'
 import { removedBy } from './state/admission.ts'
 import { type Note, noteRows } from './state/notes.ts'
-import type { StoreSettings } from './state/open-store.ts'
+import { openStore, type StoreSettings } from './state/open-store.ts'
 import { encodeOperation } from './state/operations.ts'
 import { Pinset } from './state/pinset.ts'
+import { salvagePins } from './state/salvage.ts'
 import type { SkippedEntry } from './state/skipped.ts'
 import { Spaces } from './state/spaces.ts'
 import type { Store } from './state/store.ts'
+import { StoreCheck } from './state/store-check.ts'
 
 export interface StoppedPeerSettings {
   readonly self: { readonly id: PeerId; readonly name: string }
@@ -46,6 +48,12 @@ export interface FolderContents {
   readonly skipped: readonly SkippedEntry[]
 }
 
+/** The pins that can still be read from a damaged folder. */
+export async function* salvage({ dataFolder, store: settings }: Pick<StoppedPeerSettings, 'dataFolder' | 'store'>): AsyncIterable<Pin> {
+  await using store = await openStore(dataFolder, { ...settings, isSalvage: true })
+  yield* salvagePins(await Spaces.open(store))
+}
+
 export class StoppedPeer implements AsyncDisposable {
   readonly #store: Store
   readonly #state: Spaces
@@ -62,12 +70,14 @@ export class StoppedPeer implements AsyncDisposable {
     this.#settings = settings
   }
 
-  /** @throws ClusterError `cannot_start` if the folder is in use, is damaged, or belongs to another peer */
+  /** @throws ClusterError `cannot_start` if the folder is in use, or belongs to another peer; StoreDamage */
   static async open(settings: StoppedPeerSettings): Promise<StoppedPeer> {
     await using opened = new AsyncDisposableStack()
     const store = opened.use(await openFolder(settings.dataFolder, { self: settings.self.id, ...settings.store }))
     const state = await Spaces.open(store)
     const pinset = new Pinset({ state, tables })
+    await using check = new StoreCheck({ store, state, folder: settings.dataFolder, clock: systemClock, onDamage: () => {} })
+    await check.passed()
     await pinset.start()
     const peer = new StoppedPeer({ store, state, pinset }, settings)
     const identity = await folderIdentityOf(store, settings.self.id)

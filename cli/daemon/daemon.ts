@@ -18,6 +18,7 @@ import { configFileOf, loadConfig, peerFolder } from '../config/file.ts'
 import { whyIgnored } from '../config/parse.ts'
 import { joinTargetOf } from '../folder/invitation-file.ts'
 import { lockFolder } from '../folder/lock.ts'
+import { openMembershipFile } from '../folder/membership-file.ts'
 import { identityOf } from '../folder/peer-folder.ts'
 import { untilSpace } from './disk-space.ts'
 import { foreignPins } from './foreign-pins.ts'
@@ -88,7 +89,8 @@ async function runDaemon({ bootstrap }: { bootstrap: readonly Multiaddr[] }): Pr
   await using _locked = lock
   const secrets = new SecretFile(configFileOf(folder), config, environment())
   const wayToPins = await foreignPins(folder)
-  const settings = () => peerSettings(config, { folder, identity, bootstrap, invitedBy, timing, secrets, wayToPins })
+  const membership = await openMembershipFile(folder, identity.id)
+  const settings = () => peerSettings(config, { folder, identity, bootstrap, invitedBy, membership, timing, secrets, wayToPins })
   let restartsMs: readonly number[] = []
   const supervise = async () => {
     for (;;) {

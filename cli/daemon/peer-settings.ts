@@ -21,6 +21,7 @@ interface StartConditions {
   readonly identity: PeerSettings['network']['identity']
   readonly bootstrap: readonly Multiaddr[]
   readonly invitedBy: JoinTarget | undefined
+  readonly membership?: PeerSettings['joining']['membership']
   readonly timing: Timing
   readonly secrets: PeerSettings['secrets']
   readonly wayToPins: string | null
@@ -28,7 +29,7 @@ interface StartConditions {
 
 export function peerSettings(
   config: Config,
-  { folder, identity, bootstrap, invitedBy, timing, secrets, wayToPins }: StartConditions
+  { folder, identity, bootstrap, invitedBy, membership, timing, secrets, wayToPins }: StartConditions
 ): PeerSettings {
   const { allocator, api, cluster, consensus, ipfsConnector, pinTracker, informer, flotilla } = config
   const { ipfshttp } = ipfsConnector
@@ -48,6 +49,7 @@ export function peerSettings(
     joining: {
       bootstrap,
       invitedBy,
+      membership,
       initPeerset: consensus.raft.initPeerset,
       peerAddresses: cluster.peerAddresses
     },

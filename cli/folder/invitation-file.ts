@@ -3,13 +3,13 @@
  * read from an argument, because every process list shows arguments.
  */
 
-import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { objectOf } from '../../src/api/json/fields.ts'
 import { type Invitation, looksLikeInvitation, parseInvitation, parseToken } from '../../src/api/json/invitation-line.ts'
 import { multiaddr, nullable, parsed, text, textList } from '../../src/api/json/values.ts'
 import { ClusterError, cannotStart, invalid, messageOf, tryParse } from '../../src/errors.ts'
+import { syncFolder, writeAtomically } from '../../src/runtime/files.ts'
 import { contentOf, decodeText, isEmptyIn, textIn, type Variables } from '../config/environment.ts'
 import { readText } from '../config/file.ts'
 import { codeOf } from '../files.ts'
@@ -64,7 +64,8 @@ function fileOf(folder: string): string {
 
 export async function saveJoinTarget(folder: string, { clusterId, addresses, token }: JoinTarget): Promise<void> {
   const kept = { cluster_id: clusterId, addresses, ...(token && { token: Buffer.from(token.reveal()).toString('base64url') }) }
-  await writeFile(fileOf(folder), `${JSON.stringify(kept, null, 2)}\n`, { mode: 0o600 })
+  await writeAtomically(fileOf(folder), `${JSON.stringify(kept, null, 2)}\n`)
+  await syncFolder(folder)
 }
 
 /** The saved invitation; `undefined` if there is none. @throws ClusterError `cannot_start` */

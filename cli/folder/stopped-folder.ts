@@ -1,6 +1,7 @@
 /** The folder of a stopped peer, locked while a command uses it. */
 import { join } from 'node:path'
-import { StoppedPeer } from '../../cluster/stopped-peer.ts'
+import { StoppedPeer, salvage } from '../../cluster/stopped-peer.ts'
+import type { Pin } from '../../src/types.ts'
 import { configFileOf, loadConfig, peerFolder } from '../config/file.ts'
 import { lockFolder } from './lock.ts'
 import { identityOf } from './peer-folder.ts'
@@ -31,4 +32,12 @@ export async function openStopped(): Promise<StoppedFolder> {
   )
   const owned = opened.move()
   return { folder, peer, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+}
+
+/** The pins that can still be read from a folder that {@link openStopped} refuses as damaged. */
+export async function* salvageStopped(): AsyncIterable<Pin> {
+  const folder = peerFolder()
+  const { config } = await loadConfig(configFileOf(folder))
+  await using _lock = await lockFolder(folder)
+  yield* salvage({ dataFolder: join(folder, 'data'), store: { engine: config.flotilla.store } })
 }

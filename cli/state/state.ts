@@ -13,7 +13,7 @@ import type { Pin, StateExport } from '../../src/types.ts'
 import { command, group } from '../command.ts'
 import { connect } from '../connection.ts'
 import { contentsToJson, describeContents } from '../folder/folder-contents.ts'
-import { openStopped } from '../folder/stopped-folder.ts'
+import { openStopped, salvageStopped } from '../folder/stopped-folder.ts'
 import { noteLine, ProgressLine, printJson, printLine, printLines } from '../output.ts'
 import { exportTarget, isStdout, type WriteExport } from './export-target.ts'
 import { importCommand } from './import.ts'
@@ -31,6 +31,7 @@ const exportCommand = command({
         describe: 'File to write atomically; - is stdout [default: stdout]'
       })
       .option('offline', { type: 'boolean', default: false, describe: 'Read the folder of a stopped peer' })
+      .option('salvage', { type: 'boolean', default: false, describe: 'As --offline, for a damaged folder: pins may be missing or wrong' })
       .option('consistency', {
         choices: ['local', 'linearizable'] as const,
         default: 'local' as const,
@@ -44,6 +45,10 @@ const exportCommand = command({
   async handler(options) {
     const { file } = options
     const target = file === undefined || isStdout(file) ? null : await exportTarget(file)
+    if (options.salvage) {
+      await write({ index: 0, pins: salvageStopped() }, { ...options, target })
+      return noteLine('pins may be missing or wrong: compare them with "ipfs pin ls --type=recursive" of the Kubos')
+    }
     if (options.offline) {
       await using stopped = await openStopped()
       await write(await stopped.peer.transfer.export(), { ...options, target })

@@ -34,7 +34,8 @@ const housekeepingTicks = 4
 const fewEntries = 4
 
 /** The status, with the fields that only Raft has. */
-export interface DriverStatus extends Pick<ConsensusStatus, 'role' | 'leader' | 'applied' | 'removedAt' | 'receivedBytes' | 'problems'> {
+export interface DriverStatus
+  extends Pick<ConsensusStatus, 'role' | 'leader' | 'applied' | 'removedAt' | 'receivedBytes' | 'damagedSource' | 'problems'> {
   readonly term: number
   readonly commit: number
   readonly members: readonly RaftMember[]
@@ -207,6 +208,7 @@ export class Driver implements AsyncDisposable {
       members,
       removedAt,
       receivedBytes: this.#snapshots.receivedBytes,
+      damagedSource: this.#snapshots.damagedSource,
       problems
     }
   }

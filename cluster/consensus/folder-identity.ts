@@ -2,9 +2,10 @@
 import { z } from 'zod'
 import { type ClusterError, cannotStart, messageOf } from '../../src/errors.ts'
 import type { PeerId } from '../../src/types.ts'
+import { damageAdvice } from '../state/damage.ts'
 import { key } from '../state/keys.ts'
+import { seal, unseal } from '../state/seal.ts'
 import type { Store, WriteOp } from '../state/store.ts'
-import { seal, unseal } from './bytes.ts'
 
 /** Written once. */
 export interface Identity {
@@ -80,6 +81,5 @@ function parseIdentity(value: Uint8Array): z.infer<typeof shape> {
 
 /** The error for a damaged row, with advice for the operator. */
 export function damagedFolder(error: unknown): ClusterError {
-  const advice = 'move the folder aside and let this peer join again with a new identity'
-  return cannotStart(`the log in the data folder is damaged (${messageOf(error)}): ${advice}`, error)
+  return cannotStart(`the log in the data folder is damaged (${messageOf(error)}). ${damageAdvice}`, error)
 }

@@ -6,6 +6,7 @@ import { counted } from '../../src/text/counted.ts'
 import { formatSize } from '../../src/text/size.ts'
 import type { MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
+import { damagedSourceProblems } from './agreement.ts'
 import { reasons } from './availability.ts'
 import { connectivityProblems } from './connectivity-problems.ts'
 import { etcdProblems } from './etcd-problems.ts'
@@ -64,6 +65,7 @@ function coreProblems(observed: Observed, view: HealthView): readonly DetectedPr
     ...differingStates(peers, observed),
     ...lostEverywhere(view),
     ...unavailable(consensus, observed),
+    ...damagedSourceProblems(consensus),
     ...(consensus.problems ?? []).map(text => detectedIn('log-entry-skipped', { about: text, urgency: 'act' }, text)),
     ...(consensus.limitation === undefined ? [] : [detectedIn('etcd-full', { urgency: 'act' }, consensus.limitation)]),
     ...etcdProblems(answering, reportOf),

@@ -57,7 +57,8 @@ export function buildConsensus(foundation: Foundation, { onFatal }: { onFatal: (
     consensus,
     removalTime,
     members: () => consensus.members.map(({ id }) => id),
-    isLeader: () => consensus.status().role === 'leader',
+    /** Whether this peer does the leader's tasks. They change pins by what its store says, so they wait for its first check. */
+    isLeader: () => consensus.status().role === 'leader' && foundation.storeCheck.hasPassed,
     /** Why this peer cannot serve. */
     whyNot,
     /** @throws ClusterError `not_ready` */

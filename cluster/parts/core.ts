@@ -12,6 +12,7 @@ import { RowWriter } from '../peers/row-writer.ts'
 import { ListLimiter } from '../pins/list-limits.ts'
 import { Pinset } from '../state/pinset.ts'
 import { Spaces } from '../state/spaces.ts'
+import { StoreCheck } from '../state/store-check.ts'
 import type { Table } from '../state/table.ts'
 import { buildConsensus } from './consensus.ts'
 import { buildContent } from './content.ts'
@@ -42,18 +43,19 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
   const { network } = entrance
   const kubo = opened.use(new Kubo(settings.kubo))
   const state = await Spaces.open(store)
-  const pinset = new Pinset({ state, tables })
-  await pinset.start()
+  const storeCheck = opened.use(new StoreCheck({ store, state, folder: settings.dataFolder, clock, log, onDamage: onFatal }))
+  const pinset = new Pinset({ state, tables, onDamage: damage => storeCheck.noteError(damage) })
+  await storeCheck.load(pinset)
 
   const file = opened.use(new EventFile({ folder: settings.dataFolder, log }))
   const events = new Events({ rpc: network, members: () => later.parts.roster.peers, file, clock, log })
   const emit: EmitEvent = (...event) => events.emit(...event)
   const tasks = opened.use(new Tasks(taskFailureHandler(settings.name, { log, emit })))
   const monitor = new Monitor({ clock })
-  const foundation = { ...basis, settings, store, state, pinset, network, monitor, tasks, emit, later, features }
+  const foundation = { ...basis, settings, store, storeCheck, state, pinset, network, monitor, tasks, emit, later, features }
 
   const ipfs = buildTracker(foundation, kubo)
-  const agreed = buildConsensus(foundation, { onFatal })
+  const agreed = buildConsensus(foundation, { onFatal: error => storeCheck.noteError(error) || onFatal(error) })
   const lower = { ...foundation, agreed, ipfs }
 
   const kubos = connectKubos(foundation, { ipfs, members: agreed.members })

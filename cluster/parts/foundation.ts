@@ -6,11 +6,13 @@ import type { PeerNetwork } from '../net/network.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Spaces } from '../state/spaces.ts'
 import type { Store } from '../state/store.ts'
+import type { StoreCheck } from '../state/store-check.ts'
 import type { FeatureParts, Later, LaterParts } from './later.ts'
 import type { Basis } from './settings.ts'
 
 export interface Foundation extends Basis {
   readonly store: Store
+  readonly storeCheck: StoreCheck
   readonly state: Spaces
   readonly pinset: Pinset
   readonly network: PeerNetwork

@@ -6,6 +6,7 @@ import { Mdns } from '../discovery/mdns.ts'
 import type { PeerNetwork } from '../net/network.ts'
 import { FounderElection } from '../peers/founding.ts'
 import { chooseBootstrap, refuseOtherCluster } from '../peers/joining.ts'
+import { whyNoFounder } from '../peers/membership-record.ts'
 import { allOf } from '../peers/secret-steps.ts'
 import type { Engine } from './consensus.ts'
 import type { Later, LaterParts } from './later.ts'
@@ -33,7 +34,10 @@ export async function openNetwork(
     onWait
   }: { io: PeerIo; knownCluster: string | undefined; later: Later<LaterParts>; onWait: (reason: string) => void }
 ): Promise<Entrance> {
-  const { bootstrap, invitedBy, peerAddresses, initPeerset } = settings.joining
+  const { bootstrap, invitedBy, peerAddresses, membership } = settings.joining
+  const formerMembership = knownCluster === undefined && membership?.addresses !== undefined ? membership : undefined
+  // A former member would found its cluster a second time, without the log and the votes that it had.
+  const initPeerset = formerMembership ? [] : settings.joining.initPeerset
   const [secret = null, ...otherSecrets] = settings.secrets.present === null ? [] : allOf(settings.secrets.present)
   const network = opened.use(
     io.createNetwork(
@@ -59,7 +63,8 @@ export async function openNetwork(
   const election = new FounderElection(
     { network, nearby, clock, log, onWait },
     {
-      known: bootstrap.length > 0 ? bootstrap : peerAddresses,
+      known: bootstrap.length > 0 ? bootstrap : [...peerAddresses, ...(formerMembership?.addresses ?? [])],
+      whyNoFounder: formerMembership && whyNoFounder(formerMembership),
       isAskedToJoin: bootstrap.length > 0 || invitedBy !== undefined,
       invitedBy: bootstrap.length > 0 ? undefined : invitedBy?.addresses,
       // Peers that agree by etcd find their cluster there.
@@ -84,7 +89,11 @@ export async function openNetwork(
     async enter({ type, consensus }, me, { signal }) {
       const begin = async () => {
         if (type === 'etcd') return consensus.start({ token: invitedBy?.token?.reveal(), onWait, signal })
-        const how = await chooseBootstrap({ network, election, clock, log, onWait }, { ...settings.joining, self: me }, { signal })
+        const how = await chooseBootstrap(
+          { network, election, clock, log, onWait },
+          { ...settings.joining, initPeerset, self: me },
+          { signal }
+        )
         await consensus.start(how, { signal })
       }
       // A cluster can end before it has let this peer in, such as one whose only peer is removed with its volume.

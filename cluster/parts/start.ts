@@ -1,6 +1,7 @@
 /** The steps by which a peer that is built begins to work. */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { assertDistinct } from '../health/report.ts'
+import { membershipWorker } from '../peers/membership-record.ts'
 import { backfillWorker } from '../state/request-backfill.ts'
 import type { Core } from './core.ts'
 import type { Feature } from './feature.ts'
@@ -32,10 +33,14 @@ export async function listen(core: Core, features: readonly Feature[]): Promise<
 }
 
 /** Founds a cluster, joins one, or returns to the one that the folder belongs to. */
-export async function enterCluster({ entrance, agreed, health }: Core, options: Abortable): Promise<void> {
+export async function enterCluster({ clock, settings, tasks, self, entrance, agreed, health }: Core, options: Abortable): Promise<void> {
   entrance.nearby.start()
   await entrance.enter(agreed.engine, agreed.me, options)
   health.reporter.start()
+  const { membership } = settings.joining
+  // With etcd a peer needs no data to find its cluster, and an old record would stand in the way of a later move to Raft.
+  if (settings.etcd !== null) await membership?.remove()
+  else if (membership) tasks.spawn(clock, membershipWorker(membership, { self, consensus: agreed.consensus }))
 }
 
 /** Waits until this peer has caught up, so that the first calls usually succeed. If that takes long, calls fail with `not_ready`. */
@@ -50,6 +55,7 @@ export function startWorkers(core: Core, features: readonly Feature[]): void {
   const addRequests = () => tasks.spawn(clock, backfillWorker({ store, state, pinset }))
   ipfs.subscriptions.use(pinset.onReplaced(addRequests))
   addRequests()
+  tasks.spawn(clock, core.storeCheck.worker)
   tasks.spawn(clock, ipfs.missing.worker, copies.lost.worker, activity.worker, health.shortPins.worker)
   tasks.spawn(clock, health.arrivals.copyWorker, health.arrivals.storeWorker)
   tasks.spawn(clock, upkeep.upkeep.worker, upkeep.repinner.worker, upkeep.expiry, copies.failover.worker)

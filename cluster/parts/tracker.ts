@@ -21,7 +21,7 @@ import type { Foundation } from './foundation.ts'
 export type IpfsParts = ReturnType<typeof buildTracker>
 
 export function buildTracker(
-  { self, clock, log, settings, opened, store, network, pinset, monitor, tasks, emit, later, features }: Foundation,
+  { self, clock, log, settings, opened, store, storeCheck, network, pinset, monitor, tasks, emit, later, features }: Foundation,
   kubo: Kubo
 ) {
   const onChange = () => later.parts.reporter.schedule()
@@ -31,6 +31,8 @@ export function buildTracker(
     isHolder: pin => holds(self, pin),
     confirm: (peer, pin, options) => verifier.confirm(peer, pin, options),
     pinset,
+    storeCheck,
+    clock,
     readBarrier,
     kuboId: () => informer.identity.id,
     kuboOf: peer => monitor.of(peer)?.report.ipfsId,

@@ -37,6 +37,8 @@ export interface FounderElectionSettings {
   /** Addresses of members by which this peer was invited. */
   readonly invitedBy: readonly Multiaddr[] | undefined
   readonly hasCluster: boolean
+  /** Set if this peer may only join, whatever the others answer. */
+  readonly whyNoFounder?: string | undefined
 }
 
 const callTimeoutMs = 5_000
@@ -149,8 +151,8 @@ export class FounderElection {
   readonly #parts: FounderElectionParts
   readonly #settings: FounderElectionSettings
   #hasCluster: boolean
-  /** Whether this peer may found a cluster. If not, it defers to every caller. */
-  #isCandidate: boolean
+  /** Whether the addresses and the answers so far allow this peer to found a cluster. */
+  #isEligible: boolean
   #deferredTo = new Map<PeerId, Candidate>()
   /** A logical clock that orders this peer's calls and responses. */
   #sequence = 0
@@ -171,7 +173,7 @@ export class FounderElection {
     this.#settings = settings
     this.#hasCluster = settings.hasCluster
     const { known, isAskedToJoin, invitedBy } = settings
-    this.#isCandidate = !isAskedToJoin || (known.length > 1 && known.some(address => address.endsWith(`/${parts.network.self}`)))
+    this.#isEligible = !isAskedToJoin || (known.length > 1 && known.some(address => address.endsWith(`/${parts.network.self}`)))
     this.#referrals = isAskedToJoin ? (invitedBy ?? []) : known
   }
 
@@ -194,10 +196,12 @@ export class FounderElection {
   /**
    * Returns `resolved` at once for a peer that already belongs to a cluster.
    *
-   * @throws ClusterError `cannot_start` if this peer was asked to join, and waiting cannot help
+   * @throws ClusterError `cannot_start` if this peer may only join, and waiting cannot help
    */
   async decide({ signal }: Abortable = {}): Promise<'found' | 'join'> {
     if (this.#hasCluster) return 'found'
+    const { known, whyNoFounder } = this.#settings
+    if (whyNoFounder !== undefined && known.length === 0 && !this.#usesMdns) throw cannotStart(whyNoFounder)
     this.#isOver = false
     const { clock, nearby } = this.#parts
     let unopposedSinceMs = clock.monotonicMs()
@@ -207,7 +211,7 @@ export class FounderElection {
       const clusters = new Map(members.flatMap(member => (member.clusterId ? [[member.clusterId, member]] : [])))
       const isAmbiguous = clusters.size > 1 && members.every(({ isMdnsOnly }) => isMdnsOnly)
       if (members.length > 0 && !isAmbiguous) {
-        this.#isCandidate = false
+        this.#isEligible = false
         this.#chosen = clusters.keys().next().value
         this.#contacts = members.flatMap(withIds).slice(0, contactsMax)
         return 'join'
@@ -248,8 +252,13 @@ export class FounderElection {
       await this.#parts.clock.sleep(retryMs, { signal })
     }
     this.#contacts = []
-    this.#isCandidate = true
+    this.#isEligible = true
     this.#isOver = true
+  }
+
+  /** Whether this peer may found a cluster. If not, it defers to every caller. */
+  get #isCandidate(): boolean {
+    return this.#isEligible && this.#settings.whyNoFounder === undefined
   }
 
   // ---- answering ----
@@ -331,7 +340,7 @@ export class FounderElection {
     const isMdnsOnly = !isNamed && this.#mdnsPeers.has(at as PeerId)
     switch (outcome.type) {
       case 'itself':
-        if (this.#isSharedAddress(outcome.address)) this.#isCandidate = true
+        if (this.#isSharedAddress(outcome.address)) this.#isEligible = true
         break
       case 'silent':
         if (this.#blocksFounding(at as PeerId, outcome, isMdnsOnly)) round.missing.push(outcome.reason)
@@ -464,7 +473,8 @@ export class FounderElection {
   // ---- explaining the wait ----
 
   #waitReason({ missing, undecided }: Pick<Round, 'missing' | 'undecided'>): string {
-    const { known, isAskedToJoin } = this.#settings
+    const { known, isAskedToJoin, whyNoFounder } = this.#settings
+    if (whyNoFounder !== undefined) return missing.length > 0 ? `${listed(missing)}; ${whyNoFounder}` : whyNoFounder
     if (isAskedToJoin && !this.#isCandidate) {
       const silent = missing.length > 0 ? `: ${listed(missing)}` : ''
       return missing.length + undecided.length > 0

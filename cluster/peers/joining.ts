@@ -12,6 +12,7 @@ import type { Bootstrap } from '../consensus/raft-consensus.ts'
 import { clusterProbe } from '../net/endpoint.ts'
 import type { Network } from '../net/network.ts'
 import type { FounderElection } from './founding.ts'
+import type { MembershipRecord } from './membership-record.ts'
 
 export interface JoiningSettings {
   readonly self: Newcomer
@@ -23,6 +24,8 @@ export interface JoiningSettings {
   readonly initPeerset: readonly PeerId[]
   /** Addresses of other peers. */
   readonly peerAddresses: readonly Multiaddr[]
+  /** Absent for a peer that has no folder besides its store. */
+  readonly membership?: MembershipRecord | undefined
 }
 
 const retryMs = 500

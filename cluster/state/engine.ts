@@ -18,7 +18,16 @@ export interface Binding {
   batch(ops: readonly WriteOp[], sync: boolean): Promise<void>
   /** Rows as of this call. `limit` -1: all. */
   iterate(range: Range, options: { readonly reverse: boolean; readonly limit: number; readonly keysOnly?: boolean }): RowIterator
+  /** Verifies one file in each step. @throws StoreDamage */
+  verifyFiles?(): AsyncIterable<void>
   close(): Promise<void>
+}
+
+interface StoreHooks {
+  /** Called with the first write error, before any caller gets it. It must not throw. */
+  readonly onFailure?: ((error: ClusterError) => void) | undefined
+  /** Called after the last write, unless a write has failed. It must not reject. */
+  readonly beforeClose?: (() => Promise<void>) | undefined
 }
 
 export interface RowIterator {
@@ -65,6 +74,7 @@ const remedies: Readonly<Record<DiskFault, string>> = {
 export class GroupCommitStore implements Store {
   readonly #binding: Binding
   readonly #onFailure: (error: ClusterError) => void
+  readonly #beforeClose: StoreHooks['beforeClose']
   /** Calls into the binding that have not returned. A close waits for them. */
   #calls = 0
   #onIdle: (() => void) | undefined
@@ -84,10 +94,10 @@ export class GroupCommitStore implements Store {
   #failure: ClusterError | undefined
   #closing: Promise<void> | undefined
 
-  /** @param onFailure called with the first write error, before any caller gets it; must not throw */
-  constructor(binding: Binding, { onFailure = () => {} }: { readonly onFailure?: ((error: ClusterError) => void) | undefined } = {}) {
+  constructor(binding: Binding, { onFailure = () => {}, beforeClose }: StoreHooks = {}) {
     this.#binding = binding
     this.#onFailure = onFailure
+    this.#beforeClose = beforeClose
   }
 
   get engine(): Engine {
@@ -181,6 +191,11 @@ export class GroupCommitStore implements Store {
     }
   }
 
+  async verifyFiles(): Promise<void> {
+    this.#requireOpen()
+    for await (const _ of this.#binding.verifyFiles?.() ?? []) this.#requireOpen()
+  }
+
   [Symbol.asyncDispose](): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -195,6 +210,7 @@ export class GroupCommitStore implements Store {
     const open = [...this.#iterators]
     this.#iterators.clear()
     await Promise.all(open.map(iterator => iterator.end()))
+    if (!this.#failure) await this.#beforeClose?.()
     await this.#binding.close()
   }
 

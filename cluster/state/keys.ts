@@ -26,6 +26,7 @@
  * | `j/s/` cid bytes, mode | the size that this peer's Kubo has measured | copies/sizes.ts |
  * | `j/m/`, `j/u/` prefix, 0xfe, cid bytes | what a pin counts for a prefix: measured, or not yet | features/customers/usage-rows.ts |
  * | `j/t/` prefix, `j/stamp` | their totals, and the state of the pinset that they are of | features/customers/usage-rows.ts |
+ * | `~closes` | how often the store was closed | state/close-count.ts |
  * | `0/` or `1/`, then a key of those below | the state | state/spaces.ts |
  * | `p/applied`, `p/configuration` | the last applied entry, and the members as of it | consensus/log/marker.ts |
  * | `c/` origin | the session of one run of a peer, to deduplicate its proposals | consensus/proposals/sessions.ts |
@@ -49,6 +50,7 @@
  * | `T/` table, `/`, key | revision and value of a row of a generic table | state/generic-table.ts |
  * | `h/`, other capital letters | the rows of a table with a format of its own | the `*-table.ts` of a feature |
  * | `u/` index | an entry that no peer could read, and pins that it named | state/skipped.ts |
+ * | `p/checksum`, `p/baseline` | the sum of all rows other than pins | state/checksum.ts |
  * | `p/count` | number of pins; one more byte with the version of the request indexes that are complete | state/summary.ts |
  * | `p/hash` | index of the last change (if the folder was of format 1: of that or a later entry), hash of all pins | state/summary.ts |
  */

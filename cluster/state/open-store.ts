@@ -1,9 +1,11 @@
 /** Opens the store of a data folder with the engine that made it. A new folder gets RocksDB if it is installed, else LevelDB. */
-import { access, mkdir, readFile, writeFile } from 'node:fs/promises'
+import { access, mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ClusterError, cannotStart, messageOf } from '../../src/errors.ts'
 import { reasonOfWrite } from '../../src/runtime/disk-fault.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { checkCloseCount } from './close-count.ts'
+import { damageAdvice, requireNoRecordedDamage, StoreDamage } from './damage.ts'
 import { GroupCommitStore } from './engine.ts'
 import { openLevelDb } from './leveldb.ts'
 import { canLoad, findRocksDb, openRocksDb } from './rocksdb.ts'
@@ -17,15 +19,18 @@ export interface StoreSettings {
   readonly log?: Log | undefined
   /** Called with the first write error, whichever caller made the write: the peer has to be stopped. Must not throw. */
   readonly onFailure?: ((error: ClusterError) => void) | undefined
+  /** Opens a store even if it is known to be damaged. */
+  readonly isSalvage?: boolean
 }
 
 /**
  * @param folder made if it is missing; its file `engine` names the engine, which never changes by itself
- * @throws ClusterError `cannot_start`: the folder cannot be used, is in use, or belongs to another engine
+ * @throws ClusterError `cannot_start`: the folder cannot be used, is in use, or belongs to another engine; StoreDamage
  */
 export async function openStore(folder: string, settings: StoreSettings): Promise<Store> {
   try {
     await mkdir(folder, { recursive: true, mode: 0o700 })
+    if (!settings.isSalvage) await requireNoRecordedDamage(folder)
     const existing = await engineOf(folder)
     if (existing !== undefined && settings.engine !== 'auto' && settings.engine !== existing) {
       const remedy = 'set it back, or start with an empty folder and join again'
@@ -33,14 +38,26 @@ export async function openStore(folder: string, settings: StoreSettings): Promis
     }
     const choice = await choose(existing ?? settings.engine, settings)
     const within = join(folder, choice.engine)
+    await requireCurrentFile(within)
+    await using opened = new AsyncDisposableStack()
     const binding = choice.engine === 'rocksdb' ? await openRocksDb(within, choice.path) : await openLevelDb(within)
+    opened.defer(() => binding.close())
+    const beforeClose = settings.isSalvage ? undefined : await checkCloseCount(binding, folder)
     if (existing === undefined) await writeFile(join(folder, 'engine'), `${choice.engine}\n`, { mode: 0o600 })
     settings.log?.debug({ folder, engine: choice.engine }, 'store opened')
-    return new GroupCommitStore(binding, settings)
+    opened.move()
+    return new GroupCommitStore(binding, { ...settings, beforeClose })
   } catch (error) {
     if (error instanceof ClusterError) throw error
     throw cannotStart(`the store in ${folder} cannot be opened: ${reason(error, folder)}`, error)
   }
+}
+
+/** Without the file `CURRENT`, an engine would begin a new store, and delete the tables of the old one. */
+async function requireCurrentFile(folder: string): Promise<void> {
+  const names = (await optional(readdir(folder))) ?? []
+  const hasRows = names.some(name => /^\d+\.(ldb|sst|log)$/.test(name))
+  if (hasRows && !names.includes('CURRENT')) throw new StoreDamage('the file CURRENT is missing')
 }
 
 /** The engine of an existing folder. If the file `engine` is lost, the other files decide: a second, empty store would be far worse. */
@@ -85,16 +102,13 @@ const reasons: readonly (readonly [RegExp, string])[] = [
   [/EDQUOT|quota exceeded/i, 'the quota of the disk is used up'],
   [/EFBIG|file too large/i, 'a file would pass the size limit for files ("ulimit -f")'],
   [/ENOTDIR|EEXIST|not a directory/i, 'a file is in the way'],
-  [/lock/i, 'another process uses it'],
-  [
-    /corrupt|checksum|no such file/i,
-    'its files are damaged or missing; move the folder aside and let this peer join again with a new identity'
-  ]
+  [/\block\b/i, 'another process uses it'],
+  [/corrupt|checksum|no such file/i, `its files are damaged or missing. ${damageAdvice}`]
 ]
 
 function reason(error: unknown, folder: string): string {
   const cause = error instanceof Error && error.cause !== undefined ? error.cause : error
-  // The path is removed, because it could match a pattern, as "blocks" matches /lock/.
+  // The path is removed, because it could match a pattern, as a folder named "lock" would.
   const text = messageOf(cause).replaceAll(folder, '')
   return reasons.find(([pattern]) => pattern.test(text))?.[1] ?? reasonOfWrite(cause, {})
 }

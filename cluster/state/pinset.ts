@@ -16,6 +16,8 @@ import type { Cid, Pin, PinFilter, StateExport } from '../../src/types.ts'
 import { type Admission, emptyAdmission, readAdmission } from './admission.ts'
 import { changesOf, classifyRows, rowsAfter, rowsMissing, trashChangesOf } from './agreed-rows.ts'
 import { type CallRecord, callKey, callsBefore, decodeCall, usedKey } from './calls.ts'
+import { checksumWrite, StateTally, wholeState } from './checksum.ts'
+import { StoreDamage } from './damage.ts'
 import { Draft, type Loaded, type PinChange, type Registry } from './draft.ts'
 import { isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from './keys.ts'
 import { entriesUnder, isOrdered, type ListingOptions, listed, type NameIndexEntry, requestedUnder } from './listing.ts'
@@ -38,6 +40,7 @@ import {
   HashHistory,
   hashKey,
   hashText,
+  PinTally,
   readSummary,
   requestRowsVersion,
   type Summary,
@@ -59,6 +62,8 @@ export interface PinsetParts {
   readonly state: Rows & Pick<Spaces, 'prefixedPages'>
   /** All tables that this version knows. An operation or a row of any other one is an error. */
   readonly tables: readonly Table[]
+  /** Called if an export finds that the pins are damaged. */
+  readonly onDamage?: (damage: StoreDamage) => void
 }
 
 interface TableListener {
@@ -70,6 +75,7 @@ export class Pinset implements StateMachine, RowMachine {
   readonly trash: TrashRows
   readonly tables: readonly Table[]
   readonly #state: Rows
+  readonly #onDamage: PinsetParts['onDamage']
   readonly #trashListeners = new Set<(changes: readonly TrashChange[]) => void>()
   readonly #tableListeners = new Set<TableListener>()
   readonly #listeners = new Set<(changes: readonly PinChange[]) => void>()
@@ -95,11 +101,12 @@ export class Pinset implements StateMachine, RowMachine {
   /** Index of the latest skipped entry that was in the state when this peer started. */
   #lastSkippedAtStart = 0
 
-  constructor({ state, tables }: PinsetParts) {
+  constructor({ state, tables, onDamage }: PinsetParts) {
     requireDistinct(tables, coreTypes)
     this.tables = tables
     this.#views = new TableViews(tables)
     this.#state = state
+    this.#onDamage = onDamage
     this.#pages = new PinPages({ state })
     this.trash = new TrashRows(state)
   }
@@ -212,7 +219,7 @@ export class Pinset implements StateMachine, RowMachine {
     return this.#pages.read()
   }
 
-  /** As {@link list}, with the index of the last change that is included. */
+  /** As {@link list}, with the index of the last change that is included. If the pins do not match their hash, it ends in an error. */
   async exportSnapshot(): Promise<StateExport> {
     // The summary sorts before the pins, so one iterator reads both from the same snapshot.
     const rows = this.#state.rows({ gte: countKey, lt: prefixRange(pins).lt })[Symbol.asyncIterator]()
@@ -223,14 +230,26 @@ export class Pinset implements StateMachine, RowMachine {
       if (isSameBytes(next.value[0], countKey)) count = next.value[1]
       else if (isSameBytes(next.value[0], hashKey)) hash = next.value[1]
     }
+    const summary = summaryOf(count, hash)
+    const onDamage = this.#onDamage
     const listed = async function* (): AsyncIterable<Pin> {
+      const tally = new PinTally()
       try {
-        for (; !next.done; next = await rows.next()) yield decodePin(cidFromBytes(next.value[0].subarray(pins.length)), next.value[1])
+        for (; !next.done; next = await rows.next()) {
+          const [cid, record] = [next.value[0].subarray(pins.length), next.value[1]]
+          tally.add(cid, record)
+          yield decodePin(cidFromBytes(cid), record)
+        }
       } finally {
         await rows.return?.()
       }
+      const flaw = tally.flaw(summary)
+      if (flaw === undefined) return
+      const damage = new StoreDamage(flaw)
+      onDamage?.(damage)
+      throw damage
     }
-    return { index: summaryOf(count, hash).index, pins: listed() }
+    return { index: summary.index, pins: listed() }
   }
 
   /**
@@ -424,12 +443,25 @@ export class Pinset implements StateMachine, RowMachine {
     }
   }
 
+  checksumWrite(writes: readonly WriteOp[], index: number): Promise<WriteOp> {
+    return checksumWrite(this.#state, writes, index)
+  }
+
+  tally(): StateTally {
+    return new StateTally()
+  }
+
   within(space: Space): Pinset {
     return new Pinset({ state: space, tables: this.tables })
   }
 
-  missingIn(state: Pick<Rows, 'getMany' | 'rows'>): ReturnType<typeof rowsMissing> {
-    return rowsMissing(this.#state, state, this.tables)
+  /** @throws StoreDamage before the first row, because a damaged key would look like a row that the other state lacks */
+  async *missingIn(state: Pick<Rows, 'getMany' | 'rows'>): ReturnType<typeof rowsMissing> {
+    const tally = this.tally()
+    for await (const page of this.#state.pages(wholeState)) tally.add(page)
+    const flaw = tally.flaw()
+    if (flaw !== undefined) throw new StoreDamage(flaw)
+    yield* rowsMissing(this.#state, state, this.tables)
   }
 
   async adopt(state: Rows): Promise<() => void> {

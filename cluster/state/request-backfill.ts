@@ -29,7 +29,8 @@ export async function backfillRequestIndex({ store, state, pinset }: BackfillPar
     const space = state.current
     for await (const page of space.pages(prefixRange(pins))) {
       if (slicer.isOver) await slicer.next()
-      if (stop.aborted) return
+      // Another run may have finished. From then on the checksum covers the index, and no row may be added beside it.
+      if (stop.aborted || !pinset.lacksRequestRows) return
       if (state.current !== space) break
       const writes = page.flatMap(([row, value]): readonly WriteOp[] => {
         if (!Buffer.from(value.buffer, value.byteOffset, value.length).includes(marker)) return []

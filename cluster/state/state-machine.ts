@@ -3,7 +3,7 @@
  * to store. etcd agrees on rows: a `RowMachine` plans which rows an operation changes, and applies the rows that were committed.
  */
 import type { Space } from './spaces.ts'
-import type { Rows, WriteOp } from './store.ts'
+import type { Row, Rows, WriteOp } from './store.ts'
 
 /** Size limit of one operation. It must fit into a message between peers, with a margin. */
 export const operationBytesMax = 4 << 20
@@ -28,6 +28,13 @@ export interface Applied extends Step {
   readonly skipped?: readonly { readonly index: number; readonly cause: string }[]
 }
 
+/** Adds up the rows of a whole state. */
+export interface Tally {
+  add(rows: readonly Row[]): void
+  /** Why the rows cannot be those that were written; `undefined` if they match their sums. */
+  flaw(): string | undefined
+}
+
 interface Adopting {
   /** Reads a whole state that is about to replace this one. @returns a function that is called once it has; it must neither throw nor wait */
   adopt(state: Rows): Promise<() => void>
@@ -43,6 +50,9 @@ export interface StateMachine extends Adopting {
   apply(operations: readonly Operation[]): Promise<Applied>
   /** Called with an operation that was proposed, so that its effects can be prepared. It may never be applied. */
   expect?(data: Uint8Array): void
+  /** As in {@link RowMachine}. A machine without checksums has neither this nor a tally. */
+  checksumWrite?: RowMachine['checksumWrite']
+  tally?(): Tally
 }
 
 /** A precondition of a plan: a row that it has read must be unchanged. */
@@ -77,6 +87,8 @@ export interface RowMachine extends Adopting {
   plan(data: Uint8Array, index: number): Promise<Plan>
   /** Applies rows in the order in which they were committed. One call at a time. @throws Error for a row that this version cannot read */
   applyRows(rows: readonly AgreedRow[]): Promise<Step>
+  /** The row to store with `writes`, which are all that a batch changes in the state. @param index the applied index after the batch */
+  checksumWrite(writes: readonly WriteOp[], index: number): Promise<WriteOp>
   /** A new machine on an empty space, to build a whole state there. */
   within(space: Space): Pick<RowMachine, 'applyRows'>
   /** Rows that must not get lost, and that are missing in another state. */

@@ -52,4 +52,6 @@ export interface Store extends Rows, AsyncDisposable {
   write(ops: readonly WriteOp[], options: WriteOptions): Promise<void>
   /** Deletes the rows in several batches, so not atomically. */
   clear(range: Range): Promise<void>
+  /** Verifies the checksums of the engine's files, if the engine does not do so as it reads. @throws StoreDamage */
+  verifyFiles?(): Promise<void>
 }

@@ -57,6 +57,23 @@ export function changed({ count, hash, requestRows }: Summary, change: PinChange
   }
 }
 
+/** Adds up the stored pins, to compare them with their summary. */
+export class PinTally {
+  #count = 0
+  #hash = 0n
+
+  add(cidBytes: Uint8Array, record: Uint8Array): void {
+    this.#count++
+    this.#hash += hashOf(cidBytes, record)
+  }
+
+  /** How the pins differ from the summary; `undefined` if they do not. */
+  flaw({ count, hash }: Summary): string | undefined {
+    if (this.#count !== count) return `it has ${this.#count} pins instead of ${count}`
+    return BigInt.asUintN(8 * hashBytes, this.#hash) === hash ? undefined : 'its pins do not match their hash'
+  }
+}
+
 /** @param record the encoded pin */
 export function hashOf(cidBytes: Uint8Array, record: Uint8Array): bigint {
   // A CID contains its own length, so no other pair of CID and record has the same bytes.

@@ -223,8 +223,11 @@ export class TrashRows {
 
   /** Ids of the rows whose hold is over at `nowMs`. */
   async *due(nowMs: number): AsyncIterable<Uint8Array> {
-    for await (const [row] of this.#state.rows({ gte: key(heldByEnd), lt: numberKey(heldByEnd, nowMs + 1) }))
-      yield row.subarray(heldByEnd.length + timeBytes)
+    for await (const [row] of this.#state.rows({ gte: key(heldByEnd), lt: numberKey(heldByEnd, nowMs + 1) })) {
+      // The row has to confirm it, so that a damaged key of the index ends no hold early.
+      const [held] = await this.get([row.subarray(heldByEnd.length + timeBytes)])
+      if (held?.heldUntil != null && held.heldUntil <= nowMs) yield held.id
+    }
   }
 }
 

@@ -17,6 +17,8 @@ const stateBefore: readonly Range[] = [
 
 /** From format 1, without secondary keys and hash, to format 2. @param applied index of the last applied entry */
 export async function indexPins(store: Store, applied: number): Promise<void> {
+  // The checksum relies on a state being empty until an entry is applied.
+  if (applied === 0) return
   let summary: Summary = { ...emptySummary, index: applied }
   let writes: WriteOp[] = []
   for await (const [row, value] of store.rows(prefixRange(pins))) {

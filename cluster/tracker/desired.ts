@@ -1,12 +1,15 @@
 /**
  * Decides which pins this peer should hold, and which copies its Kubo may remove. A copy is removed only if its pin no longer exists,
  * or if its holders have had their Kubos read all its blocks: all that are not lost, and at least the minimum. No copy is removed while the
- * trash holds its CID.
+ * trash holds its CID, or before the store has been checked.
  */
+
+import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { StoreCheck } from '../state/store-check.ts'
 import { cidOfRow, type TrashRows } from '../state/trash.ts'
 import type { Tracker, Wanted } from './tracker-api.ts'
 
@@ -18,6 +21,8 @@ export interface DesiredPinsParts {
   readonly pinset: Pick<Pinset, 'get' | 'list' | 'onChange' | 'onExpected' | 'onReplaced' | 'onTrashChange' | 'trashCounts' | 'watch'> & {
     readonly trash: Pick<TrashRows, 'held' | 'heldCids'>
   }
+  readonly storeCheck: Pick<StoreCheck, 'hasPassed' | 'passedRecently'>
+  readonly clock: Pick<Clock, 'sleep'>
   /** Resolves once this peer has applied everything that was committed before the call. */
   readonly readBarrier: (options: Abortable) => Promise<void>
   /** The peer id of this peer's Kubo. `null` until it is known. */
@@ -34,11 +39,17 @@ type DrivenTracker = Pick<Tracker, 'start' | 'want' | 'prefetch' | 'release' | '
 const successorsMax = 1_000
 /** If the pin changes during this many read barriers in a row, the removal of its copy is deferred. */
 const readsMax = 3
+/** Number of recent removals that are remembered. */
+const removalsMax = 20_000
+/** An unpin waits this long for a check of the store. Then it is deferred, because new pins may need its slot. */
+const checkWaitMs = 500
 
 export class DesiredPins {
   readonly #parts: DesiredPinsParts
   /** For each CID that an update replaced, the new CID. */
   readonly #successors = new Recent<Cid, Cid>(successorsMax)
+  /** CIDs whose removal this process has applied, and that the trash does not hold. */
+  #removed = new Recent<Cid, true>(removalsMax)
   #tracker: DrivenTracker | undefined
   #isStarted = false
 
@@ -79,6 +90,8 @@ export class DesiredPins {
           if (after?.pinUpdate && before === undefined) this.#successors.set(after.pinUpdate, cid)
         if (!this.#isStarted) return
         for (const { cid, before, after, index } of changes) {
+          if (after === undefined) this.#removed.set(cid, true)
+          else this.#removed.delete(cid)
           if (after && this.#parts.isHolder(after)) tracker.want(after)
           else if (before && this.#parts.isHolder(before)) tracker.release(cid, index)
         }
@@ -87,10 +100,12 @@ export class DesiredPins {
     subscriptions.use(
       pinset.onTrashChange(changes => {
         if (!this.#isStarted) return
+        for (const { after } of changes) if (after?.heldUntil != null) this.#removed.delete(cidOfRow(after))
         for (const { before, after } of changes) if (before?.heldUntil != null && after?.heldUntil == null) tracker.review(cidOfRow(before))
       })
     )
     subscriptions.use(pinset.onExpected(pin => this.#isStarted && this.#parts.isHolder(pin) && tracker.prefetch(pin.cid)))
+    subscriptions.use(pinset.onReplaced(() => (this.#removed = new Recent(removalsMax))))
     subscriptions.use(pinset.onReplaced(() => this.#isStarted && void tracker.recover({ hasMissedChanges: true })))
     return subscriptions
   }
@@ -121,6 +136,7 @@ export class DesiredPins {
   async isSpare(cid: Cid, { signal }: Abortable): Promise<boolean> {
     const { pinset } = this.#parts
     try {
+      if (!(await this.#isStoreTrusted(cid, { signal }))) return false
       const agreed = await this.#agreed(cid, { signal })
       if (agreed === undefined || agreed.isHeld) return false
       const { pin } = agreed
@@ -138,6 +154,29 @@ export class DesiredPins {
       signal?.throwIfAborted()
       return false
     }
+  }
+
+  async #isStoreTrusted(cid: Cid, { signal }: Abortable): Promise<boolean> {
+    const { storeCheck, clock } = this.#parts
+    const needsRecentCheck = await this.#reliesOnStoreAlone(cid)
+    if (storeCheck.hasPassed && !needsRecentCheck) return true
+    let hasPassed = false
+    // The check reports damage itself. After any other failure, the unpin is tried again.
+    const ended = storeCheck.passedRecently().then(
+      () => void (hasPassed = true),
+      () => {}
+    )
+    await sleepUnlessWoken(clock, checkWaitMs, { woken: ended, signal })
+    // By the next regular attempt, this check may no longer be recent.
+    if (!hasPassed) void ended.then(() => hasPassed && this.#tracker?.review(cid))
+    return hasPassed
+  }
+
+  /** A row that the disk has lost looks like a removal. Other evidence is the removal itself, or holders that confirm their copies. */
+  async #reliesOnStoreAlone(cid: Cid): Promise<boolean> {
+    if (this.#removed.get(cid)) return false
+    const pin = await this.#parts.pinset.get(cid)
+    return pin === undefined || pin.type === 'meta-pin'
   }
 
   /**

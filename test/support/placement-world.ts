@@ -278,6 +278,8 @@ export class PlacementWorld implements Disposable {
     )
     const candidates = (): readonly Candidate[] => roster.candidates
     const desired = new DesiredPins({
+      storeCheck: { hasPassed: true, passedRecently: async () => {} },
+      clock,
       isHolder: pin => holds(id, pin),
       confirm: (...args) => verifier.confirm(...args),
       pinset,

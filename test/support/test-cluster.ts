@@ -119,7 +119,7 @@ export function partsOf(peer: Peer) {
   return { api: peer, access, content, failover, pinRequests, repairedBlocks, trashSize }
 }
 
-function settingsOf(number: number, kubo: FakeKubo, folder: string, file: object = {}): PeerSettings {
+export function settingsOf(number: number, kubo: FakeKubo, folder: string, file: object = {}): PeerSettings {
   const variables = {
     CLUSTER_PEERNAME: `peer-${number}`,
     CLUSTER_MDNSINTERVAL: '0s',

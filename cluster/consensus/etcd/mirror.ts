@@ -9,6 +9,7 @@ import { isFault, messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
+import { damageOf } from '../../state/damage.ts'
 import type { Spaces } from '../../state/spaces.ts'
 import type { RowMachine } from '../../state/state-machine.ts'
 import type { Store } from '../../state/store.ts'
@@ -223,7 +224,9 @@ export class Mirror {
     // Deleting all keys is a cleanup of etcd or a mistake. Neither is a reason to unpin everything.
     if (metadata.clusterId !== before.clusterId) this.#requireCluster(undefined, null)
     const step = await machine.applyRows(rows).catch(error => incompatible(error))
-    await store.write(state.current.writes([...step.writes, ...metadataWrites(before, metadata)]), { sync: false })
+    const writes = [...step.writes, ...metadataWrites(before, metadata)]
+    writes.push(await machine.checksumWrite(writes, index))
+    await store.write(state.current.writes(writes), { sync: false })
     step.committed()
     this.#advanceTo(metadata)
   }
@@ -304,5 +307,5 @@ function readable<T>(read: () => T): T {
 /** This version cannot read what etcd has. The mirror stays as it is until an operator has acted. */
 function incompatible(error: unknown): never {
   if (error instanceof IncompatibleStateError || isFault(error, 'storage_failed')) throw error
-  throw new IncompatibleStateError(`what etcd has cannot be read: ${messageOf(error)}`, { cause: error })
+  throw damageOf(error) ?? new IncompatibleStateError(`what etcd has cannot be read: ${messageOf(error)}`, { cause: error })
 }

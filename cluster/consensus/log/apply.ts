@@ -33,7 +33,7 @@ interface NewOperation {
 }
 
 export interface ApplierParts {
-  readonly machine: Pick<StateMachine, 'apply'>
+  readonly machine: Pick<StateMachine, 'apply' | 'checksumWrite'>
   readonly sessions: Sessions
   readonly storage: LogStorage
   readonly state: { readonly current: Pick<Space, 'writes'> }
@@ -55,15 +55,17 @@ export class Applier {
    * @throws Error if the log or an operation cannot be read: the peer cannot go on
    */
   async step(from: number, to: number): Promise<Step> {
-    const { sessions, state } = this.#parts
+    const { machine, sessions, state } = this.#parts
     const entries = await this.#entries(from, Math.min(to, from + entriesMax - 1))
     const { fresh, duplicates } = this.#admit(entries)
     const { applied, outcomes } = await this.#apply(fresh)
     for (const { stamp, outcome } of outcomes) sessions.record(stamp, outcome)
     const index = from + entries.length - 1
+    const writes = [...applied.writes, ...sessions.writes(), ...markerWrites(entries)]
+    if (machine.checksumWrite) writes.push(await machine.checksumWrite(writes, index))
     return {
       index,
-      writes: state.current.writes([...applied.writes, ...sessions.writes(), ...markerWrites(entries)]),
+      writes: state.current.writes(writes),
       outcomes: [...outcomes, ...duplicates],
       skipped: applied.skipped ?? [],
       committed: applied.committed

@@ -13,8 +13,8 @@ import { sorted } from '../../raft/membership.ts'
 import { majority, voters } from '../../raft/quorum.ts'
 import type { IndexedConfiguration, NodeId } from '../../raft/types.ts'
 import { numberKey, prefixRange } from '../../state/keys.ts'
+import { seal, unseal } from '../../state/seal.ts'
 import type { Rows, WriteOp } from '../../state/store.ts'
-import { seal, unseal } from '../bytes.ts'
 import { configurationBytes, encodeConfiguration } from '../codec.ts'
 
 /** A member list with its log index, and the signatures that confirm both. */

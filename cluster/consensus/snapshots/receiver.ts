@@ -12,13 +12,14 @@ import type { PeerId } from '../../../src/types.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import type { Snapshot } from '../../raft/types.ts'
 import { key } from '../../state/keys.ts'
+import { seal, unseal } from '../../state/seal.ts'
+import type { Tally } from '../../state/state-machine.ts'
 import type { WriteOp } from '../../state/store.ts'
-import { seal, unseal } from '../bytes.ts'
 import { readMarker } from '../log/marker.ts'
 import type { DriverParts } from '../settings.ts'
 import { type Chunk, chunkEndpoint, unpackRows } from './chunk.ts'
 
-export interface ReceiverParts extends Pick<DriverParts, 'store' | 'state' | 'clock' | 'log'> {
+export interface ReceiverParts extends Pick<DriverParts, 'store' | 'state' | 'machine' | 'clock' | 'log'> {
   readonly rpc: Pick<Rpc, 'self' | 'call'>
   readonly tasks: Tasks
   /** The peer that offers a snapshot; `null` if this peer needs none. */
@@ -56,6 +57,9 @@ export class SnapshotReceiver {
   #incoming: Incoming | undefined
   #prefetch: Prefetch | undefined
   #complete: Snapshot | undefined
+  /** The sums of the rows that have come. `undefined` if the transfer began before this peer started. */
+  #tally: Tally | undefined
+  #damagedSource: PeerId | undefined
   #isRunning = false
   #receivedBytes = 0
 
@@ -71,6 +75,11 @@ export class SnapshotReceiver {
   /** Bytes that have come since the start of this peer. `undefined` if no snapshot is coming. */
   get receivedBytes(): number | undefined {
     return this.#incoming && this.#receivedBytes
+  }
+
+  /** The peer that offers a snapshot, if its last one was damaged. */
+  get damagedSource(): PeerId | undefined {
+    return this.#damagedSource === this.#parts.wanted() ? this.#damagedSource : undefined
   }
 
   /** Resumes the transfer that was in progress when this peer stopped. */
@@ -137,6 +146,7 @@ export class SnapshotReceiver {
         const offering = wanted() ?? source
         // The other peer has given up the transfer, or another peer offers a snapshot now.
         if (isFault(error, 'refused') || this.#incoming?.from !== offering) this.#incoming = undefined
+        if (this.#damagedSource === offering) pauseMs = longestPauseMs
         await clock.sleep(pauseMs, { signal: stop }).catch(() => {})
         pauseMs = Math.min(2 * pauseMs, isFault(error, 'overloaded') ? busyPauseMs : longestPauseMs)
       }
@@ -162,9 +172,22 @@ export class SnapshotReceiver {
     await this.#storeChunk(rows, after)
     if (before === undefined) log.info({ peer: from }, 'state is coming in')
     if (!isLast) return false
+    await this.#requireIntact(from)
     this.#complete = await readMarker(state.spare)
     log.info({ peer: from, index: this.#complete.index, chunks: number + 1 }, 'state received')
     return true
+  }
+
+  /** @throws ClusterError `refused` if the rows that have come do not match their sums */
+  async #requireIntact(from: PeerId): Promise<void> {
+    const { machine, state, log } = this.#parts
+    const tally = this.#tally ?? machine.tally?.()
+    if (tally !== this.#tally) for await (const page of state.spare.everything()) tally?.add(page)
+    const flaw = tally?.flaw()
+    this.#damagedSource = flaw === undefined ? undefined : from
+    if (flaw === undefined) return
+    log.error({ peer: from, reason: flaw }, 'a damaged state was refused')
+    throw new ClusterError({ code: 'refused' }, `the state is damaged: ${flaw}`)
   }
 
   /** @throws ClusterError `refused` if the response is not the expected chunk: then the whole transfer has to begin again */
@@ -179,10 +202,12 @@ export class SnapshotReceiver {
   async #storeChunk(rows: Uint8Array, incoming: Incoming): Promise<void> {
     const { store, state } = this.#parts
     const { from, transfer, next, checksum } = incoming
-    const puts = unpackRows(rows).map(([key, value]): WriteOp => ({ type: 'put', key, value }))
+    const unpacked = unpackRows(rows)
+    const puts = unpacked.map(([key, value]): WriteOp => ({ type: 'put', key, value }))
     const progress: WriteOp = { type: 'put', key: incomingKey, value: seal([from, transfer, next, checksum]) }
     await store.write([...state.spare.writes(puts), progress], { sync: false })
     this.#incoming = incoming
+    this.#tally?.add(unpacked)
     this.#receivedBytes += rows.length
   }
 
@@ -190,6 +215,7 @@ export class SnapshotReceiver {
   async #clear(): Promise<void> {
     const { store, state } = this.#parts
     this.#receivedBytes = 0
+    this.#tally = this.#parts.machine.tally?.()
     await store.write([{ type: 'delete', key: incomingKey }], { sync: false })
     await state.spare.clear()
   }

@@ -10,7 +10,9 @@ import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Rpc } from '../../net/rpc.ts'
+import { damageOf, StoreDamage } from '../../state/damage.ts'
 import type { Spaces } from '../../state/spaces.ts'
+import type { StateMachine, Tally } from '../../state/state-machine.ts'
 import type { Row } from '../../state/store.ts'
 import { readMarker } from '../log/marker.ts'
 import { type Chunk, type ChunkRequest, chunkEndpoint, packedSize, packRows } from './chunk.ts'
@@ -18,6 +20,9 @@ import { type Chunk, type ChunkRequest, chunkEndpoint, packedSize, packRows } fr
 export interface SourceParts {
   readonly rpc: Pick<Rpc, 'handle'>
   readonly state: Spaces
+  readonly machine: Pick<StateMachine, 'tally'>
+  /** The state is damaged. */
+  readonly onFatal: (error: unknown) => void
   readonly clock: Clock
   readonly log: Log
   readonly random: (below: number) => number
@@ -45,6 +50,7 @@ interface Transfer {
   /** Last applied entry when the transfer began. The snapshot has it, and maybe later ones. */
   readonly index: number
   readonly pages: AsyncIterator<readonly Row[]>
+  readonly tally: Tally | undefined
   /** Rows that did not fit into the last chunk. */
   left: readonly Row[]
   /** The last two chunks. The answer with the last one may be lost, and a receiver that restarted may not have stored the one before. */
@@ -147,6 +153,7 @@ export class SnapshotSource {
       to,
       index,
       pages,
+      tally: this.#parts.machine.tally?.(),
       left: [],
       sent: [],
       dueMs: 0,
@@ -195,11 +202,23 @@ export class SnapshotSource {
   async #page(transfer: Transfer): Promise<readonly Row[] | undefined> {
     try {
       const { done, value } = await transfer.pages.next()
-      return done ? undefined : value
+      if (!done) {
+        transfer.tally?.add(value)
+        return value
+      }
+      // The iterator of a stopped transfer ends early, which is no sign of damage.
+      if (this.#transfer !== transfer) throw new ClusterError({ code: 'refused' }, 'this transfer of the state is over: start again')
+      // No receiver installs a snapshot without its last chunk, so this also protects those that check nothing.
+      const flaw = transfer.tally?.flaw()
+      if (flaw !== undefined) throw new StoreDamage(flaw)
+      return undefined
     } catch (error) {
       // After an error, the iterator would report its end, and the snapshot would lack the remaining rows. So the transfer ends.
       if (this.#transfer === transfer) this.stop()
-      throw error
+      if (damageOf(error) === undefined) throw error
+      this.#parts.onFatal(error)
+      // The receiver would take `storage_failed` for a failure of its own store, and stop.
+      throw new ClusterError({ code: 'refused' }, 'the state of this peer is damaged: ask the next leader')
     }
   }
 }

@@ -14,7 +14,7 @@ export interface BackupFeature extends Feature<BackupApi> {
 }
 
 export function buildBackup(
-  { pinset, agreed, peers, rows, emit }: Core,
+  { pinset, storeCheck, agreed, peers, rows, emit }: Core,
   { rules, names, objectionToRow }: Pick<RestoreParts, 'rules' | 'names' | 'objectionToRow'>
 ): BackupFeature {
   const { capabilities, nowMs } = peers
@@ -25,7 +25,10 @@ export function buildBackup(
   return {
     restoredLists: () => pinset.table(backupTable)?.lists ?? null,
     api: {
-      saveState: options => saveState({ ...shared, ledger }, options),
+      async *saveState(options) {
+        await storeCheck.passed()
+        yield* saveState({ ...shared, ledger }, options)
+      },
       restoreState: (page, options) => new Restoration({ ...shared, ledger, rows, rules, names, objectionToRow }, page, options).run(),
       reportBackup: (report, options) => reports.report(report, options),
       expectBackups: (withinMs, options) => reports.expect(withinMs, options)

@@ -47,7 +47,14 @@ export function buildFollowers(
   const challenges = new Challenges({ block, links: (cid, options) => kubo.links(cid, options), monotonicMs })
   const sizeOf = (cid: Cid, options: Abortable) => ipfs.sizes.toFetch(cid, options)
   const gateways = (options: Abortable) => gatewayUrls(core, options)
-  const builder = new ListBuilder({ pinset, block, sizeOf, requireKubo: options => kubo.id(options), clock })
+  const checkedPins = {
+    get: (cid: Cid) => pinset.get(cid),
+    // Followers remove what a list lacks. Unlike a plain list, an export fails if the store has lost a pin.
+    async *list() {
+      yield* (await pinset.exportSnapshot()).pins
+    }
+  }
+  const builder = new ListBuilder({ pinset: checkedPins, block, sizeOf, requireKubo: options => kubo.id(options), clock })
   const shared = { consensus, rpc: network, pinset, capabilities, blocks: kubo.blocks, isLeader, nowMs, requireState, emit, clock, log }
   const publisher = new Publisher({ ...shared, records, catalogue, followers, pinner, gateways, builder, restoredLists }, pace)
   const kubos = () => {
@@ -69,7 +76,7 @@ export function buildFollowers(
       sync.start()
       subscriptions.use(publisher.start())
     },
-    workers: [publisher.worker, pinner.worker, sync.worker]
+    workers: [publisher.worker, { ...pinner.worker, setUp: () => core.storeCheck.passed() }, sync.worker]
   }
 }
 

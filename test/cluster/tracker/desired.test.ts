@@ -4,6 +4,7 @@ import { CopyVerifier } from '../../../cluster/copies/verify.ts'
 import { holds } from '../../../cluster/placement/allocator.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import { DesiredPins } from '../../../cluster/tracker/desired.ts'
+import { systemClock } from '../../../src/runtime/clock.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { MemoryNetwork } from '../../support/memory-rpc.ts'
@@ -48,6 +49,8 @@ class Member {
       onReplaced: () => ({ [Symbol.dispose]: () => {} })
     }
     this.desired = new DesiredPins({
+      storeCheck: { hasPassed: true, passedRecently: async () => {} },
+      clock: systemClock,
       isHolder: pin => holds(id, pin),
       confirm: (...args) => verifier.confirm(...args),
       pinset,

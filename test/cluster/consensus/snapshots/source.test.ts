@@ -39,7 +39,10 @@ class World {
     }
     const clock = { ...systemClock, monotonicMs: () => this.nowMs, sleep }
     const log = openLog({ level: 'silent', name: 'test' })
-    this.source = new SnapshotSource({ rpc, state, clock, log, random: () => ++transfers }, { ...limits, bytesPerSecond })
+    this.source = new SnapshotSource(
+      { rpc, state, machine: {}, onFatal: assert.ifError, clock, log, random: () => ++transfers },
+      { ...limits, bytesPerSecond }
+    )
     this.source.serve()
   }
 
