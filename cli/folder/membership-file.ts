@@ -1,11 +1,13 @@
 /** `membership.json` says that this identity has been a member of a cluster. It lies outside `data`, so it outlasts the loss of that folder. */
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { MembershipRecord } from '../../cluster/peers/membership-record.ts'
+import type { startPeer } from '../../cluster/peer.ts'
 import { objectOf } from '../../src/api/json/fields.ts'
 import { multiaddr, text, textList } from '../../src/api/json/values.ts'
 import { readIfExists, syncFolder, writeAtomically } from '../../src/runtime/files.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
+
+type MembershipRecord = NonNullable<Parameters<typeof startPeer>[1]['joining']['membership']>
 
 export async function openMembershipFile(folder: string, self: PeerId): Promise<MembershipRecord> {
   const file = join(folder, 'membership.json')

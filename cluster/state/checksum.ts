@@ -11,7 +11,7 @@ import { StoreDamage } from './damage.ts'
 import { key, keyText } from './keys.ts'
 import { pins } from './pin-rows.ts'
 import { seal, unseal } from './seal.ts'
-import type { Range, Row, Rows, WriteOp } from './store.ts'
+import type { Row, Rows, WriteOp } from './store.ts'
 import { countKey, hashKey, PinTally, requestRowsVersion, type Summary, summaryOf } from './summary.ts'
 
 interface Checksum {
@@ -20,7 +20,6 @@ interface Checksum {
   readonly sum: number
 }
 
-export const wholeState: Range = { gte: Uint8Array.of(0), lt: Uint8Array.of(0xff) }
 const checksumName = 'p/checksum'
 const baselineName = 'p/baseline'
 /** The rows that begin with the applied index, with Raft and with etcd. */

@@ -5,7 +5,8 @@
 
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { type DiskFault, diskFaultOf } from '../../src/runtime/disk-fault.ts'
-import { keyText } from './keys.ts'
+import { damageOf } from './damage.ts'
+import { allKeys, keyText } from './keys.ts'
 import type { Engine, Range, Row, RowsOptions, Store, WriteOp, WriteOptions } from './store.ts'
 
 /** An engine. `batch` is called only after the last one has ended, and nothing is called after `close`. */
@@ -24,7 +25,7 @@ export interface Binding {
 }
 
 interface StoreHooks {
-  /** Called with the first write error, before any caller gets it. It must not throw. */
+  /** Called with the first write error or unreadable block, before any caller gets it. It must not throw. */
   readonly onFailure?: ((error: ClusterError) => void) | undefined
   /** Called after the last write, unless a write has failed. It must not reject. */
   readonly beforeClose?: (() => Promise<void>) | undefined
@@ -193,7 +194,9 @@ export class GroupCommitStore implements Store {
 
   async verifyFiles(): Promise<void> {
     this.#requireOpen()
-    for await (const _ of this.#binding.verifyFiles?.() ?? []) this.#requireOpen()
+    if (this.#binding.verifyFiles) for await (const _ of this.#binding.verifyFiles()) this.#requireOpen()
+    // The binding of RocksDB verifies a block in a point read, but not in a scan.
+    else for await (const page of this.pages(allKeys)) await this.getMany(page.map(([key]) => key))
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -268,7 +271,9 @@ export class GroupCommitStore implements Store {
     if (this.#failure) return
     const fault = diskFaultOf(error)
     const remedy = fault === null ? '' : `. ${remedies[fault]}`
-    this.#failure = new ClusterError({ code: 'storage_failed' }, `the store cannot write: ${messageOf(error)}${remedy}`, { cause: error })
+    this.#failure =
+      damageOf(error) ??
+      new ClusterError({ code: 'storage_failed' }, `the store cannot write: ${messageOf(error)}${remedy}`, { cause: error })
     this.#onFailure(this.#failure)
   }
 
@@ -301,6 +306,10 @@ export class GroupCommitStore implements Store {
     this.#calls++
     try {
       return await call
+    } catch (error) {
+      const damage = damageOf(error)
+      if (damage) this.#fail(damage)
+      throw damage ?? error
     } finally {
       if (--this.#calls === 0) this.#onIdle?.()
     }

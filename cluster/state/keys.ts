@@ -56,6 +56,8 @@
  */
 import type { Range } from './store.ts'
 
+export const allKeys: Range = { gte: Uint8Array.of(0), lt: Uint8Array.of(0xff) }
+
 const text = new TextEncoder()
 /** Encoded prefixes. There are only about a dozen, and every key begins with one. */
 const heads = new Map<string, Uint8Array>()

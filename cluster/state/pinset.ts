@@ -16,10 +16,10 @@ import type { Cid, Pin, PinFilter, StateExport } from '../../src/types.ts'
 import { type Admission, emptyAdmission, readAdmission } from './admission.ts'
 import { changesOf, classifyRows, rowsAfter, rowsMissing, trashChangesOf } from './agreed-rows.ts'
 import { type CallRecord, callKey, callsBefore, decodeCall, usedKey } from './calls.ts'
-import { checksumWrite, StateTally, wholeState } from './checksum.ts'
+import { checksumWrite, StateTally } from './checksum.ts'
 import { StoreDamage } from './damage.ts'
 import { Draft, type Loaded, type PinChange, type Registry } from './draft.ts'
-import { isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from './keys.ts'
+import { allKeys, isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from './keys.ts'
 import { entriesUnder, isOrdered, type ListingOptions, listed, type NameIndexEntry, requestedUnder } from './listing.ts'
 import { type Machines, readMachines } from './machines.ts'
 import { writeNote } from './notes.ts'
@@ -458,7 +458,7 @@ export class Pinset implements StateMachine, RowMachine {
   /** @throws StoreDamage before the first row, because a damaged key would look like a row that the other state lacks */
   async *missingIn(state: Pick<Rows, 'getMany' | 'rows'>): ReturnType<typeof rowsMissing> {
     const tally = this.tally()
-    for await (const page of this.#state.pages(wholeState)) tally.add(page)
+    for await (const page of this.#state.pages(allKeys)) tally.add(page)
     const flaw = tally.flaw()
     if (flaw !== undefined) throw new StoreDamage(flaw)
     yield* rowsMissing(this.#state, state, this.tables)

@@ -52,6 +52,6 @@ export interface Store extends Rows, AsyncDisposable {
   write(ops: readonly WriteOp[], options: WriteOptions): Promise<void>
   /** Deletes the rows in several batches, so not atomically. */
   clear(range: Range): Promise<void>
-  /** Verifies the checksums of the engine's files, if the engine does not do so as it reads. @throws StoreDamage */
+  /** Verifies the checksums of the engine's files, which its scans do not. A store in memory has none. @throws StoreDamage */
   verifyFiles?(): Promise<void>
 }

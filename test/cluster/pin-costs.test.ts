@@ -26,8 +26,9 @@ const bounds: Counts = {
   'Kubo pin/add': 3,
   'synced write': 3,
   'deferred write': 9,
-  'row written': 33,
-  'row read': 6
+  // Each peer writes one row and reads eight for the checksum of a batch. Under load, many pins share a batch.
+  'row written': 36,
+  'row read': 30
 }
 
 test('a pin for which no client waits needs only the messages of Raft, and one batch in each store', async t => {
@@ -39,7 +40,7 @@ test('a wait for the copies adds one call to each other holder, and one batch in
     await cluster.pin(cid)
     await Array.fromAsync(cluster.follow(cid, { isBlind: true }))
   })
-  assertWithin(costs, { ...bounds, 'call pins/copy': 2, 'unsynced write': 3, 'row read': 9 })
+  assertWithin(costs, { ...bounds, 'call pins/copy': 2, 'unsynced write': 3, 'row read': 33 })
 })
 
 /** Background work adds a fraction of a step to each pin, so only a whole further step fails. */

@@ -4,6 +4,7 @@
  * most of the time of a seed.
  */
 import type { ClusterMember, Consensus, ConsensusStatus, Proposed } from '../../cluster/consensus/consensus.ts'
+import { appliedWrite } from '../../cluster/consensus/log/marker.ts'
 import type { RaftConsensusParts } from '../../cluster/consensus/raft-consensus.ts'
 import { tables } from '../../cluster/features/features.ts'
 import type { PinChange } from '../../cluster/state/draft.ts'
@@ -102,7 +103,7 @@ export class AgreedLog {
       const { state, pinset } = await this.#opened
       const index = this.entries.length + 1
       const { writes, committed, results } = await pinset.apply([{ index, data }])
-      await this.#store.write(state.current.writes(writes), { sync: false })
+      await this.#store.write(state.current.writes(await withChecksum(pinset, writes, index)), { sync: false })
       const entry = { index, data, result: results[0] ?? new Uint8Array() }
       this.entries.push(entry)
       this.#touched = new Set()
@@ -158,6 +159,12 @@ export class AgreedLog {
     this.#changed.resolve()
     this.#changed = Promise.withResolvers()
   }
+}
+
+/** Adds the rows that Raft writes with each batch, because a peer checks its store. */
+async function withChecksum(machine: RaftConsensusParts['machine'], writes: readonly WriteOp[], index: number): Promise<WriteOp[]> {
+  const checksum = await machine.checksumWrite?.(writes, index)
+  return [...writes, appliedWrite({ index, term: 1 }), ...(checksum ? [checksum] : [])]
 }
 
 /** How one peer sees the log. */
@@ -318,7 +325,8 @@ export class ModelConsensus implements Consensus {
       if (entries.length > 2 && random.chance(0.2) && this.#log.sendsSnapshots) await this.#installSnapshot()
       else {
         const { writes, committed } = await machine.apply(entries)
-        await this.#store(this.#applied + entries.length, state.current.writes(writes), committed)
+        const index = this.#applied + entries.length
+        await this.#store(index, state.current.writes(await withChecksum(machine, writes, index)), committed)
       }
     }
   }

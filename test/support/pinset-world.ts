@@ -2,13 +2,14 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { appliedWrite } from '../../cluster/consensus/log/marker.ts'
 import { tables } from '../../cluster/features/features.ts'
 import { openStore } from '../../cluster/state/open-store.ts'
 import { encodeOperation, type PinOperation } from '../../cluster/state/operations.ts'
 import { Pinset } from '../../cluster/state/pinset.ts'
 import { recordOf } from '../../cluster/state/record.ts'
 import { Spaces } from '../../cluster/state/spaces.ts'
-import type { Store } from '../../cluster/state/store.ts'
+import type { Store, WriteOp } from '../../cluster/state/store.ts'
 import type { Pin, PinFilter } from '../../src/types.ts'
 import { AgreedRows } from './agreed-rows.ts'
 import { collect } from './stream.ts'
@@ -58,8 +59,14 @@ export class PinsetWorld implements AsyncDisposable {
     const { writes, committed } = await this.pinset.apply(
       operations.map(operation => ({ index: ++this.index, data: encodeOperation(operation) }))
     )
-    await this.store.write(this.state.current.writes(writes), { sync: false })
+    await this.write(writes, this.index)
     committed()
+  }
+
+  /** Stores a batch as consensus does: with its applied index and the checksum. */
+  async write(writes: readonly WriteOp[], index: number): Promise<void> {
+    const marks = [appliedWrite({ index, term: 1 }), await this.pinset.checksumWrite(writes, index)]
+    await this.store.write(this.state.current.writes([...writes, ...marks]), { sync: false })
   }
 
   async merge(...pins: Pin[]): Promise<void> {
@@ -83,7 +90,7 @@ export function engineOf(world: PinsetWorld, engine: string, rows = new AgreedRo
     const before = rows.changes.length
     rows.take(await world.pinset.plan(encodeOperation(operation), rows.index + 1))
     const { writes, committed } = await world.pinset.applyRows(rows.changes.slice(before))
-    await world.store.write(world.state.current.writes(writes), { sync: false })
+    await world.write(writes, rows.index)
     committed()
   }
 }

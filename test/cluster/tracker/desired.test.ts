@@ -4,9 +4,9 @@ import { CopyVerifier } from '../../../cluster/copies/verify.ts'
 import { holds } from '../../../cluster/placement/allocator.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import { DesiredPins } from '../../../cluster/tracker/desired.ts'
-import { systemClock } from '../../../src/runtime/clock.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
+import { ManualClock } from '../../support/manual-clock.ts'
 import { MemoryNetwork } from '../../support/memory-rpc.ts'
 import { examplePin } from '../../support/pins.ts'
 
@@ -27,6 +27,8 @@ class Member {
   readonly reportedKubos = new Map<PeerId, string | null>()
   readonly lost = new Set<PeerId>()
   readonly trackerCalls: string[] = []
+  readonly clock = new ManualClock()
+  readonly storeCheck = { hasPassed: true, passedRecently: async () => {} }
   readonly desired: DesiredPins
   #listeners = new Set<(changes: readonly PinChange[]) => void>()
 
@@ -49,8 +51,8 @@ class Member {
       onReplaced: () => ({ [Symbol.dispose]: () => {} })
     }
     this.desired = new DesiredPins({
-      storeCheck: { hasPassed: true, passedRecently: async () => {} },
-      clock: systemClock,
+      storeCheck: this.storeCheck,
+      clock: this.clock,
       isHolder: pin => holds(id, pin),
       confirm: (...args) => verifier.confirm(...args),
       pinset,
@@ -64,7 +66,7 @@ class Member {
       start: () => void this.trackerCalls.push('start'),
       [Symbol.asyncDispose]: async () => void this.trackerCalls.push('stop'),
       prefetch: () => {},
-      review: () => {},
+      review: () => void this.trackerCalls.push('review'),
       want: ({ version }: { version: number }) => void this.trackerCalls.push(`want ${version}`),
       release: (_cid: Cid, index: number) => void this.trackerCalls.push(`release ${index}`),
       recover: async () => 0,
@@ -274,4 +276,21 @@ test('a copy stays for a holder that has reported the same Kubo, also if that on
   assert.equal(await isSpare(first), true)
   first.reportedKubos.set(b, first.kuboId)
   assert.equal(await isSpare(first), false)
+})
+
+test('an unpin is deferred during the first check of the store, and resumes after it; then a seen removal needs no check', async () => {
+  const member = new Member(a, new MemoryNetwork())
+  const check = Promise.withResolvers<void>()
+  Object.assign(member.storeCheck, { hasPassed: false, passedRecently: () => check.promise })
+  member.desired.onStatus({ isAvailable: true, removedAt: null })
+  member.apply(undefined, 1)
+  assert.equal(await member.clock.settle(member.desired.isSpare(cid, {})), false)
+
+  check.resolve()
+  await member.clock.advance(1)
+  assert.equal(member.trackerCalls.at(-1), 'review')
+
+  Object.assign(member.storeCheck, { hasPassed: true, passedRecently: () => Promise.reject(new Error('damaged')) })
+  assert.equal(await member.desired.isSpare(cid, {}), true)
+  assert.equal(await member.desired.isSpare(inline('only missing'), {}), false)
 })

@@ -53,8 +53,7 @@ for (const [what, harm, said] of damages) {
     const before = await rows(store)
     await assert.rejects(
       peers.start(1, peers.found(1), { store }),
-      error =>
-        isFault(error, 'cannot_start') && said.test(error.message) && /let this peer join again with a new identity/.test(error.message)
+      error => isFault(error, 'cannot_start') && said.test(error.message) && /replace the peer/.test(error.message)
     )
     assert.deepEqual(await rows(store), before)
   })

@@ -3,8 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { SnapshotLimits } from '../../../../cluster/consensus/settings.ts'
 import { chunkEndpoint, packRows, unpackRows } from '../../../../cluster/consensus/snapshots/chunk.ts'
+import { key } from '../../../../cluster/state/keys.ts'
 import { PinCursor } from '../../../../src/api/pin-page.ts'
 import { isFault } from '../../../../src/errors.ts'
+import { cidBytes } from '../../../../src/text/codec.ts'
 import { testCid } from '../../../support/cids.ts'
 import { type TestPeer, TestPeers } from '../../../support/consensus.ts'
 import { logRows, pinAll } from '../../../support/consensus-pins.ts'
@@ -128,5 +130,35 @@ test('chunks that are damaged or missing are never taken for the state: it is fe
   const newcomer = await peers.start(4, peers.join(1), { snapshots: shortLog })
   await until('it has everything', () => newcomer.pinset.count === 300)
   assert.equal(damaged, 3)
+  assert.deepEqual(peers.fatal, [])
+})
+
+/** The only member, which has lost the row of a pin that is in no log any more. */
+async function damagedLeader(peers: TestPeers): Promise<TestPeer> {
+  const leader = await peers.start(1, peers.found(1), { snapshots: shortLog })
+  await pinAll(leader, 0, 60)
+  await until('the log is cut', async () => (await logRows(leader)) <= 22)
+  await leader.store.write([{ type: 'delete', key: key('0/s/', cidBytes(testCid('pin 7'))) }], { sync: true })
+  return leader
+}
+
+test('a damaged leader stops before the last chunk of its snapshot, and the receiver goes on', async () => {
+  await using peers = await TestPeers.open()
+  await damagedLeader(peers)
+  const newcomer = await peers.start(2, peers.join(1), { snapshots: shortLog })
+  await until('the transfer has ended', () => peers.fatal.length > 0 || newcomer.consensus.status().damagedSource)
+  assert.match(String(peers.fatal), /it has 59 pins instead of 60/)
+  assert.equal(peers.fatal.length, 1)
+  assert.equal(newcomer.pinset.count, 0)
+})
+
+test('COMPAT(0.4.0): a damaged snapshot from a leader that checks nothing is refused, and that leader is named', async () => {
+  await using peers = await TestPeers.open()
+  const leader = await damagedLeader(peers)
+  Object.assign(leader.pinset, { tally: undefined })
+  const { consensus, pinset } = await peers.start(2, peers.join(1), { snapshots: shortLog })
+  await until('the transfer has ended', () => pinset.count > 0 || consensus.status().damagedSource)
+  assert.equal(consensus.status().damagedSource, leader.id)
+  assert.equal(pinset.count, 0)
   assert.deepEqual(peers.fatal, [])
 })
