@@ -151,7 +151,8 @@ function unreachablePeers(peers: Peers, observed: Observed, restoring: Report['r
         'peer-unreachable',
         attributes,
         `${name} does not answer ${own}${silence}${reason}`,
-        'It catches up when it is back',
+        // The reason for a stop has its own remedy, and a damaged peer never comes back.
+        ...(end ? [] : ['It catches up when it is back']),
         ...advice
       )
     ]

@@ -137,7 +137,7 @@ export class GroupCommitStore implements Store {
     if (unwritten) return unwritten.type === 'put' ? unwritten.value : undefined
     const startMs = performance.now()
     if (this.#binding.getNow && startMs >= this.#asyncReadsUntilMs) {
-      const value = this.#binding.getNow(key)
+      const value = this.#getNow(key)
       const endMs = performance.now()
       if (endMs - startMs > slowReadMs) this.#asyncReadsUntilMs = endMs + asyncReadsMs
       return value
@@ -307,12 +307,25 @@ export class GroupCommitStore implements Store {
     try {
       return await call
     } catch (error) {
-      const damage = damageOf(error)
-      if (damage) this.#fail(damage)
-      throw damage ?? error
+      throw this.#failIfDamaged(error)
     } finally {
       if (--this.#calls === 0) this.#onIdle?.()
     }
+  }
+
+  #getNow(key: Uint8Array): Uint8Array | undefined {
+    try {
+      return this.#binding.getNow?.(key)
+    } catch (error) {
+      throw this.#failIfDamaged(error)
+    }
+  }
+
+  /** @returns the error to throw */
+  #failIfDamaged(error: unknown): unknown {
+    const damage = damageOf(error)
+    if (damage) this.#fail(damage)
+    return damage ?? error
   }
 
   #requireOpen(): void {

@@ -142,6 +142,8 @@ async function upgrade(consensus: 'raft' | 'etcd'): Promise<void> {
   }
   const versions = (await Array.fromAsync(client.peers())).map(({ version }) => version)
   assert.deepEqual(versions, [ownVersion(), ownVersion(), ownVersion()])
+  // A start checks the store, so a sum that has drifted fails here.
+  for (const number of [0, 1, 2]) await restart(number)
 }
 
 /** Whether each peer has caught up, and has a report from every member. */

@@ -55,6 +55,8 @@ export async function runModel(engine: Engine, seed: number): Promise<void> {
     const head = `TEST_SEED=${seed}, ${engine}, sequence ${number}, ${cluster.hasUnpinDelay ? 'with' : 'without'} unpin_delay:`
     throw new Error([head, ...steps.map((step, at) => `  ${at + 1}. ${step}`), message].join('\n'))
   }
+  // A start checks the store, so a sum that has drifted fails here.
+  for (const peer of peerNumbers) await cluster.restart(peer)
 }
 
 function anyOperation(random: Random): Operation {

@@ -9,7 +9,6 @@ import { isFault, messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
-import { damageOf } from '../../state/damage.ts'
 import type { Spaces } from '../../state/spaces.ts'
 import type { RowMachine } from '../../state/state-machine.ts'
 import type { Store } from '../../state/store.ts'
@@ -307,5 +306,5 @@ function readable<T>(read: () => T): T {
 /** This version cannot read what etcd has. The mirror stays as it is until an operator has acted. */
 function incompatible(error: unknown): never {
   if (error instanceof IncompatibleStateError || isFault(error, 'storage_failed')) throw error
-  throw damageOf(error) ?? new IncompatibleStateError(`what etcd has cannot be read: ${messageOf(error)}`, { cause: error })
+  throw new IncompatibleStateError(`what etcd has cannot be read: ${messageOf(error)}`, { cause: error })
 }

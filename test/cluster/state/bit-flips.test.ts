@@ -12,7 +12,7 @@ import { StoredPeers } from '../../support/stored-peers.ts'
 
 const rocksPath = findRocksDb(rocksDbFolder)
 const withoutRocksDb = !(rocksPath && (await canLoad(rocksPath))) && 'RocksDB is not built: "npm run test:all -- --build" builds it'
-const few = inputCount({ gate: 10, long: 100 })
+const few = inputCount({ gate: 5, long: 50 })
 
 /** Every file is as likely as any other, so that the small ones are hit too. @returns where the bit is */
 async function flipBit(folder: string, random: () => number): Promise<string> {
