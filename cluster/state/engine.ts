@@ -5,7 +5,8 @@
 
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { type DiskFault, diskFaultOf } from '../../src/runtime/disk-fault.ts'
-import { keyText } from './keys.ts'
+import { damageOf } from './damage.ts'
+import { allKeys, keyText } from './keys.ts'
 import type { Engine, Range, Row, RowsOptions, Store, WriteOp, WriteOptions } from './store.ts'
 
 /** An engine. `batch` is called only after the last one has ended, and nothing is called after `close`. */
@@ -18,7 +19,16 @@ export interface Binding {
   batch(ops: readonly WriteOp[], sync: boolean): Promise<void>
   /** Rows as of this call. `limit` -1: all. */
   iterate(range: Range, options: { readonly reverse: boolean; readonly limit: number; readonly keysOnly?: boolean }): RowIterator
+  /** Verifies one file in each step. @throws StoreDamage */
+  verifyFiles?(): AsyncIterable<void>
   close(): Promise<void>
+}
+
+interface StoreHooks {
+  /** Called with the first write error or unreadable block, before any caller gets it. It must not throw. */
+  readonly onFailure?: ((error: ClusterError) => void) | undefined
+  /** Called after the last write, unless a write has failed. It must not reject. */
+  readonly beforeClose?: (() => Promise<void>) | undefined
 }
 
 export interface RowIterator {
@@ -65,6 +75,7 @@ const remedies: Readonly<Record<DiskFault, string>> = {
 export class GroupCommitStore implements Store {
   readonly #binding: Binding
   readonly #onFailure: (error: ClusterError) => void
+  readonly #beforeClose: StoreHooks['beforeClose']
   /** Calls into the binding that have not returned. A close waits for them. */
   #calls = 0
   #onIdle: (() => void) | undefined
@@ -84,10 +95,10 @@ export class GroupCommitStore implements Store {
   #failure: ClusterError | undefined
   #closing: Promise<void> | undefined
 
-  /** @param onFailure called with the first write error, before any caller gets it; must not throw */
-  constructor(binding: Binding, { onFailure = () => {} }: { readonly onFailure?: ((error: ClusterError) => void) | undefined } = {}) {
+  constructor(binding: Binding, { onFailure = () => {}, beforeClose }: StoreHooks = {}) {
     this.#binding = binding
     this.#onFailure = onFailure
+    this.#beforeClose = beforeClose
   }
 
   get engine(): Engine {
@@ -126,7 +137,7 @@ export class GroupCommitStore implements Store {
     if (unwritten) return unwritten.type === 'put' ? unwritten.value : undefined
     const startMs = performance.now()
     if (this.#binding.getNow && startMs >= this.#asyncReadsUntilMs) {
-      const value = this.#binding.getNow(key)
+      const value = this.#getNow(key)
       const endMs = performance.now()
       if (endMs - startMs > slowReadMs) this.#asyncReadsUntilMs = endMs + asyncReadsMs
       return value
@@ -181,6 +192,13 @@ export class GroupCommitStore implements Store {
     }
   }
 
+  async verifyFiles(): Promise<void> {
+    this.#requireOpen()
+    if (this.#binding.verifyFiles) for await (const _ of this.#binding.verifyFiles()) this.#requireOpen()
+    // The binding of RocksDB verifies a block in a point read, but not in a scan.
+    else for await (const page of this.pages(allKeys)) await this.getMany(page.map(([key]) => key))
+  }
+
   [Symbol.asyncDispose](): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -195,6 +213,7 @@ export class GroupCommitStore implements Store {
     const open = [...this.#iterators]
     this.#iterators.clear()
     await Promise.all(open.map(iterator => iterator.end()))
+    if (!this.#failure) await this.#beforeClose?.()
     await this.#binding.close()
   }
 
@@ -252,7 +271,9 @@ export class GroupCommitStore implements Store {
     if (this.#failure) return
     const fault = diskFaultOf(error)
     const remedy = fault === null ? '' : `. ${remedies[fault]}`
-    this.#failure = new ClusterError({ code: 'storage_failed' }, `the store cannot write: ${messageOf(error)}${remedy}`, { cause: error })
+    this.#failure =
+      damageOf(error) ??
+      new ClusterError({ code: 'storage_failed' }, `the store cannot write: ${messageOf(error)}${remedy}`, { cause: error })
     this.#onFailure(this.#failure)
   }
 
@@ -285,9 +306,26 @@ export class GroupCommitStore implements Store {
     this.#calls++
     try {
       return await call
+    } catch (error) {
+      throw this.#failIfDamaged(error)
     } finally {
       if (--this.#calls === 0) this.#onIdle?.()
     }
+  }
+
+  #getNow(key: Uint8Array): Uint8Array | undefined {
+    try {
+      return this.#binding.getNow?.(key)
+    } catch (error) {
+      throw this.#failIfDamaged(error)
+    }
+  }
+
+  /** @returns the error to throw */
+  #failIfDamaged(error: unknown): unknown {
+    const damage = damageOf(error)
+    if (damage) this.#fail(damage)
+    return damage ?? error
   }
 
   #requireOpen(): void {

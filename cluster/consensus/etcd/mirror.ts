@@ -223,7 +223,9 @@ export class Mirror {
     // Deleting all keys is a cleanup of etcd or a mistake. Neither is a reason to unpin everything.
     if (metadata.clusterId !== before.clusterId) this.#requireCluster(undefined, null)
     const step = await machine.applyRows(rows).catch(error => incompatible(error))
-    await store.write(state.current.writes([...step.writes, ...metadataWrites(before, metadata)]), { sync: false })
+    const writes = [...step.writes, ...metadataWrites(before, metadata)]
+    writes.push(await machine.checksumWrite(writes, index))
+    await store.write(state.current.writes(writes), { sync: false })
     step.committed()
     this.#advanceTo(metadata)
   }
