@@ -11,11 +11,10 @@ import { cpSync, mkdtempDisposableSync, readdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { prepareKubo } from '../cli/up/local-kubo.ts'
 import { bin } from '../test/support/command.ts'
 import { Daemons } from '../test/support/daemons.ts'
 import { killOnExit } from '../test/support/kill-on-exit.ts'
-import { kuboProgram } from '../test/support/kubo.ts'
+import { kuboProgram, prepareTestKubo } from '../test/support/kubo.ts'
 import { freePorts } from '../test/support/ports.ts'
 import { until } from '../test/support/until.ts'
 import { median } from './processes.ts'
@@ -46,7 +45,7 @@ async function backUp(): Promise<string> {
   const [program, [rpc, gateway, swarm]] = await Promise.all([kuboProgram(), freePorts()])
   // Pebble does not sync a file for each block.
   await run(program, ['init', '--profile', 'test,pebbleds'])
-  await prepareKubo(program, repository, { rpc, gateway, swarm })
+  await prepareTestKubo(program, repository, { rpc, gateway, swarm })
   const cid = await run(program, ['add', '-Qr', '--hidden', '--pin=false', tree])
   const kubo = killOnExit(spawn(program, ['daemon'], { env, stdio: 'ignore' }))
   owned.defer(async () => void (kubo.kill() && (await once(kubo, 'exit'))))

@@ -19,7 +19,6 @@ import { promisify } from 'node:util'
 import { encode as encodeNode } from '@ipld/dag-pb'
 import Table from 'cli-table3'
 import { CID } from 'multiformats/cid'
-import { prepareKubo } from '../cli/up/local-kubo.ts'
 import { carHeader } from '../src/blocks/car.ts'
 import { sectionHead } from '../src/blocks/sections.ts'
 import { cidFromBytes } from '../src/text/codec.ts'
@@ -27,7 +26,7 @@ import type { Cid } from '../src/types.ts'
 import { bin } from '../test/support/command.ts'
 import { Daemons } from '../test/support/daemons.ts'
 import { killOnExit } from '../test/support/kill-on-exit.ts'
-import { kuboProgram } from '../test/support/kubo.ts'
+import { kuboProgram, prepareTestKubo } from '../test/support/kubo.ts'
 import { freePorts } from '../test/support/ports.ts'
 import { Seaweed, withoutSeaweed } from '../test/support/seaweed.ts'
 import { until } from '../test/support/until.ts'
@@ -93,7 +92,7 @@ async function filled(repository: string): Promise<Record<Shape, Cid>> {
 /** A Kubo on this repository, and one peer. */
 async function startPeer(repository: string) {
   const [rpc, gateway, swarm] = await freePorts()
-  await prepareKubo(program, repository, { rpc, gateway, swarm })
+  await prepareTestKubo(program, repository, { rpc, gateway, swarm })
   const kubo = killOnExit(spawn(program, ['daemon'], { env: { ...process.env, IPFS_PATH: repository }, stdio: 'ignore' }))
   owned.defer(async () => void (kubo.kill() && (await once(kubo, 'exit'))))
   const daemons = owned.use(await Daemons.open({ peers: 1 }))

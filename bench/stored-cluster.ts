@@ -7,14 +7,14 @@ import { Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { initFolder } from '../cli/folder/peer-folder.ts'
-import { kuboIsUp, prepareKubo } from '../cli/up/local-kubo.ts'
+import { kuboIsUp } from '../cli/up/local-kubo.ts'
 import type { Block } from '../src/blocks/types.ts'
 import { FlotillaClient } from '../src/client/node-client.ts'
 import { batches } from '../src/runtime/batches.ts'
 import type { PeerHealth } from '../src/types.ts'
 import { DaemonProcess } from '../test/support/daemon-process.ts'
 import { blockOf } from '../test/support/dags.ts'
-import { emptyRepository, kuboProgram, TestKubo } from '../test/support/kubo.ts'
+import { emptyRepository, kuboProgram, prepareTestKubo, TestKubo } from '../test/support/kubo.ts'
 import { kuboClient } from '../test/support/kubo-client.ts'
 import { examplePin } from '../test/support/pins.ts'
 
@@ -190,7 +190,7 @@ export class StoredCluster implements AsyncDisposable {
     await run('rm', ['-rf', peer, kubo])
     await initFolder(peer, {}, { force: true, variables: {} })
     const ports = { rpc: this.#port(number, 'rpc'), gateway: this.#port(number, 'gateway'), swarm: this.#port(number, 'swarm') }
-    await prepareKubo(await kuboProgram(), kubo, ports)
+    await prepareTestKubo(await kuboProgram(), kubo, ports)
     for (const name of ['blocks', 'datastore']) await rm(join(kubo, name), { recursive: true })
     await cp(join(content, 'datastore'), join(kubo, 'datastore'), { recursive: true })
     await linkBlocks(content, kubo)

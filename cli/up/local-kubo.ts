@@ -5,6 +5,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { KuboRPCClient } from 'kubo-rpc-client'
+import { applySync } from '../../src/kubo/datastore.ts'
 import { missingSettings } from '../../src/kubo/recommended-settings.ts'
 import { variablesFor } from './program-variables.ts'
 
@@ -36,6 +37,7 @@ export async function prepareKubo(binary: string, folder: string, { rpc, gateway
   config.Routing = { ...config.Routing, Type: 'none', DelegatedRouters: [] }
   config.Ipns = { ...config.Ipns, DelegatedPublishers: [] }
   for (const { key, value } of missingSettings(config)) setSetting(config, key, value)
+  applySync(config)
   if (isNew) config.Datastore = { ...config.Datastore, StorageMax: '100GB' }
   await writeFile(file, `${JSON.stringify(config, null, 2)}\n`, { mode: 0o600 })
 }

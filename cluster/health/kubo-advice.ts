@@ -1,4 +1,5 @@
 /** Advice on the versions and settings of the Kubos. The cluster works without it, so it comes as notes, which raise no alert. */
+import { syncChoiceKey } from '../../src/kubo/datastore.ts'
 import { configCommand, recommendedSettings } from '../../src/kubo/recommended-settings.ts'
 import { isAtLeast, recommendedKubo } from '../../src/kubo/versions.ts'
 import type { HealthView } from './feature-health.ts'
@@ -10,6 +11,8 @@ interface Advice {
   readonly text: string
 }
 
+const useFlatfs = 'Once other peers have its pins, give it a new repository with the default datastore, flatfs'
+
 const advice: readonly Advice[] = [
   {
     applies: ({ isRpcExposed }) => isRpcExposed,
@@ -18,6 +21,18 @@ const advice: readonly Advice[] = [
   {
     applies: ({ version }) => isAtLeast(version, recommendedKubo) === false,
     text: `upgrade Kubo to ${recommendedKubo} or later, because older versions can crash on unusual content`
+  },
+  {
+    applies: ({ lacksSync }) => lacksSync,
+    text: `it does not sync blocks, so a power cut can empty acknowledged files. Set "sync" to true in Datastore.Spec ("ipfs config edit") and restart Kubo, or accept the risk with "ipfs config --json ${syncChoiceKey} false"`
+  },
+  {
+    applies: ({ blockstore }) => blockstore === 'pebbleds',
+    text: `its blocks are in Pebble, where a corrupt one crashes Kubo and cannot be repaired, and removed ones stay on the disk until a compaction. ${useFlatfs}`
+  },
+  {
+    applies: ({ blockstore }) => blockstore === 'badgerds' || blockstore === 'levelds',
+    text: `its blocks are in a database, where removed ones stay on the disk until a compaction, even after a takedown. ${useFlatfs}`
   },
   ...recommendedSettings.map(
     (setting): Advice => ({

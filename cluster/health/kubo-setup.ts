@@ -1,5 +1,6 @@
 /** Polls Kubo for its version, and for settings that harm the cluster or need advice. The result goes into this peer's report. */
 
+import { blockstoreType, lacksSync } from '../../src/kubo/datastore.ts'
 import { missingSettings, settingOf } from '../../src/kubo/recommended-settings.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import { isLocalOnly } from '../../src/text/address.ts'
@@ -67,10 +68,13 @@ export class KuboSetup {
 function findingsIn(config: object, settings: KuboSetupSettings): Partial<Section> {
   const disabledBitswap = ['Bitswap.Libp2pEnabled', 'Bitswap.ServerEnabled'].filter(key => settingOf(config, key) === false)
   const missing = missingSettings(config).flatMap(({ key, kind }) => (kind === 'network' ? [] : key))
+  const blockstore = blockstoreType(config) ?? 'flatfs'
   const highWater = settingOf(config, 'Swarm.ConnMgr.HighWater') ?? defaultHighWater
   return {
     ...(disabledBitswap.length > 0 && { disabledBitswap }),
     ...(missing.length > 0 && { missingSettings: missing }),
+    ...(blockstore !== 'flatfs' && { blockstore }),
+    ...(lacksSync(config) && { lacksSync: true }),
     ...(settingOf(config, 'Datastore.StorageMax') === '10GB' && { hasDefaultStorageMax: true }),
     ...(settingOf(config, 'Swarm.ConnMgr.Type') !== 'none' && typeof highWater === 'number' && { highWater }),
     ...(isRpcExposed(config, settings) && { isRpcExposed: true })

@@ -54,6 +54,9 @@ const shape = z.object({
       disabledBitswap: z.array(z.string()).optional(),
       /** The keys of the recommended settings that it lacks. */
       missingSettings: z.array(z.string()).optional(),
+      /** The type of the datastore that has its blocks, unless that is flatfs. */
+      blockstore: z.string().optional(),
+      lacksSync: z.boolean().optional(),
       hasDefaultStorageMax: z.boolean().optional(),
       /** It closes connections above this number (`Swarm.ConnMgr.HighWater`). */
       highWater: z.number().optional(),

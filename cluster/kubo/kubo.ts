@@ -128,6 +128,11 @@ export class Kubo implements AsyncDisposable {
     this.providing = new Providing(this.#transport)
   }
 
+  /** See {@link Transport.onDisconnect}. */
+  onDisconnect(listener: () => void): void {
+    this.#transport.onDisconnect(listener)
+  }
+
   get pinRequests(): PinRequests {
     return { ...this.#pinRequests }
   }

@@ -76,6 +76,16 @@ export class Transport implements AsyncDisposable {
   }
 
   /**
+   * Calls `listener` when the other side ends a connection unannounced, for as long as this transport lives. Kubo does that when it stops,
+   * so this reveals a restart between two heartbeats.
+   */
+  onDisconnect(listener: () => void): void {
+    this.#agent.on('disconnect', (_origin, _targets, { code }) => {
+      if (code === 'UND_ERR_SOCKET' || code === 'ECONNRESET') listener()
+    })
+  }
+
+  /**
    * Like {@link call}, but returns Kubo's errors instead of throwing them.
    * @throws ClusterError `kubo_unreachable`, or `timeout` ({@link hasStalled})
    */

@@ -5,9 +5,11 @@ import type { Cid } from '../../src/types.ts'
 import { BlockTransfer } from '../content/block-transfer.ts'
 import { DamageReports } from '../content/damage-reports.ts'
 import { DiskReserve } from '../content/disk-reserve.ts'
+import { FailedReads } from '../content/failed-reads.ts'
 import { KuboBlocks } from '../content/kubo-blocks.ts'
 import { type OtherMember, ProxyService } from '../content/proxy-service.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
+import { Repairer } from '../tracker/repairer.ts'
 import type { LowerLayers } from './lower-layers.ts'
 import type { PeersParts } from './peers.ts'
 
@@ -18,12 +20,13 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts) {
   const reserve = new DiskReserve({ kubo: ipfs.kubo, reserveBytes: () => ipfs.informer.watchSpace()?.reserveBytes ?? 0 })
   const { batches, replacer } = ipfs.kubo
   const isDenied = (cid: Cid) => features.parts.hooks.denials.isDenied(cid)
+  const seemsWhole = async (root: Cid): Promise<boolean> => {
+    const record = await ipfs.records.get(root)
+    return record?.isPinned === true && !record.isDamaged && record.version > 0
+  }
   const reports = new DamageReports({
     rpc: network,
-    async seemsWhole(root) {
-      const record = await ipfs.records.get(root)
-      return record?.isPinned === true && !record.isDamaged && record.version > 0
-    },
+    seemsWhole,
     isIntact: (block, options) => replacer.isIntact(block, options),
     check: async cid => (await ipfs.tracker.recover({ cid })) > 0 || (await ipfs.records.get(cid))?.isDamaged === true,
     tasks,
@@ -52,7 +55,19 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts) {
     },
     farHolder: (block, options) => blocks.farHolder(block, options)
   }
-  return { blocks, memberBlocks, failover: buildProxyService(lower, roster) }
+  const repairer = new Repairer({ kubo: ipfs.kubo, members: () => memberBlocks, isDenied, clock })
+  const failedReads = new FailedReads({
+    rpc: network,
+    kubo: ipfs.kubo,
+    seemsWhole,
+    isIntact: (block, options) => replacer.isIntact(block, options),
+    reportDamage: block => reports.send(self, [block]),
+    replace: (cid, { signal }) => repairer.replaceStored({ cid, mode: 'direct' }, { signal, onProgress() {} }),
+    tasks,
+    clock
+  })
+  failedReads.start()
+  return { blocks, memberBlocks, failedReads, failover: buildProxyService(lower, roster) }
 }
 
 function buildProxyService(

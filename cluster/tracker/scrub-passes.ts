@@ -25,6 +25,8 @@ export interface ScrubPassesParts extends Pick<ReconcilerParts, 'wanted'> {
 
 export interface ScrubOptions {
   readonly marks?: ScrubMarks
+  /** Called for each copy with a bad block. */
+  readonly onDamage?: (() => void) | undefined
   /** Awaited after each round of reads, also after one that has failed. */
   readonly afterRound: (round: { readonly bytes: number; readonly workedMs: number }) => Promise<void>
   readonly signal: AbortSignal

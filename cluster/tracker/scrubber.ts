@@ -2,8 +2,8 @@
  * Finds damaged copies by hashing all their blocks, and records the damage. That Kubo lists a pin proves nothing: a disk may have lost or
  * changed blocks, and a file that was added with `--nocopy` may have been moved.
  *
- * All copies are checked in passes (`scrub-passes.ts`). A single copy is also checked on request, and before another peer removes its own.
- * Such a check reads every block, whatever a pass has found.
+ * All copies are checked in passes (`scrub-passes.ts`), and a few after a start (`scrub-after-start.ts`). A single copy is also checked on
+ * request, and before another peer removes its own. Such a check reads every block, whatever a pass has found.
  */
 import { isFault, messageOf } from '../../src/errors.ts'
 import { type Abortable, Limit, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
@@ -15,6 +15,7 @@ import type { CheckOptions, CopyChecker } from '../kubo/copy-checker.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import type { ReconcilerParts } from './reconciler.ts'
 import type { CopyRecord } from './records.ts'
+import { StartCheck } from './scrub-after-start.ts'
 import { restMsAfter, type ScrubOptions, ScrubPasses, type ScrubPassesParts } from './scrub-passes.ts'
 
 export interface ScrubberParts
@@ -51,6 +52,7 @@ const verificationsMax = 16
 const validityFactor = 3
 
 export class Scrubber {
+  readonly startCheck: StartCheck
   readonly #parts: ScrubberParts
   readonly #validityMs: number
   readonly #passes: ScrubPasses
@@ -73,6 +75,12 @@ export class Scrubber {
       this.#hasOverflowed = false
     }
     this.#passes = new ScrubPasses({ ...parts, onStart, scrub: (open, options) => this.#scrub(open, options) })
+    this.startCheck = new StartCheck({
+      ...parts,
+      requestPass: () => this.requestPass(),
+      // A postponed copy may be the one at which Kubo crashes, and has its own retries.
+      check: async (cid, options) => (this.#postponed.has(cid) ? undefined : this.#checkInRounds(new Set([cid]), options))
+    })
   }
 
   /** Why some or all copies cannot be checked. Empty if they can. */
@@ -202,7 +210,7 @@ export class Scrubber {
   }
 
   /** The read is not shared with `check`, whose caller must not get the result of one that began earlier. */
-  async #checkInRounds(open: Set<Cid>, { marks, afterRound, signal }: ScrubOptions): Promise<void> {
+  async #checkInRounds(open: Set<Cid>, { marks, afterRound, onDamage, signal }: ScrubOptions): Promise<void> {
     const { clock } = this.#parts
     let start = { ms: clock.monotonicMs(), bytes: 0 }
     const endRound = async (bytes: number) => {
@@ -210,7 +218,7 @@ export class Scrubber {
       start = { ms: clock.monotonicMs(), bytes }
     }
     try {
-      await this.#checkAll(open, { intact: marks, onProgress: ({ bytes }) => endRound(bytes), signal })
+      await this.#checkAll(open, { intact: marks, onProgress: ({ bytes }) => endRound(bytes), onDamage, signal })
     } catch (error) {
       if (isFault(error, 'kubo_error')) await endRound(start.bytes)
       throw error
@@ -229,7 +237,7 @@ export class Scrubber {
   }
 
   /** Deletes each CID from `open` once it has a verdict, or needs none. @returns the intact copies */
-  async #checkAll(open: Set<Cid>, options: CheckOptions): Promise<readonly KuboPin[]> {
+  async #checkAll(open: Set<Cid>, options: CheckOptions & Pick<ScrubOptions, 'onDamage'>): Promise<readonly KuboPin[]> {
     const { kubo, records, isOwned } = this.#parts
     const close = (cid: Cid) => {
       open.delete(cid)
@@ -246,6 +254,7 @@ export class Scrubber {
     for await (const { pin, damage } of kubo.checker.verdicts(pins, options)) {
       this.#refusal = ''
       close(pin.cid)
+      if (damage !== null) options.onDamage?.()
       const record = copies.get(pin.cid)
       const error = damage ?? (record?.isDamaged ? record.error : null)
       if (error === null) intact.push(pin)

@@ -34,7 +34,7 @@ export interface TrackerParts extends Pick<FetchMonitorParts, 'space' | 'onNoSpa
     RepairerParts['kubo'] &
     FetchMonitorParts['kubo'] &
     ScrubberParts['kubo'] &
-    Pick<Kubo, 'id' | 'version' | 'pins'>
+    Pick<Kubo, 'id' | 'version' | 'pins' | 'onDisconnect'>
   readonly store: Store
   /** The pins that this peer should hold, in the order of CID bytes, after `after`. */
   readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
@@ -255,6 +255,7 @@ export class KuboTracker implements Tracker {
 
   start(): void {
     this.#isStarted = true
+    this.#parts.kubo.onDisconnect(() => this.#scrubber.startCheck.request())
     const { clock } = this.#parts
     this.#tasks.spawn(
       clock,
@@ -264,6 +265,7 @@ export class KuboTracker implements Tracker {
       this.#reconciler.reviewWorker,
       this.#scheduler.worker,
       this.#scrubber.worker,
+      this.#scrubber.startCheck.worker,
       this.#scrubber.retryWorker
     )
   }
@@ -464,6 +466,7 @@ export class KuboTracker implements Tracker {
     queue.resume()
     this.#parts.onKuboChange()
     if (!wasAway) return
+    this.#scrubber.startCheck.request()
     this.#writeFailures.clear()
     this.#kuboBackMs = this.#parts.clock.monotonicMs()
     this.#reconciler.requestSweep()

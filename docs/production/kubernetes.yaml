@@ -73,6 +73,7 @@ data:
     ipfs config --json Internal.Bitswap.MaxOutstandingBytesPerPeer 8388608
     ipfs config --json Discovery.MDNS.Enabled false
     ipfs config --json Swarm.DisableNatPortMap true
+    [ "$(ipfs config Datastore.Spec.flotillaSync 2>/dev/null)" = false ] && value=false || value=true; sed -i -E "/^  .Datastore.:/,/^  [}]/ { /^ *.sync.:/ s/true|false/$value/; }" "$IPFS_PATH/config"
     # Pods have private addresses, which the profile "server" would block.
     ipfs config --json Swarm.AddrFilters '[]'
     ipfs config --json Addresses.NoAnnounce '[]'

@@ -10,3 +10,4 @@ ipfs config --json Datastore.WriteThrough true
 ipfs config --json Internal.Bitswap.MaxOutstandingBytesPerPeer 8388608
 ipfs config --json Discovery.MDNS.Enabled false
 ipfs config --json Swarm.DisableNatPortMap true
+[ "$(ipfs config Datastore.Spec.flotillaSync 2>/dev/null)" = false ] && value=false || value=true; sed -i -E "/^  .Datastore.:/,/^  [}]/ { /^ *.sync.:/ s/true|false/$value/; }" "$IPFS_PATH/config"

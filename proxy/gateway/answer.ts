@@ -20,11 +20,14 @@ interface AnswerParts {
   /** In the order in which to ask them now. */
   sources(): readonly Source[]
   send(request: KuboRequest, source: Source, signal: AbortSignal, hasFallback: boolean): Promise<KuboResponse>
+  /** Called if a source stalls or fails in the body. */
+  onFailedRead(source: Source): void
   readonly signal: AbortSignal
 }
 
 /** Ends a download whose sources keep failing after a few bytes. */
 const resumesMax = 16
+const carErrorEnd = 'CAR stream truncated, response is incomplete]'
 
 export class StreamedAnswer extends Readable {
   readonly statusCode: number
@@ -101,9 +104,11 @@ export class StreamedAnswer extends Readable {
   }
 
   /** @param unsent gives the part of a chunk that the reader does not have yet */
-  #readFrom(response: KuboResponse, { gateway }: Source, unsent: (chunk: Buffer) => Buffer, isCaughtUp = () => true): void {
+  #readFrom(response: KuboResponse, source: Source, unsent: (chunk: Buffer) => Buffer, isCaughtUp = () => true): void {
+    const { gateway } = source
     const startBytes = this.bytes
     let hasArrived = false
+    let isTruncated = false
     this.#response = response
     const fail = (error: Error) => {
       silence[Symbol.dispose]()
@@ -114,6 +119,7 @@ export class StreamedAnswer extends Readable {
       if (this.bytes > startBytes) this.#failed.clear()
       else this.#failed.add(gateway)
       gateway.record(false)
+      this.#parts.onFailedRead(source)
       this.#failure = error
       if (this.#isWanted) void this.#resume(error)
     }
@@ -124,12 +130,14 @@ export class StreamedAnswer extends Readable {
         hasArrived = false
         return isActive
       },
+      onStall: () => this.#parts.onFailedRead(source),
       onSilent: fail
     })
     const onData = (chunk: Buffer) => {
       hasArrived = true
       if (this.#response !== response) return
       try {
+        isTruncated = isTruncatedArchive(response, chunk)
         this.#pace.count(chunk.length)
         this.#pass(unsent(chunk))
       } catch (error) {
@@ -142,6 +150,7 @@ export class StreamedAnswer extends Readable {
       if (!isCaughtUp()) return fail(new Error('its response is shorter than the first one'))
       this.#response = undefined
       this.rawTrailers = response.rawTrailers
+      if (isTruncated) this.#parts.onFailedRead(source)
       this.push(null)
     })
     // Every response closes, and an error costs a stack trace.
@@ -183,4 +192,12 @@ export class StreamedAnswer extends Readable {
     }
     this.destroy(failure)
   }
+}
+
+/** If Kubo fails within an archive, it appends a message and ends the response as usual. A whole TAR archive ends with zeros. */
+export function isTruncatedArchive({ statusCode, headers }: KuboResponse, lastChunk: Buffer): boolean {
+  const type = headers['content-type'] ?? ''
+  if (statusCode !== 200 || lastChunk.length === 0) return false
+  if (type === 'application/x-tar') return lastChunk.at(-1) !== 0
+  return type.startsWith('application/vnd.ipld.car') && lastChunk.includes(carErrorEnd, -carErrorEnd.length)
 }

@@ -15,6 +15,8 @@ export type SourceKind = 'own' | 'holder' | 'fetched'
 export interface Source {
   readonly kind: SourceKind
   readonly gateway: KuboGateway
+  /** The member whose Kubo it is. `undefined` for a further configured gateway. */
+  readonly peer: PeerId | undefined
 }
 
 interface KuboGatewaysParts {
@@ -50,7 +52,7 @@ export class KuboGateways implements Disposable {
     const fetching = this.#configured
       .slice(0, isOwnOnly ? 1 : undefined)
       .filter(gateway => !holding.some(source => source.gateway === gateway))
-      .map((gateway): Source => ({ kind: 'fetched', gateway }))
+      .map((gateway): Source => ({ kind: 'fetched', gateway, peer: this.isFallback(gateway) ? undefined : this.#content.self }))
     for (const { gateway } of [...holding, ...fetching]) gateway.recheckIfDown()
     const upFirst = (a: Source, b: Source) => Number(a.gateway.isDown) - Number(b.gateway.isDown)
     return [...holding.sort(upFirst), ...fetching.sort(upFirst)]
@@ -69,10 +71,10 @@ export class KuboGateways implements Disposable {
   #sourceOf(peer: PeerId): Source | undefined {
     const content = this.#content
     const [own] = this.#configured
-    if (peer === content.self) return own && { kind: 'own', gateway: own }
+    if (peer === content.self) return own && { kind: 'own', gateway: own, peer }
     const gateway = this.#members.get(peer) ?? new KuboGateway(routeToMember(peer, content), this.#closing.signal)
     this.#members.set(peer, gateway)
-    return { kind: 'holder', gateway }
+    return { kind: 'holder', gateway, peer }
   }
 }
 

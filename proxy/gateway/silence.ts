@@ -6,6 +6,8 @@ export interface SilenceWatch {
   hasFallback(): boolean
   /** Called at each interval: whether bytes have arrived since the last call, or nobody waits for any. */
   isActive?(): boolean
+  /** Called after the first interval of each silence. Kubo waits like this for a block that it cannot read. */
+  onStall(): void
   onSilent(error: Error): void
 }
 
@@ -14,11 +16,15 @@ const intervalMs = 3_000
 /** Longer than Kubo's own timeout, which gives up after 30 s without a block. */
 const idleTimeoutMs = 120_000
 
-export function watchSilence(gateway: Pick<KuboGateway, 'checkHealth'>, { hasFallback, isActive, onSilent }: SilenceWatch): Disposable {
+export function watchSilence(
+  gateway: Pick<KuboGateway, 'checkHealth'>,
+  { hasFallback, isActive, onStall, onSilent }: SilenceWatch
+): Disposable {
   let silentMs = 0
   let isOver = false
   const check = async () => {
     silentMs = isActive?.() ? 0 : silentMs + intervalMs
+    if (silentMs === intervalMs) onStall()
     if (silentMs >= idleTimeoutMs) return onSilent(new Error(`it sent nothing for ${idleTimeoutMs / 1_000} s`))
     if (silentMs === 0 || !hasFallback() || (await gateway.checkHealth()) || isOver) return
     if (isActive?.()) silentMs = 0

@@ -3,8 +3,9 @@ import type { ContentApi } from '../../src/api/gateway.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { gatewayAdvice } from '../../src/kubo/gateway.ts'
 import { recycle } from '../../src/runtime/chunks.ts'
+import { decodePath } from '../../src/sites/paths.ts'
 import type { PeerId } from '../../src/types.ts'
-import { type Answer, StreamedAnswer } from './answer.ts'
+import { type Answer, isTruncatedArchive, StreamedAnswer } from './answer.ts'
 import { BufferedAnswer } from './buffered-answer.ts'
 import { endOfTurn } from './end-of-turn.ts'
 import { KuboGateways, type Source } from './kubo-gateways.ts'
@@ -18,6 +19,8 @@ export interface ContentRequest extends KuboRequest {
   readonly isPinned?: boolean
 }
 
+type Content = Pick<ContentApi, 'self' | 'connect' | 'reportFailedRead'>
+
 /** Marks a request that failed over to another peer's gateway. That peer then asks none of its fallbacks, so requests cannot loop. */
 const failoverHeader = 'x-flotilla-stands-in'
 /** Another holder may do better: this one is busy, or cannot read a block. */
@@ -29,14 +32,16 @@ const unpacedBytesMax = 32 << 10
 
 export class Upstream implements Disposable {
   readonly #gateways: KuboGateways
+  readonly #content: Content
 
-  private constructor(gateways: KuboGateways) {
+  private constructor(gateways: KuboGateways, content: Content) {
+    this.#content = content
     this.#gateways = gateways
   }
 
   /** @param nodes multiaddresses of Kubo's gateways, beginning with that of this peer */
-  static async open(nodes: readonly string[], content: Pick<ContentApi, 'self' | 'connect'>): Promise<Upstream> {
-    return new Upstream(new KuboGateways(nodes, { content, proxy: await KuboProxy.load() }))
+  static async open(nodes: readonly string[], content: Content): Promise<Upstream> {
+    return new Upstream(new KuboGateways(nodes, { content, proxy: await KuboProxy.load() }), content)
   }
 
   /**
@@ -48,11 +53,14 @@ export class Upstream implements Disposable {
     const sources = () => this.#gateways.inOrder(request.holders, { isOwnOnly: request.headers[failoverHeader] !== undefined })
     const { response, source } = await this.#firstResponse(request, sources(), signal)
     if (hasArrived(response)) {
-      const answer = bufferedAnswerOf(response, source)
+      const body: Buffer = response.read(response.readableLength) ?? Buffer.alloc(0)
+      if (isTruncatedArchive(response, body)) this.#reportFailedRead(request, source)
+      const answer = bufferedAnswerOf(response, body, source)
       await endOfTurn()
       return answer
     }
-    return new StreamedAnswer({ request, response, source, sources, send: (...call) => this.#send(...call), signal })
+    const onFailedRead = (failed: Source): void => this.#reportFailedRead(request, failed)
+    return new StreamedAnswer({ request, response, source, sources, send: (...call) => this.#send(...call), onFailedRead, signal })
   }
 
   [Symbol.dispose](): void {
@@ -87,16 +95,19 @@ export class Upstream implements Disposable {
     throw new ClusterError({ code: 'kubo_unreachable' }, `no gateway of Kubo answers at ${where}: start Kubo, or ${gatewayAdvice}`)
   }
 
-  async #send(request: KuboRequest, { gateway }: Source, signal: AbortSignal, hasFallback: boolean): Promise<KuboResponse> {
+  async #send(request: KuboRequest, source: Source, signal: AbortSignal, hasFallback: boolean): Promise<KuboResponse> {
+    const { gateway } = source
     const ended = new AbortController()
     const abort = () => ended.abort(signal.reason)
     signal.throwIfAborted()
     signal.addEventListener('abort', abort)
-    using _silence = watchSilence(gateway, { hasFallback: () => hasFallback, onSilent: error => ended.abort(error) })
+    const onStall = (): void => this.#reportFailedRead(request, source)
+    using _silence = watchSilence(gateway, { hasFallback: () => hasFallback, onStall, onSilent: error => ended.abort(error) })
     const headers = this.#gateways.isFallback(gateway) ? { ...request.headers, [failoverHeader]: 'yes' } : request.headers
     try {
       const response = await gateway.route.connections.send({ ...request, headers }, ended.signal)
       gateway.record(true)
+      if (response.statusCode === 500) this.#reportFailedRead(request, source)
       return response
     } catch (error) {
       if (!signal.aborted) gateway.record(false)
@@ -105,6 +116,10 @@ export class Upstream implements Disposable {
       signal.removeEventListener('abort', abort)
     }
   }
+
+  #reportFailedRead({ path }: KuboRequest, { peer }: Source): void {
+    if (peer !== undefined) this.#content.reportFailedRead(peer, decodePath(path.replace(/\?.*/, '')))
+  }
 }
 
 /** A small body usually comes with its head. */
@@ -112,8 +127,7 @@ function hasArrived({ complete, destroyed, readableLength, rawTrailers }: KuboRe
   return complete && !destroyed && readableLength <= unpacedBytesMax && rawTrailers.length === 0
 }
 
-function bufferedAnswerOf(response: KuboResponse, { kind }: Source): BufferedAnswer {
+function bufferedAnswerOf(response: KuboResponse, body: Buffer, { kind }: Source): BufferedAnswer {
   const { statusCode = 502, statusMessage, headers, rawHeaders } = response
-  const body: Buffer = response.read(response.readableLength) ?? Buffer.alloc(0)
   return new BufferedAnswer({ statusCode, statusMessage, headers, rawHeaders, body }, { source: kind, onSent: () => recycle(body) })
 }

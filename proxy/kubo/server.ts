@@ -8,6 +8,7 @@ import { createServer, type Server, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Access, Caller, ClusterApi } from '../../src/api/cluster-api.ts'
 import { tokenIn } from '../../src/api/customers.ts'
+import type { ContentApi } from '../../src/api/gateway.ts'
 import type { FailoverApi } from '../../src/api/proxy-failover.ts'
 import { allows } from '../../src/api/rights.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
@@ -37,7 +38,7 @@ import { layoutCondition, otherLayoutStatus, type Relay, relayableCall, relayOf 
 import { ReplayableExchange } from './failover/replayable-exchange.ts'
 import { Connection, type ConnectionParts, type Decision, type Exchange } from './http/connection.ts'
 import { headerOf, headerPairs, type RequestHead } from './http/head.ts'
-import { pathOf } from './http/target.ts'
+import { pathOf, readQuery, splitTarget } from './http/target.ts'
 import { Upstream } from './http/upstream.ts'
 
 export interface IpfsProxySettings {
@@ -80,7 +81,7 @@ interface IpfsProxyParts {
   readonly api: ClusterApi
   /** Authorizes the owners of tokens. */
   readonly access: Access
-  readonly content: NameDirectory
+  readonly content: NameDirectory & Pick<ContentApi, 'self' | 'reportFailedRead'>
   readonly failover: FailoverApi
   readonly log: Log
   readonly metrics: IpfsProxyMetrics | undefined
@@ -99,6 +100,8 @@ interface Client {
   readonly outage?: ClusterError | undefined
 }
 
+/** Kubo does not fail at a bad block inside a file, but waits for another node to send it. */
+const stallCheckMs = 2_000
 const secretMissing =
   'flotilla.kubo_authorization is for this peer alone: have clients show a secret of API.Authorizations of Kubo, or name secrets for them in flotilla.door_access'
 
@@ -121,6 +124,7 @@ class IpfsProxy implements OpenServer {
   readonly #tokenRunner: CommandRunner
   readonly #unreplicated: UnreplicatedCommands
   readonly #names: OwnNames
+  readonly #content: IpfsProxyParts['content']
   readonly #hostNames: HostNames
   readonly #refusedPages: RateLimitedLine
   readonly #missingSecrets: RateLimitedLine
@@ -150,6 +154,7 @@ class IpfsProxy implements OpenServer {
     this.#tasks = new Tasks(logFailures(log))
     const { keepsTrying, pinTimeoutMs } = settings
     const waitFor = (): ProxyWaitLevel => access.policy().pinWait ?? settings.waitFor
+    this.#content = content
     this.#names = new OwnNames(content)
     const parts = { api, log, clock, names: this.#names, tasks: this.#tasks, upstream: this.#upstream }
     this.#runner = new CommandRunner(parts, { waitFor, keepsTrying, pinTimeoutMs, hasOwnSecrets: this.#secrets.isOn })
@@ -168,6 +173,10 @@ class IpfsProxy implements OpenServer {
       this.addresses.push(await listen(server, address, 'api.ipfsproxy.listen_multiaddress'))
     }
     this.#tasks.spawn(systemClock, this.#unreplicated.worker, this.#runner.gate.worker)
+    const checkForStalls = (): void => {
+      for (const connection of this.#connections) connection.checkForStall()
+    }
+    this.#tasks.spawn(systemClock, { name: 'watch for stalled reads', intervalMs: stallCheckMs, work: checkForStalls })
   }
 
   async #startFailover(cluster: FailoverApi): Promise<void> {
@@ -223,10 +232,17 @@ class IpfsProxy implements OpenServer {
       retry,
       connect: onread => this.#upstream.connect(onread),
       unreachable: (response, error) => sendFailure(response, this.#upstream.unreachable(error)),
+      onFailedCall: head => this.#reportIfRead(head),
       onFailure: error => this.#log.error({ err: error, reason: messageOf(error) }, 'kubo call failed')
     })
     this.#connections.add(connection)
     client.once('close', () => this.#connections.delete(connection))
+  }
+
+  #reportIfRead(head: string): void {
+    const [, target = ''] = head.split(' ', 2)
+    if (!readsByPath(pathOf(target))) return
+    for (const path of readQuery(splitTarget(target).query).get('arg') ?? []) this.#content.reportFailedRead(this.#content.self, path)
   }
 
   #decide(head: RequestHead, { ports, address, outage }: Pick<Client, 'ports' | 'address' | 'outage'>): Decision {

@@ -58,6 +58,12 @@ export interface ContentApi {
   gatewayConfig(): Promise<GatewayConfig>
 
   /**
+   * Says that the Kubo of `holder` has failed or stalled in a read, so that it looks for a bad block. Returns at once.
+   * @param path decoded, such as `/ipfs/<cid>/a b`
+   */
+  reportFailedRead(holder: PeerId, path: string): void
+
+  /**
    * Opens a connection to the gateway of another member's Kubo. It carries plain HTTP/1.1, and the caller closes it. If it breaks, it
    * emits `error`, not `end`.
    *

@@ -1,6 +1,7 @@
 /**
  * The settings that a Kubo in a cluster should have. `flotilla up` and the tests apply this list, `flotilla health` compares each Kubo
  * with it, and the files for Docker Compose, systemd and Kubernetes are printed from it (`test/docs/kubo-settings.ts`).
+ * The same holds for syncing, which has no key of its own (`datastore.ts`).
  */
 
 export interface RecommendedSetting {

@@ -4,9 +4,8 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { prepareKubo } from '../../cli/up/local-kubo.ts'
 import type { Cid } from '../../src/types.ts'
-import { emptyRepository, kuboProgram } from '../support/kubo.ts'
+import { emptyRepository, kuboProgram, prepareTestKubo } from '../support/kubo.ts'
 import { sendSignal } from '../support/send-signal.ts'
 import { until } from '../support/until.ts'
 import { addressOf, namespaceOf } from './bridge.ts'
@@ -157,7 +156,7 @@ export class ChaosKubo {
   }
 
   async #initialize(): Promise<void> {
-    await prepareKubo(this.#binary, this.#folder, ports)
+    await prepareTestKubo(this.#binary, this.#folder, ports)
     const file = join(this.#folder, 'config')
     const config = JSON.parse(await readFile(file, 'utf8'))
     config.Addresses.API = `/ip4/0.0.0.0/tcp/${ports.rpc}`

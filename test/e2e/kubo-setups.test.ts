@@ -63,6 +63,7 @@ async function copy(client: FlotillaClient, from: Shell, to: readonly Shell[], p
 async function assertRecommended(kubo: Shell): Promise<void> {
   const config: unknown = JSON.parse(await kubo('ipfs config show'))
   for (const { key, value } of recommendedSettings) assert.equal(settingOf(config, key), value, key)
+  assert.match(JSON.stringify(settingOf(config, 'Datastore.Spec')), /"sync":true/)
 }
 
 /** What systemd runs for the unit, but in the folder of the test. */
@@ -139,7 +140,7 @@ describe('Kubos on machines of their own', { concurrency: true }, () => {
       const client = await startPeers(machines, '10.7.0.1', stack)
       const notes = async () => (await client.overview()).notes?.join('\n') ?? ''
       await until('advice', async () => (await notes()).includes('HashOnRead'), 30_000)
-      for (const key of ['Addresses.API', 'HashOnRead', 'BlockKeyCacheSize', 'MaxOutstandingBytesPerPeer', 'StorageMax'])
+      for (const key of ['Addresses.API', 'Datastore.Spec', 'HashOnRead', 'BlockKeyCacheSize', 'MaxOutstandingBytesPerPeer', 'StorageMax'])
         assert.match(await notes(), new RegExp(`^Advice for the Kubo of machine-1: .*${key}`, 'm'))
 
       const names = async (sentence: RegExp) => (await client.overview()).problems.some(problem => sentence.test(problem))

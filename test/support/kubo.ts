@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { ensureKubo } from '../../cli/up/kubo-binary.ts'
 import { prepareKubo, setSetting } from '../../cli/up/local-kubo.ts'
+import { applySync, syncChoiceKey } from '../../src/kubo/datastore.ts'
 import { recommendedSettings } from '../../src/kubo/recommended-settings.ts'
 import { killOnExit } from './kill-on-exit.ts'
 import { freePorts } from './ports.ts'
@@ -30,6 +31,22 @@ export interface KuboOptions {
 /** For `configure`: Kubo gets its own defaults in place of the recommended settings, except those that keep it off the local network. */
 export function useDefaultSettings(config: KuboConfig): void {
   for (const { key, kind } of recommendedSettings) if (kind !== 'network') setSetting(config, key, undefined)
+}
+
+/** As `flotilla up` does, but without syncing: no test cuts the power. */
+export async function prepareTestKubo(
+  binary: string,
+  folder: string,
+  ports: Parameters<typeof prepareKubo>[2],
+  configure?: KuboOptions['configure']
+): Promise<void> {
+  await prepareKubo(binary, folder, ports)
+  const file = join(folder, 'config')
+  const config = JSON.parse(await readFile(file, 'utf8')) as KuboConfig
+  setSetting(config, syncChoiceKey, false)
+  configure?.(config)
+  applySync(config)
+  await writeFile(file, JSON.stringify(config, null, 2))
 }
 
 let program: Promise<string> | undefined
@@ -83,13 +100,7 @@ export class TestKubo implements AsyncDisposable {
     const folder = await mkdtemp(join(within, 'flotilla-kubo-'))
     if (like) await cp(like.folder, folder, { recursive: true, filter: path => !path.endsWith('repo.lock') && !path.endsWith('/api') })
     const kubo = new TestKubo(folder, { binary, authorization, flags }, await freePorts())
-    await prepareKubo(binary, folder, kubo)
-    if (configure) {
-      const file = join(folder, 'config')
-      const config = JSON.parse(await readFile(file, 'utf8')) as KuboConfig
-      configure(config)
-      await writeFile(file, JSON.stringify(config, null, 2))
-    }
+    await prepareTestKubo(binary, folder, kubo, configure)
     return kubo
   }
 

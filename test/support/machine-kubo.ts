@@ -5,10 +5,10 @@ import { request } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { ensureKubo } from '../../cli/up/kubo-binary.ts'
-import { prepareKubo } from '../../cli/up/local-kubo.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { DaemonProcess } from './daemon-process.ts'
+import { prepareTestKubo } from './kubo.ts'
 import type { Machine } from './machines.ts'
 
 export class MachineKubo implements AsyncDisposable {
@@ -24,7 +24,7 @@ export class MachineKubo implements AsyncDisposable {
   /** @param options.routing type of Kubo's routing. Default: none */
   static async start(machine: Machine, address: string, { routing }: { readonly routing?: 'dhtserver' } = {}): Promise<MachineKubo> {
     const kubo = new MachineKubo(machine, await ensureKubo({ say: line => console.log(line) }))
-    await prepareKubo(kubo.#binary, kubo.#folder, { rpc: 5001, gateway: 8080, swarm: 4001 })
+    await prepareTestKubo(kubo.#binary, kubo.#folder, { rpc: 5001, gateway: 8080, swarm: 4001 })
     await kubo.#run(address, routing && { Routing: { Type: routing } })
     return kubo
   }

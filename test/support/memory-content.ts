@@ -66,6 +66,8 @@ export class MemoryContent implements ContentApi {
     return this.config
   }
 
+  reportFailedRead(): void {}
+
   connect(peer: PeerId): Promise<Duplex> {
     return Promise.reject(new ClusterError({ code: 'peer_unreachable', peer }, 'there is no other peer'))
   }

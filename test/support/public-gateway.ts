@@ -52,6 +52,7 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
     hasOwnKeys: () => false,
     resolveName: async () => ({ kind: 'absent' }),
     gatewayConfig: async () => defaultGatewayConfig,
+    reportFailedRead() {},
     connect: () => Promise.reject(new Error('there are no other members')),
     ...content
   }

@@ -46,6 +46,7 @@ export function buildGateway(core: Core, { blockIndex, names: { directory }, den
       hasDenyRules: () => denials.hasRules,
       resolveName: (name, options) => resolver.resolve(name, options),
       gatewayConfig: () => config.get(),
+      reportFailedRead: (holder, path) => core.content.failedReads.report(holder, path),
       connect: (holder, options) => gateways.connect(holder, options)
     },
     api: {},

@@ -24,6 +24,8 @@ export interface ConnectionParts {
   /** Writes the response for a client if Kubo cannot be reached. */
   readonly unreachable: (response: ResponseWriter, error: unknown) => void
   readonly onFailure: (error: unknown) => void
+  /** Gets the head, as Kubo got it, of a request that was passed on and has failed or stalled. */
+  readonly onFailedCall: (head: string) => void
 }
 
 /** Receives the body of a request that the proxy answers. It has either `raw` or `content`. */
@@ -221,12 +223,13 @@ export class Connection {
     this.#passThrough ??= new PassThrough({
       client: this.#client,
       connect: this.#parts.connect,
+      onFailedCall: this.#parts.onFailedCall,
       onIdle: () => this.#passThroughIdle(),
       onDrain: () => this.#applyBackpressure(),
       onEnd: error => this.#kuboEnded(error)
     })
     this.#retryable = this.#body === null && this.#passThrough.isIdle ? head : null
-    this.#passThrough.sent({ method: head.method, rewrite })
+    this.#passThrough.sent({ method: head.method, text: text ?? head.text, rewrite })
     this.#passThrough.write(text === null ? bytes : Buffer.from(text, 'latin1'))
   }
 
@@ -340,6 +343,11 @@ export class Connection {
     const serve = this.#parts.retry?.(head, error)
     if (serve !== undefined) this.#serve(head, serve)
     return serve !== undefined
+  }
+
+  /** See {@link PassThrough.checkForStall}. */
+  checkForStall(): void {
+    this.#passThrough?.checkForStall()
   }
 
   /** Stops waiting for a Kubo that is down. A response that has begun stays, and goes on if Kubo does. */

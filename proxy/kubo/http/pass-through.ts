@@ -17,6 +17,8 @@ interface PassThroughParts {
   readonly onDrain: () => void
   /** Runs when Kubo has closed its side. `error` if the connection broke. */
   readonly onEnd: (error: Error | null) => void
+  /** Gets the head of a request whose command has failed or stalled. */
+  readonly onFailedCall: (head: string) => void
 }
 
 export class PassThrough {
@@ -25,13 +27,18 @@ export class PassThrough {
   readonly #readBuffers: ReadBuffers
   readonly #toKubo: SentBuffers
   readonly #responses: ResponseParser
+  readonly #onFailed: (request: SentRequest | undefined) => void
   #isOver = false
   #isUnanswered = false
+  /** Calls of {@link checkForStall} since Kubo last sent a byte. */
+  #silentChecks = 0
 
-  constructor({ client, connect, onIdle, onDrain, onEnd }: PassThroughParts) {
+  constructor({ client, connect, onIdle, onDrain, onEnd, onFailedCall }: PassThroughParts) {
     this.#client = client
+    this.#onFailed = request => onFailedCall(request?.text ?? '')
     const take = (bytes: Buffer) => {
       this.#isUnanswered = false
+      this.#silentChecks = 0
       this.#responses.read(bytes)
       if (!this.#responses.isIdle) return true
       onIdle()
@@ -41,7 +48,7 @@ export class PassThrough {
     const upstream = connect(this.#readBuffers.onread)
     this.#upstream = upstream
     this.#toKubo = new SentBuffers(upstream)
-    this.#responses = new ResponseParser({ forward: bytes => this.#forward(bytes) })
+    this.#responses = new ResponseParser({ forward: bytes => this.#forward(bytes), failed: this.#onFailed })
     const end = (error: Error | null) => {
       if (this.#isOver) return
       this.#isOver = true
@@ -78,6 +85,12 @@ export class PassThrough {
 
   get isFull(): boolean {
     return this.#toKubo.isFull
+  }
+
+  /** Call it at an interval. A call has stalled if Kubo sends nothing for a whole interval, although the client reads. */
+  checkForStall(): void {
+    if (this.isIdle || this.#upstream.isPaused()) this.#silentChecks = 0
+    else if (++this.#silentChecks === 2) this.#onFailed(this.#responses.current)
   }
 
   sent(request: SentRequest): void {

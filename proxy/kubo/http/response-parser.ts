@@ -15,6 +15,8 @@ export interface ResponseHead {
 /** A request that was sent to Kubo. */
 export interface SentRequest {
   readonly method: string
+  /** Its head, for a listener that needs to know which request has failed. */
+  readonly text?: string
   /** Changes the head of the response. */
   readonly rewrite?: ((head: string) => string) | undefined
 }
@@ -28,6 +30,8 @@ interface ResponseListener {
   readonly content?: (bytes: Buffer) => void
   /** Called when a response is complete. */
   readonly end?: (trailers: string) => void
+  /** Called if a command has failed, before or after its response began. */
+  readonly failed?: (request: SentRequest | undefined) => void
 }
 
 /** Kubo's response heads have some hundred bytes. With a longer one the parser gives up. */
@@ -56,6 +60,11 @@ export class ResponseParser {
   sent(request: SentRequest): void {
     this.#requests.push(request)
     if (request.rewrite !== undefined) this.#rewrites++
+  }
+
+  /** The request whose response is arriving, or is the next one. */
+  get current(): SentRequest | undefined {
+    return this.#requests[this.#answered]
   }
 
   /** Every request has its response. */
@@ -138,6 +147,7 @@ export class ResponseParser {
     const { status, isClosing, framing } = read
     this.#listener.head?.({ status, text })
     if (status < 200) return
+    if (status === 500) this.#listener.failed?.(request)
     if (isClosing) this.#isClosing = true
     const isEmpty = request.method === 'HEAD' || status === 204 || status === 304
     if (isEmpty || (framing?.kind === 'length' && framing.bytes === 0)) this.#finish('')
@@ -145,6 +155,7 @@ export class ResponseParser {
   }
 
   #finish(trailers: string): void {
+    if (trailers !== '' && /^x-stream-error: *\S/im.test(trailers)) this.#listener.failed?.(this.current)
     this.#body = null
     this.#forgetFirst()
     this.#listener.end?.(trailers)

@@ -52,3 +52,15 @@ test('an exposed RPC port and low limits get advice, but what the operator may h
   await until('advice', async () => (await notesOf(cluster)).includes('peer-1'))
   assert.match(await notesOf(cluster), /^.* of peer-1: .*Addresses.API.*\n.* of peer-1: .*StorageMax.*\n.* of peer-1: .*HighWater.*$/)
 })
+
+test('health advises on blocks that are not synced or are in Pebble, but not after an opt-out', async () => {
+  const flatfs = { mountpoint: '/blocks', type: 'measure', child: { type: 'flatfs', sync: false } }
+  const unsynced = { type: 'mount', mounts: [{ mountpoint: '/', type: 'pebbleds' }, flatfs] }
+  const specs = [{ ...unsynced, flotillaSync: false }, unsynced, { type: 'pebbleds' }]
+  const cluster = await clusterWith(
+    specs.map(spec => ({ 'Datastore.Spec': spec })),
+    '0.43.0'
+  )
+  await until('all reports', async () => (await notesOf(cluster)).includes('peer-0, peer-1, peer-2'))
+  assert.match(await notesOf(cluster), /^.*upgrade.*\n.* of peer-1: it does not sync.*\n.* of peer-2: its blocks are in Pebble.*$/)
+})

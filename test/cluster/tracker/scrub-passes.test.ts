@@ -13,7 +13,7 @@ import { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { Dags } from '../../support/dags.ts'
-import { detectorParts } from '../../support/detector-parts.ts'
+import { detectorParts, heldRecord } from '../../support/detector-parts.ts'
 
 const hourMs = 3_600_000
 const wrongBytes = Buffer.from('wrong')
@@ -175,4 +175,52 @@ test('a mark counts for one pass and one codec, and leaves get none beyond the l
   await marks.add({ leaves: [leaf], parents: [folder] })
   assert.deepEqual(await marks.has([folder, rawCid(folder), leaf]), [true, false, false])
   assert.deepEqual(await new ScrubMarks(parts.store, { pass: 2, count: 1 }).has([folder]), [false])
+})
+
+/** Starts the check after a start once the first pass has ended. No other pass is due during a test. */
+async function started(dags: Dags, roots: readonly Cid[]) {
+  const world = await scrubbing(dags, roots)
+  await world.untilEnd()
+  world.rounds.length = 0
+  world.tasks.spawn(world.clock, world.scrubber.startCheck.worker)
+  return world
+}
+
+test('after a start, a few copies are read once, and a sound Kubo gets no scrub', async () => {
+  const dags = new Dags()
+  await using world = await started(
+    dags,
+    times(500, () => dags.leaf())
+  )
+  await world.clock.advance(hourMs)
+  assert.ok(world.rounds.flat().length > 64 && world.rounds.flat().length <= 80)
+})
+
+test('the last copy before a start is checked first, in spite of newer ones, and its damage starts a scrub', async () => {
+  const dags = new Dags()
+  const [old, last, newer] = [times(300, () => dags.leaf()), dags.leaf(), times(100, () => dags.leaf())]
+  await using world = await started(dags, [...old, last, ...newer])
+  await world.records.update([last, ...newer], cid => ({ ...heldRecord, timestamp: world.clock.wallMs() + (cid === last ? -1 : 1) }))
+  for (const cid of [...old, last]) dags.blocks.delete(cid)
+  await world.clock.advance(hourMs)
+  assert.deepEqual([world.rounds[0], world.damaged.size], [[last], 301])
+})
+
+test('after a start, only the end of a large copy is read', async () => {
+  const dags = new Dags()
+  const last = dags.leaf()
+  await using world = await started(dags, [dags.node([...times(40, () => dags.tree(100, 1)), dags.node([last])])])
+  await world.clock.advance(hourMs)
+  assert.deepEqual([world.rounds.length, world.rounds.flat().includes(last)], [8, true])
+})
+
+test('a Kubo that fails in each check after a start is checked twice, however often it starts', async () => {
+  const dags = new Dags()
+  await using world = await started(dags, [dags.leaf()])
+  world.isTimingOut = () => {
+    world.scrubber.startCheck.request()
+    return true
+  }
+  await world.clock.advance(12 * hourMs)
+  assert.equal(world.rounds.length, 2)
 })

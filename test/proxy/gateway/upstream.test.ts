@@ -64,6 +64,7 @@ async function openWorld(...scripts: (Script | null)[]) {
   let connections = 0
   const upstream = await Upstream.open([`/ip4/127.0.0.1/tcp/${ports[0]}`], {
     self: '0' as PeerId,
+    reportFailedRead() {},
     async connect(peer) {
       connections++
       const socket = connect(ports[Number(peer)] ?? 1, '127.0.0.1')
@@ -198,7 +199,7 @@ test('a silent gateway is given up when it fails a health check and another can 
     let isSilent = false
     using _watch = watchSilence(
       { checkHealth: async () => isUp },
-      { hasFallback: () => hasFallback, isActive: () => seconds <= activeSeconds, onSilent: () => (isSilent = true) }
+      { hasFallback: () => hasFallback, isActive: () => seconds <= activeSeconds, onStall() {}, onSilent: () => (isSilent = true) }
     )
     while (!isSilent && seconds < 1_000) {
       seconds++

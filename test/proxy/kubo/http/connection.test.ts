@@ -22,6 +22,7 @@ test('bytes that come one by one while a call is answered take no more memory th
     },
     connect: () => assert.fail('nothing passes'),
     unreachable: () => {},
+    onFailedCall() {},
     onFailure: error => assert.fail(String(error))
   })
   client.emit('data', Buffer.from('POST /first HTTP/1.1\r\nHost: x\r\n\r\n'))

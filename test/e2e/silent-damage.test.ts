@@ -1,0 +1,83 @@
+/** Bad blocks in real Kubos are found by a read or a start, long before the next scrub. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
+import { after, before, test } from 'node:test'
+import { setSetting } from '../../cli/up/local-kubo.ts'
+import { flawOf } from '../../src/blocks/verify.ts'
+import { parseCid } from '../../src/text/codec.ts'
+import type { Cid } from '../../src/types.ts'
+import { blockFile, damageBlock } from '../support/block-files.ts'
+import { KuboWorld } from '../support/kubo-world.ts'
+import { until } from '../support/until.ts'
+
+type Folder = Readonly<Record<'root' | 'file' | 'leaf', Cid>>
+let world: KuboWorld
+
+before(async () => {
+  // Without Bitswap, no Kubo heals itself. The second one does not hash, so it fails where the first one stalls.
+  world = await KuboWorld.open({
+    peers: 2,
+    hasGateways: true,
+    configure(config, number) {
+      setSetting(config, 'Bitswap.ServerEnabled', false)
+      setSetting(config, 'Datastore.HashOnRead', number === 0)
+    }
+  })
+  await world.source.stop()
+  for (const { process } of world.daemons) await process.logs('copies were checked after a start')
+})
+after(() => world[Symbol.asyncDispose]())
+
+const proxy = (number: number, call: string) => new Request(`${world.peer(number).proxy}/api/v0/${call}`, { method: 'POST' })
+const gateway = (number: number, path: string) => new Request(`http://${world.peer(number).gateway}/ipfs/${path}`)
+const reads: readonly (readonly [title: string, peer: number, bad: keyof Folder, request: (folder: Folder) => Request])[] = [
+  ['cat that fails at a folder', 0, 'root', ({ root }) => proxy(0, `cat?arg=/ipfs/${root}/a+b`)],
+  ['cat that stalls in a file', 0, 'leaf', ({ root }) => proxy(0, `cat?arg=${root}/a+b`)],
+  ['cat of an inner CID that fails midway', 1, 'leaf', ({ file }) => proxy(1, `cat?arg=${file}`)],
+  ['a download that fails at once', 0, 'file', ({ root }) => gateway(0, `${root}/a%20b?download=true`)],
+  ['a download that stalls', 0, 'leaf', ({ root }) => gateway(0, `${root}/a%20b`)],
+  ['a download that is cut off', 1, 'leaf', ({ root }) => gateway(1, `${root}/a%20b`)],
+  ['a truncated CAR', 0, 'leaf', ({ root }) => gateway(0, `${root}?format=car`)],
+  ['a truncated TAR', 1, 'leaf', ({ root }) => gateway(1, `${root}?format=tar`)]
+]
+
+for (const [title, number, bad, request] of reads)
+  test(`a bad block is replaced after ${title}`, async ({ signal }) => {
+    const folder = await upload()
+    await damageBlock(world.kubo(number), folder[bad], 'empty')
+    // A read that stalls is aborted when the test ends.
+    fetch(request(folder), { signal })
+      .then(response => response.arrayBuffer())
+      .catch(() => {})
+    await untilIntact(number, folder[bad])
+  })
+
+test('a block that was emptied while Kubo restarted is replaced, also if the peer has missed the outage', async () => {
+  const { leaf } = await upload()
+  world.peer(1).process.signal('SIGSTOP')
+  await world.kubo(1).kill()
+  await damageBlock(world.kubo(1), leaf, 'empty')
+  await world.kubo(1).run()
+  world.peer(1).process.signal('SIGCONT')
+  await untilIntact(1, leaf)
+})
+
+async function upload(): Promise<Folder> {
+  const body = new FormData()
+  body.append('file', new Blob([randomBytes(900_000)]), 'a b')
+  const added = await fetch(proxy(0, 'add?wrap-with-directory=true&flotilla-wait=all'), { body })
+  const [file, root] = cidsIn(await added.text())
+  const [, , leaf] = cidsIn((await world.kubo(0).call(`refs?arg=${file}`)).text)
+  assert.ok(root && file && leaf)
+  return { root, file, leaf }
+}
+
+function cidsIn(answer: string): readonly Cid[] {
+  return [...answer.matchAll(/"(?:Hash|Ref)":"(\w+)"/g)].map(([, cid = '']) => parseCid(cid))
+}
+
+async function untilIntact(number: number, cid: Cid): Promise<void> {
+  const isIntact = async () => flawOf({ cid, bytes: await readFile(blockFile(world.kubo(number), cid)) }) === undefined
+  await until('the block is intact', isIntact, 60_000)
+}
