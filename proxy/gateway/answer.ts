@@ -137,7 +137,7 @@ export class StreamedAnswer extends Readable {
       hasArrived = true
       if (this.#response !== response) return
       try {
-        isTruncated = isTruncatedArchive(response, chunk)
+        isTruncated = isTruncatedArchive(response, chunk, this.bytes + chunk.length)
         this.#pace.count(chunk.length)
         this.#pass(unsent(chunk))
       } catch (error) {
@@ -194,10 +194,10 @@ export class StreamedAnswer extends Readable {
   }
 }
 
-/** If Kubo fails within an archive, it appends a message and ends the response as usual. A whole TAR archive ends with zeros. */
-export function isTruncatedArchive({ statusCode, headers }: KuboResponse, lastChunk: Buffer): boolean {
+/** If Kubo fails within an archive, it appends a message and ends the response as usual. A whole TAR archive has records of 512 bytes. */
+export function isTruncatedArchive({ statusCode, headers }: KuboResponse, lastChunk: Buffer, bodyBytes: number): boolean {
   const type = headers['content-type'] ?? ''
-  if (statusCode !== 200 || lastChunk.length === 0) return false
-  if (type === 'application/x-tar') return lastChunk.at(-1) !== 0
+  if (statusCode !== 200) return false
+  if (type === 'application/x-tar') return bodyBytes % 512 !== 0
   return type.startsWith('application/vnd.ipld.car') && lastChunk.includes(carErrorEnd, -carErrorEnd.length)
 }

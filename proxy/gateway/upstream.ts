@@ -54,7 +54,7 @@ export class Upstream implements Disposable {
     const { response, source } = await this.#firstResponse(request, sources(), signal)
     if (hasArrived(response)) {
       const body: Buffer = response.read(response.readableLength) ?? Buffer.alloc(0)
-      if (isTruncatedArchive(response, body)) this.#reportFailedRead(request, source)
+      if (isTruncatedArchive(response, body, body.length)) this.#reportFailedRead(request, source)
       const answer = bufferedAnswerOf(response, body, source)
       await endOfTurn()
       return answer

@@ -37,9 +37,10 @@ const reads: readonly (readonly [title: string, peer: number, bad: keyof Folder,
   ['cat of an inner CID that fails midway', 1, 'leaf', ({ file }) => proxy(1, `cat?arg=${file}`)],
   ['a download that fails at once', 0, 'file', ({ root }) => gateway(0, `${root}/a%20b?download=true`)],
   ['a download that stalls', 0, 'leaf', ({ root }) => gateway(0, `${root}/a%20b`)],
-  ['a download that is cut off', 1, 'leaf', ({ root }) => gateway(1, `${root}/a%20b`)],
   ['a truncated CAR', 0, 'leaf', ({ root }) => gateway(0, `${root}?format=car`)],
-  ['a truncated TAR', 1, 'leaf', ({ root }) => gateway(1, `${root}?format=tar`)]
+  ['a truncated TAR', 1, 'leaf', ({ root }) => gateway(1, `${root}?format=tar`)],
+  // This one is last, because the gateway then avoids that Kubo for a while.
+  ['a download that is cut off', 1, 'leaf', ({ root }) => gateway(1, `${root}/a%20b`)]
 ]
 
 for (const [title, number, bad, request] of reads)

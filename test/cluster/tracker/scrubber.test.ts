@@ -85,6 +85,8 @@ test('a scrub continues after a restart and after Kubo was away, and its age cou
 test('on request it checks all pins at once, though the last pass has just ended', async () => {
   await using world = await opened()
   await until('the end of the first pass', () => world.tracker.inspectionAgeMs !== null)
+  // The check after the start ends within this time.
+  await world.clock.sleep(10_000)
   world.fake.lost.set(one, block)
   world.fake.lost.set(three, block)
   const checks = world.fake.count('dag/stat')
