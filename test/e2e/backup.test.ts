@@ -145,6 +145,7 @@ describe('a backup of two peers with one copy of each pin', () => {
     const before = await requestsIn(restored)
     const kubo = restored.kubo((await restored.holders(cids.tree))[0] ?? -1)
     const leaf = JSON.parse((await kubo.call(`resolve?arg=${cids.tree}/file-7`)).text).Path.slice('/ipfs/'.length)
+    await restored.untilStartChecked()
     const blocks = join(kubo.folder, 'blocks')
     for (const name of await readdir(blocks, { recursive: true }))
       if (name.endsWith('.data') && (await readFile(join(blocks, name))).includes(files['file-7'] as Buffer)) await rm(join(blocks, name))

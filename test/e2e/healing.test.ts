@@ -50,6 +50,7 @@ before(async () => {
     await Array.fromAsync(client().follow(root, { until: 'all' }))
   }
   await world.source.stop()
+  await world.untilStartChecked()
 })
 after(() => world[Symbol.asyncDispose]())
 

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { after, before, test } from 'node:test'
 import { setSetting } from '../../cli/up/local-kubo.ts'
+import { Transport } from '../../cluster/kubo/transport.ts'
 import { flawOf } from '../../src/blocks/verify.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
@@ -25,7 +26,7 @@ before(async () => {
     }
   })
   await world.source.stop()
-  for (const { process } of world.daemons) await process.logs('copies were checked after a start')
+  await world.untilStartChecked()
 })
 after(() => world[Symbol.asyncDispose]())
 
@@ -62,6 +63,25 @@ test('a block that was emptied while Kubo restarted is replaced, also if the pee
   await world.kubo(1).run()
   world.peer(1).process.signal('SIGCONT')
   await untilIntact(1, leaf)
+})
+
+test('a Kubo that stops counts as a disconnect, but aborted calls, errors and uploads do not', async () => {
+  const { root, leaf } = await upload()
+  const absent = 'QmZ2vt5edwUdqanLHsTZMW9Bqkt4UM7njHby2LqkFRSjqS'
+  await using transport = new Transport({ api: world.kubo(0).address, authorization: null, requestTimeoutMs: 10_000 })
+  let disconnects = 0
+  transport.onDisconnect(() => disconnects++)
+  await assert.rejects(transport.call({ path: `pin/add?arg=${absent}&progress=true`, signal: AbortSignal.timeout(700) }))
+  await assert.rejects(transport.call({ path: `block/stat?arg=${absent}`, idleMs: 50 }))
+  await assert.rejects(transport.call({ path: `block/stat?arg=${absent}&offline=true` }))
+  await assert.rejects(transport.bytes(`dag/export?arg=${root}`, { bytesMax: 10 }))
+  await damageBlock(world.kubo(0), leaf, 'empty')
+  await assert.rejects(transport.bytes(`dag/export?arg=${root}`, { bytesMax: 1e7 }))
+  await transport.bytes('block/put', { file: [randomBytes(1_000)], bytesMax: 1_000 })
+  await transport.call({ path: 'id' })
+  assert.equal(disconnects, 0)
+  await world.kubo(0).stop()
+  await until('the disconnect', () => disconnects > 0)
 })
 
 async function upload(): Promise<Folder> {

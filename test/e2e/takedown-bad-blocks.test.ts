@@ -14,6 +14,7 @@ let world: KuboWorld
 before(async () => {
   // Online, the repair of a damaged pin would wait for the network, and a removal that preempts it pauses for a minute.
   world = await KuboWorld.open({ peers: 1, flags: ['--offline'], variables: { CLUSTER_FLOTILLA_UNPINDELAY: '1h' } })
+  await world.untilStartChecked()
 })
 after(() => world[Symbol.asyncDispose]())
 

@@ -86,6 +86,11 @@ export class KuboWorld implements AsyncDisposable {
     await this.peer(number).process.logs('ready')
   }
 
+  /** Call it before damaging a block that something else than the check after a start is meant to find. */
+  async untilStartChecked(): Promise<void> {
+    for (const { process } of this.daemons) await process.logs('copies were checked after a start')
+  }
+
   async kill(number: number): Promise<void> {
     await this.peer(number).process.kill()
   }
