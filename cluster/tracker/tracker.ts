@@ -35,7 +35,7 @@ export interface TrackerParts extends Pick<FetchMonitorParts, 'space' | 'onNoSpa
     FetchMonitorParts['kubo'] &
     ScrubberParts['kubo'] &
     KuboFailuresParts['kubo'] &
-    Pick<Kubo, 'id' | 'version' | 'pins'>
+    Pick<Kubo, 'id' | 'version' | 'pins' | 'onDisconnect'>
   readonly store: Store
   /** The pins that this peer should hold, in the order of CID bytes, after `after`. */
   readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
@@ -267,6 +267,7 @@ export class KuboTracker implements Tracker {
 
   start(): void {
     this.#isStarted = true
+    this.#parts.kubo.onDisconnect(() => this.#scrubber.startCheck.request())
     const { clock } = this.#parts
     this.#tasks.spawn(
       clock,
@@ -277,6 +278,7 @@ export class KuboTracker implements Tracker {
       this.#scheduler.worker,
       this.#failures.worker,
       this.#scrubber.worker,
+      this.#scrubber.startCheck.worker,
       this.#scrubber.retryWorker
     )
   }
@@ -484,6 +486,7 @@ export class KuboTracker implements Tracker {
     this.#parts.onKuboChange()
     if (!wasAway) return
     this.#failures.onKuboBack()
+    this.#scrubber.startCheck.request()
     this.#kuboBackMs = this.#parts.clock.monotonicMs()
     this.#reconciler.requestSweep()
   }
