@@ -27,6 +27,7 @@ export const problemTitles = {
   'peer-lagging': 'A peer stays behind the agreed changes',
   'peers-not-connected': 'Peers cannot reach each other',
   'peers-relayed': 'Peers are connected only through a relay',
+  'kubo-lacks-swarm-key': 'a Kubo has no swarm.key, although that of another member has one',
   'kubos-relayed': 'Kubos are connected only through their peers',
   'name-expiring': 'An IPNS record is about to expire',
   'name-taken-over': 'Somebody else publishes with the key of a name',

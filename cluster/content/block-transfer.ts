@@ -24,7 +24,7 @@ import type { KnownPeer } from '../copies/enough-copies.ts'
 import { reasons } from '../health/availability.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { BlockRequest, KuboBlocks } from './kubo-blocks.ts'
+import type { BlockRequest, KuboBlocks, TransferOptions } from './kubo-blocks.ts'
 
 export interface BlockTransferParts {
   readonly self: PeerId
@@ -79,7 +79,7 @@ export class BlockTransfer {
 
   async *read(
     wanted: readonly WantedBlock[],
-    { ahead = 0, isUnverified = false, signal, ...order }: ReadBlocksOptions & ReadOrder = {}
+    { ahead = 0, isUnverified = false, isForClient, signal, ...order }: ReadBlocksOptions & ReadOrder & TransferOptions = {}
   ): AsyncIterable<Block | MissingBlock> {
     if (ahead > aheadMax) throw invalid(`at most ${aheadMax} blocks can be read ahead`)
     using _permit = this.#admit(wanted.length)
@@ -95,7 +95,7 @@ export class BlockTransfer {
     while (left.size > 0) {
       for (const [member, searches] of Map.groupBy(left, ([, { members }]) => members.shift())) {
         const cids = searches.map(([cid]) => cid).filter(cid => left.has(cid))
-        if (member !== undefined) yield* this.#readFrom(member, cids, { left, failures, ahead, isUnverified, signal })
+        if (member !== undefined) yield* this.#readFrom(member, cids, { left, failures, ahead, isUnverified, isForClient, signal })
         else for (const [cid, { obstacles }] of searches) if (left.delete(cid)) yield verdictOf(cid, obstacles)
       }
     }
@@ -122,13 +122,13 @@ export class BlockTransfer {
     yield* refusals
   }
 
-  async write(given: readonly Block[], { peer, signal }: KuboOfPeer = {}): Promise<readonly MissingBlock[]> {
+  async write(given: readonly Block[], { peer, ...options }: KuboOfPeer & TransferOptions = {}): Promise<readonly MissingBlock[]> {
     using _permit = this.#admit(0)
     const member = this.#member(peer)
     const refusals = given.map(({ cid }) => this.#refusalOf(blockCid(cid)))
     const blocks = given.filter((_, at) => refusals[at] === undefined)
     try {
-      for await (const item of this.#parts.kubos.ask(member.id, { action: 'write', cids: [], ahead: 0 }, { blocks, signal }))
+      for await (const item of this.#parts.kubos.ask(member.id, { action: 'write', cids: [], ahead: 0 }, { ...options, blocks }))
         if ('kind' in item) refusals.push(noteAt(member, item))
     } catch (error) {
       throw named(error, member)
@@ -189,16 +189,16 @@ export class BlockTransfer {
   async *#readFrom(
     member: KnownPeer,
     cids: readonly Cid[],
-    call: { left: Map<Cid, Search>; failures: Map<PeerId, string>; ahead: number; isUnverified: boolean; signal: AbortSignal | undefined }
+    call: { left: Map<Cid, Search>; failures: Map<PeerId, string>; ahead: number; isUnverified: boolean } & TransferOptions
   ): AsyncIterable<Block | MissingBlock> {
     const { clock } = this.#parts
-    const { left, failures, ahead, isUnverified, signal } = call
+    const { left, failures, ahead, isUnverified, isForClient, signal } = call
     let failure = failures.get(member.id) ?? this.#absenceOf(member)
     // What follows a denied or damaged block may lie below it.
     let isAheadWelcome = true
     try {
       const isAsked = failure === undefined && cids.length > 0
-      for await (const block of isAsked ? this.#askUnlessDown(member.id, { action: 'read', cids, ahead }, { signal }) : []) {
+      for await (const block of isAsked ? this.#askUnlessDown(member.id, { action: 'read', cids, ahead }, { isForClient, signal }) : []) {
         const search = left.get(block.cid)
         if ('kind' in block) {
           isAheadWelcome = false
@@ -224,14 +224,14 @@ export class BlockTransfer {
   }
 
   /** A frozen Kubo or peer is reported within seconds, long before the time limit of a call. */
-  async *#askUnlessDown(peer: PeerId, request: BlockRequest, { signal }: Abortable): ReturnType<KuboBlocks['ask']> {
+  async *#askUnlessDown(peer: PeerId, request: BlockRequest, { isForClient, signal }: TransferOptions): ReturnType<KuboBlocks['ask']> {
     const { kubos, members, clock } = this.#parts
     using limit = new Limit([signal])
     using watchdog = new Watchdog(clock, downSilenceMs, () => {
       if (members().some(member => member.id === peer && isDown(member)))
         limit.abort(new ClusterError({ code: 'peer_unreachable', peer }, 'it or its Kubo does not answer'))
     })
-    yield* watchdog.watch(kubos.ask(peer, request, limit))
+    yield* watchdog.watch(kubos.ask(peer, request, { isForClient, signal: limit.signal }))
   }
 
   #reportUnanswered({ id }: KnownPeer, cids: readonly Cid[], left: ReadonlyMap<Cid, Search>): void {

@@ -21,6 +21,7 @@ import type { FaultyBlock } from '../kubo/block-faults.ts'
 import type { BlockReplacer } from '../kubo/block-replacer.ts'
 import type { Carrier } from '../net/carrier.ts'
 import type { DiskReserve } from './disk-reserve.ts'
+import type { SwarmGuard } from './swarm-guard.ts'
 
 export interface KuboBlocksParts {
   readonly self: PeerId
@@ -28,6 +29,7 @@ export interface KuboBlocksParts {
   readonly kubo: Pick<BlockBatches, 'readEach' | 'statEach' | 'write'>
   readonly replacer: Pick<BlockReplacer, 'replace' | 'obstacle'>
   readonly isDenied: (cid: Cid) => boolean
+  readonly guard: Pick<SwarmGuard, 'requireSource' | 'requireTarget' | 'requireReader' | 'requireInside'>
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   readonly tasks: Pick<Tasks, 'run'>
   readonly clock: Pick<Clock, 'every'>
@@ -40,6 +42,11 @@ export interface BlockRequest {
   readonly ahead: number
   /** With `find`: only the sizes are wanted. It is no action of its own, because version 0.3.0 takes an unknown one for `read`. */
   readonly isSizeOnly?: boolean
+}
+
+export interface TransferOptions extends Abortable {
+  /** The blocks go to a client, or come from one. Otherwise this peer's Kubo is at this end, and they must stay in their private swarm. */
+  readonly isForClient?: boolean | undefined
 }
 
 type Note = FoundBlock | MissingBlock | SizedBlock
@@ -73,21 +80,25 @@ export class KuboBlocks {
   /** Serves the other members until the result is disposed of. What may be read is decided by the member that has the client. */
   start(): Disposable {
     const { carrier, tasks } = this.#parts
-    return carrier.serve(service, stream => tasks.run('blocks for a member', signal => this.#serve(stream, signal)))
+    return carrier.serve(service, (stream, { from }) => tasks.run('blocks for a member', signal => this.#serve(stream, from, signal)))
   }
 
   /**
    * `read` yields the blocks that the Kubo has, not verified. `find` yields what they are: intact with their links, or not usable.
    * Both yield a `MissingBlock` for a block that the Kubo may have but does not give, and nothing for one that it lacks.
    * `write` overwrites the bad blocks that `find` has met, and yields those that are still bad.
-   * @throws ClusterError if the member or its Kubo fails; `timeout` if they are silent. The time that the caller takes does not count
+   * @throws ClusterError if the member or its Kubo fails; `timeout` if they are silent. The time that the caller takes does not count.
+   *   `refused` if blocks would leave their private swarm
    */
   async *ask(
     peer: PeerId,
     request: BlockRequest,
-    { blocks = [], signal }: { blocks?: readonly Block[] } & Abortable
+    { blocks = [], isForClient = false, signal }: { blocks?: readonly Block[] } & TransferOptions
   ): AsyncGenerator<Item> {
-    const { self, clock } = this.#parts
+    const { self, guard, clock } = this.#parts
+    const isBetweenKubos = peer !== self && !isForClient
+    if (isBetweenKubos && request.action === 'read') await guard.requireSource(peer, { signal })
+    if (isBetweenKubos && request.action === 'write') await guard.requireTarget(peer, { signal })
     const ms = silenceMs[request.action]
     using limit = new Limit([signal])
     using watchdog = new Watchdog(clock, ms, () => limit.abort(new ClusterError({ code: 'timeout' }, `no answer for ${ms / 1_000} s`)))
@@ -136,7 +147,8 @@ export class KuboBlocks {
   }
 
   async *#write(blocks: readonly Block[], signal: AbortSignal): AsyncGenerator<Note> {
-    const { kubo, reserve, replacer, isDenied } = this.#parts
+    const { kubo, reserve, replacer, isDenied, guard } = this.#parts
+    await guard.requireInside({ signal })
     using _space = await reserve.admit(blocks, { signal })
     const { bad = [], fresh = [] } = Object.groupBy(blocks, ({ cid }) => (this.#toReplace.get(cid) ? 'bad' : 'fresh'))
     if (fresh.length > 0) await kubo.write(fresh, { signal })
@@ -150,16 +162,18 @@ export class KuboBlocks {
     yield* decodeBlocks(recycled(stream), noteJson, blockBuffer)
   }
 
-  async #serve(stream: Duplex, stop: AbortSignal): Promise<void> {
+  async #serve(stream: Duplex, from: PeerId, stop: AbortSignal): Promise<void> {
     using limit = new Limit([stop])
     const { signal } = limit
     using _closing = closedOnAbort(stream, signal)
     const closed = once(stream, 'close').catch(() => {})
     stream.once('close', () => limit.abort(new Error('the member has left')))
+    const { guard } = this.#parts
     const local = this.#local.bind(this)
     async function* answer() {
       const [request, ...blocks] = await Array.fromAsync(decodeBlocks(stream.iterator({ destroyOnReturn: false }), requestJson))
       if (request === undefined || 'bytes' in request) throw invalid('the stream of blocks begins without a request')
+      if (request.action === 'read') await guard.requireReader(from, { signal })
       yield* local(request, blocks as Block[], signal) // a member sends one request
     }
     // If the stream breaks, the member that has asked reports it.

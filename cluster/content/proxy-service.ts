@@ -5,12 +5,13 @@
 import type { Duplex } from 'node:stream'
 import type { ContentApi } from '../../src/api/gateway.ts'
 import type { FailoverApi } from '../../src/api/proxy-failover.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { ClusterError, refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { Carrier } from '../net/carrier.ts'
 import type { Rpc } from '../net/rpc.ts'
+import type { SwarmGuard } from './swarm-guard.ts'
 
 const service = 'ipfs-proxy'
 /** A read does not wait longer for its holders: any other Kubo fetches the content from them. */
@@ -30,6 +31,7 @@ export interface ProxyServiceParts extends Pick<FailoverApi, 'isKuboSuspected' |
   readonly rpc: Pick<Rpc, 'isConnected' | 'onConnection'>
   /** The other members that are alive. */
   readonly others: () => readonly OtherMember[]
+  readonly guard: Pick<SwarmGuard, 'requireSubstitute' | 'isOutside'>
   readonly clock: Pick<Clock, 'sleep'>
 }
 
@@ -66,12 +68,18 @@ export class ProxyService implements FailoverApi {
     return able.sort((a, b) => b.freeBytes - a.freeBytes).map(({ id }) => id)
   }
 
-  async connect(member: PeerId, options: Abortable): Promise<Duplex> {
+  async connect(member: PeerId, { isUpload, ...options }: { readonly isUpload?: boolean } & Abortable): Promise<Duplex> {
+    if (isUpload) await this.#parts.guard.requireSubstitute(member, options)
     return this.#endedWith(member, await this.#parts.carrier.open(member, service, options))
   }
 
   serve(accept: (connection: Duplex) => void): Disposable {
-    return this.#parts.carrier.serve(service, (stream, { from }) => accept(this.#endedWith(from, stream)))
+    const { carrier, guard } = this.#parts
+    return carrier.serve(service, (stream, { from }) => {
+      // Even a read would ask the public network for a private CID, and wait in vain.
+      if (guard.isOutside) throw refused('its Kubo lacks the swarm.key that another member has')
+      accept(this.#endedWith(from, stream))
+    })
   }
 
   /** Breaks the stream if its member is lost. The connection to a frozen process stays open, and a call may be silent for any time. */

@@ -1,7 +1,7 @@
 /** Finds pairs of members that cannot reach each other. Each member reports which others it reaches only through a relay, or not at all. */
 import type { PeerHealth, PeerId, ProblemCode, Urgency } from '../../src/types.ts'
 import { settingsAtFault } from './kubo-problems.ts'
-import { namedPeersMax } from './name-lists.ts'
+import { namedPeersMax, peerNames } from './name-lists.ts'
 import { type DetectedProblem, detected, type ReportOf } from './problem.ts'
 
 /** A link that has been down for less than this may just be reconnecting. */
@@ -27,9 +27,25 @@ export function connectivityProblems(peers: readonly PeerHealth[], reportOf: Rep
   const viaPeers = (names: string) => `The Kubos of ${names} are connected only through their peers, which is slower`
   const causes = (ids: readonly PeerId[]) => settingsAtFault(ids, present, reportOf)
   return [
+    ...keylessKubos(peers, reportOf),
     ...missed.problems('peers-not-connected', { urgency: 'act', remedy: adviceForPeers }, noRoute),
     ...relayed.problems('peers-relayed', { urgency: 'later', remedy: adviceForPeers }, viaRelay),
     ...kubos.problems('kubos-relayed', { urgency: 'later', remedy: adviceForKubos, causes }, viaPeers)
+  ]
+}
+
+/** Kubos without a `swarm.key` beside Kubos with one. The last report of an absent member counts, because its content is still private. */
+function keylessKubos(peers: readonly PeerHealth[], reportOf: ReportOf): DetectedProblem[] {
+  const { public: keyless, private: keyed } = Object.groupBy(peers, ({ id }) => reportOf(id)?.kuboSwarm ?? 'unknown')
+  if (keyless === undefined || keyed === undefined) return []
+  return [
+    detected(
+      'kubo-lacks-swarm-key',
+      { urgency: 'act', peers: keyless.map(({ id }) => id) },
+      `The Kubo of ${peerNames(keyless)} has no swarm.key, so it gets no copies from the private swarm of ${peerNames(keyed)}, and what is uploaded to it is public`,
+      'Copy swarm.key into its repository, and restart it',
+      'If no private swarm is intended, remove that file from the other Kubos instead'
+    )
   ]
 }
 

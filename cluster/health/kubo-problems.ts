@@ -83,17 +83,22 @@ export function unconnectedKubos(answering: Peers, reportOf: ReportOf): Detected
   // Kubos that do not answer have their own problem.
   const present = new Map(answering.flatMap(peer => (peer.kuboError === '' ? [[peer.id, peer.name]] : [])))
   const named = new Set<string>()
+  const swarmsOf = (...peers: PeerId[]) => new Set(peers.map(peer => reportOf(peer)?.kuboSwarm))
+  // A missing swarm.key has its own problem too.
+  const lacksKey = (one: PeerId, other: PeerId) => swarmsOf(one, other).isSupersetOf(new Set(['public', 'private']))
   return [...present]
     .map(([id, name]) => ({ id, name, missed: (reportOf(id)?.kubosMissed ?? []).filter(other => other !== id && present.has(other)) }))
     .sort((a, b) => b.missed.length - a.missed.length)
     .flatMap(({ id, name, missed }) => {
-      const others = missed.filter(other => !named.has(`${other} ${id}`))
+      const others = missed.filter(other => !named.has(`${other} ${id}`) && !lacksKey(id, other))
       for (const other of others) named.add(`${id} ${other}`)
       if (others.length === 0) return []
+      const mayBePrivate = [...swarmsOf(id, ...others)].some(kind => kind !== 'public')
       return detected(
         'kubos-not-connected',
         { about: id, urgency: 'act', peers: [id, ...others] },
         `${name}: its Kubo has no connection to the Kubo of ${listOf(others, present)}, so neither can fetch from the other`,
+        ...(mayBePrivate ? ['In a private swarm, check that they have the same swarm.key'] : []),
         ...settingsAtFault([id, ...others], present, reportOf),
         `One must reach the swarm port of the other (4001 unless Addresses.Swarm says otherwise); "kubos not connected" in the log of ${name} has the reason`
       )

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { parsePeerId } from '../../src/text/codec.ts'
+import { swarmKind } from '../kubo/swarm-kind.ts'
 import type { MemberState } from './availability.ts'
 import type { SectionSource } from './report-section.ts'
 import { sentRows } from './sent-notifications.ts'
@@ -92,6 +93,8 @@ const shape = z.object({
   fetching: transfer.optional(),
   /** The copies that its Kubo keeps only for the trash, their size, and how many have no known size. */
   held: z.object({ copies: z.number(), bytes: z.number(), unsized: z.number() }).optional(),
+  /** Whether its Kubo had a `swarm.key` when it last answered. */
+  kuboSwarm: swarmKind.optional(),
   /** Members whose Kubos have had no connection to its own Kubo for a while. */
   kubosMissed: z.array(z.string().transform(parsePeerId)).optional(),
   /** Members whose Kubos reach its own Kubo only through a tunnel between the peers. */

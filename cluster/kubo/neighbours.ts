@@ -35,6 +35,8 @@ export interface NeighboursParts {
   /** This peer's Kubo. */
   readonly own: () => KuboIdentity
   readonly others: () => readonly MemberKubo[]
+  /** Called when a connection is made or lost, and when this peer's Kubo answers again. */
+  readonly onChange: () => void
 }
 
 interface Neighbour {
@@ -207,6 +209,7 @@ export class Neighbours implements AsyncDisposable {
     }
     try {
       const connected = await this.#parts.swarm.connected({ signal: stop })
+      if (!this.#isKuboUp) this.#parts.onChange()
       this.#isKuboUp = true
       for (const neighbour of this.#known.values()) this.#setConnected(neighbour, connected.has(neighbour.id))
     } catch {
@@ -246,6 +249,7 @@ export class Neighbours implements AsyncDisposable {
     const nowMs = this.#nowMs
     if (isConnected !== neighbour.isConnected) {
       neighbour.changedMs = nowMs
+      this.#parts.onChange()
       // Perhaps Kubo has restarted.
       if (!isConnected) this.#isPeered = false
       if (!isConnected && this.#dialsSecond(neighbour.id)) neighbour.retryAtMs = Math.max(neighbour.retryAtMs, nowMs + headStartMs)

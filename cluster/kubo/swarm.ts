@@ -1,5 +1,6 @@
 /** Kubo's connections to other nodes: dialling, peerings, and address filters. */
 import { z } from 'zod'
+import { ClusterError } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Transport } from './transport.ts'
 
@@ -17,6 +18,12 @@ const peeringsPerCall = 32
  * a second (go-libp2p, `DefaultDialRanker`). This one is not private, and a TCP dial to it fails without sending a packet.
  */
 const relayDelayingAddress = '/ip4/255.255.255.255/tcp/9'
+/** The id of no node: its hash is all zeros. */
+const nobody = 'QmNLei78zWmzUdbeRB3CiUfAizWUrbeeZh5K1rhAQKCh51'
+/** No Kubo has this transport, so the answer about it shows whether this version names the missing ones. */
+const absentTransport = 'utp'
+/** After a failed dial, Kubo searches its routers for the node. This time limit ends the search, and leaves the error of the dial. */
+const searchMs = 250
 
 export class Swarm {
   readonly #transport: Transport
@@ -71,6 +78,24 @@ export class Swarm {
   /** Networks that Kubo neither dials nor accepts connections from (`Swarm.AddrFilters`). Empty also if it refuses the command. */
   async addressFilters(options: Abortable = {}): Promise<readonly string[]> {
     return (await this.#transport.jsonIfAllowed('swarm/filters', stringList, options))?.Strings ?? []
+  }
+
+  /** Where Kubo listens, whatever it announces. Empty if it is offline, or refuses the command. */
+  async listenAddresses(options: Abortable): Promise<readonly string[]> {
+    return (await this.#transport.jsonIfAllowed('swarm/addrs/listen', stringList, options))?.Strings ?? []
+  }
+
+  /**
+   * Those of the transports over UDP that Kubo has, also if it does not listen on them. `null` if it does not say. Kubo names the addresses
+   * of a dial for which it has no transport, and then drops the unspecified ones without a packet (go-libp2p, `filterKnownUndialables`).
+   */
+  async udpTransports(names: readonly string[], { signal }: Abortable): Promise<readonly string[] | null> {
+    const addressOf = (name: string) => `/ip4/0.0.0.0/udp/9/${name}`
+    const query = queryOf([absentTransport, ...names].map(name => `${addressOf(name)}/p2p/${nobody}`))
+    const { text } = await this.#transport.request({ path: `swarm/connect?${query}&timeout=${searchMs}ms`, signal })
+    if (text.includes('deadline exceeded')) throw new ClusterError({ code: 'timeout' }, 'Kubo is too busy to name its transports')
+    const isAbsent = (name: string) => text.includes(`[${addressOf(name)}] no transport for protocol`)
+    return isAbsent(absentTransport) ? names.filter(name => !isAbsent(name)) : null
   }
 
   /** All peerings, also those of Kubo's configuration: peer ids, with their addresses. */

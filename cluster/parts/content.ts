@@ -7,13 +7,14 @@ import { DamageReports } from '../content/damage-reports.ts'
 import { DiskReserve } from '../content/disk-reserve.ts'
 import { KuboBlocks } from '../content/kubo-blocks.ts'
 import { type OtherMember, ProxyService } from '../content/proxy-service.ts'
+import type { SwarmGuard } from '../content/swarm-guard.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
 import type { LowerLayers } from './lower-layers.ts'
 import type { PeersParts } from './peers.ts'
 
 export type ContentParts = ReturnType<typeof buildContent>
 
-export function buildContent(lower: LowerLayers, { roster }: PeersParts) {
+export function buildContent(lower: LowerLayers, { roster }: PeersParts, guard: SwarmGuard) {
   const { self, pinset, network, agreed, ipfs, clock, opened, tasks, features } = lower
   const reserve = new DiskReserve({ kubo: ipfs.kubo, reserveBytes: () => ipfs.informer.watchSpace()?.reserveBytes ?? 0 })
   const { batches, replacer } = ipfs.kubo
@@ -30,7 +31,7 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts) {
     clock
   })
   reports.start()
-  const kubos = new KuboBlocks({ self, kubo: batches, reserve, replacer, isDenied, carrier: network.carrier, tasks, clock })
+  const kubos = new KuboBlocks({ self, kubo: batches, reserve, replacer, isDenied, guard, carrier: network.carrier, tasks, clock })
   opened.use(kubos.start())
   const blocks = new BlockTransfer({
     self,
@@ -52,12 +53,13 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts) {
     },
     farHolder: (block, options) => blocks.farHolder(block, options)
   }
-  return { blocks, memberBlocks, failover: buildProxyService(lower, roster) }
+  return { blocks, memberBlocks, failover: buildProxyService(lower, roster, guard) }
 }
 
 function buildProxyService(
   { self, network, monitor, agreed, ipfs, clock, features }: LowerLayers,
-  roster: PeersParts['roster']
+  roster: PeersParts['roster'],
+  guard: SwarmGuard
 ): ProxyService {
   const others = (): readonly OtherMember[] =>
     roster.peers.flatMap(({ id, isAlive, unavailable }) => {
@@ -69,6 +71,7 @@ function buildProxyService(
     carrier: network.carrier,
     rpc: network,
     others,
+    guard,
     locate: (cid, options) => features.parts.hooks.locate(cid, options),
     isKuboSuspected: () => (ipfs.proxyKubo?.error ?? ipfs.tracker.kuboError) !== '',
     checkKubo: () => ipfs.tracker.checkKubo(),

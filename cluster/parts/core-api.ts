@@ -149,9 +149,9 @@ export function coreApi(core: Core): CoreApi {
           events.emit('pins imported', `${pins === 1 ? '1 pin was' : `${pins} pins were`} imported`, { author: options?.author })
       }
     },
-    readBlocks: (wanted, options) => content.blocks.read(wanted, options),
+    readBlocks: (wanted, options) => content.blocks.read(wanted, { ...options, isForClient: !options?.isForKubo }),
     findBlocks: (cids, options) => content.blocks.find(cids, options),
-    writeBlocks: (blocks, options) => content.blocks.write(blocks, options),
+    writeBlocks: (blocks, options) => content.blocks.write(blocks, { ...options, isForClient: true }),
     secretStatus: options => secrets.status(options),
     replaceSecret: options => audited(secrets.replace(options), 'secret replaced', 'the secret of the cluster was replaced', options),
     endOldSecret: options => audited(secrets.endOld(options), 'old secret ended', 'the old secret of the cluster was ended', options),

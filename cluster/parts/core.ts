@@ -57,13 +57,13 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
   const lower = { ...foundation, agreed, ipfs }
 
   const kubos = connectKubos(foundation, { ipfs, members: agreed.members })
-  const { neighbours } = kubos
+  const { neighbours, swarmGuard } = kubos
   const peers = buildPeers(lower, { neighbours, onLeft })
   const { pins, owners, changes, transfer } = buildPins(lower, peers)
   const copies = buildCopies(lower, peers, pins)
-  const content = buildContent(lower, peers)
+  const content = buildContent(lower, peers, swarmGuard)
   const upkeep = buildUpkeep(lower, { peers, pins, copies })
-  const health = buildHealth(lower, { entrance, neighbours, peers, copies, upkeep, strayError, notify })
+  const health = buildHealth(lower, { entrance, neighbours, swarmGuard, peers, copies, upkeep, strayError, notify })
   const arrived = () => ipfs.tracker.arrived
   const activity = new Activity({ rpc: network, members: agreed.members, pinset, arrived, folder: settings.dataFolder, clock, log })
   const rows = new RowWriter({ consensus: agreed.consensus, requireState: agreed.requireState, capabilities: peers.capabilities, pinset })

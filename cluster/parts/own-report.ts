@@ -1,5 +1,6 @@
 /** Builds the core's fields of the report that this peer sends to the others. Fields that do not apply are left out. */
 
+import type { SwarmGuard } from '../content/swarm-guard.ts'
 import type { Arrivals } from '../copies/arrivals.ts'
 import type { ShortageCounter } from '../copies/shortage.ts'
 import type { DiskSpace } from '../health/disk-space.ts'
@@ -15,6 +16,7 @@ import type { UpkeepParts } from './pins.ts'
 /** The parts above {@link LowerLayers} that contribute to the report. */
 export interface ReportSources {
   readonly neighbours: Neighbours
+  readonly swarmGuard: SwarmGuard
   readonly peers: PeersParts
   readonly copies: CopiesParts
   readonly upkeep: UpkeepParts
@@ -33,6 +35,7 @@ export function ownReport(
   { settings: { version, invitesOnly }, clock, pinset, network, agreed, ipfs }: LowerLayers,
   {
     neighbours,
+    swarmGuard,
     peers: { roster, absences, removal, capabilities },
     copies: { lost },
     upkeep: { upkeep, repinner },
@@ -80,6 +83,7 @@ export function ownReport(
     ...(etcdMembers && { etcdMembers: [...etcdMembers] }),
     applied: agreed.consensus.status().applied,
     stateHash: pinset.hash,
+    kuboSwarm: swarmGuard.kind,
     kubosMissed: neighbours.missed,
     ...(neighbours.throughPeers.length > 0 && { kubosThroughPeers: neighbours.throughPeers }),
     ...(missing.own.length > 0 && { missing: [...missing.own] }),

@@ -2,6 +2,7 @@
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { kuboHostAndPort } from '../../src/text/address.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
+import { SwarmGuard } from '../content/swarm-guard.ts'
 import { MissingPins } from '../copies/missing-pins.ts'
 import { Sizes } from '../copies/sizes.ts'
 import { CopyVerifier } from '../copies/verify.ts'
@@ -11,6 +12,7 @@ import { KuboSetup } from '../health/kubo-setup.ts'
 import { UpstreamCheck } from '../health/upstream-check.ts'
 import { Kubo } from '../kubo/kubo.ts'
 import { Neighbours } from '../kubo/neighbours.ts'
+import { swarmKindOf } from '../kubo/swarm-kind.ts'
 import { SwarmTunnels, swarmProtocol } from '../kubo/swarm-tunnels.ts'
 import { holds } from '../placement/allocator.ts'
 import { DesiredPins } from '../tracker/desired.ts'
@@ -138,8 +140,8 @@ export function buildTracker(
 
 /** Connects this Kubo with those of the other members: directly, or through the links of the peers. */
 export function connectKubos(
-  { self, clock, log, settings, opened, network, monitor }: Foundation,
-  { ipfs: { kubo, informer }, members }: { ipfs: IpfsParts; members: () => readonly PeerId[] }
+  { self, clock, log, settings, opened, network, monitor, store, tasks, later }: Foundation,
+  { ipfs: { kubo, informer, kuboSetup }, members }: { ipfs: IpfsParts; members: () => readonly PeerId[] }
 ) {
   const tunnels = opened.use(
     new SwarmTunnels({
@@ -149,6 +151,22 @@ export function connectKubos(
       log
     })
   )
+  // This peer receives no reports from itself.
+  const others = () =>
+    members().flatMap(peer => {
+      const last = monitor.of(peer)
+      return last ? [{ peer, ...last.report }] : []
+    })
+  const swarmGuard = new SwarmGuard({
+    rpc: network,
+    inspect: async options => ({ id: (await kubo.id(options)).id, kind: await swarmKindOf(kubo, options) }),
+    connected: options => kubo.swarm.connected(options),
+    hasAddressFilters: () => kuboSetup.reportSection?.addressFilters !== undefined,
+    reports: () => new Map(others().map(report => [report.peer, report])),
+    store,
+    onChange: () => later.parts.reporter.schedule()
+  })
+  swarmGuard.start()
   const neighbours = opened.use(
     new Neighbours({
       swarm: kubo.swarm,
@@ -157,19 +175,17 @@ export function connectKubos(
       clock,
       log,
       own: () => informer.identity,
-      // This peer receives no reports from itself.
-      others: () =>
-        members().flatMap(peer => {
-          const last = monitor.of(peer)
-          return last ? [{ peer, ...last.report }] : []
-        })
+      others,
+      onChange: () => swarmGuard.wakeup.wake()
     })
   )
   return {
     neighbours,
+    swarmGuard,
     async start() {
       opened.use(await network.serveSockets(swarmProtocol, stream => tunnels.accept(stream)))
       neighbours.start()
+      tasks.spawn(clock, swarmGuard.worker)
     }
   }
 }

@@ -89,7 +89,7 @@ export class BaseVersion {
     const found = new Map<Cid, Uint8Array>()
     const wanted = cids.map(cid => ({ cid, root: this.#root }))
     try {
-      for await (const block of wanted.length > 0 ? this.#blocks.readBlocks(wanted, { signal: this.#signal }) : [])
+      for await (const block of wanted.length > 0 ? this.#blocks.readBlocks(wanted, { isForKubo: true, signal: this.#signal }) : [])
         if ('bytes' in block) found.set(block.cid, block.bytes)
     } catch (error) {
       if (this.#signal?.aborted || !(error instanceof ClusterError)) throw error

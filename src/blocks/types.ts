@@ -59,6 +59,8 @@ export interface ReadBlocksOptions extends Abortable {
   readonly ahead?: number | undefined
   /** The caller verifies the blocks, and asks again without this for a damaged one. */
   readonly isUnverified?: boolean | undefined
+  /** The blocks go into the Kubo of the answering peer, so none comes from a private swarm that it is not in. Not available over HTTP. */
+  readonly isForKubo?: boolean | undefined
 }
 
 export interface KuboOfPeer extends Abortable {

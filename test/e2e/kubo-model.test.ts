@@ -256,6 +256,7 @@ const scenarios: Readonly<Record<string, (session: Session) => Promise<void>>> =
     for (const path of ['id', 'version', 'repo/stat?size-only=true', 'diag/sys']) await s.ask(path, types)
     await s.ask('config/show', ({ lines }) => [lines[0]?.Bitswap, typeof lines[0]?.Datastore])
     await s.ask('swarm/addrs/autonat')
+    await s.ask('swarm/addrs/listen', types)
     await s.ask('provide/stat', types)
     await s.ask('swarm/filters', ({ lines }) => lines[0]?.Strings ?? [])
     await s.ask('swarm/peers', ({ lines }) => lines[0]?.Peers ?? [])

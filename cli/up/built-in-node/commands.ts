@@ -57,6 +57,11 @@ export function commandsOf(parts: NodeParts): Commands {
         yield { Strings: args.map(each => `connect ${each} success`) }
       }
     },
+    'swarm/addrs/listen': {
+      async *run() {
+        yield { Strings: [address] }
+      }
+    },
     'swarm/peers': {
       async *run() {
         yield { Peers: [...(await neighbours.connected())].map(([Peer, Addr]) => ({ Addr, Peer })) }

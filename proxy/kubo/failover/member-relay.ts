@@ -39,6 +39,7 @@ interface MemberRequest {
   readonly target: string
   readonly headers: readonly Header[]
   readonly relay: Relay
+  readonly isUpload: boolean
   /** Has the body, if the request is a client's. */
   readonly exchange?: ReplayableExchange
   readonly signal: AbortSignal
@@ -87,7 +88,7 @@ export class MemberRelay {
   /** The answer of a member's Kubo to `dag/resolve`. @throws ClusterError `kubo_error` with Kubo's message; `outage` */
   async resolve(query: URLSearchParams, outage: ClusterError, signal: AbortSignal): Promise<unknown> {
     const members = await this.#parts.cluster.membersForRead(rootOf(query.get('arg') ?? ''), { signal })
-    const request = { target: `/api/v0/dag/resolve?${query}`, headers: [], relay: { address: '' }, signal }
+    const request = { target: `/api/v0/dag/resolve?${query}`, headers: [], relay: { address: '' }, isUpload: false, signal }
     using answer = await this.#askInTurn(members, request, outage)
     const { status } = await answer.head()
     const text = await textOf(answer.content())
@@ -100,7 +101,7 @@ export class MemberRelay {
     const { path, query: sent } = splitTarget(head.target)
     // The `ipfs` program repeats its secret in the query.
     const query = changedQuery(sent, ['api-auth'], [])
-    const request = { headers: headersFor(head, { hasToken, waitFor: this.#waitFor() }), exchange, signal }
+    const request = { headers: headersFor(head, { hasToken, waitFor: this.#waitFor() }), isUpload, exchange, signal }
     if (!isUpload || command === 'dag/import') return { ...request, target: `${path}?${query}`, relay: { address } }
     const { imports } = this.#parts.profile
     if (imports === null) throw otherCids('it has not shown its Import settings to this peer, which needs /api/v0/config/show for that')
@@ -133,8 +134,8 @@ export class MemberRelay {
     throw failure
   }
 
-  async #send(member: PeerId, { target, headers, relay, exchange, signal }: MemberRequest): Promise<MemberResponse> {
-    const connection = await this.#parts.cluster.connect(member, { signal })
+  async #send(member: PeerId, { target, headers, relay, isUpload, exchange, signal }: MemberRequest): Promise<MemberResponse> {
+    const connection = await this.#parts.cluster.connect(member, { isUpload, signal })
     connection.write(relayedHead(target, headers, relay), 'latin1')
     if (exchange) sendBody(exchange, connection)
     return new MemberResponse(connection, { onContinue: () => exchange?.response.sendContinue(), signal })

@@ -68,7 +68,9 @@ function open(holders: readonly PeerId[]) {
     }
     const reserve = new DiskReserve({ kubo: { diskSpace: async () => state.diskBytes }, reserveBytes: () => 10_000 })
     const replacer = { replace: async () => new Map(), obstacle: async () => undefined }
-    const blocks = new KuboBlocks({ self, kubo, reserve, replacer, isDenied: () => false, carrier, tasks, clock })
+    const allow = async () => {}
+    const guard = { requireSource: allow, requireTarget: allow, requireReader: allow, requireInside: allow }
+    const blocks = new KuboBlocks({ self, kubo, guard, reserve, replacer, isDenied: () => false, carrier, tasks, clock })
     blocks.start()
     return blocks
   })

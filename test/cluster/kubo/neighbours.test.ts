@@ -32,6 +32,7 @@ class World implements AsyncDisposable {
     }
     this.neighbours = stack.use(
       new Neighbours({
+        onChange() {},
         swarm: kubo.swarm,
         self: 'us',
         clock,

@@ -184,6 +184,8 @@ export const commands: Readonly<Record<string, Command>> = {
   // As with `Routing.Type=none`.
   'provide/stat': (_, { emit }) => emit({ Legacy: { TotalReprovides: 0, AvgReprovideDuration: 0 } }),
   'swarm/addrs/autonat': (_, { emit }) => emit({ reachability: 'Unknown' }),
+  // As Kubo's default, which shows that it has no swarm.key.
+  'swarm/addrs/listen': (_, { emit }) => emit({ Strings: ['/ip4/0.0.0.0/udp/4001/quic-v1'] }),
   'swarm/filters': (_, { emit }) => emit({ Strings: null }),
   'swarm/peering/ls': (kubo, { emit }) => emit({ Peers: [...kubo.peerings].map(([ID, Addrs]) => ({ ID, Addrs })) }),
   'swarm/peering/add'(kubo, { query, emit }) {
