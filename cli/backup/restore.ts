@@ -10,7 +10,7 @@ import { walk } from '../../src/blocks/walk.ts'
 import { isFault, refused } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { type Cid, type Pin, type PinsPage, pageLimitMax } from '../../src/types.ts'
+import { type Cid, type Pin, type PinsPage, pageLimitMax, type ShortageKind } from '../../src/types.ts'
 import { copiesOf } from '../state/copies.ts'
 import { type Filled, fillCluster, hasExpired, isWholeAndPinned, lacking } from '../state/fill.ts'
 import { isSameCluster } from './choose-snapshot.ts'
@@ -141,15 +141,16 @@ export async function restoreSnapshot(
  * index finds a block whichever run has saved it.
  */
 export async function restoreLost(
-  cluster: Cluster & Pick<ClusterApi, 'findPins'>,
+  cluster: Cluster & Pick<ClusterApi, 'findPins' | 'shortage'>,
   repository: Repository,
   { isTrial, meter, onSize, onUnrestored }: Pick<RestoreOptions, 'isTrial' | 'meter' | 'onSize' | 'onUnrestored'>
 ): Promise<Restored> {
   const { signal, clock, onProgress } = repository.options
   await using blocks = await repository.openBlocks()
-  const size = await measureRestore(lostPins(cluster, { signal }), { cluster, blocks, clock, onProgress, signal })
+  await untilCounted(cluster, repository)
+  const size = await measureRestore(pinsWithoutCopy(cluster, blocks, { signal }), { cluster, blocks, clock, onProgress, signal })
   onSize?.(size)
-  const lost = lostPins(cluster, { signal })
+  const lost = pinsWithoutCopy(cluster, blocks, { onUnrestored, signal })
   const pin = async () => {}
   const outcomes = isTrial
     ? tryFill(await trialSink(cluster, blocks, { denied: [], signal }), lost, { cluster, pin, nowMs: clock.wallMs(), signal })
@@ -165,9 +166,34 @@ export async function restoreLost(
   return { pins, added: 0 }
 }
 
-async function* lostPins(cluster: Pick<ClusterApi, 'findPins'>, { signal }: Abortable): AsyncIterable<Pin> {
+/** The cluster lists the pins of its last count, which may be from before an import. Without a count it scans them all. */
+async function untilCounted(cluster: Pick<ClusterApi, 'overview' | 'shortage'>, { options }: Repository): Promise<void> {
+  const { clock, signal, onProgress } = options
+  const startMs = clock.monotonicMs()
+  for (;;) {
+    const [count, { pins }] = await Promise.all([cluster.shortage({ signal }), cluster.overview({ signal })])
+    if (count === null || count.pins === pins || count.ageMs < clock.monotonicMs() - startMs) return
+    onProgress('waiting until the cluster has counted the copies of its latest pins')
+    await clock.sleep(progressMs, { signal })
+  }
+}
+
+/** The lost pins, and those that never arrived, as after an import. If the backup never had one either, such as a dead CID, that is no failure. */
+async function* pinsWithoutCopy(
+  cluster: Pick<ClusterApi, 'findPins'>,
+  blocks: StoredBlocks,
+  { onUnrestored, signal }: Partial<Pick<RestoreOptions, 'onUnrestored'>> & Abortable
+): AsyncIterable<Pin> {
+  yield* pinsWith(cluster, 'unreachable', { signal })
+  for await (const pin of pinsWith(cluster, 'arriving', { signal })) {
+    if (blocks.findNow(blockCid(pin.cid))) yield pin
+    else onUnrestored?.({ cid: pin.cid, name: pin.name, kind: 'never_had', reason: 'it has not arrived, and the backup does not have it' })
+  }
+}
+
+async function* pinsWith(cluster: Pick<ClusterApi, 'findPins'>, shortage: ShortageKind, { signal }: Abortable): AsyncIterable<Pin> {
   for (let cursor: string | null | undefined; cursor !== null; ) {
-    const page: PinsPage = await cluster.findPins({ shortage: 'unreachable', limit: pageLimitMax, cursor, signal })
+    const page: PinsPage = await cluster.findPins({ shortage, limit: pageLimitMax, cursor, signal })
     yield* page.pins
     cursor = page.next
   }

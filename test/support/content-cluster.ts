@@ -37,7 +37,17 @@ export class ContentCluster {
 
   readonly api: Pick<
     ClusterApi,
-    Call | 'overview' | 'saveState' | 'exportState' | 'allocation' | 'findBlocks' | 'cancel' | 'recover' | 'denyRules' | 'findPins'
+    | Call
+    | 'overview'
+    | 'saveState'
+    | 'exportState'
+    | 'allocation'
+    | 'findBlocks'
+    | 'cancel'
+    | 'recover'
+    | 'denyRules'
+    | 'findPins'
+    | 'shortage'
   > = {
     overview: async () => {
       const peers = this.peers.map(id => ({ id, name: id, role: 'follower', kuboError: '', freeBytes: this.freeBytes }))
@@ -58,6 +68,7 @@ export class ContentCluster {
       index: 1,
       pins: streamOf(this.#sortedPins())
     }),
+    shortage: async () => null,
     findPins: async ({ shortage, cursor = '' } = {}) => {
       const isListed = ({ cid }: Pin) => !this.isPinned(cid) && shortage === (this.arriving.has(cid) ? 'arriving' : 'unreachable')
       const lost = this.#sortedPins().filter(pin => isListed(pin) && (cursor === '' || precedes(cursor as Cid, pin.cid)))

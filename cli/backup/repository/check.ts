@@ -1,17 +1,18 @@
 /** Finds damage, and records it in the target: `ls` then shows it, and the next create stores those blocks again, on whichever machine. */
+import { flawOf } from '../../../src/blocks/verify.ts'
 import { refused } from '../../../src/errors.ts'
 import type { Cid } from '../../../src/types.ts'
 import { sizeOf } from '../../output.ts'
-import { archivedPack, type Pack, packFile, readCatalog, type Snapshot, viewOf, writeRecord } from './catalog.ts'
+import { archivedPack, type Catalog, type Pack, packFile, readCatalog, type Snapshot, viewOf, writeRecord } from './catalog.ts'
 import type { Verdict } from './documents.ts'
 import { inOrder } from './in-order.ts'
 import { sectionOf } from './index-file.ts'
 import { damageOf, overlaps, readIndex, readPack } from './pack-reader.ts'
 import type { Root } from './parts.ts'
 import type { Repository } from './repository.ts'
-import { isLasting, type StoredBlocks } from './stored-blocks.ts'
+import { type Copy, isLasting, type StoredBlocks } from './stored-blocks.ts'
 import { Survey } from './survey.ts'
-import { ignoring } from './target.ts'
+import { ignoring, TargetError } from './target.ts'
 
 export interface CheckOptions {
   /** Whether to read a pack, and verify its blocks. */
@@ -36,7 +37,7 @@ export interface CheckResult {
   readonly isRecorded: boolean
 }
 
-/** @throws ClusterError `refused` if a prune has run meanwhile */
+/** @throws ClusterError `refused` if a prune has run meanwhile; TargetError if a restore could not read intact packs */
 export async function check(repository: Repository, { reads, onDamagedBlock, onDamagedPin }: CheckOptions): Promise<CheckResult> {
   const { target } = repository
   const { signal, clock } = repository.options
@@ -46,12 +47,15 @@ export async function check(repository: Repository, { reads, onDamagedBlock, onD
   // This fails the check, unless the pack was restored in the bucket, which the listing does not show.
   if (archived) await target.get(packFile(archived.name), { range: [0, 1], signal })
   const packs = [...catalog.packs.values()].filter(({ isRetired }) => !isRetired)
+  const misread = await misreadSample(repository, blocks, packs)
+  // Only the whole pack shows whether it is damaged, or was read wrongly.
+  const suspected = new Set(misread.map(({ pack }) => pack.name))
   const read = await verifyPacks(
     repository,
     blocks,
-    packs.filter(({ name, file, damage }) => file && reads(name, { isDamaged: damage.length > 0 }))
+    packs.filter(({ name, file, damage }) => file && (suspected.has(name) || reads(name, { isDamaged: damage.length > 0 })))
   )
-  await requireNoPrune(repository, blocks)
+  await requireNoPrune(repository, catalog)
 
   const damaged = packs.filter(pack => blocks.damageIn(pack).length > 0)
   for (const pack of damaged)
@@ -63,7 +67,7 @@ export async function check(repository: Repository, { reads, onDamagedBlock, onD
   const verdicts: Record<string, Verdict> = {}
   for (const snapshot of catalog.snapshots)
     verdicts[snapshot.id] = await survey.judge(snapshot, root => onDamagedPin?.({ snapshot, root, blocks: survey.lackedBy(root) }))
-  await requireNoPrune(repository, blocks)
+  await requireNoPrune(repository, catalog)
 
   const news = damaged.flatMap(({ name, damage }) => {
     const ranges = blocks.found.get(name)?.filter(([from, to]) => !damage.some(known => known[0] <= from && to <= known[1])) ?? []
@@ -76,8 +80,32 @@ export async function check(repository: Repository, { reads, onDamagedBlock, onD
   const isRecorded =
     (!isLoss && changed.length + healed.length === 0) ||
     (await writeRecord(target, record, { after: catalog, wallMs: clock.wallMs(), signal }).catch(ignoring('denied', 'full'))) !== undefined
+  if (misread.some(copy => !overlaps(blocks.damageIn(copy.pack), sectionOf(copy)))) throw wrongRanges(target.location)
   const damagedPacks = damaged.map(({ name, file }) => ({ name, isMissing: file === undefined, isNew: name in record.damaged }))
   return { verdicts, blocks: survey.blocks, packs: packs.length, read, rebuiltIndexes: blocks.rebuilt.size, damagedPacks, isRecorded }
+}
+
+/** Reads a block from the middle of the first and of the last pack as a restore does, by range. @returns those that did not come intact */
+async function misreadSample({ target, options }: Repository, blocks: StoredBlocks, packs: readonly Pack[]): Promise<readonly Copy[]> {
+  const { signal } = options
+  const sound = packs.filter(pack => blocks.damageIn(pack).length === 0)
+  const sample = new Map<Cid, Copy>()
+  for (const pack of sound.filter((_, at) => at === 0 || at === sound.length - 1)) {
+    const entries = (await readIndex(target, pack, { mayWrite: false, signal }))?.entries.filter(({ size }) => size > 0) ?? []
+    const middle = entries[Math.floor(entries.length / 2)]
+    const copy = middle && blocks.findNow(middle.cid)?.copies[0]
+    if (copy) sample.set(copy.cid, copy)
+  }
+  for await (const block of blocks.read([...sample.keys()], 0, { signal })) if (flawOf(block) === undefined) sample.delete(block.cid)
+  return [...sample.values()]
+}
+
+function wrongRanges(location: string): TargetError {
+  const advice = 'check the server and any proxy before it, or copy the backup to a folder and restore from there'
+  return new TargetError(
+    'failed',
+    `${location} does not send the right bytes for a part of an intact file, so a restore would fail: ${advice}`
+  )
 }
 
 /** Adds what it finds to `blocks.found`. */
@@ -97,7 +125,7 @@ async function verifyPacks({ target, options }: Repository, blocks: StoredBlocks
 }
 
 /** What a prune has deleted while this process was suspended would look like damage. */
-async function requireNoPrune({ target, options }: Repository, { catalog }: StoredBlocks): Promise<void> {
+async function requireNoPrune({ target, options }: Repository, catalog: Catalog): Promise<void> {
   const now = await readCatalog(target, options)
   const ids = new Set(now.snapshots.map(({ id }) => id))
   const isPruned = now.records.entries().some(([id, { retired }]) => !catalog.records.has(id) && retired.length > 0)

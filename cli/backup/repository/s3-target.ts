@@ -91,7 +91,9 @@ export class S3Target implements Target {
   async get(name: string, { range, signal }: Abortable & { readonly range?: ByteRange } = {}): Promise<Buffer | undefined> {
     const call = { method: 'GET', name, headers: range ? { range: `bytes=${range[0]}-${range[1] - 1}` } : {}, signal } as const
     const answer = await this.#send(call)
-    if (answer.status === 200) return range ? answer.body.subarray(...range) : answer.body
+    // A server may ignore the range. Others, such as `rclone serve s3`, send it with status 200.
+    const firstByte = Number(/^bytes (\d+)-/.exec(String(answer.headers['content-range']))?.[1] ?? 0)
+    if (answer.status === 200) return range ? answer.body.subarray(range[0] - firstByte, range[1] - firstByte) : answer.body
     if (answer.status === 206) return answer.body
     if (answer.status === 416) return Buffer.alloc(0)
     // The 404 of a proxy says nothing about the file.

@@ -147,7 +147,9 @@ function* summaryOf({ pins, added }: Restored, { leftOut, sent, isTrial, pinsInc
   const way = pinsIncomplete ? 'They are pinned, so the Kubos search the network' : 'Try an earlier snapshot, or --pin-incomplete'
   const sentences = {
     expired: 'Left out, because expired: %. --expired restores such pins.',
-    never_had: `${isTrial ? 'Would be pinned' : 'Pinned'} without content, which the saved cluster never had: %.`,
+    never_had: isLost
+      ? 'Still waiting for content that the backup does not have: %.'
+      : `${isTrial ? 'Would be pinned' : 'Pinned'} without content, which the saved cluster never had: %.`,
     denied: 'Left out, because taken down: %.',
     incomplete: `NOT restored, because blocks are missing or damaged: %. ${isLost ? 'Try another backup, or add the content again' : way}.`,
     failed: 'NOT restored, because no Kubo has pinned them: %. Solve the problem, and run this again.'

@@ -361,6 +361,26 @@ test('lost pins get their content from whichever snapshot has it, and nothing el
   assert.ok([...early, ...late].every(cid => fresh.isPinned(cid)))
 })
 
+test('--lost also restores pins that were just imported, and a dead CID is no failure', async () => {
+  using world = new World()
+  const { fresh, content } = world
+  const imported = world.trees(3)
+  await world.create()
+  const dead = content.leaf('dead')
+  const count = { ageMs: 60_000, pins: 0, short: 0, unreachable: 0, arriving: 0 }
+  let calls = 0
+  fresh.api.shortage = async () => {
+    if (++calls === 1) return count
+    for (const cid of [...imported, dead]) {
+      fresh.add({ ...examplePin, cid, allocations: [b] })
+      fresh.arriving.add(cid)
+    }
+    return { ...count, ageMs: 0 }
+  }
+  assert.deepEqual(await world.restore({ isLost: true }), { pins: 3, unrestored: [[dead, 'never_had']] })
+  assert.ok(imported.every(cid => fresh.isPinned(cid)))
+})
+
 test('an earlier snapshot does not bring back what a later one has denied', async () => {
   using world = new World()
   const banned = world.content.leaf('banned')

@@ -224,3 +224,17 @@ test('the groups of --share hold every pack once, and a percentage about that ma
   assert.ok(Math.abs(packs.filter(parseShare('25%')).length - 500) < 200)
   for (const text of ['0%', '101%', '0/7', '8/7', '5', '']) assert.throws(() => parseShare(text), /--share takes/)
 })
+
+test('a check fails if ranges of intact packs come wrong, and records no damage', async () => {
+  using w = await world()
+  const shifting = w.target.through(() => {})
+  shifting.get = (name, { range } = {}) => w.target.get(name, range && { range: [0, range[1] - range[0]] })
+  for (const readsAll of [false, true]) await assert.rejects(w.machine.check(shifting, { reads: () => readsAll }), /a restore would fail/)
+  assert.deepEqual(await w.machine.states(w.target), ['complete', 'complete'])
+})
+
+test('damage that the sample meets is reported as damage', async () => {
+  using w = await world()
+  for (const name of w.target.names('packs/')) w.target.replace(name, Buffer.alloc(w.target.bytesOf(name).length))
+  assert.notDeepEqual((await w.machine.check(w.target, { reads: () => false })).damagedPacks, [])
+})

@@ -218,3 +218,12 @@ test('the variables give the address of the bucket, and mistakes in them or in t
       ({ message }: Error) => sentence.test(message) && !message.includes('the-secret')
     )
 })
+
+test('a range is cut out once, whether status 200 comes with that range or with the whole file', async () => {
+  await using server = await scripted(
+    response => response.writeHead(200, { 'content-range': 'bytes 2-4/10' }).end('234'),
+    text('0123456789')
+  )
+  await using target = server.open()
+  for (const answer of ['range', 'whole']) assert.equal(String(await target.get('file', { range: [2, 5] })), '234', answer)
+})
