@@ -24,6 +24,8 @@ export interface SwarmGuardParts {
   readonly inspect: (options: Abortable) => Promise<KuboSwarm>
   /** Asks this peer's Kubo for the ids of the nodes to which it is connected. */
   readonly connected: (options: Abortable) => Promise<ReadonlySet<string>>
+  /** Members whose Kubos answer, but have had no connection to this one for a while. */
+  readonly missed: () => readonly PeerId[]
   readonly hasAddressFilters: () => boolean
   /** The last reports of the other members. */
   readonly reports: () => ReadonlyMap<PeerId, SwarmReport>
@@ -159,13 +161,15 @@ export class SwarmGuard {
   }
 
   async #observe(signal: AbortSignal): Promise<LastSeen> {
-    const { inspect, connected, reports } = this.#parts
+    const { inspect, connected, missed, reports } = this.#parts
     const { id, kind } = await inspect({ signal })
     if (kind === 'public') return { id, kind, partners: [] }
     const before = id === this.#lastSeen.id ? this.#lastSeen : undefined
     // A Kubo that stops closes its connections first, so the earlier ones still count.
     const known = new Set([...(await connected({ signal }).catch(() => [])), ...(before?.partners ?? [])])
+    for (const peer of missed()) known.delete(reports().get(peer)?.ipfsId ?? '')
     const partners = [...reports().values()].flatMap(({ ipfsId }) => (ipfsId !== null && known.has(ipfsId) ? ipfsId : []))
+    // A private Kubo that runs offline for a while has not lost its key.
     return { id, kind: before?.kind === 'private' ? 'private' : kind, partners }
   }
 }

@@ -157,10 +157,11 @@ export function connectKubos(
       const last = monitor.of(peer)
       return last ? [{ peer, ...last.report }] : []
     })
-  const swarmGuard = new SwarmGuard({
+  const swarmGuard: SwarmGuard = new SwarmGuard({
     rpc: network,
     inspect: async options => ({ id: (await kubo.id(options)).id, kind: await swarmKindOf(kubo, options) }),
     connected: options => kubo.swarm.connected(options),
+    missed: () => neighbours.missed,
     hasAddressFilters: () => kuboSetup.reportSection?.addressFilters !== undefined,
     reports: () => new Map(others().map(report => [report.peer, report])),
     store,

@@ -47,3 +47,12 @@ test('Kubos that are connected only through the peers are named', () => {
     /^The Kubos of ann and bob are connected only through/
   )
 })
+
+test('a Kubo without swarm.key is named only beside one that has it', () => {
+  const reports = { 'id-ann': { kuboSwarm: 'public' }, 'id-bob': { kuboSwarm: 'unknown' } } as const
+  assert.deepEqual(sentencesOf(reports), [])
+  assert.match(
+    sentencesOf({ ...reports, 'id-carl': { kuboSwarm: 'private' } }).join(),
+    /^The Kubo of ann has no swarm.key.* swarm of carl,/
+  )
+})
