@@ -4,6 +4,7 @@
  */
 import { text } from 'node:stream/consumers'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import { isCurrent } from '../../src/api/json/shortage.ts'
 import { blockCid, rawCid } from '../../src/blocks/cids.ts'
 import type { BlockSink } from '../../src/blocks/types.ts'
 import { walk } from '../../src/blocks/walk.ts'
@@ -171,8 +172,8 @@ async function untilCounted(cluster: Pick<ClusterApi, 'overview' | 'shortage'>, 
   const { clock, signal, onProgress } = options
   const startMs = clock.monotonicMs()
   for (;;) {
-    const [count, { pins }] = await Promise.all([cluster.shortage({ signal }), cluster.overview({ signal })])
-    if (count === null || count.pins === pins || count.ageMs < clock.monotonicMs() - startMs) return
+    const [count, totals] = await Promise.all([cluster.shortage({ signal }), cluster.overview({ signal })])
+    if (count === null || count.ageMs < clock.monotonicMs() - startMs || isCurrent(count, totals)) return
     onProgress('waiting until the cluster has counted the copies of its latest pins')
     await clock.sleep(progressMs, { signal })
   }

@@ -1,7 +1,7 @@
 /**
  * Keeps content in its private swarm. It may pass from one Kubo to another only if the two are connected, which proves that they have the
- * same `swarm.key` or none, or if its source is shown to have no key. The running Kubos are asked each time, because one can come back
- * without its key, and under the same id, between two reports.
+ * same `swarm.key` or none, or if its source is shown to have no key. Unless the reports show a public cluster, the running Kubos are
+ * asked each time, because one can come back without its key, and under the same id, between two reports.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { z } from 'zod'
@@ -77,14 +77,29 @@ export class SwarmGuard {
     return this.kind === 'public' && this.#privateMember() !== undefined
   }
 
+  /** Whether only some Kubos have a key, and this peer's is among the fewer. In a tie, those without one are. */
+  get isInMinority(): boolean {
+    const kinds = [
+      this.kind,
+      ...this.#parts
+        .reports()
+        .values()
+        .map(({ kuboSwarm }) => kuboSwarm)
+    ]
+    const countOf = (kind: SwarmKind) => kinds.filter(other => other === kind).length
+    return this.kind === (countOf('private') >= countOf('public') ? 'public' : 'private')
+  }
+
   /** Call it before blocks go from the Kubo of `peer` into this peer's. */
   async requireSource(peer: PeerId, options: Abortable): Promise<void> {
+    if (this.#areReportedPublic(peer)) return
     if (await this.#isConnected(peer, options)) return
     if ((await this.#inspectAt(peer, options)).kind !== 'public') throw notInOneSwarm()
   }
 
   /** Call it before blocks go from this peer's Kubo into that of `peer`. */
   async requireTarget(peer: PeerId, options: Abortable): Promise<void> {
+    if (this.#areReportedPublic(peer)) return
     if (await this.#isConnected(peer, options)) return
     if ((await this.#parts.inspect(options)).kind !== 'public') throw notInOneSwarm()
   }
@@ -108,6 +123,11 @@ export class SwarmGuard {
     const member = this.#privateMember()
     if (member === undefined || (await this.#parts.inspect(options)).kind !== 'public') return
     throw refused(`its Kubo lacks the swarm.key that the Kubo of ${member.name} has: copy that file into its repository, and restart it`)
+  }
+
+  /** This spares a public cluster the list of Kubo's connections, which has hundreds of entries, at each transfer. */
+  #areReportedPublic(peer: PeerId): boolean {
+    return this.kind === 'public' && this.#parts.reports().get(peer)?.kuboSwarm === 'public' && !this.isOutside
   }
 
   #privateMember(): SwarmReport | undefined {

@@ -15,6 +15,8 @@ export interface MemberState {
   readonly isKuboBlocked?: boolean | undefined
   /** See `Tracker.kuboPinError`. */
   readonly kuboPinError?: string | undefined
+  /** See `SwarmGuard.isInMinority`. */
+  readonly isInOtherSwarm?: boolean | undefined
   /** It is being removed from the cluster: its pins go to other peers, and it gets no new ones. */
   readonly isLeaving?: boolean
   /** It keeps its pins and gets no new ones. A member in maintenance is cordoned too. */
@@ -43,6 +45,7 @@ export const reasons = {
   },
   kuboDown: { text: 'gets no answer from its Kubo', isSick: true, applies: ({ kuboOutage }) => kuboOutage !== undefined },
   kuboBlocked: { text: 'waits for a garbage collection in its Kubo', isSick: true, applies: ({ isKuboBlocked }) => isKuboBlocked === true },
+  otherSwarm: { text: 'has a Kubo in another swarm', isSick: false, applies: ({ isInOtherSwarm }) => isInOtherSwarm === true },
   leaving: { text: 'is leaving', isSick: false, applies: ({ isLeaving }) => isLeaving === true },
   drained: { text: 'is being drained', isSick: false, applies: ({ isDraining }) => isDraining === true },
   cordoned: { text: 'is cordoned', isSick: false, applies: ({ isCordoned }) => isCordoned === true },

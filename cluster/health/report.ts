@@ -95,6 +95,8 @@ const shape = z.object({
   held: z.object({ copies: z.number(), bytes: z.number(), unsized: z.number() }).optional(),
   /** Whether its Kubo had a `swarm.key` when it last answered. */
   kuboSwarm: swarmKind.optional(),
+  /** See `SwarmGuard.isInMinority`. */
+  isInOtherSwarm: z.boolean().optional(),
   /** Members whose Kubos have had no connection to its own Kubo for a while. */
   kubosMissed: z.array(z.string().transform(parsePeerId)).optional(),
   /** Members whose Kubos reach its own Kubo only through a tunnel between the peers. */

@@ -58,7 +58,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
 
   const kubos = connectKubos(foundation, { ipfs, members: agreed.members })
   const { neighbours, swarmGuard } = kubos
-  const peers = buildPeers(lower, { neighbours, onLeft })
+  const peers = buildPeers(lower, { neighbours, swarmGuard, onLeft })
   const { pins, owners, changes, transfer } = buildPins(lower, peers)
   const copies = buildCopies(lower, peers, pins)
   const content = buildContent(lower, peers, swarmGuard)

@@ -1,5 +1,6 @@
 /** Builds what this peer knows of the members, and what changes them: invitations, removals, duties and the secret. */
 import type { PeerId, PeerServices } from '../../src/types.ts'
+import type { SwarmGuard } from '../content/swarm-guard.ts'
 import { lastCopiesOf } from '../copies/last-copies.ts'
 import { Absences } from '../health/absences.ts'
 import { LagDetector } from '../health/lag.ts'
@@ -15,7 +16,10 @@ import type { LowerLayers } from './lower-layers.ts'
 
 export type PeersParts = ReturnType<typeof buildPeers>
 
-export function buildPeers(lower: LowerLayers, { neighbours, onLeft }: { neighbours: Neighbours; onLeft: () => void }) {
+export function buildPeers(
+  lower: LowerLayers,
+  { neighbours, swarmGuard, onLeft }: { neighbours: Neighbours; swarmGuard: SwarmGuard; onLeft: () => void }
+) {
   const { self, clock, log, settings, network, pinset, agreed, ipfs, monitor, emit, later } = lower
   const { consensus, removalTime, members, requireState } = agreed
   const { tracker, informer, verifier, missing } = ipfs
@@ -33,6 +37,7 @@ export function buildPeers(lower: LowerLayers, { neighbours, onLeft }: { neighbo
       monitor,
       informer,
       tracker,
+      isInOtherSwarm: () => swarmGuard.isInMinority,
       leavingHere: () => removal.leaving,
       absences,
       lag,

@@ -152,10 +152,10 @@ export function connectKubos(
     })
   )
   // This peer receives no reports from itself.
-  const others = () =>
+  const reports = () =>
     members().flatMap(peer => {
       const last = monitor.of(peer)
-      return last ? [{ peer, ...last.report }] : []
+      return last ? [[peer, last.report] as const] : []
     })
   const swarmGuard: SwarmGuard = new SwarmGuard({
     rpc: network,
@@ -163,7 +163,7 @@ export function connectKubos(
     connected: options => kubo.swarm.connected(options),
     missed: () => neighbours.missed,
     hasAddressFilters: () => kuboSetup.reportSection?.addressFilters !== undefined,
-    reports: () => new Map(others().map(report => [report.peer, report])),
+    reports: () => new Map(reports()),
     store,
     onChange: () => later.parts.reporter.schedule()
   })
@@ -176,7 +176,7 @@ export function connectKubos(
       clock,
       log,
       own: () => informer.identity,
-      others,
+      others: () => reports().map(([peer, report]) => ({ peer, ...report })),
       onChange: () => swarmGuard.wakeup.wake()
     })
   )

@@ -22,6 +22,7 @@ export interface RosterParts {
   readonly monitor: Pick<Monitor, 'of'>
   readonly informer: Pick<Informer, 'identity' | 'freeBytes'>
   readonly tracker: Pick<Tracker, 'kuboError' | 'kuboGoneMs' | 'isKuboBlocked' | 'kuboPinError'>
+  readonly isInOtherSwarm: () => boolean
   /** Peers that this one is removing from the cluster. */
   readonly leavingHere: () => readonly PeerId[]
   readonly absences: Pick<Absences, 'of'>
@@ -45,7 +46,16 @@ const defaultTags: Readonly<Record<string, string>> = { group: 'default' }
 /** The part of a report that is needed for each pin. The whole report would cost more. */
 type Summary = Pick<
   Report,
-  'name' | 'ipfsId' | 'ipfsAddresses' | 'freeBytes' | 'tags' | 'kuboError' | 'kuboGoneMs' | 'isKuboBlocked' | 'kuboPinError'
+  | 'name'
+  | 'ipfsId'
+  | 'ipfsAddresses'
+  | 'freeBytes'
+  | 'tags'
+  | 'kuboError'
+  | 'kuboGoneMs'
+  | 'isKuboBlocked'
+  | 'kuboPinError'
+  | 'isInOtherSwarm'
 >
 
 export class Roster {
@@ -72,6 +82,7 @@ export class Roster {
       tags: this.#settings.tags,
       kuboError: kuboError || informer.identity.error,
       ...(kuboGoneMs !== null && { kuboGoneMs }),
+      ...(this.#parts.isInOtherSwarm() && { isInOtherSwarm: true }),
       ...(isKuboBlocked && { isKuboBlocked }),
       ...(kuboPinError && { kuboPinError })
     }
@@ -138,6 +149,7 @@ export class Roster {
       kuboOutage,
       isKuboBlocked,
       kuboPinError,
+      isInOtherSwarm: summary?.isInOtherSwarm,
       isLeaving: leaving.has(peer),
       isCordoned: duty !== 'full',
       isDraining: duty === 'drained'

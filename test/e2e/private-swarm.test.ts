@@ -50,7 +50,7 @@ async function restart(kubo: TestKubo, digit: string | null): Promise<void> {
 function upload(text: string): Promise<Response> {
   const body = new FormData()
   body.append('file', new Blob([text]))
-  return fetch(`${first.proxy}/api/v0/add?cid-version=1`, { method: 'POST', body })
+  return fetch(`${first.proxy}/api/v0/add?cid-version=1`, { method: 'POST', body, signal: AbortSignal.timeout(timeoutMs) })
 }
 
 const hasCopy = async () => (await other.call(`block/stat?offline=true&arg=${cid}`)).status === 200
@@ -93,6 +93,7 @@ test('a Kubo that comes back under its id without its key gets no copy, restore 
   const [read] = await Array.fromAsync(second.client.readBlocks([{ cid, root: cid }]))
   assert.ok(read && 'bytes' in read && bytes.equals(read.bytes))
   assert.deepEqual((await until('health', keyProblem, timeoutMs)).peers, [(await second.client.id()).id])
+  assert.equal((await upload('does not wait for that member')).status, 200)
   await source.kill()
   assert.equal((await upload('not relayed')).status, 502)
   await source.run()

@@ -269,6 +269,7 @@ export class PlacementWorld implements Disposable {
           return tracker
         },
         lag: { isStalled: () => false },
+        isInOtherSwarm: () => false,
         leavingHere: () => [],
         absences,
         dutyOf: peer => duties.of(peer),

@@ -40,7 +40,7 @@ describeFields(shortageJson, {
 type Totals = Pick<Overview, 'pins' | 'copies'>
 
 /** Whether the count covers the pins and the unfinished copies that the peers report now. */
-function isCurrent(shortage: Shortage | null, { pins, copies }: Totals): shortage is Shortage {
+export function isCurrent(shortage: Shortage | null, { pins, copies }: Totals): shortage is Shortage {
   if (shortage === null || shortage.pins < pins) return false
   const { pinning = 0, pin_queued: queued = 0, pin_error: failed = 0 } = copies
   return shortage.short > 0 || pinning + queued + failed === 0

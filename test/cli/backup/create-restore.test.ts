@@ -368,6 +368,8 @@ test('--lost also restores pins that were just imported, and a dead CID is no fa
   await world.create()
   const dead = content.leaf('dead')
   const count = { ageMs: 60_000, pins: 0, short: 0, unreachable: 0, arriving: 0 }
+  const overview = await fresh.api.overview()
+  fresh.api.overview = async () => ({ ...overview, pins: 4, copies: {} })
   let calls = 0
   fresh.api.shortage = async () => {
     if (++calls === 1) return count

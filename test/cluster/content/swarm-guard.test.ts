@@ -85,3 +85,15 @@ test('a peer that starts without its private Kubo hands uploads only to a Kubo t
   world.missed.push(peer)
   await assert.rejects((await world.start()).requireSubstitute(peer, {}), refusal)
 })
+
+test('of Kubos with and without a key the fewer step aside, and in a tie those without', async () => {
+  const isInMinority = async (own: SwarmKind, ...others: SwarmKind[]) => {
+    const world = new World()
+    world.kind = own
+    for (const [at, kuboSwarm] of others.entries()) world.reports.set(`${at}` as PeerId, { ...older, kuboSwarm })
+    return (await world.start()).isInMinority
+  }
+  assert.deepEqual([await isInMinority('public', 'private'), await isInMinority('private', 'public')], [true, false])
+  assert.deepEqual([await isInMinority('public', 'public', 'private'), await isInMinority('private', 'public', 'public')], [false, true])
+  assert.deepEqual([await isInMinority('public', 'unknown'), await isInMinority('unknown', 'private')], [false, false])
+})
