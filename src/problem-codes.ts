@@ -17,6 +17,7 @@ export const problemTitles = {
   'etcd-unsupported': 'The version of etcd is not supported',
   'peer-unreachable': 'A peer does not answer',
   'kubo-unreachable': 'A Kubo does not answer',
+  'kubo-lacks-swarm-key': 'A Kubo lacks the swarm.key that another has',
   'kubo-cannot-pin': 'A Kubo fails to store pins',
   'kubo-blocked': 'A garbage collection keeps a Kubo from pinning',
   'pins-unreadable': 'A Kubo cannot read some of its pins',

@@ -8,6 +8,7 @@ import { DiskReserve } from '../content/disk-reserve.ts'
 import { FailedReads } from '../content/failed-reads.ts'
 import { KuboBlocks } from '../content/kubo-blocks.ts'
 import { type OtherMember, ProxyService } from '../content/proxy-service.ts'
+import type { SwarmGuard } from '../content/swarm-guard.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
 import { Repairer } from '../tracker/repairer.ts'
 import type { LowerLayers } from './lower-layers.ts'
@@ -15,7 +16,7 @@ import type { PeersParts } from './peers.ts'
 
 export type ContentParts = ReturnType<typeof buildContent>
 
-export function buildContent(lower: LowerLayers, { roster }: PeersParts) {
+export function buildContent(lower: LowerLayers, { roster }: PeersParts, guard: SwarmGuard) {
   const { self, pinset, network, agreed, ipfs, clock, opened, tasks, features } = lower
   const reserve = new DiskReserve({ kubo: ipfs.kubo, reserveBytes: () => ipfs.informer.watchSpace()?.reserveBytes ?? 0 })
   const { batches, replacer } = ipfs.kubo
@@ -33,7 +34,7 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts) {
     clock
   })
   reports.start()
-  const kubos = new KuboBlocks({ self, kubo: batches, reserve, replacer, isDenied, carrier: network.carrier, tasks, clock })
+  const kubos = new KuboBlocks({ self, kubo: batches, reserve, replacer, isDenied, guard, carrier: network.carrier, tasks, clock })
   opened.use(kubos.start())
   const blocks = new BlockTransfer({
     self,
@@ -67,12 +68,13 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts) {
     clock
   })
   failedReads.start()
-  return { blocks, memberBlocks, failedReads, failover: buildProxyService(lower, roster) }
+  return { blocks, memberBlocks, failedReads, failover: buildProxyService(lower, roster, guard) }
 }
 
 function buildProxyService(
   { self, network, monitor, agreed, ipfs, clock, features }: LowerLayers,
-  roster: PeersParts['roster']
+  roster: PeersParts['roster'],
+  guard: SwarmGuard
 ): ProxyService {
   const others = (): readonly OtherMember[] =>
     roster.peers.flatMap(({ id, isAlive, unavailable }) => {
@@ -84,6 +86,7 @@ function buildProxyService(
     carrier: network.carrier,
     rpc: network,
     others,
+    guard,
     locate: (cid, options) => features.parts.hooks.locate(cid, options),
     isKuboSuspected: () => (ipfs.proxyKubo?.error ?? ipfs.tracker.kuboError) !== '',
     checkKubo: () => ipfs.tracker.checkKubo(),
