@@ -133,6 +133,7 @@ export class StoppedPeer implements AsyncDisposable {
         consensus: { propose: async data => this.#requireLog().propose(data), readBarrier: async () => {} },
         pinset: this.#pinset,
         clock: systemClock,
+        time: { passedMs: systemClock.wallMs },
         candidates: () => [{ id, isAlive: true, freeBytes: null }],
         requireState: () => {},
         prefixOf: () => undefined,

@@ -5,6 +5,8 @@
  *
  * The *base request* has an empty key. It is what a caller without a prefix pins, and the pin has its name, metadata and expiry.
  */
+
+import { areValidFactors } from './policy.ts'
 import type { Moment } from './text/moment.ts'
 import { formatTime, parseTime } from './text/time.ts'
 import type { Multiaddr, Pin, PinOptions } from './types.ts'
@@ -180,7 +182,7 @@ function originsIn(value: unknown): readonly Multiaddr[] {
 
 function replicationIn(copies: unknown, { replicationMin, replicationMax }: Replication): Replication {
   const [min, max] = Array.isArray(copies) && copies.every(Number.isSafeInteger) ? (copies as number[]) : []
-  const isValid = min !== undefined && max !== undefined && (min === -1 ? max === -1 : min > 0 && min <= max)
+  const isValid = min !== undefined && max !== undefined && areValidFactors(min, max)
   return isValid ? { replicationMin: min, replicationMax: max } : { replicationMin, replicationMax }
 }
 
@@ -229,12 +231,28 @@ export function requestId({ key }: Pick<PinRequest, 'key'>): string {
   return key === '' ? 'base' : key
 }
 
-export function mostCopies(requests: readonly Replication[]): Replication {
-  const most = (one: number, other: number) => (one === -1 || other === -1 ? -1 : Math.max(one, other))
+/** The factors that these requests ask for together. If some ask for every peer, only their minimums count. */
+export function combinedFactors(requests: readonly Replication[]): Replication {
+  const everywhere = requests.filter(({ replicationMax }) => replicationMax === -1)
+  const counted = everywhere.length > 0 ? everywhere : requests
   return {
-    replicationMin: requests.reduce((copies, { replicationMin }) => most(copies, replicationMin), 0),
-    replicationMax: requests.reduce((copies, { replicationMax }) => most(copies, replicationMax), 0)
+    replicationMin: counted.reduce((most, { replicationMin }) => Math.max(most, replicationMin), -1),
+    replicationMax: counted.reduce((most, { replicationMax }) => Math.max(most, replicationMax), -1)
   }
+}
+
+/** The factors of a pin, with the minimum that only its requests record if it is on every peer. */
+export function requestedFactors(pin: Pin): Replication {
+  return combinedFactors(pin.replicationMax === -1 && hasRequests(pin) ? requestsOf(pin) : [pin])
+}
+
+/**
+ * The factors that a pin stores. On every peer both are -1, because earlier releases and ipfs-cluster accept nothing else, also in an
+ * export. A minimum beside that stays in the entry of its request, where they ignore it.
+ */
+function mostCopies(requests: readonly Replication[]): Replication {
+  const factors = combinedFactors(requests)
+  return factors.replicationMax === -1 ? { ...factors, replicationMin: -1 } : factors
 }
 
 /** Bytes that a request takes in its pin. */
@@ -303,6 +321,7 @@ function isReserved(key: string): boolean {
 }
 
 /** The options that would make the same pin again. Its holders are not among them. */
-export function optionsOf({ name, mode, replicationMin, replicationMax, metadata, origins, expireAt }: Pin): PinOptions {
-  return { name, mode, replicationMin, replicationMax, metadata, origins, expireAt }
+export function optionsOf(pin: Pin): PinOptions {
+  const { name, mode, metadata, origins, expireAt } = pin
+  return { name, mode, ...requestedFactors(pin), metadata, origins, expireAt }
 }

@@ -41,10 +41,10 @@ export interface PolicyKey<T> {
   readonly source: 'variable' | 'file' | 'default'
 }
 
-export const expectedFactors = 'both -1, or both 1 or more and the minimum not above the maximum'
+export const expectedFactors = 'both -1, or a minimum of 1 or more with a maximum that is -1 or not below it'
 
 export function areValidFactors(min: number, max: number): boolean {
-  return min === -1 ? max === -1 : min >= 1 && min <= max
+  return min === -1 ? max === -1 : min >= 1 && (max === -1 || min <= max)
 }
 
 /** Tags in `allocate_by`. Free space is always used, and other metrics never. */

@@ -28,6 +28,7 @@ export interface PinOptions {
   readonly mode?: PinMode
   /** Smallest number of copies, below which the cluster chooses new holders; -1 means every peer, and then `replicationMax` is -1 too. */
   readonly replicationMin?: number
+  /** -1 means every peer, also with a minimum of 1 or more. */
   readonly replicationMax?: number
   /** Preferred peers, up to `replicationMax`. Peers that cannot take the pin are skipped. */
   readonly userAllocations?: readonly PeerId[]

@@ -3,12 +3,14 @@
  *
  * Nearly all pins arrive, so only the exceptions are kept. The leader's count of copies yields a checkpoint: every pin up to a log index has
  * arrived, except those listed. Every peer copies and stores it. None of this is in the log.
+ *
+ * An upload has arrived before any count sees it. Its receiver tells a few members, and these correct a checkpoint that lists it.
  */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { ClusterError } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
-import type { Clock } from '../../src/runtime/clock.ts'
+import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Pause, Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
@@ -43,6 +45,10 @@ export interface ArrivalsParts {
 const intervalMs = 1_000
 /** The pause after a checkpoint is made or stored, for each CID in it. This limits the traffic and the writes to about 10 kB a second. */
 const restMsPerCid = 5
+/** The other members that hear of an upload at once. With a limit, an upload costs no more in a large cluster. */
+const witnessesMax = 4
+/** A frozen member delays an upload by at most this time. */
+const witnessWaitMs = 900
 const storeKey = key('p/checkpoint')
 
 const checkpointShape = tuple({
@@ -127,6 +133,27 @@ export class Arrivals {
       await Promise.all(peers.map(peer => markArrived.callOr(rpc, peer, [...batch], { signal, fallback: () => undefined })))
   }
 
+  /**
+   * Call it once the pin of an upload is agreed. It never rejects. If a holder fails, the others assume that it may have a copy. So only a
+   * receiver that is no holder waits for half of its witnesses, and one that cannot be replaced as a holder needs none.
+   */
+  async noteUpload({ cid, allocations }: Pick<Pin, 'cid' | 'allocations'>): Promise<void> {
+    const { rpc, pinset, others, clock } = this.#parts
+    this.#mark(cid, pinset.index + 1)
+    if (allocations.length === 0) return
+    const connected = others().filter(({ isConnected }) => isConnected)
+    const witnesses = connected.slice(0, witnessesMax)
+    if (witnesses.length === 0) return
+    const known = Promise.withResolvers<void>()
+    let needed = Math.ceil(witnesses.length / 2)
+    const onAnswer = (): void => {
+      if (--needed === 0) known.resolve()
+    }
+    // The slower calls end by their own timeout. A member that misses its call learns from a later checkpoint.
+    for (const { id } of witnesses) markArrived.call(rpc, id, [cid], {}).then(onAnswer, () => {})
+    if (!allocations.includes(rpc.self)) await sleepUnlessWoken(clock, witnessWaitMs, { woken: known.promise })
+  }
+
   /** Whether the leader's next count should make a checkpoint. A member of 0.3.0 cannot say which copies it has kept as a former holder. */
   get isDue(): boolean {
     const { pinset, others, clock } = this.#parts
@@ -159,6 +186,8 @@ export class Arrivals {
   #onChange({ cid, before, after, index }: PinChange): void {
     // After a forced recovery or a restore of etcd, indexes are used again.
     if (index <= this.#checkpoint.index) this.#checkpoint = { ...this.#checkpoint, index: index - 1 }
+    // The news of an upload can overtake its pin.
+    if (before === undefined && this.#changed.has(cid)) this.#mark(cid, index)
     if (before === undefined) return
     const needsMoreContent = before.mode === 'direct' && after?.mode === 'recursive'
     if (after === undefined || needsMoreContent) this.#isDirty = this.#changed.delete(cid) || this.#isDirty
@@ -191,8 +220,13 @@ export class Arrivals {
     }
     if (checkpoint.sequence <= this.sequence) return
     this.#checkpoint = checkpoint
-    for (const [cid, index] of this.#changed) if (index <= checkpoint.index) this.#changed.delete(cid)
+    const unknownToLeader: Cid[] = []
+    for (const [cid, index] of this.#changed) {
+      if (checkpoint.pending.get(cid) !== undefined) unknownToLeader.push(cid)
+      else if (index <= checkpoint.index) this.#changed.delete(cid)
+    }
     this.#isDirty = true
+    await this.assumeArrived(unknownToLeader, options)
   }
 
   async #save(): Promise<Pause | undefined> {

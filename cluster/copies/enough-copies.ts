@@ -24,13 +24,15 @@ export interface CopyCount {
   readonly faults: ReadonlyMap<PeerId, string>
   /** Whether the wanted copies cannot be made without those holders. */
   readonly isStuck: boolean
-  /** The only wanted copy is held up by a garbage collection. If no other member can take it, the call waits, as it would at a single Kubo. */
+  /** Only a garbage collection holds up a wait for one copy, or for all. Unless the copy can move, the call waits, as at a single Kubo. */
   readonly awaitsCollection: boolean
 }
 
 /**
- * Counts the copies of a pin. Beyond the minimum that was asked for, only those of available members are wanted: the others catch up later.
+ * Counts the copies of a pin. `all` wants one on every holder, whatever its state. `min` wants the minimum and, if every peer was asked for,
+ * the copies of the available members: the others catch up later.
  *
+ * @param pin with the factors of the caller's request
  * @param copies may also have those of former holders, which do not count
  * @throws ClusterError `pin_failed` if too many holders have failed for a reason that lies in the content
  */
@@ -45,8 +47,10 @@ export function countCopies(pin: Pin, holders: readonly KnownPeer[], copies: Rea
   const working = holders.filter(({ id }) => !faults.has(id))
   const isSilent = (peer: KnownPeer) => isEverywhere && statusOf(peer) === 'cluster_error'
   const awaited = working.filter(peer => statusOf(peer) === 'pinned' || (isAwaited(peer) && !isSilent(peer)))
-  const minimum = Math.max(1, isEverywhere ? Math.min(pin.replicationMin, countKubos(holders)) : pin.replicationMin)
-  const wanted = waitFor === 'all' || (isEverywhere && pin.replicationMin < 1) ? Math.max(minimum, countKubos(awaited)) : minimum
+  const asksForEveryPeer = isEverywhere && (pin.replicationMin < 1 || pin.replicationMax === -1)
+  const minimum = Math.max(1, isEverywhere && !asksForEveryPeer ? Math.min(pin.replicationMin, countKubos(holders)) : pin.replicationMin)
+  const beyondMinimum = waitFor === 'all' ? holders : asksForEveryPeer ? awaited : []
+  const wanted = Math.max(minimum, countKubos(beyondMinimum))
   const pinned = countKubos(holders.filter(peer => statusOf(peer) === 'pinned'))
 
   const failed = working.filter(peer => statusOf(peer) === 'pin_error')
@@ -54,11 +58,14 @@ export function countCopies(pin: Pin, holders: readonly KnownPeer[], copies: Rea
   const isShort = countKubos(working.filter(peer => !failed.includes(peer))) < wanted
   if (isShort && firstFailed !== undefined)
     throw new ClusterError({ code: 'pin_failed', peers: failed.map(({ id }) => id) }, copies.get(firstFailed.id)?.error ?? 'pin failed')
-  const awaitsCollection = wanted === 1 && holders.some(({ unavailable }) => unavailable === reasons.kuboBlocked)
+  const collecting = holders.filter(({ unavailable }) => unavailable === reasons.kuboBlocked)
+  const awaitsCollection = (wanted === 1 || waitFor === 'all') && collecting.length > 0 && countKubos([...working, ...collecting]) >= wanted
+  // A holder that restarts must not end a wait for all while the others have hours of fetching ahead.
+  const areOthersFetching = countKubos(working) >= minimum && pinned < countKubos(working)
   return {
     progress: { ...fetchesOf(holders, copies), pinned, wanted, done: pinned >= wanted },
     faults,
-    isStuck: isShort && faults.size > 0,
+    isStuck: isShort && faults.size > 0 && !areOthersFetching,
     awaitsCollection
   }
 }
@@ -112,6 +119,11 @@ function countKubos(peers: readonly KnownPeer[]): number {
 
 export function kubosOf(members: readonly KnownPeer[]): ReadonlyMap<PeerId, string | null> {
   return new Map(members.map(({ id, ipfsId }) => [id, ipfsId]))
+}
+
+/** Whether a request for every peer has a minimum above the number of Kubos, as after members were removed. */
+export function exceedsCluster({ replicationMin, replicationMax }: Pin, members: readonly KnownPeer[]): boolean {
+  return replicationMax === -1 && replicationMin > countKubos(members)
 }
 
 /** The error for a pin that has fewer holders than its minimum. */

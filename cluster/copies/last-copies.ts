@@ -2,6 +2,8 @@
  * Finds the pins that depend on one peer: its Kubo has them, and the Kubos of too few other holders do. A pin that no Kubo has cannot be
  * lost, and is not counted.
  */
+
+import { requestedFactors } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
@@ -9,12 +11,14 @@ import { namedMax } from '../health/name-lists.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { pinOfRow } from '../state/trash.ts'
+import type { Arrivals } from './arrivals.ts'
 import { findMax } from './endpoints.ts'
 import type { CopyVerifier } from './verify.ts'
 
 export interface LastCopiesParts {
   readonly pinset: Pick<Pinset, 'list' | 'get' | 'trash'>
   readonly verifier: Pick<CopyVerifier, 'find'>
+  readonly arrivals: Pick<Arrivals, 'of'>
   /** The members that stay. */
   readonly others: () => readonly PeerId[]
   /** Whether `peer`, which does not answer, may have a copy of the pin. */
@@ -42,6 +46,8 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
   const named: Cid[] = []
   let count = 0
   let isKnown = true
+  // Any member may have received the upload of a pin that has arrived, and that none of its holders confirms.
+  const mayHaveReceived = (pin: Pin): boolean => !options.isHeld && !holds(peer, pin) && parts.arrivals.of(pin) === 'arrived'
   for await (const batch of batches(options.isHeld ? heldPins(parts.pinset) : parts.pinset.list(), findMax)) {
     options.signal?.throwIfAborted()
     // A meta-pin only refers to other pins and has no content.
@@ -51,7 +57,7 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
     const findings = await parts.verifier.find(peer, atRisk, { signal: options.signal })
     isKnown &&= findings !== undefined
     // The peer need not be a holder: it may still have a copy that the new holders have not fetched yet.
-    const last = atRisk.filter((pin, at) => (findings ? findings[at] !== 'no' : parts.mayHave(peer, pin)))
+    const last = atRisk.filter((pin, at) => (findings ? findings[at] !== 'no' : parts.mayHave(peer, pin) || mayHaveReceived(pin)))
     count += last.length
     named.push(...last.slice(0, namedMax - named.length).map(({ cid }) => cid))
   }
@@ -82,7 +88,7 @@ async function withTooFewCopies(
   const counts = new Map<Pin, number>()
   const peers = others()
   const hasEnough = (pin: Pin) => {
-    const required = copies === 'one' ? 1 : Math.min(peers.length, Math.max(1, pin.replicationMin))
+    const required = copies === 'one' ? 1 : Math.min(peers.length, Math.max(1, requestedFactors(pin).replicationMin))
     return (counts.get(pin) ?? 0) >= required
   }
   for (let pass = 0; pass < peers.length && !pins.every(hasEnough); pass++) {

@@ -10,6 +10,8 @@ export class ShortageTally {
   /** The pins that are not known to have arrived. */
   readonly pending = new PendingPinsBuilder()
   readonly #lost = new PinTally()
+  /** Those that a silent member may have. */
+  readonly #unreachable = new PinTally()
   readonly #neverArrived = new PinTally()
   readonly #notFound = new Map<PeerId, number>()
 
@@ -30,10 +32,15 @@ export class ShortageTally {
     }
   }
 
-  /** `undefined` if no pin is lost or has never arrived. */
+  /** `undefined` if no pin is lost, unreachable or has never arrived. */
   get withoutCopy(): Report['withoutCopy'] {
-    if (this.#lost.count + this.#neverArrived.count === 0) return undefined
-    return { lost: this.#lost.summary, neverArrived: this.#neverArrived.summary, failures: Object.fromEntries(this.#notFound) }
+    if (this.#lost.count + this.#unreachable.count + this.#neverArrived.count === 0) return undefined
+    return {
+      lost: this.#lost.summary,
+      neverArrived: this.#neverArrived.summary,
+      ...(this.#unreachable.count > 0 && { unreachable: this.#unreachable.summary }),
+      failures: Object.fromEntries(this.#notFound)
+    }
   }
 
   add(count: CopyCount): void {
@@ -44,6 +51,7 @@ export class ShortageTally {
     if (kind === 'short') return
     this.byKind[kind].add(pin.cid)
     if (arrival !== 'arrived') this.pending.add(pin.cid, arrival)
+    if (kind === 'unreachable' && !isLostEverywhere(count)) this.#unreachable.add(pin.cid)
     if (isLostEverywhere(count)) this.#lost.add(pin.cid)
     else if (arrival === 'never') this.#neverArrived.add(pin.cid)
     else return

@@ -1,7 +1,7 @@
 /** Waits until a pin has enough copies, or until it is certain that it will not get them, and reports the progress meanwhile. */
 import type { FollowOptions } from '../../src/api/core.ts'
 import { ClusterError } from '../../src/errors.ts'
-import { hasRequests, mostCopies, ownRequests, requestsOf } from '../../src/pin-requests.ts'
+import { combinedFactors, hasRequests, ownRequests, requestsOf } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import { Wakeup } from '../../src/runtime/worker.ts'
@@ -9,7 +9,7 @@ import type { Cid, PeerId, Pin, PinProgress } from '../../src/types.ts'
 import { holds, isUnderReplicated } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { type Copy, fingerprint, notStarted, operationStatuses } from './copy.ts'
-import { type CopyCount, countCopies, holdersAreSick, type KnownPeer, kubosOf, tooFewHolders } from './enough-copies.ts'
+import { type CopyCount, countCopies, exceedsCluster, holdersAreSick, type KnownPeer, kubosOf, tooFewHolders } from './enough-copies.ts'
 import type { CopiesView } from './view.ts'
 
 export interface WaitParts {
@@ -118,11 +118,12 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
       const all = members()
       const holders = all.filter(({ id }) => holds(id, pin))
       const nowMs = clock.monotonicMs()
-      underReplicatedSinceMs = isUnderReplicated(pin, kubosOf(all)) ? (underReplicatedSinceMs ?? nowMs) : undefined
+      const lacksHolders = isUnderReplicated(pin, kubosOf(all)) || exceedsCluster(pin, all)
+      underReplicatedSinceMs = lacksHolders ? (underReplicatedSinceMs ?? nowMs) : undefined
       if (nowMs - (underReplicatedSinceMs ?? nowMs) >= underReplicatedMs) throw tooFewHolders(pin, all)
       for (const { id } of holders) if (!polls.has(id)) polls.set(id, startPoll(id, pin))
       isRequested ||= failover.hasJustChanged(cid)
-      const count = countCopies(options.isOneEnough ? { ...pin, replicationMin: 1 } : pin, holders, copies, until)
+      const count = countCopies(options.isOneEnough ? { ...pin, replicationMin: 1, replicationMax: 1 } : pin, holders, copies, until)
       if ((count.isStuck || until === 'all') && (await replaceSickHolders(pin, count))) continue
       stuckSinceMs = count.isStuck && !count.awaitsCollection ? (stuckSinceMs ?? nowMs) : undefined
       if (nowMs - (stuckSinceMs ?? nowMs) >= stuckMs) throw holdersAreSick(pin, count)
@@ -144,10 +145,10 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
 function withOwnMinimum(pin: Pin | undefined, { scope, request }: FollowOptions): Pin | undefined {
   if (pin !== undefined && request !== undefined) {
     const own = requestsOf(pin).find(({ key }) => key === request)
-    return own && { ...pin, replicationMin: own.replicationMin }
+    return own && { ...pin, ...combinedFactors([own]) }
   }
   if (pin === undefined || !hasRequests(pin)) return pin
   const own = scope === undefined ? requestsOf(pin).filter(({ key }) => key === '') : ownRequests(requestsOf(pin), scope.prefix)
-  if (own.length === 0) return scope === undefined ? pin : undefined
-  return { ...pin, replicationMin: mostCopies(own).replicationMin }
+  if (own.length === 0 && scope !== undefined) return undefined
+  return { ...pin, ...combinedFactors(own.length > 0 ? own : requestsOf(pin)) }
 }

@@ -1,8 +1,8 @@
-/** Tells apart pins that are lost, pins that have never arrived, and other failed pins. Only those that never arrived are no problem. */
+/** Tells apart pins that are lost or unreachable, pins that have never arrived, and other failed pins. Only those that never arrived are no problem. */
 
 import { counted } from '../../src/text/counted.ts'
 import type { HealthView } from './feature-health.ts'
-import { namesOf } from './name-lists.ts'
+import { namesOf, peerNames } from './name-lists.ts'
 import { type DetectedProblem, detected, ofPeer } from './problem.ts'
 import type { Report } from './report.ts'
 
@@ -11,7 +11,7 @@ import type { Report } from './report.ts'
  * takes longer, but also finds those whose holders are gone.
  */
 export function lostEverywhere(view: HealthView): readonly DetectedProblem[] {
-  const { peers, answering, reportOf } = view
+  const { answering, reportOf } = view
   const holders = answering.filter(({ id }) => reportOf(id)?.lost?.nowhere !== undefined).map(({ id }) => id)
   const ofHolders = holders.flatMap(id => reportOf(id)?.lost?.nowhere ?? [])
   const reported = [...ofHolders, withoutCopyOf(view)?.lost ?? { count: 0, named: [] }]
@@ -21,7 +21,7 @@ export function lostEverywhere(view: HealthView): readonly DetectedProblem[] {
   const shares = ofHolders.reduce((sum, { share = 0 }) => sum + share, 0)
   const count = Math.max(shares, named.length, ...reported.map(({ count }) => count))
   const them = count === 1 ? 'it' : 'them'
-  const silent = peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '').map(({ name }) => name)
+  const silent = silentPeers(view).map(({ name }) => name)
   const state =
     silent.length === 0 ? 'lost, and complete on no peer' : `complete on no peer that answers (${silent.join(', ')} may have ${them})`
   const what = `${count} ${count === 1 ? 'pin is' : 'pins are'} ${state}: ${namesOf(named, count)}`
@@ -31,6 +31,24 @@ export function lostEverywhere(view: HealthView): readonly DetectedProblem[] {
     `To list ${them}, run "flotilla status --shortage unreachable"`
   ]
   return [detected('pins-lost-everywhere', { urgency: 'act', peers: holders, figures: { pins: count } }, what, ...advice)]
+}
+
+/** Pins whose copies are all on members that do not answer, or whose Kubos do not. No repair can help, because it would need a source. */
+export function unreachablePins(view: HealthView): readonly DetectedProblem[] {
+  const silent = silentPeers(view)
+  const { count, named } = unreachableOf(view)
+  // A holder that has lost its own copy reports such a pin as lost, which says the same.
+  const reportedAsLost = (lostEverywhere(view)[0]?.figures.pins ?? 0) - (withoutCopyOf(view)?.lost.count ?? 0)
+  if (silent.length === 0 || count <= reportedAsLost) return []
+  const [they, them] = count === 1 ? ['It', 'it'] : ['They', 'them']
+  const which = named.length === 0 ? '' : `: ${namesOf(named, count)}`
+  const what = `${counted(count, 'pin')} cannot be read, because no Kubo that answers has a copy${which}`
+  const advice = [
+    `${they} cannot be copied to other peers either, so bring back ${peerNames(silent)}`,
+    `If that is impossible, restore ${them} with "flotilla backup restore TARGET --lost"`,
+    `To list ${them}, run "flotilla status --shortage unreachable"`
+  ]
+  return [detected('pins-unreachable', { urgency: 'act', peers: silent.map(({ id }) => id), figures: { pins: count } }, what, ...advice)]
 }
 
 /** Pins that a Kubo could not fetch, except those that no member has. For an unreachable peer, as of its last report. */
@@ -53,6 +71,17 @@ export function neverArrivedNotes(view: HealthView): readonly string[] {
   return [
     `${count} ${pins} never arrived, because nobody has provided ${their} content (${namesOf(named, count)}): "flotilla status --shortage arriving" lists ${them}.`
   ]
+}
+
+function silentPeers({ peers }: HealthView): HealthView['peers'] {
+  return peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '')
+}
+
+function unreachableOf(view: HealthView): NonNullable<Report['withoutCopy']>['lost'] {
+  const counts = withoutCopyOf(view)
+  // COMPAT(0.4.0): as the leader, it reports only a number, which includes the lost pins.
+  const total = view.leaderReport?.shortage?.unreachable ?? 0
+  return counts?.unreachable ?? { count: total - (counts?.lost.count ?? 0), named: [] }
 }
 
 /** The leader counts. Without one, each peer does. */

@@ -8,6 +8,7 @@ import type { MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
 import { damagedSourceProblems } from './agreement.ts'
 import { reasons } from './availability.ts'
+import { wrongClocks } from './clocks.ts'
 import { connectivityProblems } from './connectivity-problems.ts'
 import { etcdProblems } from './etcd-problems.ts'
 import type { FeatureHealth, HealthView } from './feature-health.ts'
@@ -15,7 +16,7 @@ import { unfindableKubo } from './findability-problems.ts'
 import { blockedKubo, failingKubo, isReported, refusedScrub, unconnectedKubos, unfitKubo, unreadablePins } from './kubo-problems.ts'
 import type { LastReport } from './monitor.ts'
 import { namedPeersMax, namesOf, removedPins } from './name-lists.ts'
-import { failedPins, lostEverywhere } from './pin-problems.ts'
+import { failedPins, lostEverywhere, unreachablePins } from './pin-problems.ts'
 import { type DetectedProblem, detected, detectedIn, lowerFirst, ofPeer, type PeerCheck, type ReportOf, upperFirst } from './problem.ts'
 import type { Report } from './report.ts'
 
@@ -64,6 +65,7 @@ function coreProblems(observed: Observed, view: HealthView): readonly DetectedPr
   return [
     ...differingStates(peers, observed),
     ...lostEverywhere(view),
+    ...unreachablePins(view),
     ...unavailable(consensus, observed),
     ...damagedSourceProblems(consensus),
     ...(consensus.problems ?? []).map(text => detectedIn('log-entry-skipped', { about: text, urgency: 'act' }, text)),
@@ -87,6 +89,7 @@ function coreProblems(observed: Observed, view: HealthView): readonly DetectedPr
     ...checkEach(answering, nearlyFullDisk),
     ...checkEach(peers, nearlyFullKubo),
     ...(wayToPins !== null && pins() === 0 ? [detectedIn('pins-not-imported', { urgency: 'later' }, wayToPins)] : []),
+    ...wrongClocks(peers, observed.known),
     ...secrets(observed),
     ...sharedKubos(peers, reportOf),
     ...shortPins(leader?.short),
@@ -187,7 +190,7 @@ function repinningOf(peer: PeerId, { dutyOf, awayMs }: Observed, restoring: Repo
   const { delayMs, lost, moved, running } = restoring
   if (delayMs === null)
     return { urgency: 'act', figures: {}, advice: ['Its pins are not copied to other peers, because cluster.disable_repinning is set'] }
-  const what = 'Pins that have too few copies without it are copied to other peers'
+  const what = 'Pins that have too few copies without it, but at least one, are copied to other peers'
   if (!lost.includes(peer)) {
     const seconds = Math.max(1, Math.ceil((delayMs - ms) / 1_000))
     return { urgency: 'mending', figures: { seconds_until_copied: seconds }, advice: [`${what} in ${formatDuration(seconds * 1_000)}`] }

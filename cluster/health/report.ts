@@ -187,7 +187,9 @@ const shape = z.object({
     .nullable()
     .optional(),
   /** From the peer that counts: the pins that no member has. `failures`: how many failed pins of each member are among them. */
-  withoutCopy: z.object({ lost: somePins, neverArrived: somePins, failures: z.record(z.string(), z.number()) }).optional(),
+  withoutCopy: z
+    .object({ lost: somePins, neverArrived: somePins, unreachable: somePins.optional(), failures: z.record(z.string(), z.number()) })
+    .optional(),
   /** The number of its checkpoint (`copies/arrivals.ts`). */
   arrivals: z.number().optional(),
   /** Log index up to which it has applied. */

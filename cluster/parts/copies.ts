@@ -8,6 +8,7 @@ import { Recovery } from '../copies/recovery.ts'
 import { PinStatuses } from '../copies/status.ts'
 import { CopiesView } from '../copies/view.ts'
 import { type WaitOptions, waitForCopies } from '../copies/wait.ts'
+import { isUndecodable } from '../kubo/decodable.ts'
 import type { Pins } from '../pins/pins.ts'
 import { holds } from '../placement/allocator.ts'
 import { GarbageCollector } from '../repositories/garbage-collector.ts'
@@ -34,7 +35,16 @@ export function buildCopies(
   const failover = new Failover({ ...reader, pins, candidates, lastReport: peer => monitor.of(peer), isLeader, emit, log })
   const takedownOf = (cid: Cid) => features.parts.hooks.denials.takedownOf({ cid, mode: 'recursive' })
   const waitParts = { ...reader, readBarrier, failover, takedownOf }
-  const collection = new GarbageCollector({ kubo, tracker, pinset, statuses, isLost, isOurs: pin => holds(self, pin), readBarrier })
+  const collection = new GarbageCollector({
+    kubo,
+    tracker,
+    pinset,
+    statuses,
+    isLost,
+    isUndecodable: (pin, options) => isUndecodable(kubo, pin, options),
+    isOurs: pin => holds(self, pin),
+    readBarrier
+  })
   const repositories = new Repositories({ rpc, kubo, collection, runs: new GcSessions({ collection, clock, tasks }), members, clock })
   return {
     repositories,

@@ -18,7 +18,7 @@ import type { Core } from './core.ts'
 export function coreApi(core: Core): CoreApi {
   const { self, settings, pinset, pins, changes, transfer, owners, content, health, events, activity, lists } = core
   const { consensus, requireState, requireFresh } = core.agreed
-  const { roster, candidates, absences, duties, invitations, removal, peers, secrets, nowMs } = core.peers
+  const { roster, candidates, absences, duties, invitations, removal, peers, secrets, time } = core.peers
   const { statuses, wait, recovery, repositories } = core.copies
   const { hooks } = core.features.parts
   /** Looks up names quickly, for answers that name many peers. */
@@ -66,7 +66,7 @@ export function coreApi(core: Core): CoreApi {
       const pin = await pinset.get(cid)
       const { scope } = options
       const own = ownRequests(pin ? requestsOf(pin) : [], scope?.prefix)
-      const live = own.filter(request => !hasExpired(request, nowMs()))
+      const live = own.filter(request => !hasExpired(request, time.passedMs()))
       const requests = scope === undefined ? own : asSeen(live, scope.prefix, owners.isUnder)
       if (requests.length === 0) throw notPinned(cid)
       return requests.toSorted((one, other) => one.created - other.created).map(request => owners.described(cid, request, options))
@@ -81,7 +81,7 @@ export function coreApi(core: Core): CoreApi {
     allocations: ({ consistency, signal, reader, owner, scope, ...filter } = {}) =>
       lists.of('pins', { signal, reader: isSmallList(filter) ? undefined : reader }, async () => {
         await requireFresh({ consistency, signal })
-        const found = pinset.find(filter, { view: owners.viewOf({ owner, scope }, nowMs()), signal })
+        const found = pinset.find(filter, { view: owners.viewOf({ owner, scope }, time.passedMs()), signal })
         return owner === undefined ? found : allWithMatched(found)
       }),
     pinPages: (options = {}) =>

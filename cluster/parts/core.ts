@@ -76,6 +76,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
     pins,
     roster: peers.roster,
     reporter: health.reporter,
+    arrivals: health.arrivals,
     giveUpCopiesOf: health.giveUpCopiesOf,
     memberBlocks: content.memberBlocks,
     memberKubos: content.blocks

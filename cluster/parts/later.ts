@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { Consensus } from '../consensus/consensus.ts'
+import type { Arrivals } from '../copies/arrivals.ts'
 import type { FeatureHealth } from '../health/feature-health.ts'
 import type { SectionSource } from '../health/report-section.ts'
 import type { ReportSender } from '../health/report-sender.ts'
@@ -26,6 +27,8 @@ export interface LaterParts {
   readonly roster: Pick<Roster, 'peers' | 'candidates'>
   /** Many parts schedule a report, and the report has a section of each. */
   readonly reporter: Pick<ReportSender, 'schedule'>
+  /** Uploads and removals need the arrivals, which are built with the reports. */
+  readonly arrivals: Pick<Arrivals, 'of' | 'noteUpload'>
   /** A forced removal counts copies, and the count needs the roster. */
   readonly giveUpCopiesOf: PeerRemovalParts['giveUpCopiesOf']
   /** The tracker streams blocks from the members, which are known only after consensus. */

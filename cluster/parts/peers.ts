@@ -3,6 +3,7 @@ import type { PeerId, PeerServices } from '../../src/types.ts'
 import type { SwarmGuard } from '../content/swarm-guard.ts'
 import { lastCopiesOf } from '../copies/last-copies.ts'
 import { Absences } from '../health/absences.ts'
+import { ClusterTime } from '../health/cluster-time.ts'
 import { LagDetector } from '../health/lag.ts'
 import type { Neighbours } from '../kubo/neighbours.ts'
 import { Capabilities } from '../peers/capabilities.ts'
@@ -32,7 +33,6 @@ export function buildPeers(
       self,
       name: settings.name,
       members: () => consensus.members,
-      timeSources: () => consensus.timeSources,
       isConnected,
       monitor,
       informer,
@@ -41,8 +41,7 @@ export function buildPeers(
       leavingHere: () => removal.leaving,
       absences,
       lag,
-      dutyOf: peer => duties.of(peer),
-      clock
+      dutyOf: peer => duties.of(peer)
     },
     {
       tags: settings.placement.tags,
@@ -54,9 +53,8 @@ export function buildPeers(
       }
     }
   )
-  const agreedTimeMs = () => roster.agreedTimeMs()
-  /** The cluster time, or this peer's while that is unknown. In whole Unix milliseconds. */
-  const nowMs = () => Math.round(agreedTimeMs() ?? clock.wallMs())
+  const time = new ClusterTime({ self, consensus, isConnected, monitor, clock })
+  const { agreedMs: agreedTimeMs, nowMs } = time
   const capabilities = new Capabilities({
     self,
     members: () => consensus.members,
@@ -67,16 +65,18 @@ export function buildPeers(
       machines: () => pinset.machines.size > 0,
       tokens: () => pinset.tokens.byName.size > 0,
       changes: () => pinset.hasCalls,
-      trash: () => pinset.hasTrashMarker || pinset.trashCounts.rows > 0
+      trash: () => pinset.hasTrashMarker || pinset.trashCounts.rows > 0,
+      'minimum-everywhere': () => false
     }
   })
-  const duties = new MachineDuties({ consensus, pinset, capabilities, agreedTimeMs, emit, requireState })
+  const duties = new MachineDuties({ consensus, pinset, capabilities, time, emit, requireState })
   const invitations = new Invitations({
     self,
     consensus,
     pinset,
     capabilities,
     nowMs,
+    time,
     // One member that requires invitations is enough, whichever peer leads.
     isInvitationNeeded: () => settings.invitesOnly || members().some(peer => monitor.of(peer)?.report.invitesOnly),
     requireState
@@ -90,7 +90,8 @@ export function buildPeers(
       const gone = roster.leaving
       // An unreachable peer is not fetching anything.
       const others = () => members().filter(id => id !== peer && !gone.has(id) && (options.copies !== 'minimum' || roster.isAlive(id)))
-      return lastCopiesOf(peer, { pinset, verifier, others, mayHave: (gone, pin) => missing.mayHave(gone, pin) }, options)
+      const { arrivals } = later.parts
+      return lastCopiesOf(peer, { pinset, verifier, others, arrivals, mayHave: (gone, pin) => missing.mayHave(gone, pin) }, options)
     },
     giveUpCopiesOf: (peer, options) => later.parts.giveUpCopiesOf(peer, options),
     isConnected,
@@ -118,6 +119,7 @@ export function buildPeers(
   return {
     roster,
     candidates: () => roster.candidates,
+    time,
     agreedTimeMs,
     nowMs,
     absences,

@@ -1,7 +1,8 @@
 /** Builds what changes the pinset: calls of clients, imports, and what the leader does at intervals. */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { IpfsPath } from '../../src/types.ts'
+import type { Cid, IpfsPath, Pin } from '../../src/types.ts'
 import { nameOf } from '../health/name-lists.ts'
+import { requireDecodable } from '../kubo/decodable.ts'
 import { BulkChanges } from '../pins/bulk-changes.ts'
 import { ExportImport } from '../pins/export-import.ts'
 import { Owners } from '../pins/owners.ts'
@@ -18,16 +19,20 @@ export type PinsParts = ReturnType<typeof buildPins>
 /** Rows that one change may write in etcd: a transaction has 128 operations, of which the peer, a quota and an idempotency key take four. */
 const etcdRowsMax = 124
 
-export function buildPins({ self, clock, settings, pinset, agreed, ipfs, features }: LowerLayers, peers: PeersParts) {
+export function buildPins({ self, clock, settings, pinset, agreed, ipfs, features, later }: LowerLayers, peers: PeersParts) {
   const { consensus, requireState, isLeader } = agreed
   const { tracker, verifier } = ipfs
-  const { candidates, agreedTimeMs, capabilities } = peers
+  const { candidates, agreedTimeMs, time, capabilities } = peers
   const owners = new Owners(() => pinset.tokens)
   const hooks = () => features.parts.hooks
   const prefixOf = (name: string) => owners.prefixOf(name)
-  const shared = { consensus, pinset, hooks, clock, candidates, requireState, agreedTimeMs, prefixOf }
+  const shared = { consensus, pinset, hooks, clock, candidates, requireState, agreedTimeMs, time, prefixOf }
   const resolve = (path: IpfsPath, options: Abortable) => hooks().paths.resolve(path, options)
-  const pins = new Pins({ ...shared, self, resolve, isUnder: owners.isUnder, tracker, verifier }, settings.pins)
+  const uploads = {
+    requireDecodable: (cid: Cid, options: Abortable) => requireDecodable(ipfs.kubo, cid, options),
+    noteArrival: (pin: Pin) => later.parts.arrivals.noteUpload(pin)
+  }
+  const pins = new Pins({ ...shared, self, uploads, resolve, isUnder: owners.isUnder, tracker, verifier }, settings.pins)
   const rowsMax = settings.etcd === null ? Number.POSITIVE_INFINITY : etcdRowsMax
   const defaults = liveFactors(settings)
   return {

@@ -1,8 +1,9 @@
 /** The scheduling state that operators set for a member: cordoned, drained, in maintenance, or none. It is agreed, and placement obeys it. */
 import type { Signed } from '../../src/api/call-options.ts'
-import { ClusterError, invalid } from '../../src/errors.ts'
+import { invalid } from '../../src/errors.ts'
 import type { MachineDuty, PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
+import type { DeadlineTime } from '../health/cluster-time.ts'
 import type { EmitEvent } from '../health/events.ts'
 import { nameOf } from '../health/name-lists.ts'
 import { decodeResult, encodeOperation } from '../state/operations.ts'
@@ -13,8 +14,7 @@ export interface MachineDutiesParts {
   readonly consensus: Pick<Consensus, 'propose' | 'members'>
   readonly pinset: Pick<Pinset, 'machines'>
   readonly capabilities: Pick<Capabilities, 'require'>
-  /** `null` while it is not known. */
-  readonly agreedTimeMs: () => number | null
+  readonly time: DeadlineTime
   readonly emit: EmitEvent
   /** @throws ClusterError `not_ready` */
   readonly requireState: () => void
@@ -40,13 +40,13 @@ export class MachineDuties {
   of(peer: PeerId): MachineDuty {
     const machine = this.#parts.pinset.machines.get(peer)
     if (machine === undefined) return 'full'
-    const isOver = machine.until !== null && machine.until <= (this.#parts.agreedTimeMs() ?? 0)
+    const isOver = machine.until !== null && machine.until <= this.#parts.time.passedMs()
     return isOver ? 'full' : machine.duty
   }
 
   /** @throws ClusterError `invalid`, `older_peers`, `no_leader` */
   async set(peer: PeerId, duty: MachineDuty, { forMs, author, signal }: { forMs?: number | undefined } & Signed = {}): Promise<void> {
-    const { consensus, pinset, capabilities, agreedTimeMs, emit, requireState } = this.#parts
+    const { consensus, pinset, capabilities, time, emit, requireState } = this.#parts
     requireState()
     if (!consensus.members.some(({ id }) => id === peer))
       throw invalid(`${peer} is not a member of this cluster: "flotilla peers ls" lists the members`)
@@ -54,14 +54,9 @@ export class MachineDuties {
       throw invalid('maintenance needs a time of up to 30 days, such as --for 2h')
     if (duty !== 'maintenance' && forMs !== undefined) throw invalid(`only maintenance ends by itself: leave out the time`)
     if (duty === 'full' && !pinset.machines.has(peer)) return
-    const nowMs = agreedTimeMs()
-    if (duty === 'maintenance' && nowMs === null)
-      throw new ClusterError(
-        { code: 'no_leader', voters: 0, reached: 0 },
-        'the time of the cluster is not known yet: try again in a few seconds'
-      )
+    await time.awaitClocks({ signal })
     capabilities.require('machines', 'a peer can be cordoned, drained or in maintenance')
-    const until = duty === 'maintenance' ? Math.round((nowMs ?? 0) + (forMs ?? 0)) : null
+    const until = duty === 'maintenance' ? Math.round(time.latestMs() + (forMs ?? 0)) : null
     const change = { peer, machine: duty === 'full' ? null : { duty, until } }
     const { result } = await consensus.propose(encodeOperation({ type: 'machine', change }), { signal })
     decodeResult(result)

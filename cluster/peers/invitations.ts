@@ -11,6 +11,7 @@ import { formatTime } from '../../src/text/time.ts'
 import type { ListedInvitation, MadeInvitation, PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { Admissions } from '../consensus/members/changes.ts'
+import type { DeadlineTime } from '../health/cluster-time.ts'
 import { type AdmissionChange, type AgreedInvitation, type Denial, removalNote } from '../state/admission.ts'
 import { decodeResult, encodeOperation, type PinOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -23,6 +24,7 @@ export interface InvitationsParts {
   readonly capabilities: Pick<Capabilities, 'require'>
   /** The time that the cluster agrees on, in whole Unix milliseconds. */
   readonly nowMs: () => number
+  readonly time: DeadlineTime
   /** Whether a peer needs an invitation in addition to the secret. */
   readonly isInvitationNeeded: () => boolean
   /** @throws ClusterError `not_ready` */
@@ -44,14 +46,15 @@ export class Invitations implements Admissions {
 
   /** @throws ClusterError `older_peers`, `refused` if too many are open, `invalid`, `no_leader`, `not_ready` */
   async invite({ forMs = dayMs, peer, signal }: InviteOptions & Abortable = {}): Promise<MadeInvitation> {
-    const { self, consensus, capabilities, nowMs, requireState } = this.#parts
+    const { self, consensus, capabilities, nowMs, time, requireState } = this.#parts
     requireState()
     if (!(forMs >= 1_000 && forMs <= validityMsMax)) throw invalid('an invitation is valid for at least a second and at most a year')
     if (peer !== undefined && consensus.members.some(({ id }) => id === peer)) throw refused(`peer ${peer} is a member already`)
     capabilities.require('invitations', 'a peer can be invited for itself')
     const token = randomBytes(tokenBytes)
+    await time.awaitClocks({ signal })
     const at = nowMs()
-    const invitation = { hash: hashOf(token), at, expireAt: at + Math.round(forMs), by: self, peer: peer ?? null }
+    const invitation = { hash: hashOf(token), at, expireAt: time.latestMs() + Math.round(forMs), by: self, peer: peer ?? null }
     if ((await this.#change({ verb: 'invite', ...invitation }, { signal })) === 'full')
       throw refused('too many invitations are open: "flotilla peers revoke" ends those that are not needed')
     return { ...listed({ ...invitation, used: null }, at), token: new Secret<Uint8Array>(token) }

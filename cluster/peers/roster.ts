@@ -1,5 +1,4 @@
 /** What is known of each member: live values for this peer, the last report for the others. Consensus decides who is a member. */
-import type { Clock } from '../../src/runtime/clock.ts'
 import type { MachineDuty, PeerId } from '../../src/types.ts'
 import type { ClusterMember } from '../consensus/consensus.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
@@ -16,8 +15,6 @@ export interface RosterParts {
   readonly self: PeerId
   readonly name: string
   readonly members: () => readonly ClusterMember[]
-  /** The members whose clocks determine the cluster time. */
-  readonly timeSources: () => readonly PeerId[]
   readonly isConnected: (peer: PeerId) => boolean
   readonly monitor: Pick<Monitor, 'of'>
   readonly informer: Pick<Informer, 'identity' | 'freeBytes'>
@@ -28,7 +25,6 @@ export interface RosterParts {
   readonly absences: Pick<Absences, 'of'>
   readonly lag: Pick<LagDetector, 'isStalled'>
   readonly dutyOf: (peer: PeerId) => MachineDuty
-  readonly clock: Clock
 }
 
 export interface RosterSettings {
@@ -134,11 +130,6 @@ export class Roster {
     return peer === this.#parts.self || this.#parts.isConnected(peer)
   }
 
-  /** The cluster time: the latest time that a majority of the time sources has reached. `null` if it is unknown. */
-  agreedTimeMs(): number | null {
-    return timeOfMajority(this.#parts.timeSources().map(id => this.#timeAt(id)))
-  }
-
   #stateOf(peer: PeerId, summary: Summary | undefined, leaving: ReadonlySet<string>): MemberState {
     const duty = this.#parts.dutyOf(peer)
     const { freeBytes, kuboOutage, isKuboBlocked, kuboPinError } = kuboStateOf(summary)
@@ -159,25 +150,4 @@ export class Roster {
   #summaryOf(peer: PeerId): Summary | undefined {
     return peer === this.#parts.self ? this.ownSummary : this.#parts.monitor.of(peer)?.report
   }
-
-  /** The time on the clock of `peer`. Peers of older versions do not report it, so the clock of this peer is used for them. */
-  #timeAt(peer: PeerId): number | null {
-    const { self, clock, monitor } = this.#parts
-    // This runs for each pin, so do not build a report of this peer for it.
-    if (peer === self) return clock.wallMs()
-    // An absent peer's last report may come from a clock that has since been corrected, and could form a majority with the next wrong one.
-    const last = this.isAlive(peer) ? monitor.of(peer) : undefined
-    return last === undefined ? null : (last.report.wallMs ?? clock.wallMs() - last.ageMs) + last.ageMs
-  }
-}
-
-/**
- * The time that a majority agrees on, so that one wrong clock cannot expire pins for the whole cluster.
- *
- * @param clocks the clocks of all voters in Unix milliseconds, `null` if one is unknown
- * @returns the latest time that a majority of them has reached, or `null` if fewer clocks than a majority are known
- */
-export function timeOfMajority(clocks: readonly (number | null)[]): number | null {
-  const known = clocks.filter(time => time !== null).sort((a, b) => b - a)
-  return known[Math.floor(clocks.length / 2)] ?? null
 }

@@ -19,7 +19,7 @@ import type { Quota } from '../state/tokens.ts'
 import { hasQuota } from './pin-hooks.ts'
 import { attemptsFor, type Pins, type PinsParts, type Prepared } from './pins.ts'
 
-export interface BulkChangesParts extends Pick<PinsParts, 'agreedTimeMs' | 'clock' | 'requireState' | 'hooks'> {
+export interface BulkChangesParts extends Pick<PinsParts, 'agreedTimeMs' | 'time' | 'clock' | 'requireState' | 'hooks'> {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   readonly pinset: Pick<Pinset, 'call' | 'callsBefore'>
   readonly pins: Pick<Pins, 'prepare' | 'agree'>
@@ -115,9 +115,10 @@ export class BulkChanges {
   }
 
   async #callOf(key: string, changes: readonly WishedChange[], options: Abortable): Promise<Call> {
-    const { consensus, pinset, agreedTimeMs, clock } = this.#parts
+    const { consensus, pinset, time } = this.#parts
+    await time.awaitClocks(options)
     const hashed = (text: string) => createHash('sha256').update(text).digest().subarray(0, hashBytes)
-    const call = { id: hashed(key), body: hashed(JSON.stringify(changes)), at: Math.round(agreedTimeMs() ?? clock.wallMs()) }
+    const call = { id: hashed(key), body: hashed(JSON.stringify(changes)), at: time.latestMs() }
     // The barrier makes visible what a call through another peer has done with this key.
     await consensus.readBarrier(options)
     const before = await pinset.call(call.id)

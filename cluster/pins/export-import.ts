@@ -33,6 +33,7 @@ import type { PinsParts, Prepared } from './pins.ts'
 import { merged, expired as withoutExpired } from './request-edits.ts'
 
 export interface ExportImportParts extends Pick<PinsParts, 'clock' | 'candidates' | 'requireState' | 'prefixOf'> {
+  readonly time: Pick<PinsParts['time'], 'passedMs'>
   readonly hooks: () => Pick<PinHooks, 'denials'>
   /** Whether every member has the feature `changes`. */
   readonly canBatch: () => boolean
@@ -109,7 +110,7 @@ export class ExportImport {
 
   async #merge(pins: AsyncIterable<Pin>, { tally, expired, ...options }: Merge): Promise<void> {
     const { signal } = options
-    const { clock, hooks } = this.#parts
+    const { time, hooks } = this.#parts
     const { denials } = hooks()
     const denied = { count: 0, first: '' }
     const running = new Set<Promise<void>>()
@@ -132,7 +133,7 @@ export class ExportImport {
         signal.throwIfAborted()
         if (failure) throw failure.error
         const given = storedForm(read)
-        const pin = unexpired(given, clock.wallMs())
+        const pin = unexpired(given, time.passedMs())
         if (pin === undefined) {
           if (++expired.count <= expiredNamedMax) expired.first.push(given.cid)
           continue
@@ -270,7 +271,9 @@ export class ExportImport {
     if (pin.type !== 'pin') return pin
     const { min, max } = given ?? this.#factorsOf(pin)
     const replication = { replicationMin: min, replicationMax: max }
-    const overridden = given && hasRequests(pin) && requestsOf(pin).map(request => ({ ...request, ...replication }))
+    const isMinimumInRequests = max === -1 && min > 0
+    const overridden =
+      (isMinimumInRequests || (given && hasRequests(pin))) && requestsOf(pin).map(request => ({ ...request, ...replication }))
     if (overridden) return withRequests(pin, overridden)
     return pin.replicationMin === min && pin.replicationMax === max ? pin : { ...pin, ...replication }
   }

@@ -24,7 +24,9 @@ import { isPath } from '../../src/text/codec.ts'
 import type { Author, Cid, IpfsPath, PeerId, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { CopyVerifier } from '../copies/verify.ts'
+import type { DeadlineTime } from '../health/cluster-time.ts'
 import { allocate, asPresent, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
+import { requirePeers } from '../placement/replication.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange, tableOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Table } from '../state/table.ts'
@@ -63,8 +65,15 @@ export interface PinsParts {
   readonly candidates: () => readonly Candidate[]
   readonly tracker: Pick<Tracker, 'adopt' | 'reconcile' | 'skipProvide' | 'retain' | 'keep'>
   readonly verifier: Pick<CopyVerifier, 'among'>
+  readonly uploads: {
+    /** See `kubo/decodable.ts`. */
+    requireDecodable(cid: Cid, options: Abortable): Promise<void>
+    /** See `Arrivals.noteUpload`. */
+    noteArrival(pin: Pin): Promise<void>
+  }
   /** Cluster time: the wall-clock time that a majority of the voters has reached. `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
+  readonly time: DeadlineTime
   readonly prefixOf: PrefixOf
   readonly isUnder: IsUnder
   /** This is a function because the features are built after `Pins`. */
@@ -110,7 +119,7 @@ export class Pins {
 
   async pin(target: Cid | IpfsPath, options: PinCall = {}): Promise<AgreedPin> {
     const cid = await this.#resolve(target, options)
-    const { tracker } = this.#parts
+    const { tracker, uploads } = this.#parts
     tracker.skipProvide(cid, options.isQuiet ?? false)
     if (!options.isUploaded) return this.#pin(cid, options)
     try {
@@ -118,7 +127,9 @@ export class Pins {
       const isPinned = await tracker.adopt(cid, options.name, options.uploadBegan)
       // An unpin of the same CID has come in between, and a garbage collection may have too. So the upload fails unless Kubo pins it again.
       if (!isPinned && options.version !== -1) await tracker.keep({ cid, mode: 'recursive', name: options.name ?? '' }, options)
+      if (options.isUnchecked) await uploads.requireDecodable(cid, options)
       const pin = await this.#pin(cid, options)
+      await uploads.noteArrival(pin)
       if (options.scope && pin.replaced) await this.#parts.hooks().quotas.repeated(options.scope, cid)
       return pin
     } finally {
@@ -130,6 +141,7 @@ export class Pins {
   async #pin(cid: Cid, call: PinCall): Promise<AgreedPin> {
     const { scope, signal } = call
     this.#parts.requireState()
+    if (call.expireInMs !== undefined || call.expireAt) await this.#parts.time.awaitClocks({ signal })
     // The size is looked up once for all attempts, because Kubo may take seconds.
     const size = scope === undefined || call.version === -1 ? null : await this.#sizeOf(cid, call)
     return this.#change<AgreedPin>(cid, { scope, signal }, async before => {
@@ -158,6 +170,7 @@ export class Pins {
   #unpin(cid: Cid, call: UnpinCall): Promise<Pin> {
     return this.#change(cid, call, async present => {
       const edit = this.#unpinned(cid, present, call)
+      await this.#parts.time.awaitClocks(call)
       const before = present as Pin // there is one, or `unpinned` throws
       const answer = () => {
         if (edit.requests.length === 0 && call.scope === undefined) return before
@@ -173,6 +186,7 @@ export class Pins {
   /** One change of a batch, as the pin is now. @throws ClusterError if the change is not possible */
   async prepare({ cid, options, request, error }: WishedChange, { author, scope, owner, signal }: OfOwner & Signed): Promise<Prepared> {
     if (cid === null) throw invalid(error ?? 'a change names a CID')
+    await this.#parts.time.awaitClocks({ signal })
     const size = options === null || scope === undefined ? null : await this.#sizeOf(cid, { ...options, scope, signal })
     const before = await this.#parts.pinset.get(cid)
     if (options !== null) return this.#preparePin(cid, { ...options, request, author, scope }, { before, size })
@@ -195,6 +209,7 @@ export class Pins {
     edits: ReadonlyMap<Cid, (present: readonly PinRequest[]) => Edit>,
     { author, signal }: Signed
   ): Promise<boolean> {
+    await this.#parts.time.awaitClocks({ signal })
     const operations: SingleChange[] = []
     for (const [cid, editOf] of edits) {
       const before = await this.#parts.pinset.get(cid)
@@ -224,7 +239,7 @@ export class Pins {
     const { pinset, candidates, prefixOf } = this.#parts
     const { cid } = pin
     await this.#parts.hooks().denials.requireAllowed(pin, deniedCid)
-    const nowMs = this.#nowMs()
+    const nowMs = this.#parts.time.latestMs()
     const before = await pinset.get(cid)
     const present = before === undefined ? [] : requestsOf(before)
     const size = await this.#sizeOf(cid, { mode: pin.mode, scope, signal }, requests[0]?.size)
@@ -407,13 +422,9 @@ export class Pins {
     return isPath(target) ? this.#parts.resolve(target, { signal }) : target
   }
 
-  #nowMs(): number {
-    return this.#parts.agreedTimeMs() ?? this.#parts.clock.wallMs()
-  }
-
   /** The pin as the caller sees it. */
   #seen(pin: Pin, { scope }: Scoped): Pin | undefined {
-    return scope === undefined ? pin : shareOf(pin, scope.prefix, this.#nowMs(), this.#parts.isUnder)
+    return scope === undefined ? pin : shareOf(pin, scope.prefix, this.#parts.time.passedMs(), this.#parts.isUnder)
   }
 
   /** The size that counts for a quota. It is looked up only for content that the owner does not have yet. @param earlier the estimate of a removed request */
@@ -431,7 +442,7 @@ export class Pins {
 
   async #preparePin(cid: Cid, call: PinCall, { before, size }: { before: Pin | undefined; size: number | null }): Promise<Prepared> {
     const { pinUpdate, scope, service, rollBackTo } = call
-    const { prefixOf, hooks } = this.#parts
+    const { prefixOf, hooks, time } = this.#parts
     const { denials, versions } = hooks()
     if (rollBackTo !== undefined) {
       const edit = rolledBack(rollBackTo, call, { before, prefixOf })
@@ -440,8 +451,7 @@ export class Pins {
     const source = pinUpdate ? await this.#source(pinUpdate, call) : undefined
     const defaults = { min: this.#settings.replicationMin, max: this.#settings.replicationMax }
     const wallMs = this.#parts.clock.wallMs()
-    const nowMs = () => this.#parts.agreedTimeMs() ?? wallMs
-    const edit = pinned(call, { cid, before, source, nowMs, wallMs, defaults, size, prefixOf, isListed: versions.isListed })
+    const edit = pinned(call, { cid, before, source, time, wallMs, defaults, size, prefixOf, isListed: versions.isListed })
     if (denials.hasRules) await requireAllowed(denials, { cid, mode: edit.mode }, call)
     const operation = { type: 'pin', pin: this.#compose(cid, call, { edit, before, source }), basedOn: before?.version ?? 0 } as const
     const addition =
@@ -456,6 +466,7 @@ export class Pins {
     const metadata = withPlacedMark(newPin.metadata, isPlaced || isPlacedByHand(before ?? source ?? newPin))
     const pin = withRequests({ ...newPin, cid, ...depthOf(edit.mode), pinUpdate, metadata }, edit.requests)
     const { replicationMin: min, replicationMax: max } = pin
+    if (edit.replicationMax === -1 && edit.replicationMin > 0) requirePeers({ min: edit.replicationMin, max }, this.#parts.candidates())
     // A pin on every peer needs no allocation.
     if (min === -1) return pin
     const candidates = this.#parts.candidates()

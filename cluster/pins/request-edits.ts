@@ -25,6 +25,7 @@ import {
 } from '../../src/pin-requests.ts'
 import { lastMs } from '../../src/text/time.ts'
 import type { Cid, Pin, PinMode } from '../../src/types.ts'
+import type { DeadlineTime } from '../health/cluster-time.ts'
 import { type Factors, factorsOf } from '../placement/replication.ts'
 
 export interface Edit {
@@ -39,8 +40,7 @@ export interface PinContext {
   readonly before: Pin | undefined
   /** The pin that `pinUpdate` names, as the caller sees it. */
   readonly source: Pin | undefined
-  /** Cluster time, in Unix milliseconds. */
-  readonly nowMs: () => number
+  readonly time: DeadlineTime
   /** This peer's time, which the request gets. */
   readonly wallMs: number
   readonly defaults: Factors
@@ -55,6 +55,7 @@ export interface PinEdit extends Edit {
   readonly mode: PinMode
   /** The copies that the call itself needs. */
   readonly replicationMin: number
+  readonly replicationMax: number
   /** Whether the caller had no request for the CID. */
   readonly isNew: boolean
   /** Whether the caller may choose the holders, because that affects no other owner or it is an operator. */
@@ -93,9 +94,9 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
     throw refused('cannot repin CID with different tracking method, clear state with pin rm to proceed')
   if (before?.mode === 'recursive' && mode === 'direct' && own.length > 0)
     throw refused('cannot repin a CID which is already pinned in recursive mode (new pin is pinned as direct). Unpin it first.')
-  const { replicationMin } = request
+  const { replicationMin, replicationMax } = request
   const isNew = own.length === 0
-  return { requests, removed: [], replicationMin, isNew, mayPlace, mode: before?.mode === 'recursive' ? 'recursive' : mode }
+  return { requests, removed: [], replicationMin, replicationMax, isNew, mayPlace, mode: before?.mode === 'recursive' ? 'recursive' : mode }
 }
 
 /**
@@ -300,14 +301,14 @@ function newKey(): string {
 function asked(
   call: PinCall,
   old: PinRequest | undefined,
-  { source, nowMs, wallMs, defaults, prefixOf }: PinContext
+  { source, time, wallMs, defaults, prefixOf }: PinContext
 ): Omit<PinRequest, 'key'> {
   const { scope, service, expireInMs } = call
   // An update pins other content with the options of the old pin. As in ipfs-cluster, only a new name and a new expiry can be given.
   const copied = source && primaryRequest(source)
   const kept = copied ?? (isRenewal(call) ? old : undefined)
   const given: PinCall = copied ? (call.name ? { name: call.name } : {}) : call
-  const end = call.expireAt === undefined && expireInMs !== undefined ? Math.round(nowMs() + expireInMs) : call.expireAt
+  const end = call.expireAt === undefined && expireInMs !== undefined ? Math.round(time.latestMs() + expireInMs) : call.expireAt
   const expireAt = end ?? (call.request !== undefined && end === undefined ? old : copied)?.expireAt
   const { min, max } = factorsOf(
     {
@@ -316,7 +317,7 @@ function asked(
     },
     defaults
   )
-  if (expireAt !== undefined) requireValidExpiry(expireAt, { nowMs: nowMs(), isRelative: expireInMs !== undefined })
+  if (expireAt !== undefined) requireValidExpiry(expireAt, { nowMs: time.passedMs(), isRelative: expireInMs !== undefined })
   const replication = capped({ replicationMin: min, replicationMax: max }, scope)
   const isOverCap =
     (given.replicationMin && replication.replicationMin !== min) || (given.replicationMax && replication.replicationMax !== max)

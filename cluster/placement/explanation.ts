@@ -1,6 +1,7 @@
 /** Explains where a pin is: for every member, why it holds the pin or why not. For a CID that is not pinned, where it would go. */
 
 import { isFault } from '../../src/errors.ts'
+import { requestedFactors } from '../../src/pin-requests.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import type { Cid, PeerId, PeerPlacement, Pin, PinPlacement } from '../../src/types.ts'
 import { allocate, type Candidate, canTake, exclusionOf, relocate } from './allocator.ts'
@@ -21,8 +22,8 @@ export interface ExplanationParts {
 
 export function explained(cid: Cid, pin: Pin | undefined, parts: ExplanationParts): PinPlacement {
   const { candidates, nameOf, spreadOver, factors } = parts
-  const { min, max } = pin ? { min: pin.replicationMin, max: pin.replicationMax } : factors
-  const isEverywhere = pin ? pin.allocations.length === 0 : min === -1
+  const { min, max } = pin ? { min: requestedFactors(pin).replicationMin, max: pin.replicationMax } : factors
+  const isEverywhere = pin ? pin.allocations.length === 0 : max === -1
   const { chosen, problem } =
     pin || isEverywhere ? { chosen: pin?.allocations ?? [], problem: '' } : tryAllocate(cid, { min, max }, candidates)
   const next = pin && !isEverywhere ? nextOf(pin, candidates) : []

@@ -18,6 +18,8 @@ export interface GarbageCollectorParts {
   readonly statuses: Pick<PinStatuses, 'many'>
   /** Whether this peer's Kubo once had the pin, and does not have it whole now. */
   readonly isLost: (cid: Cid) => Promise<boolean>
+  /** See `kubo/decodable.ts`. */
+  readonly isUndecodable: (pin: Pin, options: { readonly damage: string } & Abortable) => Promise<boolean>
   /** Whether this peer should hold the pin. */
   readonly isOurs: (pin: Pin) => boolean
   /** Resolves once this peer has applied everything that was committed before the call. */
@@ -89,15 +91,18 @@ export class GarbageCollector {
 
   /** Pins the content of a pin that no holder has, if all of it is here. */
   async #keep(cid: Cid, { signal }: Abortable): Promise<void> {
-    const { kubo, tracker, pinset, isOurs, isLost } = this.#parts
+    const { kubo, tracker, pinset, isOurs, isLost, isUndecodable } = this.#parts
     const pin = await pinset.get(cid)
     if (pin === undefined || pin.type === 'meta-pin' || (await covers(kubo, pin, { signal }))) return
     const damage = await kubo.missing(pin, { signal })
-    // All of it may be here, and readable again later.
-    if (damage?.code === 'unreadable')
+    if (damage?.code === 'unreadable') {
+      // Any customer can pin the CID of such a block, which must not stop the collections of all.
+      if (!(await isLost(cid)) && (await isUndecodable(pin, { damage: damage.text, signal }))) return
+      // All of it may be here, and readable again later.
       throw refused(
         `nothing was collected: ${cid} is whole on no peer, and may be here (${damage.text}). Once it is whole again, or unpinned, garbage can be collected`
       )
+    }
     if (damage !== null) {
       // Without its root nothing of it is here.
       if (!(await isLost(cid)) || (await kubo.missing({ cid, mode: 'direct' }, { signal })) !== null) return

@@ -23,6 +23,8 @@ export interface KuboFailuresParts {
   /** The code of the failed operation that a CID has now. */
   readonly errorCodeOf: (cid: Cid) => CopyErrorCode | undefined
   readonly onKuboChange: () => void
+  /** Called when a probe fails, and the one before it has not. The stored blocks may be gone too. */
+  readonly onWritesFail: () => void
   readonly tasks: Pick<Tasks, 'signal'>
   readonly clock: Pick<Clock, 'monotonicMs'>
 }
@@ -153,6 +155,7 @@ export class KuboFailures {
     const error = await kubo.batches.probeWrite({ signal: deadline(probeTimeoutMs, tasks.signal) })
     if (error === undefined) return
     if (error === '' && this.#errors.probe !== '' && this.#known?.code === 'write_failed') this.#known = undefined
+    if (error !== '' && this.#errors.probe === '') this.#parts.onWritesFail()
     // The first error is kept, because each names another temporary file.
     this.#set('probe', error && (this.#errors.probe || error))
   }

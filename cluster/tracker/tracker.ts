@@ -144,7 +144,7 @@ export class KuboTracker implements Tracker {
       const operation = this.#scheduler.operations.get(cid)
       return operation?.error ? operation.errorCode : undefined
     }
-    const failures = new KuboFailures({ ...parts, errorCodeOf, tasks })
+    const failures = new KuboFailures({ ...parts, errorCodeOf, onWritesFail: () => this.#scrubber.startCheck.request(), tasks })
     this.#failures = failures
     const isSpare = async (cid: Cid, options: Abortable) => {
       failures.requireSoundDatabase()

@@ -1,4 +1,6 @@
 /** Reduces the status of a pin on its peers to one of the four states of the specification, with the reason. */
+
+import { requestedFactors } from '../../src/pin-requests.ts'
 import type { PeerStatus, Pin, PinStatus } from '../../src/types.ts'
 import type { State } from './client-input.ts'
 
@@ -12,21 +14,19 @@ interface StateWithDetails {
 const newPinMs = 60_000
 
 /**
- * A pin is `pinned` if at least `replicationMin` peers have it, or with -1 all that are available. For older pins, peers that do not answer
+ * A pin is `pinned` if it has its minimum of copies, and with -1 one on each available peer. For older pins, peers that do not answer
  * are left out of the count, so that a restart of a peer does not make all its pins `queued`.
  */
-export function stateOf(
-  { replicationMin, timestamp }: Pick<Pin, 'replicationMin' | 'timestamp'>,
-  { peers }: Pick<PinStatus, 'peers'>
-): StateWithDetails {
+export function stateOf(pin: Pin, { peers }: Pick<PinStatus, 'peers'>): StateWithDetails {
   const holders = [...peers].filter(([, { status }]) => status !== 'remote')
   const answering = holders.filter(([, { status }]) => status !== 'cluster_error')
   // A copy with a fault has not failed: it goes to another peer, or is made when its own has recovered.
   const working = answering.filter(([, { fault }]) => fault === undefined)
   const withStatus = (wanted: PeerStatus['status']) => working.filter(([, { status }]) => status === wanted)
   const available = answering.filter(([, { isUnavailable }]) => !isUnavailable)
-  const counted = Date.now() - timestamp < newPinMs ? holders : answering
-  const wanted = Math.max(1, replicationMin === -1 ? copiesAt(available) : Math.min(replicationMin, copiesAt(counted)))
+  const counted = Date.now() - pin.timestamp < newPinMs ? holders : answering
+  const minimum = Math.min(requestedFactors(pin).replicationMin, copiesAt(counted))
+  const wanted = Math.max(1, minimum, pin.replicationMin === -1 ? copiesAt(available) : 0)
   if (copiesAt(withStatus('pinned')) >= wanted) return { state: 'pinned', details: '' }
   const failed = withStatus('pin_error')
   if (failed.length > 0 && copiesAt(working) - copiesAt(failed) < wanted)

@@ -303,6 +303,8 @@ export interface PinCall extends PinOptions, RequestCall, Scoped, Abortable {
    * hold the content. The answering peer becomes a holder, unless `userAllocations` are enough.
    */
   readonly isUploaded?: boolean | undefined
+  /** Kubo has pinned that upload without decoding it, so the peer checks it first. Not available over HTTP. */
+  readonly isUnchecked?: boolean | undefined
   /** Unix milliseconds at which that upload began. A pin that Kubo had before may be a manual one. Not available over HTTP. */
   readonly uploadBegan?: number | undefined
   /** `false` if `userAllocations` are only taken over from another pin, so that a balance may move this one. Not available over HTTP. */

@@ -149,7 +149,17 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
   override async pin(target: Cid | IpfsPath, { signal, ...options }: PinOptions & RequestChoice & Abortable = {}): Promise<Pin> {
     // Callers that use this class as a `ClusterApi` may pass all options of a `PinCall`.
     const { request, version, existing }: PinCall = options
-    refuseLocal(options, ['isUploaded', 'uploadBegan', 'isQuiet', 'timestamp', 'replaces', 'service', 'staging', 'rollBackTo'])
+    refuseLocal(options, [
+      'isUploaded',
+      'isUnchecked',
+      'uploadBegan',
+      'isQuiet',
+      'timestamp',
+      'replaces',
+      'service',
+      'staging',
+      'rollBackTo'
+    ])
     if (request === undefined) refuseLocal({ existing: existing === 'renew', version }, ['existing', 'version'])
     const call: Call = { method: 'POST', query: writePinOptions(options), isRepeatable: true, signal }
     if (request === undefined) return this.#calls.document(`/pins${pathOf(target)}`, call, pinJson)

@@ -46,9 +46,9 @@ export function ipfsProxyPage(): string {
         ['`committed`', 'the pin is agreed. Its content is fetched afterwards.'],
         [
           '`min`',
-          'the pin has its minimum of copies (`replication_factor_min`); with -1, every [available peer](../failures.md#a-peer-is-sick) has one, and at least one.'
+          'the pin has its minimum of copies (`replication_factor_min`); with a maximum of -1, also every [available peer](../failures.md#a-peer-is-sick) has one, and at least one.'
         ],
-        ['`all`', 'all holders have their copies.']
+        ['`all`', 'all holders have their copies, also those that are sick or cordoned.']
       ]
     ),
     [

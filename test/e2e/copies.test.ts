@@ -41,7 +41,9 @@ describe('copies', () => {
     // A restart within the delay moves nothing.
     await world.kill(3)
     await until('health says what will be', async () =>
-      /peer-3 does not answer.*Pins that have too few copies without it are copied to other peers in \d+s/.test(await health())
+      /peer-3 does not answer.*Pins that have too few copies without it, but at least one, are copied to other peers in \d+s/.test(
+        await health()
+      )
     )
     await world.start(3)
     await world.reaches(0, 4)

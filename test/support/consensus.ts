@@ -18,6 +18,7 @@ import type { MadeInvitation, PeerId } from '../../src/types.ts'
 import { seededRandom } from './long-run.ts'
 import { MemoryNetwork, type MemoryRpc } from './memory-rpc.ts'
 import { newcomer, peerId } from './newcomer.ts'
+import { timeOf } from './pin-parts.ts'
 
 const nextRandom = seededRandom()
 
@@ -109,6 +110,7 @@ export class TestPeers implements AsyncDisposable {
       pinset,
       capabilities: { require: () => {} },
       nowMs: () => this.nowMs,
+      time: timeOf(() => this.nowMs),
       isInvitationNeeded: () => this.invitesOnly,
       requireState: () => {}
     })

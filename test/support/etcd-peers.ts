@@ -17,6 +17,7 @@ import { EtcdServers } from './etcd.ts'
 import { seededRandom } from './long-run.ts'
 import { MemoryNetwork } from './memory-rpc.ts'
 import { newcomer, peerId } from './newcomer.ts'
+import { timeOf } from './pin-parts.ts'
 
 const nextRandom = seededRandom()
 
@@ -91,6 +92,7 @@ export class EtcdPeers implements AsyncDisposable {
       pinset,
       capabilities: { require: () => {} },
       nowMs: () => Date.now(),
+      time: timeOf(() => Date.now()),
       isInvitationNeeded: () => this.invitesOnly,
       requireState: () => {}
     })

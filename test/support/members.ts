@@ -18,6 +18,7 @@ import { openLog } from '../../src/runtime/log.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { type TestPeer, TestPeers } from './consensus.ts'
 import { idleTracker, withoutFeatures } from './pin-hooks.ts'
+import { timeOf, uploads } from './pin-parts.ts'
 import { until } from './until.ts'
 
 const log = openLog({ level: 'silent', name: 'test' })
@@ -115,6 +116,8 @@ export class Members implements AsyncDisposable {
         tracker: idleTracker,
         verifier,
         agreedTimeMs: () => Date.now(),
+        time: timeOf(),
+        uploads,
         requireState
       },
       { replicationMin: 1, replicationMax: 1 }
@@ -138,7 +141,13 @@ export class Members implements AsyncDisposable {
         const others = () => members().filter(other => other !== member)
         return lastCopiesOf(
           member,
-          { pinset, verifier, others, mayHave: (peer, pin) => holds(peer, pin) && !this.without.has(pin.cid) },
+          {
+            pinset,
+            verifier,
+            others,
+            arrivals: { of: () => 'unknown' },
+            mayHave: (peer, pin) => holds(peer, pin) && !this.without.has(pin.cid)
+          },
           options
         )
       },
@@ -171,7 +180,7 @@ export class Members implements AsyncDisposable {
     )
     if (hasUpkeep) this.#tasks.spawn(clock, upkeep.worker)
     const transfer = new ExportImport(
-      { ...withoutFeatures, canBatch: () => false, consensus, pinset, clock, candidates, requireState },
+      { ...withoutFeatures, time: timeOf(), canBatch: () => false, consensus, pinset, clock, candidates, requireState },
       { min: 1, max: 1 }
     )
     return { id, peer, kubo, pins, transfer, removal, upkeep }

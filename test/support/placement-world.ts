@@ -45,6 +45,7 @@ import { swarmOf } from './kubo-model/swarm.ts'
 import { MemoryNetwork } from './memory-rpc.ts'
 import { MemoryDisk } from './memory-store.ts'
 import { withoutFeatures } from './pin-hooks.ts'
+import { timeOf, uploads } from './pin-parts.ts'
 import { examplePin } from './pins.ts'
 import { PlacementKubo, pinBytes } from './placement-kubo.ts'
 import { idleTrackerParts } from './tracker-parts.ts'
@@ -252,7 +253,7 @@ export class PlacementWorld implements Disposable {
       consensus,
       pinset,
       capabilities: { require: () => {} },
-      agreedTimeMs: () => clock.wallMs(),
+      time: timeOf(() => clock.wallMs()),
       requireState: () => {}
     })
     const roster = new Roster(
@@ -260,7 +261,6 @@ export class PlacementWorld implements Disposable {
         self: id,
         name: id,
         members,
-        timeSources: () => members().map(({ id }) => id),
         isConnected,
         monitor,
         informer,
@@ -271,8 +271,7 @@ export class PlacementWorld implements Disposable {
         isInOtherSwarm: () => false,
         leavingHere: () => [],
         absences,
-        dutyOf: peer => duties.of(peer),
-        clock
+        dutyOf: peer => duties.of(peer)
       },
       { tags: {}, spreadOver: [], lostAfterMs: delayMs ?? Number.POSITIVE_INFINITY }
     )
@@ -321,6 +320,8 @@ export class PlacementWorld implements Disposable {
         tracker,
         verifier,
         agreedTimeMs: () => clock.wallMs(),
+        time: timeOf(() => clock.wallMs()),
+        uploads,
         requireState: () => {}
       },
       { replicationMin: 1, replicationMax: 1 }

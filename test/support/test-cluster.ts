@@ -28,8 +28,8 @@ export interface TestClusterOptions {
   readonly settings?: Partial<PeerSettings>
   /** The `service.json` of each peer. No port is opened. */
   readonly files?: readonly object[]
-  /** The wall clock of every peer. Timers always run in real time. */
-  readonly wallMs?: () => number
+  /** The wall clock of each peer, by its number. Timers always run in real time. */
+  readonly wallMs?: (number: number) => number
   /** Called with each Kubo before its peer starts. */
   readonly prepare?: (kubo: FakeKubo, number: number) => void
 }
@@ -46,7 +46,7 @@ interface Member {
 
 interface Controls {
   readonly kubos: readonly FakeKubo[]
-  /** The clock that all peers share. */
+  /** The clock of the first peer. The others share all of it but `wallMs`. */
   readonly clock: Clock
   member(number: number): Member
   /** The agreed pins, in the order of their last changes. */
@@ -78,7 +78,7 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
   const io = new MemoryIo()
   const parts: PeerParts = {
     io,
-    clock: { ...systemClock, wallMs },
+    clock: { ...systemClock, wallMs: () => wallMs(0) },
     log: openLog({ level: process.env.PEER_LOG ? 'debug' : 'silent', name: 'peer' }),
     onFatal: error => queueMicrotask(() => assert.ifError(error)),
     onLeft: () => {},
@@ -94,7 +94,8 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
     prepare?.(kubo, number)
     const settings = { ...settingsOf(number, kubo, folder, options.files?.[number]), ...options.settings }
     await mkdir(settings.dataFolder, { recursive: true })
-    const peer = opened.use(await startPeer(parts, settings))
+    const clock: Clock = Object.assign(Object.create(parts.clock), number > 0 && { wallMs: () => wallMs(number) })
+    const peer = opened.use(await startPeer({ ...parts, clock }, settings))
     const dispose = peer[Symbol.asyncDispose]
     members.push({ peer, kubo, stop: async () => dispose() })
   }

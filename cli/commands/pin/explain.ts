@@ -40,7 +40,8 @@ export const pinExplainCommand = command({
 
 function describe({ cid, isPinned, replicationMin, replicationMax, problem, peers }: PinPlacement): readonly string[] {
   const range = replicationMin === replicationMax ? `${replicationMin}` : `${replicationMin} to ${replicationMax}`
-  const copies = replicationMin === -1 ? 'a copy on every peer' : `${range} ${replicationMax === 1 ? 'copy' : 'copies'}`
+  const everywhere = replicationMin > 0 ? `a copy on every peer, and at least ${replicationMin}` : 'a copy on every peer'
+  const copies = replicationMax === -1 ? everywhere : `${range} ${replicationMax === 1 ? 'copy' : 'copies'}`
   const rows = [...peers]
     .sort((a, b) => Number(b.isChosen) - Number(a.isChosen))
     .map(({ peer, peerName, isChosen, reason, freeBytes, places }) => [

@@ -4,7 +4,7 @@ import { pinToJson } from '../../../src/api/json/pins.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid } from '../../../src/errors.ts'
 import { cidsInFile, targetsInFile } from '../../../src/pin-files/pin-files.ts'
-import { hasRequests, withoutReserved } from '../../../src/pin-requests.ts'
+import { hasRequests, requestedFactors, withoutReserved } from '../../../src/pin-requests.ts'
 import { typedCid, typedTarget } from '../../../src/text/typed-cid.ts'
 import { type Pin, type PinFilter, pageLimitMax } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
@@ -185,7 +185,7 @@ export const pinCommand = group('pin', [
 function lineOf(pin: Pin): string {
   // Only on a terminal, because scripts take the rest of the line as the name.
   const owners = process.stdout.isTTY && hasRequests(pin) ? ownerCount(requestsIn(pin)) : 1
-  return `${pin.cid}  ${factorsOf(pin)}${pin.name && `  ${pin.name}`}${owners > 1 ? `  (${owners} owners)` : ''}`
+  return `${pin.cid}  ${factorsOf(requestedFactors(pin))}${pin.name && `  ${pin.name}`}${owners > 1 ? `  (${owners} owners)` : ''}`
 }
 
 function describePin(pin: Pin): readonly string[] {
@@ -193,7 +193,7 @@ function describePin(pin: Pin): readonly string[] {
     ['cid', pin.cid],
     ['name', pin.name],
     ['mode', pin.type === 'pin' ? pin.mode : `${pin.mode} (${pin.type})`],
-    ['copies', factorsOf(pin)],
+    ['copies', factorsOf(requestedFactors(pin))],
     ...pin.allocations.map(peer => ['held by', peer] as const),
     ['added', momentOf(pin.timestamp)],
     ['by', pin.createdBy ?? ''],

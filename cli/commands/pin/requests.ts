@@ -92,6 +92,7 @@ function requestTable(requests: readonly OwnedRequest[]): readonly string[] {
 
 export function factorsOf({ replicationMin: min, replicationMax: max }: Replication): string {
   if (min === -1) return 'everywhere'
+  if (max === -1) return `everywhere, at least ${min}`
   if (max === 1) return '1 copy'
   return min === max ? `${min} copies` : `${min} to ${max} copies`
 }

@@ -86,6 +86,11 @@ export class ConfigCalls {
     const { keys } = this.#settings
     const after = withChanges(before, changes, keys)
     this.#parts.capabilities.require(configTable, 'a setting can be changed for the whole cluster')
+    // COMPAT(0.4.0): it ignores such factors, and would make pins with those of its file.
+    const hasMinimumEverywhere = (row: StoredConfig): boolean =>
+      row[keys.replicationMax.path] === '-1' && row[keys.replicationMin.path] !== '-1'
+    if (hasMinimumEverywhere(after) && !hasMinimumEverywhere(before))
+      this.#parts.capabilities.require('minimum-everywhere', 'a minimum can be set for pins on every peer')
     if (changes.some(({ path }) => path === keys.isTokenRequired.path)) this.#parts.guard.checkPolicy(readConfig(after, keys).policy)
     return Object.keys(after).length === 0 ? undefined : after
   }

@@ -76,7 +76,7 @@ export class Callers implements Access {
   }
 
   #valid(hash: string): AgreedToken | ClusterError {
-    const { tokens, requireState, nowMs } = this.#parts
+    const { tokens, requireState, nowMs, time } = this.#parts
     try {
       requireState()
     } catch (error) {
@@ -85,6 +85,13 @@ export class Callers implements Access {
     const { byName } = tokens()
     if (this.#byHash.of !== byName) this.#byHash = { of: byName, tokens: new Map([...byName.values()].flatMap(hashEntriesOf)) }
     const token = this.#byHash.tokens.get(hash)
+    const ends = [token?.expireAt, token?.hash === hash ? null : token?.previous?.until]
+    // Clients discard a token that is called invalid, but they try again after this error.
+    if (ends.some(end => end != null && end <= nowMs()) && time.passedMs() === 0)
+      return new ClusterError(
+        { code: 'not_ready' },
+        'the token has expired by the clock of this peer, which no member has confirmed yet: try again, or use another peer'
+      )
     if (token === undefined || (token.hash !== hash && (token.previous?.until ?? 0) <= nowMs()))
       return new ClusterError({ code: 'unauthorized' }, 'the token is not valid: it was removed or replaced, or is from another cluster')
     if (token.expireAt !== null && token.expireAt <= nowMs())

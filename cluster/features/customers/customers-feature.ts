@@ -26,10 +26,10 @@ export function buildCustomers(
 ): CustomersFeature {
   const { self, clock, network, pinset, pins, changes, owners, ipfs, copies, health, tasks, emit } = core
   const { consensus, requireState } = core.agreed
-  const { capabilities, nowMs } = core.peers
+  const { capabilities, nowMs, time } = core.peers
   const usage = buildUsage(core)
   const quotas = new Quotas({ pinset, usage, sizes: ipfs.sizes, clock, expire: options => pins.expire(options) })
-  const tokens = new Tokens({ self, consensus, pinset, capabilities, quotas, rpc: network, clock, nowMs, requireState, emit })
+  const tokens = new Tokens({ self, consensus, pinset, capabilities, quotas, rpc: network, clock, nowMs, time, requireState, emit })
   const pinsUnder = async (prefix: string) => (await quotas.use(prefix)).pins
   const removal: CustomerRemovalParts = {
     tokens,
@@ -38,7 +38,8 @@ export function buildCustomers(
     owners,
     changePins: (...call) => changes.change(...call),
     removeNames: (...call) => names.removeUnder(...call),
-    nowMs,
+    // Its times select rows of the trash, which are stamped with this one.
+    nowMs: time.latestMs,
     emit
   }
   return {
@@ -69,6 +70,7 @@ export function buildCustomers(
         nameProblemsUnder: problemsUnder,
         shortages: new OwnShortages({ ...health.holders, pinset, pinsUnder, view: copies.view, tasks, clock }),
         nowMs,
+        time,
         requireState,
         allowanceOf: token => tokens.allowanceOf(token),
         beginUpload: (...call) => quotas.beginUpload(...call),

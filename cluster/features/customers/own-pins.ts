@@ -15,6 +15,7 @@ import { ownRequests, type Requested, requestsOf } from '../../../src/pin-reques
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Cid, ClusterEvent, IpfsPath, Pin, PinFilter, PinQuery, PinStatus, PinsPage, ShownPin } from '../../../src/types.ts'
+import type { DeadlineTime } from '../../health/cluster-time.ts'
 import type { DetectedProblem } from '../../health/problem.ts'
 import type { Owners } from '../../pins/owners.ts'
 import { hasExpired, notPinned, shareOf } from '../../pins/request-edits.ts'
@@ -33,6 +34,7 @@ export interface OwnPinsParts {
   readonly shortages: Pick<OwnShortages, 'of' | 'candidates' | 'select'>
   /** Cluster time, in Unix milliseconds. */
   readonly nowMs: () => number
+  readonly time: Pick<DeadlineTime, 'passedMs'>
 }
 
 /** Pins read at a time. */
@@ -166,7 +168,7 @@ export class OwnPins implements Partial<ClusterApi> {
     // A pin comes once for each of its requests, of which an owner may have a thousand.
     const shares = new WeakMap<Pin, Pin | undefined>()
     for await (const { pin: agreed, request } of this.#parts.api.requested({ ...options, name, scope: this.#scope })) {
-      if (!request.name.startsWith(prefix) || hasExpired(request, this.#parts.nowMs())) continue
+      if (!request.name.startsWith(prefix) || hasExpired(request, this.#parts.time.passedMs())) continue
       if (!shares.has(agreed)) shares.set(agreed, this.#shareOf(agreed))
       const pin = shares.get(agreed)
       const own = pin === undefined ? [] : requestsOf(pin)
@@ -335,7 +337,7 @@ export class OwnPins implements Partial<ClusterApi> {
   }
 
   #shareOf(pin: Pin): Pin | undefined {
-    return shareOf(pin, this.#scope.prefix, this.#parts.nowMs(), this.#parts.owners.isUnder)
+    return shareOf(pin, this.#scope.prefix, this.#parts.time.passedMs(), this.#parts.owners.isUnder)
   }
 }
 

@@ -26,6 +26,7 @@ import { Secret } from '../../../src/secret.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
+import type { DeadlineTime } from '../../health/cluster-time.ts'
 import type { EmitEvent } from '../../health/events.ts'
 import { endpoint } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
@@ -47,6 +48,7 @@ export interface TokensParts {
   readonly clock: Clock
   /** The time that the cluster agrees on, in whole Unix milliseconds. */
   readonly nowMs: () => number
+  readonly time: DeadlineTime
   /** @throws ClusterError `not_ready` */
   readonly requireState: () => void
   readonly emit: EmitEvent
@@ -88,13 +90,14 @@ export class Tokens {
 
   /** @throws ClusterError `older_peers`, `refused`, `invalid`, `no_leader`, `not_ready` */
   async add(name: string, { author, signal, ...options }: TokenOptions & Signed = {}): Promise<MadeToken> {
-    const { pinset, capabilities, nowMs, requireState, emit } = this.#parts
+    const { pinset, capabilities, nowMs, time, requireState, emit } = this.#parts
     requireState()
+    await time.awaitClocks({ signal })
     const { may = 'pin', prefix = '', forMs, pinsMax = null, bytesMax = null, copiesMax } = options
     const { secret, hash } = newSecret()
     const createdAt = nowMs()
     const createdBy = (author?.name ?? '').slice(0, 200)
-    const expireAt = expiryOf(forMs ?? null, createdAt)
+    const expireAt = expiryOf(forMs ?? null, time.latestMs())
     const token = checkedToken({ name, hash, may, prefix, expireAt, pinsMax, bytesMax, copiesMax, createdAt, createdBy })
     capabilities.require('tokens', 'a token can be made')
     if (copiesMax !== undefined) capabilities.require('trash', 'the copies of a token can be limited')
@@ -137,14 +140,15 @@ export class Tokens {
     const { may, forMs, pinsMax, bytesMax, copiesMax, endsGrace } = edit
     if (!endsGrace && [may, forMs, pinsMax, bytesMax, copiesMax].every(value => value === undefined))
       throw invalid('nothing to change: give a right, a validity or a limit')
-    const edited = (present: AgreedToken, nowMs: number): AgreedToken => ({
+    const { time } = this.#parts
+    const edited = (present: AgreedToken): AgreedToken => ({
       ...requireNotRemoving(present),
       ...(may !== undefined && { may }),
-      ...(forMs !== undefined && { expireAt: expiryOf(forMs, nowMs) }),
+      ...(forMs !== undefined && { expireAt: expiryOf(forMs, time.latestMs()) }),
       ...(pinsMax !== undefined && { pinsMax }),
       ...(bytesMax !== undefined && { bytesMax }),
       ...(copiesMax !== undefined && { copiesMax: copiesMax ?? undefined }),
-      ...((endsGrace || graceUntil(present, nowMs) === null) && { previous: undefined })
+      ...((endsGrace || graceUntil(present, time.passedMs()) === null) && { previous: undefined })
     })
     const { before, token, index } = await this.#swap(name, edited, { what: 'a token can be changed', signal })
     const differences = differencesOf(before, token, this.#parts.nowMs())
@@ -157,10 +161,10 @@ export class Tokens {
   async rotate(name: string, { graceMs = 0, author, signal }: RotateOptions & Signed = {}): Promise<RotatedToken> {
     if (!(graceMs >= 0 && graceMs <= graceMsMax)) throw invalid('a grace period is at most 30 days')
     const { secret, hash } = newSecret()
-    const rotated = (present: AgreedToken, nowMs: number): AgreedToken => {
+    const rotated = (present: AgreedToken): AgreedToken => {
       // An attempt that was reported as a conflict may have been applied before its answer was lost.
       if (present.hash === hash) return present
-      const previous = graceMs === 0 ? undefined : { hash: present.hash, until: nowMs + Math.round(graceMs) }
+      const previous = graceMs === 0 ? undefined : { hash: present.hash, until: this.#parts.time.latestMs() + Math.round(graceMs) }
       return { ...requireNotRemoving(present), hash, previous }
     }
     const { token, index } = await this.#swap(name, rotated, { what: 'a token can get a new secret', signal })
@@ -217,8 +221,9 @@ export class Tokens {
     edit: (present: AgreedToken, nowMs: number) => AgreedToken,
     { what, signal }: { readonly what: string } & Abortable
   ): Promise<{ readonly before: AgreedToken; readonly token: AgreedToken; readonly index: number }> {
-    const { consensus, capabilities, nowMs, requireState } = this.#parts
+    const { consensus, capabilities, nowMs, time, requireState } = this.#parts
     requireState()
+    await time.awaitClocks({ signal })
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
       await consensus.readBarrier({ signal })
       const before = this.#named(name)

@@ -3,7 +3,6 @@
 import type { ContentApi } from '../../../src/api/gateway.ts'
 import type { NamesApi, RemovedNamesApi } from '../../../src/api/names.ts'
 import { ClusterError } from '../../../src/errors.ts'
-import type { Cid } from '../../../src/types.ts'
 import { resolvePath } from '../../content/resolve-path.ts'
 import type { DetectedProblem } from '../../health/problem.ts'
 import type { Core } from '../../parts/core.ts'
@@ -11,7 +10,7 @@ import type { Feature } from '../../parts/feature.ts'
 import type { Hooks, PathHook } from '../../parts/hooks.ts'
 import { liveFactors } from '../../parts/live-settings.ts'
 import type { DenialHook } from '../../pins/pin-hooks.ts'
-import { allocate } from '../../placement/allocator.ts'
+import { requirePeers } from '../../placement/replication.ts'
 import type { IpnsFeature } from '../ipns/ipns-feature.ts'
 import { tryIpnsName } from '../ipns/keys.ts'
 import type { KeptRecord } from '../ipns/record-keeper.ts'
@@ -143,12 +142,8 @@ function buildNameCalls(core: Core, { ipns, denials, trash: { trash } }: Needs, 
       memberWithKey: (label, options) => memberWithKey(memberKubos, label, options),
       highestSequence: async (id, { isThorough, signal }) =>
         isThorough ? (await lookup.search(id, { signal }))?.sequence : lookup.knownSequence(id, { signal }),
-      requirePeers({ min: replicationMin, max: replicationMax }) {
-        // The CID only breaks ties between peers.
-        const placement = { cid: '' as Cid, replicationMin, replicationMax, current: [], preferred: [], isUnchanged: false }
-        allocate({ ...placement, candidates: peers.candidates() })
-      },
-      nowMs: peers.nowMs
+      requirePeers: factors => requirePeers(factors, peers.candidates()),
+      nowMs: peers.time.latestMs
     },
     liveFactors(settings)
   )

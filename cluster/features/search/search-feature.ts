@@ -11,7 +11,7 @@ import { SearchIndex } from './search-index.ts'
 
 export function buildSearch({ state, pinset, owners, agreed, peers, copies, health }: Core): Feature<SearchApi> {
   const { requireState } = agreed
-  const { roster, nowMs } = peers
+  const { roster, time } = peers
   const index = new SearchIndex({ pinset })
   const finder = new PinFinder({ state, pinset, index })
   const table = new PinTable({
@@ -28,7 +28,7 @@ export function buildSearch({ state, pinset, owners, agreed, peers, copies, heal
     api: {
       async findPins({ owner, scope, ...query } = {}) {
         requireState()
-        const page = await table.findPins(query, owners.viewOf({ owner, scope }, nowMs()))
+        const page = await table.findPins(query, owners.viewOf({ owner, scope }, time.passedMs()))
         return owner === undefined ? page : { ...page, pins: page.pins.map(withMatched) }
       }
     },

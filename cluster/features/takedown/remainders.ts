@@ -12,6 +12,7 @@ import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
+import type { DeadlineTime } from '../../health/cluster-time.ts'
 import type { Pins } from '../../pins/pins.ts'
 import { numberKey } from '../../state/keys.ts'
 import type { SingleChange } from '../../state/operations.ts'
@@ -33,8 +34,7 @@ export interface RemaindersParts {
   readonly store: (root: Cid, isDenied: (cid: Cid) => boolean, options: Abortable) => Promise<LocalRemainder | undefined>
   /** `flotilla.unpin_delay`, in milliseconds. */
   readonly delayMs: () => number
-  /** Cluster time, in whole Unix milliseconds. */
-  readonly nowMs: () => number
+  readonly time: DeadlineTime
 }
 
 const stagedKey = `${stagedKeyPrefix}remainder`
@@ -92,12 +92,12 @@ export class Remainders {
 
   /** The rows of `root` whose content would still be held if it had not been taken down. */
   async #takenDown(root: Cid): Promise<readonly TrashRow[]> {
-    const { pinset, delayMs, nowMs } = this.#parts
+    const { pinset, delayMs, time } = this.#parts
     if (delayMs() === 0 || (await pinset.trash.deniedIn(root)) === undefined) return []
     const { since = 0, until } = this.#times.get(root) ?? {}
     const bytes = cidBytes(root)
     const accepts = (id: Uint8Array) => Buffer.compare(id.subarray(stampBytes), bytes) === 0
-    const rows = await Array.fromAsync(pinset.trash.list({ since: Math.max(since, nowMs() - delayMs()), until, accepts }))
+    const rows = await Array.fromAsync(pinset.trash.list({ since: Math.max(since, time.passedMs() - delayMs()), until, accepts }))
     return rows.filter(row => row.deniedCid !== undefined && pinOfRow(row).type === 'pin' && requestsLeft(row).length > 0)
   }
 
@@ -137,8 +137,8 @@ export class Remainders {
   }
 
   #staging(pin: Pin): SingleChange {
-    const { self, nowMs } = this.#parts
-    const times = { created: nowMs(), expireAt: nowMs() + stagedMs }
+    const { self, time } = this.#parts
+    const times = { created: time.latestMs(), expireAt: time.latestMs() + stagedMs }
     const request: PinRequest = {
       key: stagedKey,
       user: '',

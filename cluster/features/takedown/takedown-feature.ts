@@ -42,7 +42,7 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
     tracker,
     isRecorded,
     delayMs,
-    nowMs,
+    time: core.peers.time,
     store: (root, isDenied, { signal }) => storeRemainder(kubo, root, { isDenied, signal })
   })
   const denials = new Denials(pinset, (root, options) => remainders.keep(root, options))

@@ -16,7 +16,7 @@ export interface RemovalsParts {
   readonly capabilities: Pick<Capabilities, 'has' | 'require'>
   /** `flotilla.unpin_delay`, in milliseconds. */
   readonly delayMs: () => number
-  /** Cluster time, in whole Unix milliseconds. */
+  /** `ClusterTime.latestMs`, because both the hold and the life of a row start at its stamp. */
   readonly nowMs: () => number
 }
 

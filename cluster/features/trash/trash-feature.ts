@@ -23,8 +23,8 @@ export interface TrashFeature extends Feature<TrashApi> {
 export function buildTrash(core: Core): TrashFeature {
   const { clock, settings, pinset, pins, changes, owners, lists, emit } = core
   const { consensus, isLeader, requireState, requireFresh } = core.agreed
-  const { capabilities, agreedTimeMs, nowMs } = core.peers
-  const removals = new Removals({ pinset, capabilities, nowMs, delayMs: () => longestDelayMs(core) })
+  const { capabilities, agreedTimeMs, nowMs, time } = core.peers
+  const removals = new Removals({ pinset, capabilities, nowMs: time.latestMs, delayMs: () => longestDelayMs(core) })
   const events = new RemovalEvents({ pinset, isLeader, emit, clock })
   const massRemovals = buildMassRemovals(core)
   const restored = buildRestoredContent(core)
@@ -97,7 +97,7 @@ function buildMassRemovals({ clock, log, settings, pinset, agreed, peers, health
     health.reporter.schedule()
   }
   return new MassRemovals(
-    { pinset, nowMs: peers.nowMs, folder: settings.dataFolder, clock, log, isTrashOff, onChange },
+    { pinset, nowMs: peers.time.latestMs, folder: settings.dataFolder, clock, log, isTrashOff, onChange },
     { threshold: settings.massRemovalThreshold }
   )
 }

@@ -3,7 +3,7 @@
 import type { Name } from '../../../src/api/names.ts'
 import type { TrashedRequest } from '../../../src/api/trash.ts'
 import { isFault } from '../../../src/errors.ts'
-import { versionNumberOf } from '../../../src/pin-requests.ts'
+import { requestedFactors, versionNumberOf } from '../../../src/pin-requests.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid, OwnedRequest, PeerStatus, Pin, PinPlacement } from '../../../src/types.ts'
 import { addDialog } from './add-pins.ts'
@@ -300,7 +300,7 @@ function detailsSection(
   const entries: readonly (readonly [Child, Child])[] = [
     ['CID', h('span.address', h('code', cid), copyButton(cid))],
     ...(size === undefined ? [] : [['Size', formatBytes(size)] as const]),
-    ['Copies', describeCopies(pin)],
+    ['Copies', describeCopies(requestedFactors(pin))],
     ...(outside === undefined ? [] : [['Published', outside] as const]),
     ...(mode === 'direct' ? [['Content', 'direct pin: only the root block'] as const] : [])
   ]

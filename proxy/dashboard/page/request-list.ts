@@ -65,5 +65,6 @@ function metadataOf(metadata: OwnedRequest['metadata']): Child {
 }
 
 export function describeCopies({ replicationMin: min, replicationMax: max }: Pick<Pin, 'replicationMin' | 'replicationMax'>): string {
-  return max === -1 ? 'on every peer' : min === max ? String(max) : `${min} to ${max}`
+  if (max === -1) return min > 0 ? `on every peer, at least ${min}` : 'on every peer'
+  return min === max ? String(max) : `${min} to ${max}`
 }

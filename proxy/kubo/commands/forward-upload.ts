@@ -53,7 +53,7 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
   /** Roots that Kubo pins, and that the cluster has not taken over. */
   const roots = new Set<Cid>()
   const onLine = (line: string) => {
-    if (!releasesRoots(parts)) return
+    if (!releasesRoots(upload, parts)) return
     const cid = upload.rootOf(JSON.parse(line), call, sent.firstPart)
     if (cid !== undefined) roots.add(cid)
   }
@@ -63,9 +63,10 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
   }
   const answer = new UploadAnswer({ upstream, response: exchange.response, signal, endBody, onLine })
   try {
-    await sendAnswer(upload, { ...parts, uploadBegan, onRoot: cid => roots.delete(cid) }, answer, sent)
+    await sendAnswer(upload, { ...parts, uploadBegan, isUnchecked: upload.isUnchecked, onRoot: cid => roots.delete(cid) }, answer, sent)
   } finally {
-    if (releasesRoots(parts) && (roots.size > 0 || !answer.isWhole)) abandoned.take(answer, () => release({ ...parts, uploadBegan }, roots))
+    if (releasesRoots(upload, parts) && (roots.size > 0 || !answer.isWhole))
+      abandoned.take(answer, () => release({ ...parts, uploadBegan }, roots))
     else if (signal.aborted && sent.isWhole) abandoned.take(answer)
     else answer[Symbol.dispose]()
   }
@@ -73,10 +74,10 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
 
 /**
  * Whether Kubo's pins of a failed upload are removed, because its client cannot know or remove them. A frozen Kubo makes such pins when it
- * continues.
+ * continues. An unchecked pin is always removed, because it may fail every garbage collection.
  */
-function releasesRoots({ isCustomer, checkEntry, signal }: ForwardParts): boolean {
-  return isCustomer || checkEntry !== undefined || isFault(signal.reason, 'kubo_unreachable')
+function releasesRoots({ isUnchecked }: Upload, { isCustomer, checkEntry, signal }: ForwardParts): boolean {
+  return isUnchecked || isCustomer || checkEntry !== undefined || isFault(signal.reason, 'kubo_unreachable')
 }
 
 /**
@@ -204,7 +205,7 @@ async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, a
     output.end()
   } catch (error) {
     // A body that cannot be cut off must reach its end, or Kubo would not name all roots that it pins.
-    if (releasesRoots(parts) && sent.cutOff === undefined) for await (const _ of answer.lines());
+    if (releasesRoots(upload, parts) && sent.cutOff === undefined) for await (const _ of answer.lines());
     if (!isHandedOver(error)) output.breakOff(pinError(error))
   }
 }

@@ -1,7 +1,7 @@
 /** `pin/add` and `pin/update`, with Kubo's arguments and answers. The pins are made in the cluster. */
 import type { AgreedPin, PinCall } from '../../../src/api/core.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
-import { hasRequests, isVersion, primaryRequest, requestId } from '../../../src/pin-requests.ts'
+import { isVersion, primaryRequest, requestId } from '../../../src/pin-requests.ts'
 import { deadline, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Cid, FetchProgress, Pin } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
@@ -110,9 +110,9 @@ async function undo(
     try {
       const { cid, version, timestamp, replaced } = await pinning
       const options = { version, seenCreated: timestamp, signal: deadline(undoTimeoutMs, stop) }
-      const hasExpired = replaced?.expireAt != null && replaced.expireAt <= Date.now() && !hasRequests(replaced)
-      if (replaced && !hasExpired) await api.pin(cid, { rollBackTo: replaced, ...options })
-      else if (replaced || !keepsNew) await api.unpin(cid, { isRollback: !replaced, ...options })
+      // If the earlier request has expired meanwhile, the leader removes it: the clock of this peer may be wrong.
+      if (replaced) await api.pin(cid, { rollBackTo: replaced, ...options })
+      else if (!keepsNew) await api.unpin(cid, { isRollback: true, ...options })
     } catch {
       // The change was never agreed, was replaced, or cannot be undone without a leader. The pin then stays, as if the client had left later.
     } finally {

@@ -21,12 +21,14 @@ export interface Upload {
   rootOf(line: Line, call: Call, firstPart: FirstPart): Cid | undefined
   /** The files are CAR archives. To pin their roots, Kubo fetches the blocks that they lack. */
   readonly takesArchives?: boolean
+  /** Kubo pins the roots without decoding what they link to. */
+  readonly isUnchecked?: boolean | undefined
   /** A line as Kubo prints it with `encoding=text`, and with `encoding=xml`. */
   text(line: Line): string
   xml(line: Line): string
 }
 
-export interface UploadContext extends CallContext {
+export interface UploadContext extends CallContext, Pick<Upload, 'isUnchecked'> {
   /** Unix milliseconds. */
   readonly uploadBegan: number
   /** Called when the cluster takes over Kubo's pin of a root. */
@@ -108,6 +110,7 @@ export const add: Upload = {
 }
 
 export const blockPut: Upload = {
+  isUnchecked: true,
   async *lines(context, answer, firstPart) {
     for await (const line of answer.lines()) {
       const cid = blockPut.rootOf(JSON.parse(line) as Line, context.call, firstPart)
@@ -121,6 +124,7 @@ export const blockPut: Upload = {
 }
 
 export const dagPut: Upload = {
+  isUnchecked: true,
   async *lines(context, answer, firstPart) {
     // Kubo names a node before it has stored it. Only an answer that ends without an error says that it has.
     const held: string[] = []
@@ -172,11 +176,12 @@ async function importedLine(context: UploadContext, line: string, root: Root): P
 
 /** Pins a root in the cluster. Also if this peer knows a pin of it: another peer may have removed that pin a moment ago. */
 async function pinRoot(context: UploadContext, cid: Cid, name: string): Promise<void> {
-  const { api, signal, onRoot, uploadBegan } = context
+  const { api, signal, onRoot, uploadBegan, isUnchecked } = context
   onRoot?.(cid)
   const pinning = api.pin(cid, {
     existing: 'renew',
     isUploaded: true,
+    isUnchecked,
     uploadBegan,
     mode: 'recursive',
     ...(name !== '' && { name }),

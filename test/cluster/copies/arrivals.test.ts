@@ -193,3 +193,17 @@ test('there is no checkpoint while a member of 0.3.0 runs, and no new one while 
   await world.count()
   assert.equal(world.arrivals(b).sequence, 1)
 })
+
+test('an upload whose receiver dies before any count is lost, also under a leader that was away at the time', async () => {
+  for (const isLeaderAway of [false, true]) {
+    const world = await new World(ids).start()
+    if (isLeaderAway) world.silent.add(a)
+    world.failAt(b, one)
+    await world.arrivals(c).noteUpload({ cid: one, allocations: [b] })
+    world.change(two, { allocations: [b] })
+    world.silent.clear()
+    world.silent.add(c)
+    await world.count(a)
+    assert.deepEqual(await world.count(a), { lost: [one], never: [] })
+  }
+})

@@ -101,7 +101,7 @@ test('a wait finds a pin that another peer has just acknowledged, as behind a lo
       return applied ?? Promise.reject(notPinned(cid))
     }
   }
-  const ownParts = { api, owners: { isUnder: () => false }, nowMs: () => 0 } as unknown as OwnPinsParts // a wait needs no more
+  const ownParts = { api, owners: { isUnder: () => false }, time: { passedMs: () => 0 } } as unknown as OwnPinsParts // a wait needs no more
   for (const caller of [api, new OwnPins(ownParts, { name: 'a', prefix: 'a/', pinsMax: null, bytesMax: null })]) {
     applied = undefined
     for (const _ of ['lagging', 'caught up']) assert.equal((await Array.fromAsync(caller.follow(pin.cid))).at(-1)?.done, true)

@@ -318,7 +318,10 @@ test('the problem of an absent peer says when its pins are copied to others, or 
   const sentencesOf = (restoring: Report['restoring'], awayMs: number) =>
     overviewOf({ connected: [b], awayMs, reports: { a: report({ restoring }) } }).problems.find(problem => problem.startsWith('peer-c'))
   const waiting = { delayMs: 600_000, lost: [], moved: 0, running: 0 }
-  assert.match(sentencesOf(waiting, 60_000) ?? '', /Pins that have too few copies without it are copied to other peers in 9m0s\.$/)
+  assert.match(
+    sentencesOf(waiting, 60_000) ?? '',
+    /Pins that have too few copies without it, but at least one, are copied to other peers in 9m0s\.$/
+  )
   assert.match(
     sentencesOf({ ...waiting, lost: [c], moved: 7, running: 2 }, 700_000) ?? '',
     /other peers now: 7 so far, 2 of them are not complete yet\.$/

@@ -17,6 +17,7 @@ function refusal(reports: Readonly<Record<string, Pick<Report, 'version' | 'feat
     reportOf: peer => reports[peer],
     pinset: { tables: [], table: () => assert.fail() },
     isInUse: {
+      'minimum-everywhere': () => false,
       invitations: () => isInUse,
       machines: () => false,
       tokens: () => false,

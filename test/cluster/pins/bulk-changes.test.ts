@@ -10,6 +10,7 @@ import { testCid } from '../../support/cids.ts'
 import { TestPeers } from '../../support/consensus.ts'
 import { three } from '../../support/consensus-pins.ts'
 import { idleTracker, pinHooks, withoutFeatures } from '../../support/pin-hooks.ts'
+import { timeOf, uploads } from '../../support/pin-parts.ts'
 import { collect, streamOf } from '../../support/stream.ts'
 import { until } from '../../support/until.ts'
 
@@ -35,6 +36,8 @@ function changesOn(peers: TestPeers, number: number, { hasOlder = false } = {}):
       tracker: idleTracker,
       verifier: { among: async () => [] },
       agreedTimeMs,
+      time: timeOf(),
+      uploads,
       requireState
     },
     { replicationMin: -1, replicationMax: -1 }
@@ -50,6 +53,7 @@ function changesOn(peers: TestPeers, number: number, { hasOlder = false } = {}):
     pins,
     capabilities: { require, has: () => !hasOlder },
     agreedTimeMs,
+    time: timeOf(),
     isLeader: () => false,
     clock: systemClock,
     requireState

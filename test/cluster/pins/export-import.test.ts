@@ -10,6 +10,7 @@ import type { ImportOptions, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { type TestPeer, TestPeers } from '../../support/consensus.ts'
 import { withoutFeatures } from '../../support/pin-hooks.ts'
+import { timeOf } from '../../support/pin-parts.ts'
 import { examplePin } from '../../support/pins.ts'
 import { collect, streamOf } from '../../support/stream.ts'
 import { until } from '../../support/until.ts'
@@ -24,7 +25,16 @@ async function three(): Promise<TestPeers> {
 function transferOf({ consensus, pinset }: TestPeer, { full = [] }: { full?: readonly PeerId[] } = {}): ExportImport {
   const candidates = () => consensus.status().members.map(({ id }) => ({ id, isAlive: true, freeBytes: full.includes(id) ? 0 : 1_000 }))
   return new ExportImport(
-    { ...withoutFeatures, canBatch: () => false, consensus, pinset, clock: systemClock, candidates, requireState: () => {} },
+    {
+      ...withoutFeatures,
+      time: timeOf(),
+      canBatch: () => false,
+      consensus,
+      pinset,
+      clock: systemClock,
+      candidates,
+      requireState: () => {}
+    },
     { min: 2, max: 2 }
   )
 }
@@ -234,7 +244,7 @@ test('a pin that was renewed through another peer, or during an outage of consen
   }
   const consensus = { propose, readBarrier: (options?: Abortable) => peer.consensus.readBarrier(options) }
   const parts = { consensus, pinset: peer.pinset, clock: systemClock, candidates: () => [], requireState: () => {} }
-  await imported(new ExportImport({ ...withoutFeatures, canBatch: () => false, ...parts }, { min: -1, max: -1 }), [given])
+  await imported(new ExportImport({ ...withoutFeatures, time: timeOf(), canBatch: () => false, ...parts }, { min: -1, max: -1 }), [given])
   assert.equal((await peer.pinset.get(given.cid))?.expireAt, hours(3))
 })
 
@@ -270,7 +280,8 @@ test('importing permanent pins for every peer reads no existing pins', async () 
   }
   const given = [...pins(0, 200), ...pins(200, 300, { replicationMin: 0, replicationMax: 0 })]
   assert.equal(
-    (await imported(new ExportImport({ ...withoutFeatures, canBatch: () => false, ...parts }, { min: -1, max: -1 }), given))?.added,
+    (await imported(new ExportImport({ ...withoutFeatures, time: timeOf(), canBatch: () => false, ...parts }, { min: -1, max: -1 }), given))
+      ?.added,
     300
   )
 })
@@ -290,7 +301,12 @@ test('an entry that is refused, or whose outcome is unknown, is proposed again',
   const consensus = { propose, readBarrier: async () => {} }
   const parts = { consensus, pinset: peer.pinset, clock: systemClock, candidates: () => [], requireState: () => {} }
   assert.equal(
-    (await imported(new ExportImport({ ...withoutFeatures, canBatch: () => false, ...parts }, { min: -1, max: -1 }), pins(0, 10)))?.added,
+    (
+      await imported(
+        new ExportImport({ ...withoutFeatures, time: timeOf(), canBatch: () => false, ...parts }, { min: -1, max: -1 }),
+        pins(0, 10)
+      )
+    )?.added,
     10
   )
   assert.equal(refusals.length, 0)

@@ -9,6 +9,7 @@ import { systemClock } from '../../../src/runtime/clock.ts'
 import type { Cid, IpfsPath, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { idleTracker, withoutFeatures } from '../../support/pin-hooks.ts'
+import { timeOf, uploads } from '../../support/pin-parts.ts'
 
 const cid = inline('pins')
 const peers = [1, 2, 3].map(number => ({ id: `peer-${number}` as PeerId, isAlive: true, freeBytes: number * 100 }))
@@ -19,7 +20,6 @@ class Agreed {
   proposals = 0
   isUploadPinned = true
   readonly reported: string[] = []
-  wallMs: () => number = Date.now
   timeMs: () => number | null = () => Date.now()
   candidates: readonly Candidate[] = peers
   /** Whose Kubo has what is asked for. */
@@ -57,11 +57,13 @@ class Agreed {
           for (const pin of [...this.pins.values()]) if (pin.expireAt !== null && pin.expireAt <= nowMs) yield pin.cid
         }.bind(this)
       },
-      clock: { ...systemClock, wallMs: () => this.wallMs() },
+      clock: systemClock,
       resolve: async () => cid,
       candidates: () => this.candidates,
       self: 'peer-1' as PeerId,
       agreedTimeMs: () => this.timeMs(),
+      time: timeOf(() => this.timeMs() ?? Date.now()),
+      uploads,
       requireState: () => {
         if (!this.consensus.isReady) throw new ClusterError({ code: 'not_ready' }, 'it is catching up')
       },
@@ -197,11 +199,6 @@ test('a duration is counted by the clocks of the cluster, whatever the one of th
   const nowMs = Date.now() - 5 * hourMs
   agreed.timeMs = () => nowMs
   assert.equal((await agreed.verbs.pin(cid, { expireInMs: hourMs })).expireAt, nowMs + hourMs)
-  agreed.timeMs = () => null
-  let wallMs = Date.now()
-  agreed.wallMs = () => wallMs++
-  const { expireAt, timestamp } = await agreed.verbs.pin(cid, { expireInMs: hourMs })
-  assert.equal(expireAt, timestamp + hourMs)
   await assert.rejects(
     agreed.verbs.pin(cid, { expireInMs: 1e15 }),
     error => isFault(error, 'invalid') && /after the year 9999/.test(error.message)

@@ -5,6 +5,7 @@ import type { PinCall } from '../../../src/api/core.ts'
 import { isFault } from '../../../src/errors.ts'
 import { optionsOf, type PinRequest, requestId, requestsOf, withRequests } from '../../../src/pin-requests.ts'
 import type { Pin } from '../../../src/types.ts'
+import { timeOf } from '../../support/pin-parts.ts'
 import { examplePin } from '../../support/pins.ts'
 
 const { cid } = examplePin
@@ -16,7 +17,7 @@ const isUnder = (user: string, prefix: string) => `${user}/` === prefix
 let wallMs = 100
 
 function after(before: Pin | undefined, call: PinCall, source?: Pin): Pin {
-  const context = { cid, before, source, nowMs: () => 1_000, wallMs: ++wallMs, defaults: { min: 2, max: 2 }, size: null, prefixOf }
+  const context = { cid, before, source, time: timeOf(() => 1_000), wallMs: ++wallMs, defaults: { min: 2, max: 2 }, size: null, prefixOf }
   const { requests, mode } = call.rollBackTo
     ? rolledBack(call.rollBackTo, call, context)
     : pinned(call, { ...context, isListed: () => true })
@@ -190,7 +191,7 @@ test('a pin stays recursive while another owner may need that, and a call that i
 
 test('a customer may choose the holders only of a pin that no other owner wants', () => {
   const before = afterAll({ scope: a })
-  const context = { cid, before, source: undefined, nowMs: () => 0, wallMs, defaults: { min: 2, max: 2 }, size: null }
+  const context = { cid, before, source: undefined, time: timeOf(() => 0), wallMs, defaults: { min: 2, max: 2 }, size: null }
   assert.deepEqual(
     [a, b, undefined].map(scope => pinned({ scope }, { ...context, prefixOf: () => undefined, isListed: () => true }).mayPlace),
     [true, false, true]

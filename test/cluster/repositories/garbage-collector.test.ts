@@ -31,6 +31,7 @@ function world({ whole, parts = [], lost = [], refusal, isBusy = false }: WorldO
   const statusOf = (cid: Cid) =>
     ({ cid, peers: new Map([['other', { status: cid === there ? 'pinned' : 'pin_queued' }]]) }) as unknown as PinStatus
   const collection = new GarbageCollector({
+    isUndecodable: async () => false,
     kubo: {
       hasPin: async () => false,
       missing: async ({ cid, mode }) => {

@@ -15,6 +15,7 @@ function open() {
     store: new MemoryDisk().open({ isOver: false }),
     errorCodeOf: () => undefined,
     onKuboChange() {},
+    onWritesFail() {},
     tasks: { signal },
     clock: { monotonicMs: () => state.nowMs }
   })

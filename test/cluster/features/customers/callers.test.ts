@@ -81,3 +81,18 @@ async function attempt(name: string, { may = 'administer', prefix = '', owner }:
 function isStream(value: unknown): value is AsyncIterable<unknown> {
   return Symbol.asyncIterator in Object(value)
 }
+
+test('a token is called expired only once a second clock has confirmed the time', () => {
+  const token = { name: 'a', hash: createHash('sha256').update('secret').digest('hex'), expireAt: 5 }
+  const codes = [0, 10].map(passedMs => {
+    const parts = {
+      tokens: () => ({ byName: new Map([['a', token]]) }),
+      requireState() {},
+      nowMs: () => 10,
+      time: { passedMs: () => passedMs }
+    }
+    const refusal = new Callers(parts as unknown as CallersParts).holder('secret', '') // a refusal needs no more
+    return refusal instanceof ClusterError && refusal.fault.code
+  })
+  assert.deepEqual(codes, ['not_ready', 'unauthorized'])
+})

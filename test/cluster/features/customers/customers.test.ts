@@ -24,6 +24,7 @@ import { three } from '../../../support/consensus-pins.ts'
 import { withoutEtcd } from '../../../support/etcd.ts'
 import { EtcdPeers } from '../../../support/etcd-peers.ts'
 import { idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
+import { timeOf, uploads } from '../../../support/pin-parts.ts'
 import { quotasOver } from '../../../support/quotas.ts'
 import { collect, streamOf } from '../../../support/stream.ts'
 
@@ -66,7 +67,19 @@ class World {
     const owners = new Owners(() => pinset.tokens)
     const quotas = quotasOver(pinset)
     const parts = {
-      ...{ self, consensus, pinset, owners, quotas, nowMs, agreedTimeMs: nowMs, capabilities: { has, require }, clock: systemClock },
+      ...{
+        self,
+        consensus,
+        pinset,
+        owners,
+        quotas,
+        nowMs,
+        agreedTimeMs: nowMs,
+        time: timeOf(nowMs),
+        uploads,
+        capabilities: { has, require },
+        clock: systemClock
+      },
       ...{ requireState: () => {}, isLeader: () => true, prefixOf: (name: string) => owners.prefixOf(name) },
       candidates: () => ['p1', 'p2', 'p3'].map(id => ({ id: id as never, isAlive: true, freeBytes: 1e9 })),
       emit: (_topic: string, text: string, options?: { author?: Author | undefined }) =>

@@ -4,6 +4,7 @@ import { OwnPins } from '../../../../cluster/features/customers/own-pins.ts'
 import { ClusterError, messageOf } from '../../../../src/errors.ts'
 import { testCid } from '../../../support/cids.ts'
 import { FakeKubo } from '../../../support/fake-kubo.ts'
+import { timeOf } from '../../../support/pin-parts.ts'
 import { collect } from '../../../support/stream.ts'
 import { testCluster } from '../../../support/test-cluster.ts'
 
@@ -24,7 +25,15 @@ test('a customer learns neither the address of a Kubo that is down, nor what the
     yield await api.pin(cid).then(() => assert.fail())
   }
   const shortages = { of: async () => null, candidates: async () => undefined, select: assert.fail as never }
-  const parts = { api, owners: { isUnder: () => false }, pinsUnder: async () => 1, nameProblemsUnder: () => [], shortages, nowMs: () => 0 }
+  const parts = {
+    api,
+    owners: { isUnder: () => false },
+    pinsUnder: async () => 1,
+    nameProblemsUnder: () => [],
+    shortages,
+    nowMs: () => 0,
+    time: timeOf(() => 0)
+  }
   const own = new OwnPins(parts, { name: 'a', prefix: 'a/', pinsMax: null, bytesMax: null })
   const seen = await own.overview()
   const reasons = [

@@ -16,6 +16,7 @@ import { three } from '../../../support/consensus-pins.ts'
 import { withoutEtcd } from '../../../support/etcd.ts'
 import { EtcdPeers } from '../../../support/etcd-peers.ts'
 import { idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
+import { timeOf, uploads } from '../../../support/pin-parts.ts'
 import { quotasOver } from '../../../support/quotas.ts'
 import { collect, streamOf } from '../../../support/stream.ts'
 
@@ -25,7 +26,18 @@ function partsOf({ id: self, consensus, pinset }: ReturnType<(TestPeers | EtcdPe
   const owners = new Owners(() => pinset.tokens)
   const quotas: Quotas = quotasOver(pinset, options => pins.expire(options))
   const parts = {
-    ...{ self, consensus, pinset, owners, quotas, nowMs: () => nowMs, agreedTimeMs: () => nowMs, clock: systemClock },
+    ...{
+      self,
+      consensus,
+      pinset,
+      owners,
+      quotas,
+      nowMs: () => nowMs,
+      agreedTimeMs: () => nowMs,
+      time: timeOf(() => nowMs),
+      uploads,
+      clock: systemClock
+    },
     ...{ capabilities: { has: () => true, require: () => {} }, requireState: () => {}, isLeader: () => true, emit: () => {} },
     ...{ candidates: () => [], prefixOf: (name: string) => owners.prefixOf(name) }
   }

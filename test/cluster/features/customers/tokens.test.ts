@@ -14,6 +14,7 @@ import { testCid } from '../../../support/cids.ts'
 import { type TestPeer, TestPeers } from '../../../support/consensus.ts'
 import { three } from '../../../support/consensus-pins.ts'
 import { idleTracker, pinHooks, withoutFeatures } from '../../../support/pin-hooks.ts'
+import { timeOf, uploads } from '../../../support/pin-parts.ts'
 import { quotasOver } from '../../../support/quotas.ts'
 
 /** What a peer needs for tokens. Its Kubo has everything, and each CID has a thousand bytes. */
@@ -27,6 +28,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       versions.has(peer) ? { version: versions.get(peer) ?? '', features: ['invitations'] } : { version: '2', features: ['tokens'] },
     pinset,
     isInUse: {
+      'minimum-everywhere': () => false,
       invitations: () => false,
       machines: () => false,
       tokens: () => pinset.tokens.byName.size > 0,
@@ -35,7 +37,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
     }
   })
   const parts = { self, consensus, pinset, capabilities, quotas, rpc, clock: systemClock, nowMs, requireState: () => {}, emit: () => {} }
-  const tokens = new Tokens(parts)
+  const tokens = new Tokens({ ...parts, time: timeOf(nowMs) })
   tokens.start()
   const pins = new Pins(
     {
@@ -46,6 +48,8 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       candidates: () => [],
       verifier: { among: async () => [] },
       agreedTimeMs: nowMs,
+      time: timeOf(nowMs),
+      uploads,
       tracker: idleTracker
     },
     { replicationMin: -1, replicationMax: -1 }
@@ -66,6 +70,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       api,
       owners: new Owners(() => pinset.tokens),
       nowMs,
+      time: timeOf(nowMs),
       requireState: () => {},
       nameProblemsUnder: () => [],
       pinsUnder: () => assert.fail('unused'),

@@ -17,6 +17,7 @@ import { three } from '../../../support/consensus-pins.ts'
 import { withoutEtcd } from '../../../support/etcd.ts'
 import { EtcdPeers } from '../../../support/etcd-peers.ts'
 import { idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
+import { timeOf, uploads } from '../../../support/pin-parts.ts'
 import { collect, streamOf } from '../../../support/stream.ts'
 
 const day = 86_400_000
@@ -59,7 +60,19 @@ class World {
     const candidates = () =>
       ['p1', 'p2', 'p3'].map(id => ({ id: id as never, isAlive: id !== 'p3' || this.isThirdAlive, freeBytes: 1_000 }))
     const parts = {
-      ...{ self, consensus, pinset, owners, candidates, nowMs, agreedTimeMs: nowMs, capabilities: { has, require }, clock: systemClock },
+      ...{
+        self,
+        consensus,
+        pinset,
+        owners,
+        candidates,
+        nowMs,
+        agreedTimeMs: nowMs,
+        time: timeOf(nowMs),
+        uploads,
+        capabilities: { has, require },
+        clock: systemClock
+      },
       ...{ requireState: () => {}, isLeader: () => true, emit: () => {}, prefixOf: (name: string) => owners.prefixOf(name) }
     }
     const removals = new Removals({ ...parts, delayMs: () => this.delayMs })

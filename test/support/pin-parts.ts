@@ -1,0 +1,10 @@
+/** Parts for tests that build `Pins` and its neighbours by hand, and are about neither clocks nor uploads. */
+import type { DeadlineTime } from '../../cluster/health/cluster-time.ts'
+import type { PinsParts } from '../../cluster/pins/pins.ts'
+
+/** The time of a cluster whose clocks agree. */
+export function timeOf(nowMs: () => number = () => Date.now()): DeadlineTime {
+  return { latestMs: nowMs, passedMs: nowMs, awaitClocks: async () => {} }
+}
+
+export const uploads: PinsParts['uploads'] = { requireDecodable: async () => {}, noteArrival: async () => {} }
