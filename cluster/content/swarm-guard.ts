@@ -94,7 +94,10 @@ export class SwarmGuard {
   async requireSource(peer: PeerId, options: Abortable): Promise<void> {
     if (this.#areReportedPublic(peer)) return
     if (await this.#isConnected(peer, options)) return
-    if ((await this.#inspectAt(peer, options)).kind !== 'public') throw notInOneSwarm()
+    if ((await this.#inspectAt(peer, options)).kind === 'public') return
+    // This peer's Kubo may have lost its key in a restart that was too quick to be noticed.
+    if (!this.isOutside) this.wakeup.wake()
+    throw notInOneSwarm()
   }
 
   /** Call it before blocks go from this peer's Kubo into that of `peer`. */
