@@ -8,6 +8,9 @@ export const damageAdvice =
   'Check the disk, and replace the peer: remove it by "flotilla peers rm --force" on another member ("flotilla recover" if no majority is left), move its folder aside, and invite it again. ' +
   'If no sound member is left, restore a backup into a new folder, or import what "flotilla state export --salvage" can still read'
 
+/** LevelDB gives the second status if a damaged index points beyond the end of its table. */
+const engineDamage = /^Corruption: |^IO error: .*\.ldb: Invalid argument$/
+
 export class StoreDamage extends ClusterError {
   readonly reason: string
 
@@ -21,7 +24,7 @@ export class StoreDamage extends ClusterError {
 /** The damage that an error proves, if any. Neither binding gives a code with each error, but both pass on the engine's status text. */
 export function damageOf(error: unknown): StoreDamage | undefined {
   if (error instanceof StoreDamage) return error
-  if (messageOf(error).startsWith('Corruption: ')) return new StoreDamage('the engine cannot read one of its files')
+  if (engineDamage.test(messageOf(error))) return new StoreDamage('the engine cannot read one of its files')
   return error instanceof Error ? damageOf(error.cause) : undefined
 }
 

@@ -5,7 +5,7 @@ import { ClusterError, cannotStart, messageOf } from '../../src/errors.ts'
 import { reasonOfWrite } from '../../src/runtime/disk-fault.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { checkCloseCount } from './close-count.ts'
-import { damageAdvice, requireNoRecordedDamage, StoreDamage } from './damage.ts'
+import { damageAdvice, damageOf, requireNoRecordedDamage, StoreDamage } from './damage.ts'
 import { GroupCommitStore } from './engine.ts'
 import { openLevelDb } from './leveldb.ts'
 import { canLoad, findRocksDb, openRocksDb } from './rocksdb.ts'
@@ -94,6 +94,8 @@ async function optional<T>(answer: Promise<T>): Promise<T | undefined> {
   }
 }
 
+const damagedFiles = `its files are damaged or missing. ${damageAdvice}`
+
 /** The engines give no error codes: LevelDB wraps the reason in "Database failed to open", and both use the messages of the C library. */
 const reasons: readonly (readonly [RegExp, string])[] = [
   [/EACCES|EPERM|permission denied|not permitted/i, 'this user may not write there'],
@@ -103,12 +105,13 @@ const reasons: readonly (readonly [RegExp, string])[] = [
   [/EFBIG|file too large/i, 'a file would pass the size limit for files ("ulimit -f")'],
   [/ENOTDIR|EEXIST|not a directory/i, 'a file is in the way'],
   [/\block\b/i, 'another process uses it'],
-  [/corrupt|checksum|no such file/i, `its files are damaged or missing. ${damageAdvice}`]
+  [/corrupt|checksum|no such file/i, damagedFiles]
 ]
 
 function reason(error: unknown, folder: string): string {
   const cause = error instanceof Error && error.cause !== undefined ? error.cause : error
   // The path is removed, because it could match a pattern, as a folder named "lock" would.
   const text = messageOf(cause).replaceAll(folder, '')
+  if (damageOf(error)) return damagedFiles
   return reasons.find(([pattern]) => pattern.test(text))?.[1] ?? reasonOfWrite(cause, {})
 }
