@@ -25,7 +25,7 @@ export interface StoreCheckParts {
 const dayMs = 86_400_000
 /** A check counts as recent for this many times its own duration, so checks on demand take at most a twentieth of the time. */
 const recentFactor = 20
-/** A state with at most so many pins and removals is checked before the peer starts, which takes some hundredths of a second. */
+/** A state with at most so many pins and removals is checked before the peer starts, which takes a fraction of a second. */
 const smallStateRows = 5_000
 
 export class StoreCheck implements AsyncDisposable {

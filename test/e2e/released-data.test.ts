@@ -229,6 +229,7 @@ describe('a full-stop upgrade', { concurrency: true }, () => {
       const { process: returned } = await world.launch(2, 'old', {})
       await returned.says('upgrade this peer')
       if (engine === 'raft') await until('the old peer stops', () => !returned.isRunning, timeoutMs)
+      await returned.stop()
       // A start checks the store, so a sum that has drifted fails here.
       await world.upgrade({})
     })
