@@ -2,6 +2,7 @@
 import type { Access, ClusterApi } from '../src/api/cluster-api.ts'
 import type { ContentApi } from '../src/api/gateway.ts'
 import type { FailoverApi } from '../src/api/proxy-failover.ts'
+import type { PipelineApi } from '../src/api/upload-pipeline.ts'
 import { messageOf } from '../src/errors.ts'
 import type { Log } from '../src/runtime/log.ts'
 import { parseMultiaddr } from '../src/text/codec.ts'
@@ -39,25 +40,28 @@ interface Servers extends AsyncDisposable {
   readonly services: PeerServices
 }
 
-interface ServersParts extends Pick<RestParts, 'serveHttp'>, Pick<MetricsParts, 'pinRequests' | 'repairedBlocks' | 'trashSize'> {
+interface ServersParts
+  extends Pick<RestParts, 'serveHttp'>,
+    Pick<MetricsParts, 'pinRequests' | 'repairedBlocks' | 'copiedBytes' | 'trashSize'> {
   readonly api: ClusterApi
   readonly access: Access
   readonly content: ContentApi
   readonly failover: FailoverApi
+  readonly pipelines: PipelineApi
   readonly log: Log
 }
 
 /** @throws ClusterError `cannot_start` if one cannot listen. Nothing is left open then. */
 export async function openServers(
-  { api, access, content, failover, log, serveHttp, pinRequests, repairedBlocks, trashSize }: ServersParts,
+  { api, access, content, failover, pipelines, log, serveHttp, pinRequests, repairedBlocks, copiedBytes, trashSize }: ServersParts,
   settings: ServersSettings
 ): Promise<Servers> {
   await using opened = new AsyncDisposableStack()
   // prom-client is loaded only if the metrics are served.
   const metrics = settings.metrics
-    ? new (await import('./metrics/metrics.ts')).Metrics({ api, pinRequests, repairedBlocks, trashSize })
+    ? new (await import('./metrics/metrics.ts')).Metrics({ api, pinRequests, repairedBlocks, copiedBytes, trashSize })
     : undefined
-  const served = { api, access, content, log, metrics }
+  const served = { api, access, content, pipelines, log, metrics }
   const metricsServer: OpenServer | null = opened.use(
     settings.metrics && metrics ? await openMetricsServer({ metrics, log }, settings.metrics) : null
   )

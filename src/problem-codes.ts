@@ -15,7 +15,7 @@ export const problemTitles = {
   'etcd-full': 'etcd is full, so pins can only be removed',
   'etcd-member-unusable': 'An etcd member is unusable',
   'etcd-unsupported': 'The version of etcd is not supported',
-  'pins-unreachable': 'Some pins cannot be read, because no Kubo with a copy answers',
+  'holders-unreachable': 'Some pins cannot be read, because no Kubo with a copy answers',
   'peer-unreachable': 'A peer does not answer',
   'kubo-unreachable': 'A Kubo does not answer',
   'kubo-lacks-swarm-key': 'A Kubo lacks the swarm.key that another has',

@@ -179,6 +179,8 @@ export interface PinProgress {
   /** Copies that the requested wait level needs. */
   readonly wanted: number
   readonly done: boolean
+  /** A majority has a pin that is on every peer, which is enough. The others are awaited only for a few seconds. */
+  readonly hasMajority?: boolean | undefined
   /** Progress of each holder; absent if the peer has a version that does not report it. */
   readonly copies?: readonly CopyProgress[] | undefined
 }

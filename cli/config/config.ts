@@ -432,6 +432,13 @@ export const rows = {
       'Whether the free space on the disk of `$IPFS_PATH` limits what the Kubo of this peer takes. Set false if its blocks are on another disk or in S3, or if it runs with `--repo-dir`: then only `Datastore.StorageMax` counts.',
       rare
     ),
+    pipelineCopies: row(
+      'pipeline_copies',
+      flag,
+      true,
+      'Whether holders pass large content on to each other, an upload already while it arrives. With false, this peer neither starts nor joins such a pipeline, and its Kubo fetches each pin after it is agreed.',
+      rare
+    ),
     strictPinning: row(
       'strict_pinning',
       flag,

@@ -208,6 +208,8 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
         access: peer.access,
         content: peer.content,
         failover: peer.failover,
+        pipelines: peer.pipelines,
+        copiedBytes: () => peer.copiedBytes(),
         log,
         trashSize: () => peer.trashSize(),
         repairedBlocks: () => peer.repairedBlocks(),

@@ -85,6 +85,7 @@ export function peerSettings(
     },
     invitesOnly: flotilla.admission === 'invitation',
     placement: { tags: informer.tags.tags, spreadOver: tagsIn(allocator.balanced.allocateBy) },
+    hasPipelines: flotilla.pipelineCopies,
     restoring: {
       delayMs: cluster.disableRepinning ? null : flotilla.repinDelayMs,
       pinsAtOnce: flotilla.repinPinsAtOnce,

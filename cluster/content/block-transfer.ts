@@ -66,6 +66,8 @@ const farMs = 100
 const probedMax = 5
 
 export class BlockTransfer {
+  /** The bytes that were read for this peer's Kubo since the peer started: by the streams of prefetches, and as overdue blocks. */
+  readonly fetchedBytes = { stream: 0, overdue: 0 }
   readonly #parts: BlockTransferParts
   readonly #silentSinceMs = new Map<PeerId, number>()
   /** Who has sent the latest unverified blocks. */
@@ -158,6 +160,7 @@ export class BlockTransfer {
     for await (const block of kubos.ask(peer, { action: 'read', cids, ahead: 0 }, { signal })) {
       const { cid } = block
       const flaw = 'bytes' in block ? (this.#refusalOf(cid) ?? flawOf(block)) : block
+      if ('bytes' in block) this.fetchedBytes.overdue += block.bytes.length
       if ('bytes' in block && flaw === undefined) yield block
       else if (flaw && 'kind' in flaw && flaw.kind === 'damaged')
         reportDamage(

@@ -20,6 +20,7 @@ import type { BlockBatches } from '../kubo/block-batches.ts'
 import type { FaultyBlock } from '../kubo/block-faults.ts'
 import type { BlockReplacer } from '../kubo/block-replacer.ts'
 import type { Carrier } from '../net/carrier.ts'
+import type { BlockCache } from './block-cache.ts'
 import type { DiskReserve } from './disk-reserve.ts'
 import type { SwarmGuard } from './swarm-guard.ts'
 
@@ -28,6 +29,7 @@ export interface KuboBlocksParts {
   readonly reserve: Pick<DiskReserve, 'admit'>
   readonly kubo: Pick<BlockBatches, 'readEach' | 'statEach' | 'write'>
   readonly replacer: Pick<BlockReplacer, 'replace' | 'obstacle'>
+  readonly cache: Pick<BlockCache, 'get'>
   readonly isDenied: (cid: Cid) => boolean
   readonly guard: Pick<SwarmGuard, 'requireSource' | 'requireTarget' | 'requireReader' | 'requireInside'>
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
@@ -42,6 +44,8 @@ export interface BlockRequest {
   readonly ahead: number
   /** With `find`: only the sizes are wanted. It is no action of its own, because version 0.3.0 takes an unknown one for `read`. */
   readonly isSizeOnly?: boolean
+  /** With `read`: blocks may come from the peer's memory, which does not show that its Kubo has them. */
+  readonly usesCache?: boolean
 }
 
 export interface TransferOptions extends Abortable {
@@ -58,7 +62,8 @@ const requestJson = object<BlockRequest>({
   action: field('action', choice(actions, 'read')),
   cids: field('cids', list(cid)),
   ahead: field('ahead', count),
-  isSizeOnly: optional('size_only', flag)
+  isSizeOnly: optional('size_only', flag),
+  usesCache: optional('cached', flag)
 })
 const sizedJson = object<SizedBlock>({ cid: field('cid', cid), size: optional('size', count) })
 const noteJson: Pick<Codec<Note, Json>, 'read' | 'write'> = {
@@ -111,12 +116,22 @@ export class KuboBlocks {
     }
   }
 
-  async *#local({ action, cids, ahead, isSizeOnly }: BlockRequest, blocks: readonly Block[], signal: AbortSignal): AsyncGenerator<Item> {
-    const { kubo } = this.#parts
+  async *#local(
+    { action, cids, ahead, isSizeOnly, usesCache }: BlockRequest,
+    blocks: readonly Block[],
+    signal: AbortSignal
+  ): AsyncGenerator<Item> {
+    const { kubo, cache } = this.#parts
     if (action === 'write') return yield* this.#write(blocks, signal)
     if (isSizeOnly) return yield* this.#sizes(cids, signal)
     if (action === 'find') return yield* this.#find(cids, signal)
-    for await (const item of kubo.readEach(cids, { ahead, signal })) {
+    const uncached: Cid[] = []
+    for (const cid of cids) {
+      const block = usesCache ? cache.get(cid) : undefined
+      if (block) yield block
+      else uncached.push(cid)
+    }
+    for await (const item of kubo.readEach(uncached, { ahead, signal })) {
       if ('bytes' in item) yield item
       else if (item.fault !== 'absent') yield noteOf(item)
     }

@@ -52,10 +52,12 @@ export function countCopies(pin: Pin, holders: readonly KnownPeer[], copies: Rea
   const beyondMinimum = waitFor === 'all' ? holders : asksForEveryPeer ? awaited : []
   const wanted = Math.max(minimum, countKubos(beyondMinimum))
   const pinned = countKubos(holders.filter(peer => statusOf(peer) === 'pinned'))
+  const done = pinned >= wanted
+  const hasMajority = waitFor === 'min' && asksForEveryPeer && pinned >= minimum && pinned > countKubos(holders) / 2
 
   const failed = working.filter(peer => statusOf(peer) === 'pin_error')
   const [firstFailed] = failed
-  const isShort = countKubos(working.filter(peer => !failed.includes(peer))) < wanted
+  const isShort = !hasMajority && countKubos(working.filter(peer => !failed.includes(peer))) < wanted
   if (isShort && firstFailed !== undefined)
     throw new ClusterError({ code: 'pin_failed', peers: failed.map(({ id }) => id) }, copies.get(firstFailed.id)?.error ?? 'pin failed')
   const collecting = holders.filter(({ unavailable }) => unavailable === reasons.kuboBlocked)
@@ -63,7 +65,7 @@ export function countCopies(pin: Pin, holders: readonly KnownPeer[], copies: Rea
   // A holder that restarts must not end a wait for all while the others have hours of fetching ahead.
   const areOthersFetching = countKubos(working) >= minimum && pinned < countKubos(working)
   return {
-    progress: { ...fetchesOf(holders, copies), pinned, wanted, done: pinned >= wanted },
+    progress: { ...fetchesOf(holders, copies), pinned, wanted, done, ...(hasMajority && !done && { hasMajority }) },
     faults,
     isStuck: isShort && faults.size > 0 && !areOthersFetching,
     awaitsCollection

@@ -44,6 +44,8 @@ const quietPollMs = 2_000
 const underReplicatedMs = 10_000
 /** The wait fails if sick holders have kept it from its minimum for this long. A broken connection is restored sooner. */
 const stuckMs = 3_000
+/** How long the other members are awaited once a majority has a pin that is on every peer. Healthy ones have their copies by then. */
+const stragglerMs = 5_000
 const ended = new Error('the wait has ended')
 
 export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOptions = {}): AsyncIterable<PinProgress> {
@@ -100,8 +102,9 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
   using _timer = clock.every(progressMs, wake)
   signal?.addEventListener('abort', wake)
   const polls = new Map<PeerId, Promise<void>>()
-  let underReplicatedSinceMs: number | undefined
-  let stuckSinceMs: number | undefined
+  const staysUnderReplicated = lastsFor(underReplicatedMs, clock)
+  const staysStuck = lastsFor(stuckMs, clock)
+  const keepsMajority = lastsFor(stragglerMs, clock)
   let mayLag = true
   try {
     for (;;) {
@@ -117,18 +120,17 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
       if (pin === undefined) throw (await parts.takedownOf(cid)) ?? new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned`)
       const all = members()
       const holders = all.filter(({ id }) => holds(id, pin))
-      const nowMs = clock.monotonicMs()
       const lacksHolders = isUnderReplicated(pin, kubosOf(all)) || exceedsCluster(pin, all)
-      underReplicatedSinceMs = lacksHolders ? (underReplicatedSinceMs ?? nowMs) : undefined
-      if (nowMs - (underReplicatedSinceMs ?? nowMs) >= underReplicatedMs) throw tooFewHolders(pin, all)
+      if (staysUnderReplicated(lacksHolders)) throw tooFewHolders(pin, all)
       for (const { id } of holders) if (!polls.has(id)) polls.set(id, startPoll(id, pin))
       isRequested ||= failover.hasJustChanged(cid)
       const count = countCopies(options.isOneEnough ? { ...pin, replicationMin: 1, replicationMax: 1 } : pin, holders, copies, until)
       if ((count.isStuck || until === 'all') && (await replaceSickHolders(pin, count))) continue
-      stuckSinceMs = count.isStuck && !count.awaitsCollection ? (stuckSinceMs ?? nowMs) : undefined
-      if (nowMs - (stuckSinceMs ?? nowMs) >= stuckMs) throw holdersAreSick(pin, count)
-      yield count.progress
-      if (count.progress.done) return
+      if (staysStuck(count.isStuck && !count.awaitsCollection)) throw holdersAreSick(pin, count)
+      const { progress } = count
+      if (keepsMajority(progress.hasMajority ?? false)) return yield { ...progress, wanted: progress.pinned, done: true }
+      yield progress
+      if (progress.done) return
       consumed.resolve()
       consumed = Promise.withResolvers()
       await woken
@@ -138,6 +140,15 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
     limit.abort(ended)
     consumed.resolve()
     await Promise.all(polls.values())
+  }
+}
+
+/** @returns a function that takes the current value of a condition, and says whether it has been true for `ms` without a break */
+function lastsFor(ms: number, clock: Clock): (isTrue: boolean) => boolean {
+  let sinceMs: number | undefined
+  return isTrue => {
+    sinceMs = isTrue ? (sinceMs ?? clock.monotonicMs()) : undefined
+    return sinceMs !== undefined && clock.monotonicMs() - sinceMs >= ms
   }
 }
 

@@ -48,7 +48,7 @@ export function unreachablePins(view: HealthView): readonly DetectedProblem[] {
     `If that is impossible, restore ${them} with "flotilla backup restore TARGET --lost"`,
     `To list ${them}, run "flotilla status --shortage unreachable"`
   ]
-  return [detected('pins-unreachable', { urgency: 'act', peers: silent.map(({ id }) => id), figures: { pins: count } }, what, ...advice)]
+  return [detected('holders-unreachable', { urgency: 'act', peers: silent.map(({ id }) => id), figures: { pins: count } }, what, ...advice)]
 }
 
 /** Pins that a Kubo could not fetch, except those that no member has. For an unreachable peer, as of its last report. */

@@ -7,6 +7,8 @@ import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import type { Transport } from './transport.ts'
 
 const wantlist = z.object({ Keys: z.array(z.object({ '/': z.string() })).nullish() })
+const stat = z.object({ DataReceived: z.number() })
+const statMs = 1_000
 const putMs = 60_000
 const answerBytesMax = 1 << 20
 
@@ -21,6 +23,11 @@ export class Bitswap {
   async wantlist({ signal }: Abortable): Promise<readonly string[]> {
     const { Keys } = await this.#transport.json('bitswap/wantlist', wantlist, { signal })
     return (Keys ?? []).map(key => key['/'])
+  }
+
+  /** The bytes that Kubo has received from any node since it started. `undefined` if it does not say. */
+  async receivedBytes(): Promise<number | undefined> {
+    return (await this.#transport.json('bitswap/stat', stat, { ms: statMs }).catch(() => undefined))?.DataReceived
   }
 
   /**

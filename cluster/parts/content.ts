@@ -2,6 +2,7 @@
 
 import { recycle } from '../../src/runtime/chunks.ts'
 import type { Cid } from '../../src/types.ts'
+import { BlockCache } from '../content/block-cache.ts'
 import { BlockTransfer } from '../content/block-transfer.ts'
 import { DamageReports } from '../content/damage-reports.ts'
 import { DiskReserve } from '../content/disk-reserve.ts'
@@ -34,7 +35,8 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts, guard: 
     clock
   })
   reports.start()
-  const kubos = new KuboBlocks({ self, kubo: batches, reserve, replacer, isDenied, guard, carrier: network.carrier, tasks, clock })
+  const cache = opened.use(new BlockCache(clock))
+  const kubos = new KuboBlocks({ self, cache, kubo: batches, reserve, replacer, isDenied, guard, carrier: network.carrier, tasks, clock })
   opened.use(kubos.start())
   const blocks = new BlockTransfer({
     self,
@@ -51,7 +53,10 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts, guard: 
     findBlocks: (cids, options) => blocks.find(cids, options),
     async writeBlocks(written, options) {
       const refusals = await blocks.write(written, options)
-      for (const { bytes } of written) recycle(bytes)
+      for (const { bytes } of written) {
+        blocks.fetchedBytes.stream += bytes.length
+        recycle(bytes)
+      }
       return refusals
     },
     farHolder: (block, options) => blocks.farHolder(block, options)
@@ -68,7 +73,7 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts, guard: 
     clock
   })
   failedReads.start()
-  return { blocks, memberBlocks, failedReads, failover: buildProxyService(lower, roster, guard) }
+  return { blocks, kubos, cache, memberBlocks, failedReads, failover: buildProxyService(lower, roster, guard) }
 }
 
 function buildProxyService(

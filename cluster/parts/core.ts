@@ -24,6 +24,7 @@ import { liveSettings } from './live-settings.ts'
 import { openNetwork } from './network.ts'
 import { buildPeers } from './peers.ts'
 import { buildPins, buildUpkeep } from './pins.ts'
+import { buildPipelines } from './pipelines.ts'
 import type { Basis, PeerParts } from './settings.ts'
 import { buildTracker, connectKubos } from './tracker.ts'
 
@@ -64,6 +65,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
   const { pins, owners, changes, transfer } = buildPins(lower, peers)
   const copies = buildCopies(lower, peers, pins)
   const content = buildContent(lower, peers, swarmGuard)
+  const pipelines = buildPipelines(lower, { peers, pins, content })
   const upkeep = buildUpkeep(lower, { peers, pins, copies })
   const health = buildHealth(lower, { entrance, neighbours, swarmGuard, peers, copies, upkeep, strayError, notify })
   const arrived = () => ipfs.tracker.arrived
@@ -79,6 +81,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
     arrivals: health.arrivals,
     giveUpCopiesOf: health.giveUpCopiesOf,
     memberBlocks: content.memberBlocks,
+    pipelines,
     memberKubos: content.blocks
   })
   return {
@@ -92,6 +95,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
     transfer,
     copies,
     content,
+    pipelines,
     upkeep,
     health,
     events,

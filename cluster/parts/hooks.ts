@@ -12,6 +12,8 @@ export interface Hooks extends PinHooks {
   readonly balance: BalanceHook
   /** Pins content for a limited time, until it becomes the version of a name. */
   readonly stage: (target: Cid | IpfsPath, staging: NonNullable<PinCall['staging']>, options: PinCall) => Promise<AgreedPin>
+  /** The replication and the preferred holders that `stage` would give a pin now. */
+  readonly placeStaged: (staging: NonNullable<PinCall['staging']>, options: PinCall) => Promise<PinCall>
   /** Finds the members that have a block, so that the IPFS proxy can hand a call to one of them. */
   readonly locate: ContentApi['locate']
 }

@@ -12,7 +12,9 @@ import type { Invitations } from '../peers/invitations.ts'
 import type { PeerRemovalParts } from '../peers/removal.ts'
 import type { Roster } from '../peers/roster.ts'
 import type { Pins } from '../pins/pins.ts'
+import type { PipelineSource } from '../pipeline/source.ts'
 import type { MemberKubos } from '../tracker/overdue/supplier.ts'
+import type { Pipelines } from '../tracker/pipelined-fetch.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
 import type { Hooks } from './hooks.ts'
 
@@ -34,6 +36,8 @@ export interface LaterParts {
   /** The tracker streams blocks from the members, which are known only after consensus. */
   readonly memberBlocks: MemberBlocks
   readonly memberKubos: MemberKubos
+  /** The tracker waits for pipelines, and `Pins` prefers their receivers, which it has chosen. */
+  readonly pipelines: { readonly holder: Pipelines; readonly source: Pick<PipelineSource, 'receiversOf'> }
 }
 
 /** What the core knows of the features, which are built from it. */

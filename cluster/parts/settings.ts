@@ -75,6 +75,8 @@ export interface PeerSettings {
   readonly invitesOnly: boolean
   readonly placement: Pick<RosterSettings, 'tags' | 'spreadOver'>
   readonly restoring: RepinnerSettings
+  /** Whether this peer takes part in pipelines (`cluster/pipeline`). */
+  readonly hasPipelines: boolean
   /** Replaces intervals of published lists and IPNS records, whose defaults are minutes or hours. */
   readonly publishing?: Partial<Record<'renewMs' | 'roundMs' | 'sampleMs' | 'putMs', number>> | undefined
   readonly informerIntervalMs: number

@@ -64,6 +64,7 @@ export function buildTracker(
           isDenied,
           bytesPerSecond: settings.restoring.bytesPerSecond
         },
+        ...(settings.hasPipelines && { pipelines: () => later.parts.pipelines.holder }),
         supplierSources: {
           bitswap: kubo.bitswap,
           batches: kubo.batches,

@@ -26,7 +26,7 @@ import type { Consensus } from '../consensus/consensus.ts'
 import type { CopyVerifier } from '../copies/verify.ts'
 import type { DeadlineTime } from '../health/cluster-time.ts'
 import { allocate, asPresent, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
-import { requirePeers } from '../placement/replication.ts'
+import { factorsOf, requirePeers } from '../placement/replication.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange, tableOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Table } from '../state/table.ts'
@@ -70,6 +70,8 @@ export interface PinsParts {
     requireDecodable(cid: Cid, options: Abortable): Promise<void>
     /** See `Arrivals.noteUpload`. */
     noteArrival(pin: Pin): Promise<void>
+    /** The members that have received blocks of an upload while it arrived. */
+    receiversOf(cid: Cid): readonly PeerId[]
   }
   /** Cluster time: the wall-clock time that a majority of the voters has reached. `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
@@ -153,6 +155,25 @@ export class Pins {
       }
       return { ...prepared, answer }
     })
+  }
+
+  /**
+   * The other members that would hold a new upload now. Its CID is not known yet, so a random key takes its place in the choice.
+   * @throws ClusterError as {@link pin}
+   */
+  expectedReceivers({ replicationMin = 0, replicationMax = 0, userAllocations = [], scope }: PinCall): readonly PeerId[] {
+    const { self, requireState } = this.#parts
+    requireState()
+    const { min, max } = factorsOf(
+      { replicationMin, replicationMax },
+      { min: this.#settings.replicationMin, max: this.#settings.replicationMax }
+    )
+    const replication = capped({ replicationMin: min, replicationMax: max }, scope)
+    const candidates = this.#parts.candidates()
+    const cid = String(Math.random()) as Cid // it is only hashed
+    const placement = { cid, ...replication, current: [], isUnchanged: false, preferred: [...userAllocations, self], candidates }
+    const holders = replication.replicationMax === -1 ? candidates.filter(canTake).map(({ id }) => id) : allocate(placement)
+    return holders.filter(id => id !== self)
   }
 
   async unpin(target: Cid | IpfsPath, call: UnpinCall = {}): Promise<Pin> {
@@ -480,7 +501,7 @@ export class Pins {
       // Holders that a new pin takes over from its source must be alive.
       isUnchanged: before !== undefined && before.replicationMin === min && before.replicationMax === max,
       // An uploaded pin has its content on this peer already, so a copy here costs nothing.
-      preferred: [...userAllocations, ...(call.isUploaded ? [this.#parts.self] : [])],
+      preferred: [...userAllocations, ...(call.isUploaded ? [this.#parts.self, ...this.#parts.uploads.receiversOf(cid)] : [])],
       candidates
     })
     const isMoved = before !== undefined && userAllocations.length > 0

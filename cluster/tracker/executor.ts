@@ -18,6 +18,7 @@ import { Announcements } from './announcements.ts'
 import { Lookups } from './lookups.ts'
 import type { AttemptEvent, Operation } from './operation.ts'
 import { abortGraceMs, PinBatches, type PinBatchesParts } from './pin-batches.ts'
+import { type FetchOptions, fetchPipelined, type Pipelines } from './pipelined-fetch.ts'
 import type { Prefetcher } from './prefetch/prefetcher.ts'
 import type { Queue } from './queue.ts'
 import { type CopyRecord, eitherName, isManualPin, isName, type Records } from './records.ts'
@@ -47,6 +48,8 @@ export interface ExecutorParts extends Pick<PinBatchesParts, 'onBatchBytes'> {
   readonly names: Pick<PinNames, 'nameOf' | 'areHidden'>
   readonly records: Records
   readonly prefetcher: Pick<Prefetcher, 'beside'>
+  /** Absent in a follower, and if pipelines are turned off. */
+  readonly pipelines?: () => Pipelines
   readonly queue: Pick<Queue, 'count' | 'adaptTo' | 'wasPostponed'>
   /** Called if an operation begins for a CID whose failure was evicted from memory. */
   readonly onReadmitted: () => void
@@ -218,11 +221,13 @@ export class Executor {
   /** @param missingMs when Kubo last reported that it lacks the pin, on the monotonic clock */
   async #add(pin: NamedPin, missingMs: number, options: PinOptions): Promise<void> {
     const { signal, waiter } = options
-    const { kubo, queue } = this.#parts
+    const { kubo, queue, clock } = this.#parts
+    const pipelines = pin.mode === 'recursive' ? this.#parts.pipelines?.() : undefined
+    const announced = pipelines?.takeAnnounced(pin.cid)
     this.#adding++
     try {
       // A batch reports no progress.
-      const isBatched = this.batches.accepts(pin) && waiter() !== 'progress' && !options.isLikelyToStall
+      const isBatched = this.batches.accepts(pin) && waiter() !== 'progress' && !options.isLikelyToStall && announced === undefined
       // The batch need not wait if a client does and no other pin is about to join, or if the queue can start no other.
       const isSaturated = this.#adding - queue.count('stalled') - queue.count('long') >= this.#settings.concurrentPins
       const isLast = isSaturated || (waiter() !== null && this.#adding === this.#begun)
@@ -230,7 +235,11 @@ export class Executor {
       signal.throwIfAborted()
       // An aborted batch may have pinned it.
       if (isBatched && (await kubo.hasPin(pin, { signal }))) return
-      await this.batches.measure(() => this.#fetch(pin, options))
+      const pinAdd = (call: FetchOptions) => this.#fetch(pin, { ...options, ...call })
+      const hasPin = () => kubo.hasPin(pin, { signal })
+      await this.batches.measure(() =>
+        pipelines ? fetchPipelined({ pipelines, pinAdd, hasPin, clock }, pin.cid, announced, options) : pinAdd(options)
+      )
     } finally {
       this.#adding--
     }

@@ -29,7 +29,9 @@ import { Scrubber, type ScrubberParts } from './scrubber.ts'
 import { StartGroups } from './start-groups.ts'
 import type { KuboFailure, LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
 
-export interface TrackerParts extends Pick<FetchMonitorParts, 'space' | 'onNoSpace' | 'onKuboChange'>, Pick<ExecutorParts, 'isSpare'> {
+export interface TrackerParts
+  extends Pick<FetchMonitorParts, 'space' | 'onNoSpace' | 'onKuboChange'>,
+    Pick<ExecutorParts, 'isSpare' | 'pipelines'> {
   readonly kubo: ExecutorParts['kubo'] &
     RepairerParts['kubo'] &
     FetchMonitorParts['kubo'] &

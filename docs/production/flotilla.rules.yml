@@ -53,8 +53,8 @@ groups:
         annotations:
           summary: 'The version of etcd is not supported{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaPinsUnreachable
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-unreachable"}) > 120
+      - alert: FlotillaHoldersUnreachable
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="holders-unreachable"}) > 120
         annotations:
           summary: 'Some pins cannot be read, because no Kubo with a copy answers{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
@@ -67,6 +67,11 @@ groups:
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-unreachable"}) > 120
         annotations:
           summary: 'A Kubo does not answer{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaKuboLacksSwarmKey
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-lacks-swarm-key"}) > 120
+        annotations:
+          summary: 'A Kubo lacks the swarm.key that another has{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKuboCannotPin
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-cannot-pin"}) > 120
@@ -117,11 +122,6 @@ groups:
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peers-relayed"}) > 120
         annotations:
           summary: 'Peers are connected only through a relay{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaKuboLacksSwarmKey
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-lacks-swarm-key"}) > 120
-        annotations:
-          summary: 'a Kubo has no swarm.key, although that of another member has one{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKubosRelayed
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubos-relayed"}) > 120
@@ -299,7 +299,7 @@ groups:
           summary: 'A Kubo cannot be dialled from the internet{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaProblem
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|state-differs|pins-lost-everywhere|mass-removal|not-ready|no-leader|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|pins-unreachable|peer-unreachable|kubo-unreachable|kubo-cannot-pin|kubo-blocked|pins-unreadable|denied-content-kept|takedown-pending|pins-failed|kubo-full|peer-lagging|peers-not-connected|peers-relayed|kubo-lacks-swarm-key|kubos-relayed|clock-wrong|name-expiring|name-taken-over|name-unresolved|name-without-content|name-behind-source|pins-lost|pin-checks-refused|kubo-outdated|kubo-serves-no-blocks|ipfs-proxy-broken|gateway-broken|block-index-stuck|backups-stopped|backup-failed|backup-damaged|backup-incomplete|notices-undelivered|unexpected-error|disk-nearly-full|kubo-nearly-full|pins-not-imported|no-secret|two-secrets|other-cluster|tokens-unknown|config-ignored|kubo-shared|too-few-peers-for-pins|pins-cannot-move|kubos-not-connected|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable"}) > 120
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|state-differs|pins-lost-everywhere|mass-removal|not-ready|no-leader|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|holders-unreachable|peer-unreachable|kubo-unreachable|kubo-lacks-swarm-key|kubo-cannot-pin|kubo-blocked|pins-unreadable|denied-content-kept|takedown-pending|pins-failed|kubo-full|peer-lagging|peers-not-connected|peers-relayed|kubos-relayed|clock-wrong|name-expiring|name-taken-over|name-unresolved|name-without-content|name-behind-source|pins-lost|pin-checks-refused|kubo-outdated|kubo-serves-no-blocks|ipfs-proxy-broken|gateway-broken|block-index-stuck|backups-stopped|backup-failed|backup-damaged|backup-incomplete|notices-undelivered|unexpected-error|disk-nearly-full|kubo-nearly-full|pins-not-imported|no-secret|two-secrets|other-cluster|tokens-unknown|config-ignored|kubo-shared|too-few-peers-for-pins|pins-cannot-move|kubos-not-connected|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable"}) > 120
         annotations:
           summary: 'There is a problem: {{ $labels.code }}{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'

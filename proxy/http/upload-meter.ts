@@ -4,6 +4,7 @@
  */
 import type { UploadLimit } from '../../src/api/cluster-api.ts'
 import { type ClusterError, tryParse } from '../../src/errors.ts'
+import { type FormListener, FormParts } from './form-parts.ts'
 
 export interface MeteredUpload {
   /** The command of Kubo, such as `add`. */
@@ -20,19 +21,16 @@ const linkBytes = 40
 const freeHeadBytes = 512
 /** An archive has a header, and a CID before each block, which are not stored. So it may be this much longer than its content. */
 const archive = { factor: 1.25, headerBytes: 256 }
-const endOfHead = Buffer.from('\r\n\r\n')
 
 export class UploadMeter {
   readonly #limit: UploadLimit
-  readonly #delimiter: Buffer | undefined
+  readonly #form: FormParts | undefined
   readonly #isAdd: boolean
   /** Stored bytes for a byte of content. */
   readonly #weight: number
   #freeBytes: number
-  /** The last bytes, which may be the beginning of what is looked for. The first delimiter has no line end before it. */
-  #tail = Buffer.from('\r\n')
-  /** The beginning of the head that is being read; `null` in content. */
-  #head: string | null = null
+  /** The beginning of the head that is being read. */
+  #head = ''
   #parts = 0
   #entry: string | undefined
   /** Why the upload must end. The bytes of the last {@link read}, and all later ones, must not reach Kubo. */
@@ -40,7 +38,12 @@ export class UploadMeter {
 
   constructor(limit: UploadLimit, { command, chunkers, boundary }: MeteredUpload) {
     this.#limit = limit
-    this.#delimiter = boundary === undefined ? undefined : Buffer.from(`\r\n--${boundary}`, 'latin1')
+    const listener: FormListener = {
+      onHead: bytes => this.#readHead(bytes),
+      onPart: () => this.#beginPart(),
+      onContent: ({ length }) => this.#chargeContent(length)
+    }
+    this.#form = boundary === undefined ? undefined : new FormParts(boundary, listener)
     this.#isAdd = command === 'add'
     const isArchive = command === 'dag/import'
     this.#freeBytes = isArchive ? archive.headerBytes : 0
@@ -49,34 +52,20 @@ export class UploadMeter {
 
   /** @returns whether the bytes may pass */
   read(bytes: Buffer): boolean {
-    if (this.#delimiter === undefined) this.#chargeContent(bytes.length)
-    else if (this.refusal === undefined) this.#parse(Buffer.concat([this.#tail, bytes]), this.#delimiter)
+    if (this.#form === undefined) this.#chargeContent(bytes.length)
+    else if (this.refusal === undefined) this.#form.read(bytes)
     return this.refusal === undefined
   }
 
-  #parse(bytes: Buffer, delimiter: Buffer): void {
-    for (let at = 0; ; ) {
-      const wanted = this.#head === null ? delimiter : endOfHead
-      const found = bytes.indexOf(wanted, at)
-      const end = found === -1 ? Math.max(at, bytes.length - wanted.length + 1) : found
-      if (this.#head === null) this.#chargeContent(end - at)
-      else {
-        const free = Math.min(end - at, freeHeadBytes - this.#head.length)
-        this.#head += bytes.toString('latin1', at, at + free)
-        this.#charge(end - at - free)
-      }
-      if (found === -1) {
-        this.#tail = Buffer.from(bytes.subarray(end))
-        return
-      }
-      if (this.#head !== null) this.#beginPart(this.#head)
-      this.#head = this.#head === null ? '' : null
-      at = found + wanted.length
-    }
+  #readHead(bytes: Buffer): void {
+    const free = Math.min(bytes.length, freeHeadBytes - this.#head.length)
+    this.#head += bytes.toString('latin1', 0, free)
+    this.#charge(bytes.length - free)
   }
 
-  #beginPart(head: string): void {
-    const [, quoted, bare] = /filename=(?:"([^"]*)|([^;\s]*))/i.exec(head) ?? []
+  #beginPart(): void {
+    const [, quoted, bare] = /filename=(?:"([^"]*)|([^;\s]*))/i.exec(this.#head) ?? []
+    this.#head = ''
     const path = quoted ?? bare ?? ''
     const [entry, inner] = (tryParse(() => decodeURIComponent(path)) ?? path).split('/')
     // A part that is in no folder is a root of its own.

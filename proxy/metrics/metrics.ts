@@ -19,6 +19,8 @@ export interface MetricsParts {
   readonly pinRequests: () => PinRequests
   /** Blocks that this peer has replaced in its Kubo since it started. */
   readonly repairedBlocks: () => number
+  /** For {@link copiedBytesCounter}. A way whose number is unknown is left out. */
+  readonly copiedBytes: () => Promise<Readonly<Record<string, number | undefined>>>
   /** Number of removals in the trash. */
   readonly trashSize: () => number
 }
@@ -147,6 +149,15 @@ export const pinCounters: Readonly<
   }
 }
 
+export const copiedBytesCounter = {
+  name: 'flotilla_copied_bytes_total',
+  unit: 'bytes',
+  help: 'Bytes of blocks that have come to the Kubo of this peer from other nodes',
+  labels: {
+    way: 'pipeline; stream, for a prefetch; overdue, for blocks that Bitswap did not bring; or bitswap, as counted by Kubo since its start'
+  }
+} as const
+
 const ports = ['rest', 'kubo', 'pinsvc', 'gateway'] as const
 
 /** Calls of clients since the start. Each label has a description of its values. */
@@ -176,7 +187,7 @@ export class Metrics {
   readonly #refusedSecrets: Counter<'door'>
   #gateway: GatewayMetrics | undefined
 
-  constructor({ api, pinRequests, repairedBlocks, trashSize }: MetricsParts) {
+  constructor({ api, pinRequests, repairedBlocks, copiedBytes, trashSize }: MetricsParts) {
     const registers = [this.#registry]
     this.#api = api
     this.#trashSize = trashSize
@@ -195,6 +206,17 @@ export class Metrics {
     this.#unreplicated = counter('flotilla_unreplicated_pinning_calls_total')
     this.#refusedSecrets = counter('flotilla_refused_secrets_total')
     for (const port of ports) this.#refusedSecrets.inc({ door: port }, 0)
+    new Counter({
+      name: copiedBytesCounter.name,
+      help: copiedBytesCounter.help,
+      labelNames: Object.keys(copiedBytesCounter.labels),
+      registers,
+      async collect() {
+        const totals = await copiedBytes()
+        this.reset()
+        for (const [way, bytes] of Object.entries(totals)) if (bytes !== undefined) this.inc({ way }, bytes)
+      }
+    })
     for (const [name, { help, read }] of Object.entries(pinCounters)) {
       new Counter({
         name,

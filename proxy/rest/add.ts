@@ -30,7 +30,7 @@ const heldLinesMax = 100_000
 
 export function addUploads(
   app: FastifyInstance,
-  { api, log, callers }: Pick<UploadParts, 'api' | 'log'> & { callers: Callers },
+  { api, pipelines, log, callers }: Pick<UploadParts, 'api' | 'pipelines' | 'log'> & { callers: Callers },
   settings: KuboSettings
 ): void {
   const kubo = new Upstream(settings.node, settings.authorization)
@@ -43,7 +43,7 @@ export function addUploads(
     kubo[Symbol.dispose]()
   })
   const { pinTimeoutMs } = settings
-  const parts: UploadParts = { api, log, kubo, closing: closing.signal, pinTimeoutMs }
+  const parts: UploadParts = { api, pipelines, log, kubo, closing: closing.signal, pinTimeoutMs }
   withRawBodies(app, scope => {
     addPath(scope, '/add', {
       async POST({ query, signal }, reply) {
@@ -58,7 +58,7 @@ export function addUploads(
         const limit = await caller.beginUpload?.({ isDeploy: pin?.staging !== undefined, signal })
         const [own, call] = [
           { ...parts, api: caller.api },
-          { options, body, type, signal, limit }
+          { options, body, type, signal, limit, caller }
         ]
         const answered = answer(reply, version ? uploadDelta(own, call, version) : upload(own, call), options)
         running.add(answered)

@@ -4,9 +4,10 @@
  */
 import type { Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterApi, UploadLimit } from '../../src/api/cluster-api.ts'
+import type { Caller, ClusterApi, UploadLimit } from '../../src/api/cluster-api.ts'
 import type { AgreedPin, PinCall } from '../../src/api/core.ts'
 import { stagingKey } from '../../src/api/names.ts'
+import type { PipelineApi } from '../../src/api/upload-pipeline.ts'
 import { invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { tryCid } from '../../src/text/codec.ts'
@@ -17,7 +18,9 @@ import { ArchiveForm } from '../kubo/archives/archive-form.ts'
 import { archiveRoots } from '../kubo/archives/archive-roots.ts'
 import { canFinish, findMissingBlock, restorePins } from '../kubo/archives/missing-block.ts'
 import { formOf } from '../kubo/commands/arguments.ts'
+import { readLeafFormat } from '../kubo/failover/import-settings.ts'
 import { type KuboUpload, kuboError, type Upstream } from '../kubo/http/upstream.ts'
+import { UploadTap } from '../kubo/pipeline/upload-tap.ts'
 import type { AddOptions } from './add-options.ts'
 import { detectHungKubo } from './hung-kubo.ts'
 
@@ -36,6 +39,7 @@ export interface Added {
 
 export interface UploadParts {
   readonly api: ClusterApi
+  readonly pipelines: PipelineApi
   readonly kubo: Upstream
   readonly log: Log
   /** Ends uploads in progress when the server closes. */
@@ -46,6 +50,7 @@ export interface UploadParts {
 
 export interface UploadCall {
   readonly options: AddOptions
+  readonly caller: Caller
   readonly body: Readable
   /** The content type of the body. */
   readonly type: string
@@ -93,6 +98,7 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
     const paths = roots.length === 1 && uploadedPaths.size > 0 && { uploadedPaths }
     for (const { cid } of options.pin === null ? [] : roots) {
       signal.throwIfAborted()
+      storage.tap?.onRoot(cid)
       // Not aborted when the client leaves: a pin can only be removed again if it is known whether it was agreed.
       pins.push(await parts.api.pin(cid, { ...options.pin, mode: 'recursive', ...uploaded, ...paths, signal: parts.closing }))
     }
@@ -121,12 +127,17 @@ const refusedOption = /hash function|digest too large|chunker|chunk size|rabin|m
 
 /** The part of an upload in which Kubo stores the content. */
 class KuboStorage implements Disposable {
+  /** Only for an upload that pins. */
+  readonly tap: UploadTap | undefined
   readonly #parts: UploadParts
   readonly #call: UploadCall
   readonly #stop = new AbortController()
   readonly #cutOff = new AbortController()
   readonly #firstPart = new FirstPart()
-  readonly #sniff = (bytes: Buffer) => this.#firstPart.read(bytes)
+  readonly #sniff = (bytes: Buffer) => {
+    this.#firstPart.read(bytes)
+    if (this.#meter?.refusal === undefined) this.tap?.read(bytes)
+  }
   // Once Kubo has the whole body, let it finish: to pin a root again it first removes the old pin, which an abort would lose.
   readonly #onDisconnect = () => {
     this.#giveUp(this.#call.signal.reason)
@@ -146,6 +157,7 @@ class KuboStorage implements Disposable {
     const form = formOf(['Content-Type', type])
     const boundary = typeof form === 'string' ? undefined : form.boundary
     if (options.command === 'dag/import' && options.pin !== null && boundary !== undefined) this.#archives = new ArchiveForm(boundary)
+    if (options.pin !== null && boundary !== undefined) this.tap = tapOf(parts, call, boundary)
     if (limit === undefined) return
     this.#meter = new UploadMeter(limit, { command: options.command, chunkers: options.kubo.getAll('chunker'), boundary })
   }
@@ -276,7 +288,13 @@ class KuboStorage implements Disposable {
     this.#call.signal.removeEventListener('abort', this.#onDisconnect)
     this.#call.body.off('data', this.#sniff)
     this.#kubo?.[Symbol.dispose]()
+    this.tap?.[Symbol.dispose]()
   }
+}
+
+function tapOf({ pipelines, kubo, log }: UploadParts, { options, caller }: UploadCall, boundary: string): UploadTap {
+  const upload = { ...options.pin, command: options.command, boundary, caller }
+  return new UploadTap({ pipelines, log, readLeafFormat: signal => readLeafFormat(kubo, String(options.kubo), signal) }, upload)
 }
 
 /** Reads the lines of `add`. Roots are the entries outside of folders. If everything is wrapped in a folder, it is the only root. */

@@ -46,7 +46,7 @@ export function ipfsProxyPage(): string {
         ['`committed`', 'the pin is agreed. Its content is fetched afterwards.'],
         [
           '`min`',
-          'the pin has its minimum of copies (`replication_factor_min`); with a maximum of -1, also every [available peer](../failures.md#a-peer-is-sick) has one, and at least one.'
+          'the pin has its minimum of copies (`replication_factor_min`); with a maximum of -1, also every [available peer](../failures.md#a-peer-is-sick) has one, and at least one. Once a majority of the peers has it too, the others get 5 s more, and a client that leaves removes nothing.'
         ],
         ['`all`', 'all holders have their copies, also those that are sick or cordoned.']
       ]

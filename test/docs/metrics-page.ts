@@ -1,6 +1,14 @@
 /** The reference page of the metrics for Prometheus, printed from their tables: `docs/reference/metrics.md`. */
 import { gatewayMetrics } from '../../proxy/metrics/gateway.ts'
-import { clientCounters, gauges, pinCounters, problemAges, problemGauge, publicationGauges } from '../../proxy/metrics/metrics.ts'
+import {
+  clientCounters,
+  copiedBytesCounter,
+  gauges,
+  pinCounters,
+  problemAges,
+  problemGauge,
+  publicationGauges
+} from '../../proxy/metrics/metrics.ts'
 import { alertNameOf, problemCodes, problemTitles } from '../../src/problem-codes.ts'
 import { rowsOf } from './table.ts'
 
@@ -36,7 +44,12 @@ export function metricsPage(): string {
       ['metric', 'unit', 'labels', 'meaning'],
       [
         ...Object.entries(pinCounters).map(([name, { unit, help }]) => [`\`${name}\``, unit, '', help]),
-        ...Object.entries(clientCounters).map(([name, { unit, help, labels }]) => [`\`${name}\``, unit, labelsOf(labels), help])
+        ...Object.entries({ [copiedBytesCounter.name]: copiedBytesCounter, ...clientCounters }).map(([name, { unit, help, labels }]) => [
+          `\`${name}\``,
+          unit,
+          labelsOf(labels),
+          help
+        ])
       ]
     ),
     '## The gateway',

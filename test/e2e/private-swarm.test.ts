@@ -1,5 +1,6 @@
 /** Content stays in its private swarm, on real Kubos. The tests of the cluster build on each other. */
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
@@ -104,6 +105,10 @@ test('a Kubo with another key gets nothing either', async () => {
   await fetchAgain()
   await until('the key is noticed', async () => (await keyProblem()) === undefined, timeoutMs)
   await assertGetsNothing()
+  const large = randomBytes(16 << 20)
+  await first.client.upload([{ path: 'large', content: new Blob([large]) }])
+  await until('the pipeline has ended', () => /cannot read from this member.*dropped from a pipeline/.test(first.process.output), timeoutMs)
+  assert.ok(JSON.parse((await other.call('repo/stat')).text).RepoSize < 1 << 20)
 })
 
 test('the content of a Kubo without a key is copied without a connection', async () => {

@@ -239,6 +239,7 @@ export class Member {
       pins: { replicationMin: 1, replicationMax: 2 },
       invitesOnly: false,
       placement: { tags: {}, spreadOver: [] },
+      hasPipelines: true,
       restoring: { delayMs: plan.repinDelayMs, pinsAtOnce: 3, bytesPerSecond: 0 },
       informerIntervalMs: 30_000,
       reportIntervalMs: 2_000,

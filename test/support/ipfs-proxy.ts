@@ -121,7 +121,15 @@ export async function openTestIpfsProxy(
     }
   })
   const proxy = await openIpfsProxy(
-    { api, access: api.access, content: api.content, failover, log: openLog({ level: 'debug', name: 'test' }, sink), metrics },
+    {
+      api,
+      access: api.access,
+      content: api.content,
+      pipelines: api.pipelines,
+      failover,
+      log: openLog({ level: 'debug', name: 'test' }, sink),
+      metrics
+    },
     { ...proxySettings, node: kubo.api, ...settings }
   )
   const port = Number(/\/tcp\/(\d+)/.exec(proxy.addresses[0] ?? '')?.[1])

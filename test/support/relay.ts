@@ -14,6 +14,8 @@ import { sendSignal } from './send-signal.ts'
 export interface RelayChanges {
   readonly toServer?: ((bytes: Buffer) => Buffer) | undefined
   readonly toClient?: ((bytes: Buffer) => Buffer) | undefined
+  /** Of each connection, in each direction. */
+  readonly bytesPerSecond?: number
 }
 
 export class Relay implements AsyncDisposable {
@@ -22,14 +24,15 @@ export class Relay implements AsyncDisposable {
   #isCut = false
 
   /** @returns the port of the relay for `port` */
-  async open(port: number, { toServer = same, toClient = same }: RelayChanges = {}): Promise<number> {
+  async open(port: number | (() => number), { toServer = same, toClient = same, bytesPerSecond }: RelayChanges = {}): Promise<number> {
     const server = createServer({ allowHalfOpen: true }, client => {
       this.#sockets.add(client)
       // During a cut, new connections get no answer.
       if (this.#isCut) return client.pause()
-      const upstream = connect({ port, host: '127.0.0.1', allowHalfOpen: true })
+      const upstream = connect({ port: typeof port === 'number' ? port : port(), host: '127.0.0.1', allowHalfOpen: true })
       this.#join(client, upstream, toServer)
       this.#join(upstream, client, toClient)
+      if (bytesPerSecond) for (const socket of [client, upstream]) throttle(socket, bytesPerSecond)
     }).listen(0, '127.0.0.1')
     this.#servers.push(server)
     await once(server, 'listening')
@@ -72,6 +75,13 @@ export class Relay implements AsyncDisposable {
       if (!this.#isCut) to.end()
     })
   }
+}
+
+function throttle(socket: Socket, bytesPerSecond: number): void {
+  socket.on('data', ({ length }) => {
+    socket.pause()
+    setTimeout(() => socket.resume(), (1_000 * length) / bytesPerSecond)
+  })
 }
 
 function same(bytes: Buffer): Buffer {

@@ -50,7 +50,7 @@ export async function openTestServer(
     }
   })
   const server = await openRestServer(
-    { api, access: api.access, metrics, log: openLog({ level, name: 'test' }, sink) },
+    { api, pipelines: { open: async () => undefined }, access: api.access, metrics, log: openLog({ level, name: 'test' }, sink) },
     { ...restSettings, ...settings }
   )
   return {

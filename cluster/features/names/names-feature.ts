@@ -27,7 +27,7 @@ import { trackedNamesBehind, trackedNamesSection } from './tracking-problems.ts'
 import { versionHook } from './version-requests.ts'
 
 export interface NamesFeature extends Feature<NamesApi & RemovedNamesApi> {
-  readonly hooks: Pick<Hooks, 'versions' | 'paths' | 'stage'>
+  readonly hooks: Pick<Hooks, 'versions' | 'paths' | 'stage' | 'placeStaged'>
   readonly names: Names
   /** The problems of a customer's names. */
   readonly problemsUnder: (prefix: string) => readonly DetectedProblem[]
@@ -62,7 +62,12 @@ export function buildNames(core: Core, needs: Needs): NamesFeature {
     problemsUnder: prefix => emptied.problemsUnder(prefix),
     directory: directoryOf(core, ownNames),
     api: namesApi(core, names),
-    hooks: { versions: versionHook(pinset), paths, stage: (target, staging, options) => names.stage(target, staging, options) },
+    hooks: {
+      versions: versionHook(pinset),
+      paths,
+      stage: (target, staging, options) => names.stage(target, staging, options),
+      placeStaged: (staging, options) => names.placeStaged(staging, options)
+    },
     health: {
       sections: [trackedNamesSection.from(() => tracked.reportSection)],
       problems: ({ leaderReport }) => [...emptied.problemsUnder(''), ...trackedNamesBehind(trackedNamesSection.of(leaderReport))]

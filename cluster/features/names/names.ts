@@ -155,20 +155,18 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     return this.get(name.label, call)
   }
 
-  /** Makes or renews a staged request. It goes to the holders of the current version, which have most of its blocks. */
-  async stage(cid: Cid | IpfsPath, { label: given, id, keep }: Staging, call: PinCall): Promise<AgreedPin> {
+  /** Makes or renews a staged request. */
+  async stage(cid: Cid | IpfsPath, staging: Staging, call: PinCall): Promise<AgreedPin> {
+    const { label: given, id, keep } = staging
     const { pinset, pins } = this.#parts
     // A bad label is refused when the name is set. Here an error would leave Kubo's own pin of an upload behind.
     const label = this.#labelOf(given, call)
     const name = pinset.table(nameTable).anyByLabel(label)
-    const current = name && currentVersion(name)
-    const held = current && (await pinset.get(current.cid))
     // The versions that this one pushes out make room under a quota.
     const kept =
       name &&
       withVersion({ ...name, keep: keep ?? name.keep }, { cid: cid as Cid, path: '', message: '', createdAt: 0, createdBy: '' }).versions
     const drops = name && [...new Set(name.versions.map(version => version.cid))].filter(old => !kept?.some(one => one.cid === old))
-    const stored = keep === undefined ? name : undefined
     const { scope, author, signal, isUploaded, uploadBegan, uploadedPaths, isQuiet, origins = [] } = call
     return pins.pin(cid, {
       scope,
@@ -181,12 +179,24 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       origins,
       name: label,
       expireInMs: stagedMs,
+      ...(await this.placeStaged(staging, call)),
+      service: { key: stagingKey(id), user: scope?.name ?? author?.name ?? '', drops }
+    })
+  }
+
+  /** A staged request goes to the holders of the current version, which have most of its blocks. */
+  async placeStaged({ label, keep }: Staging, call: PinCall): Promise<PinCall> {
+    const { pinset } = this.#parts
+    const name = pinset.table(nameTable).anyByLabel(this.#labelOf(label, call))
+    const current = name && currentVersion(name)
+    const held = current && (await pinset.get(current.cid))
+    const stored = keep === undefined ? name : undefined
+    return {
       replicationMin: call.replicationMin || (stored?.replicationMin ?? 0),
       replicationMax: call.replicationMax || (stored?.replicationMax ?? 0),
       userAllocations: call.userAllocations?.length ? call.userAllocations : (held?.allocations ?? []),
-      isPlacedByHand: !!call.userAllocations?.length || (!!held && isPlacedByHand(held)),
-      service: { key: stagingKey(id), user: scope?.name ?? author?.name ?? '', drops }
-    })
+      isPlacedByHand: !!call.userAllocations?.length || (!!held && isPlacedByHand(held))
+    }
   }
 
   async *setName(given: string, target: Cid | IpfsPath, call: SetCall = {}): AsyncIterable<NameProgress> {

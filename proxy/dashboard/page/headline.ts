@@ -51,7 +51,7 @@ export function problemLink({ code, removedBy, figures }: Problem, peer: Pick<Pe
     case 'too-few-peers-for-pins':
       return { text: 'Show them', href: '#/pins?state=unplaced' }
     case 'pins-lost-everywhere':
-    case 'pins-unreachable':
+    case 'holders-unreachable':
       return { text: 'Show all pins that cannot be read, for any reason', href: '#/pins?state=unreachable' }
     case 'pins-unreadable':
       return peer && { text: `Show all failed pins on ${sanitize(peer.name, 40)}`, href: `#/pins?state=failed&peer=${peer.id}` }

@@ -7,9 +7,17 @@ import { decodeFirst } from 'cborg'
 import { cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 
-/** A file of version 2 begins with these 11 bytes. 16 bytes of flags follow, then the offset of the version 1 data. */
+/** A file of version 2 begins with these 11 bytes. 16 bytes of flags follow, then the offset and the size of the version 1 data. */
 const v2Pragma = Buffer.from('0aa16776657273696f6e02', 'hex')
 const dataOffsetPosition = 27
+export const v2HeaderBytes = 51
+
+/** Where a file has its data of version 1. @throws RangeError if `beginning` ends within a header of version 2 */
+export function dataRangeOf(beginning: Buffer): { readonly start: number; readonly end: number } {
+  if (!beginning.subarray(0, v2Pragma.length).equals(v2Pragma)) return { start: 0, end: Number.POSITIVE_INFINITY }
+  const start = Number(beginning.readBigUInt64LE(dataOffsetPosition))
+  return { start, end: start + Number(beginning.readBigUInt64LE(dataOffsetPosition + 8)) }
+}
 
 /**
  * @param beginning the first bytes of the file
@@ -17,8 +25,7 @@ const dataOffsetPosition = 27
  */
 export function archiveRoots(beginning: Buffer): readonly Cid[] | undefined {
   try {
-    const isV2 = beginning.subarray(0, v2Pragma.length).equals(v2Pragma)
-    const header = isV2 ? beginning.subarray(Number(beginning.readBigUInt64LE(dataOffsetPosition))) : beginning
+    const header = beginning.subarray(dataRangeOf(beginning).start)
     // The header begins with its length as a varint, whose last byte is the first below 0x80.
     const lengthBytes = header.findIndex(byte => byte < 0x80) + 1
     // In CBOR a CID has tag 42 and begins with a zero byte.

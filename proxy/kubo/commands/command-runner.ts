@@ -1,6 +1,7 @@
 /** Serves the requests of one class of clients: runs a command of the table, or translates a request that passes to Kubo. */
 
 import type { Caller, ClusterApi, UploadLimit } from '../../../src/api/cluster-api.ts'
+import type { PipelineApi } from '../../../src/api/upload-pipeline.ts'
 import type { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { Limit, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
@@ -11,6 +12,7 @@ import { Gate } from '../admission/gate.ts'
 import { HeadTranslator } from '../admission/head-translator.ts'
 import type { Ports } from '../admission/origins.ts'
 import { ArchiveForm } from '../archives/archive-form.ts'
+import { readLeafFormat } from '../failover/import-settings.ts'
 import type { MemberRelay } from '../failover/member-relay.ts'
 import { ReplayableExchange } from '../failover/replayable-exchange.ts'
 import type { Decision, Exchange } from '../http/connection.ts'
@@ -18,6 +20,7 @@ import { headerOf, type RequestHead } from '../http/head.ts'
 import type { Header } from '../http/response-writer.ts'
 import { changedQuery, readQuery } from '../http/target.ts'
 import type { Upstream } from '../http/upstream.ts'
+import { UploadTap } from '../pipeline/upload-tap.ts'
 import { allArguments, formOf } from './arguments.ts'
 import { type Call, invalidEncoding } from './call.ts'
 import { CommandAnswer, sendFailure, sendText } from './command-answer.ts'
@@ -32,6 +35,7 @@ import { type UploadContext, withoutPins } from './uploads.ts'
 
 interface CommandRunnerParts {
   readonly api: ClusterApi
+  readonly pipelines: PipelineApi
   readonly log: Log
   readonly clock: Clock
   readonly tasks: Tasks
@@ -211,8 +215,10 @@ export class CommandRunner {
         ? ['Transfer-Encoding: chunked\r\n', ...given.filter(line => !/^(content-length|transfer-encoding):/i.test(line))]
         : given
     const hasHost = headerOf(head.headers, 'host') !== undefined
-    return forwardUpload(upload, {
+    using tap = upload === command.upload && typeof form !== 'string' ? this.#tapOf(call, form.boundary, caller) : undefined
+    await forwardUpload(upload, {
       ...context,
+      tap,
       meter,
       archives,
       checkEntry,
@@ -226,6 +232,16 @@ export class CommandRunner {
       node: this.#parts.upstream,
       abandoned: this.#abandoned
     })
+  }
+
+  /** For an upload that pins. */
+  #tapOf({ name: command, query }: Call, boundary: string, caller: Caller | undefined): UploadTap | undefined {
+    const { pipelines, upstream, log } = this.#parts
+    if (command !== 'add' && command !== 'dag/import') return undefined
+    return new UploadTap(
+      { pipelines, log, readLeafFormat: signal => readLeafFormat(upstream, query, signal) },
+      { command, boundary, caller }
+    )
   }
 
   #waitLevelOf(call: Call, head: RequestHead): ProxyWaitLevel | undefined {

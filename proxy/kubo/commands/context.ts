@@ -140,7 +140,16 @@ export async function waitForPeers(
   onProgress?: (progress: FetchProgress) => void
 ): Promise<void> {
   if (waitFor === 'committed') return
-  for await (const progress of api.follow(cid, { until: waitFor, isBlind: onProgress === undefined, signal })) onProgress?.(progress)
+  let hasMajority = false
+  try {
+    for await (const progress of api.follow(cid, { until: waitFor, isBlind: onProgress === undefined, signal })) {
+      hasMajority = progress.hasMajority ?? false
+      onProgress?.(progress)
+    }
+  } catch (error) {
+    // The pin has succeeded by then, so a client that leaves must not cause a rollback.
+    if (!(hasMajority && signal.aborted)) throw error
+  }
 }
 
 /** Waits until Kubo has removed its pin, so that a garbage collection after the answer frees the space. A Kubo that is down is not waited for. */

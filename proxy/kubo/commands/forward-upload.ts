@@ -18,6 +18,7 @@ import type { Exchange } from '../http/connection.ts'
 import { endToEndHeaders, type ResponseHead } from '../http/response-parser.ts'
 import { type Header, headerText } from '../http/response-writer.ts'
 import { kuboError, kuboFailure, type Upstream } from '../http/upstream.ts'
+import type { UploadTap } from '../pipeline/upload-tap.ts'
 import { CommandAnswer, sendFailure } from './command-answer.ts'
 import { type CallContext, pinError } from './context.ts'
 import { type AbandonedUploads, UploadAnswer } from './upload-answer.ts'
@@ -37,6 +38,7 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'> {
   /** With one of these two, `head` must announce a chunked body. */
   readonly meter: UploadMeter | undefined
   readonly archives: ArchiveForm | undefined
+  readonly tap: UploadTap | undefined
   /** How long Kubo may wait for a block that an archive lacks. */
   readonly pinTimeoutMs: number
   /** Whether the caller has a prefix. It cannot remove pins that only Kubo has, and no quota counts them. */
@@ -57,13 +59,17 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
     const cid = upload.rootOf(JSON.parse(line), call, sent.firstPart)
     if (cid !== undefined) roots.add(cid)
   }
+  const onRoot = (cid: Cid) => {
+    roots.delete(cid)
+    parts.tap?.onRoot(cid)
+  }
   const endBody = () => {
     sent.cutOff?.()
     return sent.isWhole || sent.cutOff !== undefined
   }
   const answer = new UploadAnswer({ upstream, response: exchange.response, signal, endBody, onLine })
   try {
-    await sendAnswer(upload, { ...parts, uploadBegan, isUnchecked: upload.isUnchecked, onRoot: cid => roots.delete(cid) }, answer, sent)
+    await sendAnswer(upload, { ...parts, uploadBegan, isUnchecked: upload.isUnchecked, onRoot }, answer, sent)
   } finally {
     if (releasesRoots(upload, parts) && (roots.size > 0 || !answer.isWhole))
       abandoned.take(answer, () => release({ ...parts, uploadBegan }, roots))
@@ -125,12 +131,13 @@ interface SentBody {
 }
 
 /** Streams the body. Once Kubo has closed the connection, the rest is discarded. */
-function sendBody({ exchange, upstream, head }: ForwardParts): SentBody {
+function sendBody({ exchange, upstream, head, tap }: ForwardParts): SentBody {
   const sent = { firstPart: new FirstPart(), isWhole: false }
   upstream.write(head, 'latin1')
   upstream.on('drain', () => exchange.resumeBody())
   upstream.on('close', () => exchange.resumeBody())
   exchange.consumeBody({
+    ...(tap && { content: bytes => tap.read(bytes) }),
     raw: bytes => {
       sent.firstPart.read(bytes)
       return upstream.destroyed || upstream.write(bytes)
@@ -144,7 +151,7 @@ function sendBody({ exchange, upstream, head }: ForwardParts): SentBody {
 }
 
 /** As {@link sendBody}, in chunks of its own, so that it decides where and how the body ends. */
-function sendInChunks({ exchange, upstream, head, meter, archives }: ForwardParts, onEnd: () => void): SentBody {
+function sendInChunks({ exchange, upstream, head, meter, archives, tap }: ForwardParts, onEnd: () => void): SentBody {
   let hasEnded = false
   const end = (isWhole: boolean) => {
     if (hasEnded) return
@@ -165,6 +172,7 @@ function sendInChunks({ exchange, upstream, head, meter, archives }: ForwardPart
       if (bytes.length === 0) return
       sent.firstPart.read(bytes)
       upstream.write(Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, Buffer.from('\r\n')]))
+      tap?.read(bytes)
     },
     raw: () => hasEnded || !upstream.writableNeedDrain,
     end: isWhole => {

@@ -63,6 +63,7 @@ async function waitForExisting(context: CommandContext, cid: Cid, onProgress?: (
   try {
     for await (const progress of api.follow(cid, { until: waitFor, isBlind: onProgress === undefined, signal })) {
       onProgress?.(progress)
+      if (progress.hasMajority) return
       // Most pins are complete at the first progress, so the status is not read for it.
       if (!isFirst && !progress.done && (await answeringPeers(context, cid)) < progress.wanted) return
       isFirst = false

@@ -9,6 +9,7 @@ import { ClusterError, isFault } from '../../../src/errors.ts'
 import { flagOf } from '../commands/call.ts'
 import { changedQuery, readQuery } from '../http/target.ts'
 import type { Upstream } from '../http/upstream.ts'
+import type { LeafFormat } from '../pipeline/leaves.ts'
 
 export const importSettings = z.object({
   CidVersion: z.number().nullish(),
@@ -71,6 +72,20 @@ export function withImportOptions(command: string, query: string, settings: Impo
   }
   const added = Object.entries(options).map(([name, value]) => [name, String(value)] as const)
   return changedQuery(query, [...Object.keys(options), 's', 't'], added)
+}
+
+/** How Kubo cuts the files of an `add` with this query. `undefined` if that is unknown, or takes more than cutting and SHA-256. */
+export async function readLeafFormat(kubo: Pick<Upstream, 'json'>, query: string, signal: AbortSignal): Promise<LeafFormat | undefined> {
+  const settings = await readImportSettings(kubo, signal)
+  if (settings === null) return undefined
+  const options = readQuery(withImportOptions('add', query, settings))
+  const text = (name: string): string | undefined => options.get(name)?.[0]
+  const chunkBytes = Number(/^size-(\d+)$/.exec(text('chunker') ?? '')?.[1])
+  // Tiny chunks would cost a hash and a lookup for every few bytes, and Kubo refuses larger ones.
+  const isUsualSize = chunkBytes >= 16 << 10 && chunkBytes <= 2 << 20
+  if (!isUsualSize || text('hash')?.toLowerCase() !== 'sha2-256' || flagOf(text('nocopy'))) return undefined
+  if (flagOf(text('raw-leaves'))) return { chunkBytes, kind: 'raw' }
+  return { chunkBytes, kind: flagOf(text('trickle')) ? 'trickle' : 'balanced' }
 }
 
 export function layoutOf(settings: ImportSettings): Layout {

@@ -185,12 +185,14 @@ export const pinProgressJson = object<PinProgress>({
   pinned: field('pinned', count),
   wanted: field('wanted', count),
   done: field('done', flag),
+  hasMajority: optional('majority', flag),
   copies: optional('copies', list(copyProgressJson))
 })
 component(pinProgressJson, 'PinProgress', 'How far a pin is, over all its holders.', {
   nodes: 'blocks fetched by the holder that is furthest along',
   pinned: 'complete copies',
   wanted: 'copies for which the call waits',
+  majority: 'a majority has a pin that is on every peer, so the others are awaited only for a few more seconds',
   copies: 'status and progress of each holder'
 })
 

@@ -70,7 +70,7 @@ function open(holders: readonly PeerId[]) {
     const replacer = { replace: async () => new Map(), obstacle: async () => undefined }
     const allow = async () => {}
     const guard = { requireSource: allow, requireTarget: allow, requireReader: allow, requireInside: allow }
-    const blocks = new KuboBlocks({ self, kubo, guard, reserve, replacer, isDenied: () => false, carrier, tasks, clock })
+    const blocks = new KuboBlocks({ self, kubo, cache: new Map(), guard, reserve, replacer, isDenied: () => false, carrier, tasks, clock })
     blocks.start()
     return blocks
   })

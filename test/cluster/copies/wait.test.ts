@@ -108,3 +108,31 @@ test('a wait finds a pin that another peer has just acknowledged, as behind a lo
   }
   assert.equal(barriers, 2, 'a peer that has the pin asks no other')
 })
+
+test('a slow member is awaited only briefly once a majority has a pin on every peer, unless more was asked for', async () => {
+  const secondsOf = async ({ pinned = 2, members = 3, replicationMin = -1, until = 'min' as 'min' | 'all', status = 'pinning' }) => {
+    const clock = new ManualClock()
+    const ids = Array.from({ length: members }, (_, number) => peerId(number))
+    const pin = { ...examplePin, replicationMin, replicationMax: -1, allocations: [] }
+    const parts: WaitParts = {
+      takedownOf: async () => undefined,
+      pinset: { get: async () => pin, watch: () => ({ [Symbol.dispose]: () => {} }) },
+      view: {
+        copy: async (peer, _pin, { signal } = {}) => {
+          if (ids.indexOf(peer) < pinned) return copyOf(peer)
+          await clock.sleep(500, { signal })
+          return clock.monotonicMs() < 20_000 ? ({ ...copyOf(peer), status } as Copy) : copyOf(peer)
+        }
+      },
+      clock,
+      members: () => ids.map(id => ({ id, name: id, ipfsId: id, ipfsAddresses: [], isAlive: true })),
+      requireState: () => {},
+      failover: noFailover,
+      readBarrier: async () => {}
+    }
+    await clock.settle(Array.fromAsync(waitForCopies(parts, pin.cid, { until })))
+    return Math.floor(clock.monotonicMs() / 1_000)
+  }
+  for (const wait of [{}, { replicationMin: 2 }, { status: 'pin_error' }]) assert.equal(await secondsOf(wait), 5)
+  for (const wait of [{ members: 4 }, { replicationMin: 3 }, { until: 'all' as const }]) assert.equal(await secondsOf(wait), 20)
+})

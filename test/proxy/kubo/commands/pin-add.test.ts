@@ -90,6 +90,20 @@ for (const [keepsTrying, stays] of [
   })
 }
 
+test('a pin that a majority has is not rolled back when its call times out', async () => {
+  const cluster = await testCluster()
+  await using kubo = await ScriptedKubo.start()
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  const { follow } = cluster
+  cluster.follow = async function* (...args) {
+    for await (const progress of follow(...args)) yield { ...progress, hasMajority: true }
+  }
+  const unpin = mock.method(cluster, 'unpin')
+  cluster.hold(cid)
+  await call(proxy, `pin/add?arg=${cid}&timeout=2s`)
+  assert.deepEqual([unpin.mock.callCount(), (await cluster.pinset()).has(cid)], [0, true])
+})
+
 test('a pin that times out gets the message of Kubo, and is rolled back', async () => {
   const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start()

@@ -1,0 +1,48 @@
+/** The calls of a pipeline. They carry only CIDs: blocks go over the carrier. 0.4.0 serves none of them. */
+import { z } from 'zod'
+import type { PeerId } from '../../src/types.ts'
+import { binaryCid, type Decoded, empty, endpoint, typed } from '../net/endpoint.ts'
+
+export const batchBlocksMax = 256
+
+const copied = z.object({
+  /** The blocks of the batch that the receiver has now, and their bytes. */
+  blocks: z.number(),
+  bytes: z.number(),
+  /** Those bytes that it has had to fetch. */
+  fetchedBytes: z.number(),
+  hasSenderFailed: z.boolean(),
+  /** At the receiver. The rest of the call's time is a round trip. */
+  tookMs: z.number()
+})
+
+export type Copied = Decoded<typeof copied>
+
+/** The receiver fetches those of the blocks that it lacks from the member `from`. The reads and writes have their own time limits. */
+export const copyBatch = endpoint('pipeline/copy', {
+  request: z.object({ from: typed<PeerId>(z.string()), cids: z.array(binaryCid).max(batchBlocksMax) }),
+  response: copied,
+  timeoutMs: null
+})
+
+/** See `LinkProbe.hasSpareRate`, for the link from the caller. */
+export const measureLink = endpoint('pipeline/link', { request: empty, response: z.boolean(), timeoutMs: 10_000 })
+
+/** Tells a receiver that the caller's pipeline brings the blocks of this root. */
+export const announceRoot = endpoint('pipeline/root', { request: binaryCid, response: empty, timeoutMs: 5_000 })
+
+/** How sure a member is that it has all of a pin, in ascending order. `sending`: it runs a pipeline for it. */
+export const supplies = ['none', 'likely', 'pinned', 'sending'] as const
+export type Supply = (typeof supplies)[number]
+
+export const askSupply = endpoint('pipeline/supply', { request: binaryCid, response: z.enum(supplies), timeoutMs: 2_000 })
+
+/**
+ * A long poll by which a holder joins the pipeline of a root, and stays in it. It returns what the holder has got so far, or `null` if no
+ * more will come. With `mayStart`, the member starts a pipeline from its own Kubo if it runs none.
+ */
+export const followRoot = endpoint('pipeline/follow', {
+  request: z.object({ root: binaryCid, mayStart: z.boolean() }),
+  response: z.object({ nodes: z.number(), bytes: z.number() }).nullable(),
+  timeoutMs: 5_000
+})

@@ -1,0 +1,64 @@
+/** Predicts the leaves into which Kubo's `add` cuts a file. They are nearly all of its bytes, and depend on few options. */
+import { hash } from 'node:crypto'
+import { blockCidOf, rawCodec, withCodec } from '../../../src/blocks/cids.ts'
+import { framed } from '../../../src/blocks/sections.ts'
+import type { Block } from '../../../src/blocks/types.ts'
+
+export interface LeafFormat {
+  readonly chunkBytes: number
+  /** `raw` leaves are the bare chunks. The others are UnixFS nodes, whose type depends on the layout. */
+  readonly kind: 'raw' | 'balanced' | 'trickle'
+}
+
+const dagPbCodec = 0x70
+const unixFsTypes = { trickle: 0, balanced: 2 } as const
+/** More than a UnixFS node has before and after its data. */
+const marginBytes = 16
+
+export class LeafCutter {
+  readonly #format: LeafFormat
+  readonly #onLeaf: (leaf: Block) => void
+  readonly #buffer: Buffer
+  #length = 0
+
+  /** @param onLeaf gets bytes that are valid only during the call */
+  constructor(format: LeafFormat, onLeaf: (leaf: Block) => void) {
+    this.#format = format
+    this.#onLeaf = onLeaf
+    this.#buffer = Buffer.allocUnsafeSlow(format.chunkBytes + 2 * marginBytes)
+  }
+
+  /** @param offset of the bytes in their file. A chunk whose beginning was not read is left out */
+  read(bytes: Buffer, offset: number): void {
+    const { chunkBytes } = this.#format
+    const missed = (offset - this.#length) % chunkBytes
+    for (let at = missed === 0 ? 0 : chunkBytes - missed; at < bytes.length; ) {
+      const copied = bytes.copy(this.#buffer, marginBytes + this.#length, at, at + chunkBytes - this.#length)
+      at += copied
+      this.#length += copied
+      if (this.#length === chunkBytes) this.endChunk()
+    }
+  }
+
+  /** Call it at the end of each file. */
+  endChunk(): void {
+    if (this.#length === 0) return
+    const { kind } = this.#format
+    const bytes = kind === 'raw' ? this.#buffer.subarray(marginBytes, marginBytes + this.#length) : this.#wrap(unixFsTypes[kind])
+    const multihash = Uint8Array.of(0x12, 32, ...hash('sha256', bytes, 'buffer'))
+    this.#length = 0
+    this.#onLeaf({ cid: blockCidOf(withCodec(kind === 'raw' ? rawCodec : dagPbCodec, multihash)), bytes })
+  }
+
+  /** Writes the protobuf fields of the node around the chunk. The libraries for them would copy it twice. */
+  #wrap(type: number): Buffer {
+    const length = this.#length
+    const varint = framed(new Uint8Array(), length)
+    const fileSize = Uint8Array.of(0x18, ...varint)
+    const typeAndData = Uint8Array.of(0x08, type, 0x12, ...varint)
+    const head = Uint8Array.of(0x0a, ...framed(typeAndData, length + fileSize.length))
+    this.#buffer.set(head, marginBytes - head.length)
+    this.#buffer.set(fileSize, marginBytes + length)
+    return this.#buffer.subarray(marginBytes - head.length, marginBytes + length + fileSize.length)
+  }
+}

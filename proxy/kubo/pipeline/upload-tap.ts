@@ -1,0 +1,102 @@
+/** Reads an upload on its way to Kubo, and gives its blocks to a pipeline once it proves to be large. It never changes or slows the upload. */
+import type { PipelineApi, PlannedPin, UploadPipeline } from '../../../src/api/upload-pipeline.ts'
+import type { Block } from '../../../src/blocks/types.ts'
+import { messageOf } from '../../../src/errors.ts'
+import { deadline } from '../../../src/runtime/lifetime.ts'
+import type { Log } from '../../../src/runtime/log.ts'
+import type { Cid } from '../../../src/types.ts'
+import { FormParts } from '../../http/form-parts.ts'
+import { ArchiveBlocks } from './archive-blocks.ts'
+import { LeafCutter, type LeafFormat } from './leaves.ts'
+
+export interface UploadTapParts {
+  readonly pipelines: PipelineApi
+  /** `undefined` if the leaves of this `add` cannot be predicted. */
+  readonly readLeafFormat: (signal: AbortSignal) => Promise<LeafFormat | undefined>
+  readonly log: Log
+}
+
+export interface TappedUpload extends PlannedPin {
+  readonly command: 'add' | 'dag/import'
+  readonly boundary: string
+}
+
+/** The blocks before this are left to `pin/add`, so that a small upload costs no hashing and no call. */
+const largeBytes = 2 << 20
+const headLengthMax = 8_192
+const settingsTimeoutMs = 5_000
+
+export class UploadTap implements Disposable {
+  readonly #parts: UploadTapParts
+  readonly #upload: TappedUpload
+  readonly #form: FormParts
+  readonly #add = (block: Block) => this.#pipeline?.add(block)
+  #bytes = 0
+  #isReading = true
+  #pipeline: UploadPipeline | undefined
+  #leaves: LeafCutter | undefined
+  #head = ''
+  /** The part that is passing, if it is a file. */
+  #file: { offset: number; readonly archive: ArchiveBlocks | undefined } | undefined
+
+  constructor(parts: UploadTapParts, upload: TappedUpload) {
+    this.#parts = parts
+    this.#upload = upload
+    this.#form = new FormParts(upload.boundary, {
+      onHead: bytes => (this.#head += bytes.toString('latin1', 0, headLengthMax - this.#head.length)),
+      onPart: () => this.#beginPart(),
+      onContent: bytes => this.#readContent(bytes),
+      onPartEnd: () => this.#leaves?.endChunk()
+    })
+  }
+
+  /** Call it with each piece of the form that Kubo gets. */
+  read(bytes: Buffer): void {
+    if (!this.#isReading || this.#pipeline?.isOpen === false) return
+    this.#form.read(bytes)
+    const wasLarge = this.#bytes >= largeBytes
+    this.#bytes += bytes.length
+    if (this.#bytes >= largeBytes && !wasLarge) void this.#open()
+  }
+
+  /** See `UploadPipeline.onRoot`. */
+  onRoot(cid: Cid): void {
+    this.#pipeline?.onRoot(cid)
+  }
+
+  [Symbol.dispose](): void {
+    this.#isReading = false
+    this.#pipeline?.[Symbol.dispose]()
+    this.#pipeline = undefined
+  }
+
+  /** Never rejects. */
+  async #open(): Promise<void> {
+    const { pipelines, readLeafFormat, log } = this.#parts
+    try {
+      this.#pipeline = await pipelines.open(this.#upload)
+      if (this.#pipeline === undefined || !this.#isReading) return this[Symbol.dispose]()
+      if (this.#upload.command === 'dag/import') return
+      const format = await readLeafFormat(deadline(settingsTimeoutMs))
+      if (format === undefined) return this[Symbol.dispose]()
+      this.#leaves = new LeafCutter(format, this.#add)
+    } catch (error) {
+      log.debug({ reason: messageOf(error) }, 'upload gets no pipeline')
+      this[Symbol.dispose]()
+    }
+  }
+
+  #beginPart(): void {
+    const isFile = !/^content-type:\s*(application\/(x-directory|symlink)|multipart\/)/im.test(this.#head)
+    this.#file = isFile ? { offset: 0, archive: this.#upload.command === 'add' ? undefined : new ArchiveBlocks() } : undefined
+    this.#head = ''
+  }
+
+  #readContent(bytes: Buffer): void {
+    if (this.#file === undefined) return
+    const { offset, archive } = this.#file
+    archive?.read(bytes, offset, this.#pipeline && this.#add)
+    this.#leaves?.read(bytes, offset)
+    this.#file.offset += bytes.length
+  }
+}

@@ -1,0 +1,198 @@
+/** Pipelines on real Kubos. The tests hold an upload open, and count bytes. `bench/links.ts` measures the time. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { request } from 'node:http'
+import { text } from 'node:stream/consumers'
+import { after, before, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Cid } from '../../src/types.ts'
+import { blockOf } from '../support/dags.ts'
+import type { KuboConfig } from '../support/kubo.ts'
+import { kuboClient } from '../support/kubo-client.ts'
+import { KuboWorld } from '../support/kubo-world.ts'
+import { freeBase } from '../support/ports.ts'
+import { Relay } from '../support/relay.ts'
+import { collect } from '../support/stream.ts'
+import { until } from '../support/until.ts'
+
+const mib = 1 << 20
+const owned = new AsyncDisposableStack()
+let world: KuboWorld
+
+before(async () => {
+  // Each Kubo is reached only through a slow relay.
+  const relay = owned.use(new Relay())
+  const swarmPorts: number[] = []
+  const open = (number: number) => relay.open(() => swarmPorts[number] ?? 0, { bytesPerSecond: 4 * mib })
+  const ports = await Promise.all([0, 1, 2].map(open))
+  const configure = (config: KuboConfig, number: number) => {
+    swarmPorts[number] = Number(String(config.Addresses?.Swarm).split('/').at(-1))
+    config.Addresses = { ...config.Addresses, Announce: [`/ip4/127.0.0.1/tcp/${ports[number]}`] }
+  }
+  // So is the peer of member 2.
+  const port = await freeBase(1)
+  const slowLink = {
+    CLUSTER_LISTENMULTIADDRESS: `/ip4/127.0.0.1/tcp/${port}`,
+    CLUSTER_ANNOUNCEMULTIADDRESS: `/ip4/127.0.0.1/tcp/${await relay.open(port, { bytesPerSecond: 4 * mib })}`
+  }
+  const ownVariables = (number: number) => (number === 2 ? slowLink : {})
+  world = owned.use(await KuboWorld.open({ peers: 3, configure, ownVariables, variables: { CLUSTER_METRICS_ENABLESTATS: 'true' } }))
+})
+after(() => owned.disposeAsync())
+
+const proxy = (call: string) => `${world.peer(0).proxy}/api/v0/${call}`
+const rest = (query = '') => `http://127.0.0.1:${world.peer(0).rest.split('/').at(-1)}/add?${query}`
+
+/** The MiB that members 1 and 2 receive in one way from now on. */
+async function meter(way: 'pipeline' | 'bitswap' = 'pipeline') {
+  const read = async (number: number) => {
+    const metrics = await (await fetch(`http://${world.peer(number).metrics}/metrics`)).text()
+    return Number(new RegExp(`^flotilla_copied_bytes_total{way="${way}"} (.*)`, 'm').exec(metrics)?.[1] ?? assert.fail(metrics)) / mib
+  }
+  const [one, two] = [await read(1), await read(2)]
+  return async () => [(await read(1)) - one, (await read(2)) - two] as const
+}
+
+/** Sends the content, but not the end of its form. */
+async function beginUpload(url: string, content: Buffer, token?: string) {
+  const headers = { 'content-type': 'multipart/form-data; boundary=edge-of-part', ...(token && { authorization: `Bearer ${token}` }) }
+  const call = request(url, { method: 'POST', headers, agent: false })
+  const answer = once(call, 'response')
+    .then(([response]) => text(response))
+    .catch(String)
+  call.write('--edge-of-part\r\nContent-Disposition: form-data; name="file"; filename="file"\r\n\r\n')
+  // On loopback the upload could be over before the peer has read the settings of its Kubo.
+  await new Promise(resolve => call.write(content.subarray(0, 2.1 * mib), resolve))
+  await sleep(1_000)
+  call.write(content.subarray(2.1 * mib))
+  const end = async (more: Buffer = Buffer.alloc(0)) => {
+    call.end(Buffer.concat([more, Buffer.from('\r\n--edge-of-part--\r\n')]))
+    return (/"((?:Qm|baf)\w+)"/.exec(await answer)?.[1] ?? assert.fail(await answer)) as Cid
+  }
+  return { end, abort: () => call.destroy() }
+}
+
+const upload = async (...call: Parameters<typeof beginUpload>) => (await beginUpload(...call)).end()
+
+/** Returns once both other members have blocks of an upload that has not ended. */
+async function beginCopied(url: string, content: Buffer = randomBytes(12 * mib), token?: string) {
+  const piped = await meter()
+  const begun = await beginUpload(url, content, token)
+  await until('both have blocks', async () => Math.min(...(await piped())) >= 3)
+  return begun
+}
+
+async function assertWhole(cid: Cid, holders = [0, 1, 2]) {
+  await until('the copies exist', async () => String(await world.holders(cid)) === String(holders), 90_000)
+  for (const number of holders) {
+    await using kubo = kuboClient(world.kubo(number).address, { timeoutMs: 60_000 })
+    assert.equal(await kubo.missing({ cid, mode: 'recursive' }), null)
+  }
+}
+
+async function restart(number: number, variables = {}) {
+  await world.kill(number)
+  await world.start(number, variables)
+  await until('all is well', async () => (await world.peer(0).client.overview()).problems.length === 0, 60_000)
+}
+
+const archive = async () => {
+  const [cid] = await world.content(1, { bytes: 12 * mib })
+  const bytes = await (await fetch(`${world.source.url}/api/v0/dag/export?arg=${cid}`, { method: 'POST' })).bytes()
+  await world.source.call('repo/gc')
+  return Buffer.from(bytes)
+}
+
+for (const [name, begin] of Object.entries({
+  add: () => beginCopied(proxy('add')),
+  'add with CIDv1 and large chunks': () => beginCopied(proxy('add?cid-version=1&chunker=size-1048576')),
+  'add with the trickle layout': () => beginCopied(proxy('add?trickle=true')),
+  'add with CIDv1 and no raw leaves': () => beginCopied(proxy('add?cid-version=1&raw-leaves=false')),
+  'dag/import': async () => beginCopied(proxy('dag/import'), await archive()),
+  'the upload of the REST API': () => beginCopied(rest())
+}))
+  test(`${name} is copied while it arrives, and Bitswap sends only its beginning`, async () => {
+    const fetched = await meter('bitswap')
+    await assertWhole(await (await begin()).end())
+    // Bitswap may get each block from both other members.
+    assert.ok(Math.max(...(await fetched())) < 8, `${await fetched()} MiB`)
+  })
+
+test('blocks that a holder has are not sent again', async () => {
+  const content = randomBytes(8 * mib)
+  await assertWhole(await upload(proxy('add'), content))
+  const piped = await meter()
+  await assertWhole(await upload(proxy('add'), content.fill(1, 6 * mib, 6 * mib + 100)))
+  for (const received of await piped()) assert.equal(received.toFixed(2), '0.25')
+})
+
+test("a customer's two copies go to the member that has received the blocks, and the third gets none", async () => {
+  const { token } = await world.peer(0).client.addToken('shop', { may: 'pin', prefix: 'shop/', bytesMax: 100 * mib, copiesMax: 2 })
+  for (const url of [proxy('add'), rest(), proxy('add'), rest()]) {
+    const piped = await meter()
+    const cid = await upload(url, randomBytes(5 * mib), token.reveal())
+    await collect(world.peer(0).client.follow(cid))
+    await assertWhole(cid, [0, ...(await piped()).flatMap((received, at) => (received > 0 ? [at + 1] : []))])
+    assert.equal((await world.holders(cid)).length, 2)
+  }
+})
+
+test('small uploads, unusual chunkers and uploads that pin nothing get no pipeline', async () => {
+  const piped = await meter()
+  for (const url of [proxy('add?pin=false'), proxy('add?only-hash=true'), rest('no-pin=true')]) await upload(url, randomBytes(7 * mib))
+  await assertWhole(await upload(proxy('add'), randomBytes(mib)))
+  await assertWhole(await upload(proxy('add?chunker=buzhash'), randomBytes(5 * mib)))
+  assert.deepEqual(await piped(), [0, 0])
+})
+
+test('a pin of what one member has is passed along if its link is slow', async () => {
+  const cid = await upload(`${world.peer(2).proxy}/api/v0/add?pin=false`, randomBytes(48 * mib))
+  const piped = await meter()
+  await world.peer(1).client.pin(cid)
+  await assertWhole(cid)
+  assert.ok((await piped())[0] > 8, `${await piped()} MiB`)
+})
+
+test('an upload that breaks off leaves no pin', async () => {
+  const pins = () => Promise.all(world.kubos.map(async kubo => (await kubo.call('pin/ls?type=recursive')).text))
+  const earlier = await pins()
+  ;(await beginCopied(proxy('add'))).abort()
+  await until('Kubo has ended the call', async () => !(await world.kubo(0).running()).includes('add'))
+  assert.deepEqual(await pins(), earlier)
+})
+
+test('a garbage collection in mid-upload costs no copy', async () => {
+  const begun = await beginCopied(proxy('add'))
+  assert.match((await world.kubo(1).call('repo/gc')).text, /Key/)
+  await assertWhole(await begun.end(randomBytes(4 * mib)))
+})
+
+test('a holder that is killed in mid-upload fails neither the call nor the other copies', async () => {
+  const begun = await beginCopied(proxy('add'))
+  await world.kill(1)
+  const cid = await begun.end(randomBytes(8 * mib))
+  assert.deepEqual(await world.holders(cid), [0, 2])
+  await restart(1)
+  await assertWhole(cid)
+})
+
+test('a member that has turned pipelines off gets its copy by Bitswap, and starts none', async () => {
+  await restart(1, { CLUSTER_FLOTILLA_PIPELINECOPIES: 'false' })
+  const piped = await meter()
+  await assertWhole(await upload(`${world.peer(1).proxy}/api/v0/add`, randomBytes(6 * mib)))
+  assert.deepEqual(await piped(), [0, 0])
+  await assertWhole(await upload(proxy('add'), randomBytes(8 * mib)))
+  assert.deepEqual((await piped()).map(Boolean), [false, true])
+})
+
+test('a denied block is not passed on', async () => {
+  const content = randomBytes(12 * mib)
+  const { cid } = blockOf(content.subarray(4 * mib, 5 * mib))
+  await world.peer(0).client.deny(cid, { reason: 'complaint' })
+  const piped = await meter()
+  const begun = await beginUpload(proxy('add?cid-version=1&chunker=size-1048576'), content)
+  await sleep(2_000)
+  begun.abort()
+  assert.deepEqual(await piped(), [0, 0])
+})

@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { UploadTap } from '../../../../proxy/kubo/pipeline/upload-tap.ts'
+import { carHeader } from '../../../../src/blocks/car.ts'
+import { sectionHead } from '../../../../src/blocks/sections.ts'
+import type { Block } from '../../../../src/blocks/types.ts'
+import { flawOf } from '../../../../src/blocks/verify.ts'
+import { openLog } from '../../../../src/runtime/log.ts'
+import { blockOf } from '../../../support/dags.ts'
+import fc from '../../../support/fast-check.ts'
+
+const log = openLog({ level: 'silent', name: 'test' })
+const chunkBytes = 16
+const partOf = (content: Uint8Array) =>
+  Buffer.concat([Buffer.from('\r\n--edge\r\nContent-Type: application/octet-stream\r\n\r\n'), content])
+const preamble = Buffer.alloc(2 << 20)
+const archiveOf = (blocks: readonly Block[]) => Buffer.concat([carHeader(), ...blocks.flatMap(block => [sectionHead(block), block.bytes])])
+const nearDelimiters = fc.array(fc.constantFrom('\r', '\n', '\r\n--edg', '\r\n\r\n', 'text'), { minLength: 1 })
+const contents = fc.array(nearDelimiters.map(words => Buffer.from(words.join(''))))
+const pieceBytes = fc.integer({ min: 1, max: 80 })
+
+/** The CIDs that reach the pipeline from a large upload that ends with these files. */
+async function tapped(command: 'add' | 'dag/import', files: readonly Uint8Array[], step: number) {
+  const cids: string[] = []
+  const add = (block: Block) => {
+    assert.equal(flawOf(block), undefined)
+    cids.push(block.cid)
+  }
+  const pipelines = { open: async () => ({ isOpen: true, add, onRoot() {}, [Symbol.dispose]() {} }) }
+  const readLeafFormat = async () => ({ chunkBytes, kind: 'raw' as const })
+  using tap = new UploadTap({ pipelines, log, readLeafFormat }, { command, boundary: 'edge', caller: undefined })
+  tap.read(preamble)
+  await nextTurn()
+  const form = Buffer.concat([...files.map(partOf), Buffer.from('\r\n--edge--\r\n')])
+  for (let at = 0; at < form.length; at += step) tap.read(form.subarray(at, at + step))
+  return cids
+}
+
+test('the leaves of files are found, however the form is split', () =>
+  fc.assert(
+    fc.asyncProperty(contents, pieceBytes, async (files, step) => {
+      const chunksOf = (file: Buffer) =>
+        Array.from({ length: Math.ceil(file.length / chunkBytes) }, (_, at) => file.subarray(at * chunkBytes, (at + 1) * chunkBytes))
+      assert.deepEqual(
+        await tapped('add', files, step),
+        files.flatMap(chunksOf).map(chunk => blockOf(chunk).cid)
+      )
+    }),
+    { seed: 1 }
+  ))
+
+test('a damaged archive gives only intact blocks, and does not affect the next one', () =>
+  fc.assert(
+    fc.asyncProperty(contents, pieceBytes, fc.array(fc.tuple(fc.nat(), fc.nat(255))), async (files, step, changes) => {
+      const blocks = files.map(bytes => blockOf(bytes))
+      const damaged = archiveOf(blocks)
+      for (const [at, byte] of changes) damaged[at % damaged.length] = byte
+      const cids = await tapped('dag/import', [damaged, archiveOf(blocks)], step)
+      assert.deepEqual(
+        cids.slice(cids.length - blocks.length),
+        blocks.map(({ cid }) => cid)
+      )
+    }),
+    { seed: 1, numRuns: 300 }
+  ))
