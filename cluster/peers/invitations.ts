@@ -46,15 +46,15 @@ export class Invitations implements Admissions {
 
   /** @throws ClusterError `older_peers`, `refused` if too many are open, `invalid`, `no_leader`, `not_ready` */
   async invite({ forMs = dayMs, peer, signal }: InviteOptions & Abortable = {}): Promise<MadeInvitation> {
-    const { self, consensus, capabilities, nowMs, time, requireState } = this.#parts
+    const { self, consensus, capabilities, time, requireState } = this.#parts
     requireState()
     if (!(forMs >= 1_000 && forMs <= validityMsMax)) throw invalid('an invitation is valid for at least a second and at most a year')
     if (peer !== undefined && consensus.members.some(({ id }) => id === peer)) throw refused(`peer ${peer} is a member already`)
     capabilities.require('invitations', 'a peer can be invited for itself')
     const token = randomBytes(tokenBytes)
     await time.awaitClocks({ signal })
-    const at = nowMs()
-    const invitation = { hash: hashOf(token), at, expireAt: time.latestMs() + Math.round(forMs), by: self, peer: peer ?? null }
+    const at = time.latestMs()
+    const invitation = { hash: hashOf(token), at, expireAt: at + Math.round(forMs), by: self, peer: peer ?? null }
     if ((await this.#change({ verb: 'invite', ...invitation }, { signal })) === 'full')
       throw refused('too many invitations are open: "flotilla peers revoke" ends those that are not needed')
     return { ...listed({ ...invitation, used: null }, at), token: new Secret<Uint8Array>(token) }

@@ -29,11 +29,15 @@ test("on etcd, a customer's minimum is not lowered for a sick member, and a pin 
     token: (await client.addToken('a', { prefix: 'a/', copiesMax: 3 })).token.reveal()
   })
   const [three, two, later] = (await world.content(3)) as [Cid, Cid, Cid]
-  const userAllocations = [await world.idOf(2)]
   const threeCopies = { replicationMin: 3, replicationMax: 3 }
 
+  // This puts a copy on peer-2 without naming it. A pin that was placed by hand would wait for it.
+  const spare = await world.idOf(1)
+  await client.setDuty(spare, 'cordoned')
   world.kubo(2).freeze()
-  await Promise.all([customer.pin(three, threeCopies), client.pin(two, { replicationMin: 2, replicationMax: 2, userAllocations })])
+  await client.pin(two, { replicationMin: 2, replicationMax: 2 })
+  await client.setDuty(spare, 'full')
+  await customer.pin(three, threeCopies)
 
   const waiting = Array.fromAsync(customer.follow(three, { signal: AbortSignal.timeout(hangMs) }))
   await assert.rejects(waiting, /needs 3 copies, but peer-2 gets no answer from its Kubo/)

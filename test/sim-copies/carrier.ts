@@ -8,15 +8,19 @@ import { whenAborted } from '../support/kubo-model/simulated-server.ts'
 /** Takes the time of the handshakes. `lost` aborts with the connection. */
 type Dial = (peer: PeerId, signal: AbortSignal | undefined) => Promise<{ carrier: ModelCarrier | undefined; lost: AbortSignal }>
 
-export class ModelCarrier {
-  readonly #dial: Dial
-  readonly #services = new Map<string, (stream: Duplex) => void>()
+type Accept = (stream: Duplex, caller: { from: PeerId }) => void
 
-  constructor(dial: Dial) {
+export class ModelCarrier {
+  readonly #self: PeerId
+  readonly #dial: Dial
+  readonly #services = new Map<string, Accept>()
+
+  constructor(self: PeerId, dial: Dial) {
+    this.#self = self
     this.#dial = dial
   }
 
-  serve(service: string, accept: (stream: Duplex) => void): Disposable {
+  serve(service: string, accept: Accept): Disposable {
     this.#services.set(service, accept)
     return { [Symbol.dispose]: () => this.#services.delete(service) }
   }
@@ -34,7 +38,7 @@ export class ModelCarrier {
       ends[1].destroy()
     })
     ends[1].once('close', () => ends[1].writableEnded || ends[0].destroy(refused(`${peer} has closed the stream`)))
-    accept(ends[1])
+    accept(ends[1], { from: this.#self })
     return ends[0]
   }
 }

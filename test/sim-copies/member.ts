@@ -70,7 +70,7 @@ export class Member {
     const life = this.#life.signal
     const clock = this.#clock(life)
     const name = `${this.id}-at-${world.agenda.now}`
-    this.#carrier = new ModelCarrier(async (to, signal) => {
+    this.#carrier = new ModelCarrier(this.id, async (to, signal) => {
       const connection = this.#connections.get(to)
       const other = world.members.find(({ id }) => id === to)
       if (connection === undefined || other === undefined || life.aborted) throw unreachable(to)

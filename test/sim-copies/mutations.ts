@@ -195,9 +195,9 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'counts-the-clock-of-an-absent-peer',
-    file: 'peers/roster',
-    line: 'this.isAlive(peer) ? monitor.of(peer) : undefined',
-    wrong: 'monitor.of(peer)'
+    file: 'health/cluster-time',
+    line: 'isConnected(peer)',
+    wrong: 'true'
   },
   // ---- others ----
   {

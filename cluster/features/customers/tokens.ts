@@ -90,14 +90,14 @@ export class Tokens {
 
   /** @throws ClusterError `older_peers`, `refused`, `invalid`, `no_leader`, `not_ready` */
   async add(name: string, { author, signal, ...options }: TokenOptions & Signed = {}): Promise<MadeToken> {
-    const { pinset, capabilities, nowMs, time, requireState, emit } = this.#parts
+    const { pinset, capabilities, time, requireState, emit } = this.#parts
     requireState()
     await time.awaitClocks({ signal })
     const { may = 'pin', prefix = '', forMs, pinsMax = null, bytesMax = null, copiesMax } = options
     const { secret, hash } = newSecret()
-    const createdAt = nowMs()
+    const createdAt = time.latestMs()
     const createdBy = (author?.name ?? '').slice(0, 200)
-    const expireAt = expiryOf(forMs ?? null, time.latestMs())
+    const expireAt = expiryOf(forMs ?? null, createdAt)
     const token = checkedToken({ name, hash, may, prefix, expireAt, pinsMax, bytesMax, copiesMax, createdAt, createdBy })
     capabilities.require('tokens', 'a token can be made')
     if (copiesMax !== undefined) capabilities.require('trash', 'the copies of a token can be limited')

@@ -143,7 +143,7 @@ test('a mistake is one sentence, and nothing is written', async () => {
 
 test('what the daemon would refuse is refused, by the name of its variable', async () => {
   await using folder = await temporaryFolder()
-  const { code, err } = await flotilla(['init'], folder, { CLUSTER_REPLICATIONFACTORMIN: '2' })
+  const { code, err } = await flotilla(['init'], folder, { CLUSTER_REPLICATIONFACTORMIN: '2', CLUSTER_REPLICATIONFACTORMAX: '1' })
   assert.equal(code, 1)
   assert.match(err, /^flotilla: the variable CLUSTER_REPLICATIONFACTORMIN is 2 and .*\n$/)
   await assert.rejects(readdir(folder.path), { code: 'ENOENT' })

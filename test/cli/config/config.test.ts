@@ -227,8 +227,8 @@ suite('variables go over the file', () => {
       /^the variable CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS is .*, expected an address without TLS/
     )
     assert.match(
-      refusal(file, { CLUSTER_REPLICATIONFACTORMIN: '2' }),
-      /^the variable CLUSTER_REPLICATIONFACTORMIN is 2 and service\.json: cluster\.replication_factor_max is -1, expected/
+      refusal({ cluster: { replication_factor_min: 1, replication_factor_max: 1 } }, { CLUSTER_REPLICATIONFACTORMIN: '2' }),
+      /^the variable CLUSTER_REPLICATIONFACTORMIN is 2 and service\.json: cluster\.replication_factor_max is 1, expected/
     )
   })
 

@@ -40,7 +40,7 @@ async function makeOlder(
   const rows = all.filter((_, position) => !isPartlyMoved || position % 2 === 0)
   const puts = rows.map(([key, value]): WriteOp => ({ type: 'put', key, value }))
   const writes: WriteOp[] = [...state.current.writes(puts.map(({ key }) => ({ type: 'delete', key }))), ...puts]
-  for (const name of ['p/applied', 'p/configuration']) writes.push({ type: 'delete', key: key(name) })
+  for (const name of ['p/applied', 'p/configuration', 'p/checksum']) writes.push({ type: 'delete', key: key(name) })
   if (format === 1) writes.push({ type: 'delete', key: key('p/hash') })
   const places: readonly (readonly [Uint8Array, unknown])[] = [
     [key('m/applied'), 1],

@@ -58,13 +58,13 @@ function cluster(first: Partial<Pin> = {}) {
     for (const _ of ['notices', 'acts']) await failover.worker.work(new AbortController().signal)
     return holders()
   }
-  const wait = async () => {
+  const wait = async (ms = 10_000) => {
     const stop = new AbortController()
     const outcome = Array.fromAsync(waitForCopies({ takedownOf: async () => undefined, ...parts, failover }, cid, stop)).then(
       steps => `${steps.at(-1)?.pinned} copies`,
       error => error.message
     )
-    for (let step = 0; step < 20; step++) await world.clock.advance(500)
+    for (let step = 0; step < ms / 500; step++) await world.clock.advance(500)
     stop.abort(new Error('still waiting'))
     return outcome
   }
@@ -151,7 +151,7 @@ test('a call moves the pin that it has just made, but watching an older pin move
   }
 })
 
-test('a pin on every peer waits for a slow or starting member, but not for an unavailable one, unless its minimum needs that', async () => {
+test('a pin on every peer waits briefly for a slow or starting member, but not for an unavailable one, unless its minimum needs that', async () => {
   for (const [state, replicationMin, outcome] of [
     [{}, -1, /still waiting/],
     [{ freeBytes: null }, -1, /still waiting/],
@@ -167,7 +167,7 @@ test('a pin on every peer waits for a slow or starting member, but not for an un
     const { world, states, wait } = cluster({ allocations: [], replicationMin, replicationMax: -1 })
     states.set(b, state)
     world.peer(b).lack(cid)
-    assert.match(await wait(), outcome, JSON.stringify(state))
+    assert.match(await wait(4_500), outcome, JSON.stringify(state))
   }
 })
 

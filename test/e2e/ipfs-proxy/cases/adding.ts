@@ -151,10 +151,11 @@ export function addingCases({ cars, folder, node, small, blocks }: Content): rea
       'pin=T',
       'pin=0',
       'pin=maybe',
-      'pin=true&cid-codec=dag-pb',
-      'pin=true&format=v0',
       'pin=true&mhtype=sha2-512&cid-base=base36'
     ].map(options => upload(`block/put?${options}`, [{ content: `block by ${options}` }])),
+    // These are dag-pb nodes with only data. Unlike Kubo, the proxy pins no block that cannot be decoded.
+    upload('block/put?pin=true&cid-codec=dag-pb', [{ content: '\n\x03one' }]),
+    upload('block/put?pin=true&format=v0', [{ content: '\n\x03two' }]),
     upload('block/put?pin=true', [{ content: 'pinned one' }, { content: 'pinned two' }]),
     upload('block/put?pin=true', [{ content: Buffer.alloc((2 << 20) + 1, 'b') }]),
     upload('dag/put', [{ content: '{"a":1}' }]),

@@ -66,7 +66,8 @@ export function commandCases({ small, large, folder, node, blocks }: Content): r
     call(`routing/provide?arg=${c}`, 'rest'),
     call('provide/stat', 'rest', 'body'),
     call('swarm/peers', 'rest'),
-    call('swarm/addrs', 'rest'),
+    // Kubo remembers the addresses that a peer dials to learn whether it has a swarm key.
+    call('swarm/addrs', 'rest', 'body'),
     call('swarm/addrs/local', 'rest', 'lines'),
     call('swarm/filters', 'rest'),
     call('swarm/peering/ls', 'rest'),
