@@ -22,24 +22,28 @@ let receiver: TestKubo
 let mute: TestKubo
 /** Of the receiver's peer. */
 let client: FlotillaClient
+let daemons: Daemons
 
 before(async () => {
   const start = async (configure?: (config: KuboConfig) => void) => owned.use(await TestKubo.start({ configure }))
   ;[source, receiver, mute] = await Promise.all([start(), start(), start(config => (config.Bitswap = { ServerEnabled: false }))])
-  const daemons = owned.use(await Daemons.open({ peers: 3 }))
-  for (const [number, { address, gateway }] of [source, mute, receiver].entries()) {
-    // With this time limit no `pin/add` is repeated during a test, so a block has to wake the call that waits for it.
-    const variables = { CLUSTER_IPFSHTTP_NODEMULTIADDRESS: address, CLUSTER_IPFSHTTP_PINTIMEOUT: '2h', CLUSTER_MDNSINTERVAL: '0s' }
-    const daemon = await daemons.start(
-      number,
-      { ...variables, CLUSTER_FLOTILLA_FOLLOWERINTERVAL: '2s' },
-      { gateway: `/ip4/127.0.0.1/tcp/${gateway}` }
-    )
-    await daemon.process.logs('ready')
-    client = daemon.client
-  }
+  daemons = owned.use(await Daemons.open({ peers: 3 }))
+  await join(0, source)
+  client = await join(1, receiver)
 })
 after(() => owned.disposeAsync())
+
+async function join(number: number, { address, gateway }: TestKubo): Promise<FlotillaClient> {
+  // With this time limit no `pin/add` is repeated during a test, so a block has to wake the call that waits for it.
+  const variables = { CLUSTER_IPFSHTTP_NODEMULTIADDRESS: address, CLUSTER_IPFSHTTP_PINTIMEOUT: '2h', CLUSTER_MDNSINTERVAL: '0s' }
+  const daemon = await daemons.start(
+    number,
+    { ...variables, CLUSTER_FLOTILLA_FOLLOWERINTERVAL: '2s' },
+    { gateway: `/ip4/127.0.0.1/tcp/${gateway}` }
+  )
+  await daemon.process.logs('ready')
+  return daemon.client
+}
 
 const clientOf = ({ address: api }: TestKubo) => owned.use(kuboClient(api, { timeoutMs: 60_000 }))
 const copyOf = async (cid: Cid) => [...(await client.status(cid, { local: true })).peers.values()][0]
@@ -108,6 +112,8 @@ test('a pin with a block above the limit fails with that reason, and the other s
 })
 
 test('a tree comes from a member whose Bitswap sends nothing', async () => {
+  // It joins only now, because a follower gets a published list from the Kubo of the leader.
+  await join(2, mute)
   const root = dags.tree(7, 2)
   await clientOf(mute).batches.write([...dags.below(root)], {})
   await client.pin(root, everywhere)

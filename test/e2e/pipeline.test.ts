@@ -37,12 +37,15 @@ before(async () => {
     CLUSTER_ANNOUNCEMULTIADDRESS: `/ip4/127.0.0.1/tcp/${await relay.open(port, { bytesPerSecond: 4 * mib })}`
   }
   const ownVariables = (number: number) => (number === 2 ? slowLink : {})
-  world = owned.use(await KuboWorld.open({ peers: 3, configure, ownVariables, variables: { CLUSTER_METRICS_ENABLESTATS: 'true' } }))
+  const variables = { CLUSTER_METRICS_ENABLESTATS: 'true', CLUSTER_FLOTILLA_LOGLEVEL: 'debug' }
+  world = owned.use(await KuboWorld.open({ peers: 3, configure, ownVariables, variables }))
 })
 after(() => owned.disposeAsync())
 
 const proxy = (call: string) => `${world.peer(0).proxy}/api/v0/${call}`
 const rest = (query = '') => `http://127.0.0.1:${world.peer(0).rest.split('/').at(-1)}/add?${query}`
+
+const logLines = (pattern: RegExp) => world.daemons.flatMap(({ process }) => process.output.split('\n')).filter(line => pattern.test(line))
 
 /** The MiB that members 1 and 2 receive in one way from now on. */
 async function meter(way: 'pipeline' | 'bitswap' = 'pipeline') {
@@ -62,9 +65,11 @@ async function beginUpload(url: string, content: Buffer, token?: string) {
     .then(([response]) => text(response))
     .catch(String)
   call.write('--edge-of-part\r\nContent-Disposition: form-data; name="file"; filename="file"\r\n\r\n')
+  const earlier = logLines(/large upload arrives/).length
+  call.write(content.subarray(0, 2.1 * mib))
   // On loopback the upload could be over before the peer has read the settings of its Kubo.
-  await new Promise(resolve => call.write(content.subarray(0, 2.1 * mib), resolve))
-  await sleep(1_000)
+  if (content.length < 2.1 * mib || /pin=|only-hash/.test(url)) await sleep(1_000)
+  else await until('the peer has decided', () => logLines(/large upload arrives/).length > earlier)
   call.write(content.subarray(2.1 * mib))
   const end = async (more: Buffer = Buffer.alloc(0)) => {
     call.end(Buffer.concat([more, Buffer.from('\r\n--edge-of-part--\r\n')]))
@@ -79,7 +84,10 @@ const upload = async (...call: Parameters<typeof beginUpload>) => (await beginUp
 async function beginCopied(url: string, content: Buffer = randomBytes(12 * mib), token?: string) {
   const piped = await meter()
   const begun = await beginUpload(url, content, token)
-  await until('both have blocks', async () => Math.min(...(await piped())) >= 3)
+  await until('both have blocks', async () => Math.min(...(await piped())) >= 3).catch(error => {
+    begun.abort()
+    assert.fail([error, ...logLines(/pipeline/i).slice(-5)].join('\n'))
+  })
   return begun
 }
 

@@ -83,6 +83,8 @@ export class UploadTap implements Disposable {
     } catch (error) {
       log.debug({ reason: messageOf(error) }, 'upload gets no pipeline')
       this[Symbol.dispose]()
+    } finally {
+      log.debug({ hasPipeline: this.#pipeline !== undefined }, 'large upload arrives')
     }
   }
 
