@@ -28,7 +28,7 @@ export class MemoryIo implements PeerIo {
   createNetwork(_parts: unknown, { identity, listen }: NetworkSettings): PeerNetwork {
     const { id } = identity
     const stopped = new AbortController()
-    const carrier = new ModelCarrier(async peer => this.#carriers.get(peer) ?? Promise.reject(unreachable(peer)))
+    const carrier = new ModelCarrier(id, async peer => this.#carriers.get(peer) ?? Promise.reject(unreachable(peer)))
     this.#carriers.set(id, { carrier, lost: stopped.signal })
     const rpc = this.#links.open(id)
     this.#rpcs.push(rpc)
