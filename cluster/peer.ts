@@ -3,7 +3,7 @@ import type { Duplex } from 'node:stream'
 import type { Access, ClusterApi } from '../src/api/cluster-api.ts'
 import type { ContentApi } from '../src/api/gateway.ts'
 import type { FailoverApi } from '../src/api/proxy-failover.ts'
-import type { PipelineApi } from '../src/api/upload-pipeline.ts'
+import type { UploadApi } from '../src/api/upload-pipeline.ts'
 import { messageOf } from '../src/errors.ts'
 import { diskFaultOf } from '../src/runtime/disk-fault.ts'
 import type { Abortable } from '../src/runtime/lifetime.ts'
@@ -27,7 +27,7 @@ export interface Peer extends ClusterApi, AsyncDisposable {
   readonly content: ContentApi
   /** The calls that the IPFS proxy uses. */
   readonly failover: FailoverApi
-  readonly pipelines: PipelineApi
+  readonly uploads: UploadApi
   /** How many pins this peer has requested from its Kubo, and how many requests failed. */
   pinRequests(): PinRequests
   /** How many corrupt or missing blocks this peer has replaced in its Kubo. */
@@ -90,7 +90,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
     access: features.accessTo(api),
     content: features.content,
     failover: core.content.failover,
-    pipelines: core.pipelines.uploads,
+    uploads: core.pipelines.uploads,
     copiedBytes: async () => ({
       ...core.content.blocks.fetchedBytes,
       pipeline: core.pipelines.receiver.fetchedBytes,

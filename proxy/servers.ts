@@ -2,7 +2,7 @@
 import type { Access, ClusterApi } from '../src/api/cluster-api.ts'
 import type { ContentApi } from '../src/api/gateway.ts'
 import type { FailoverApi } from '../src/api/proxy-failover.ts'
-import type { PipelineApi } from '../src/api/upload-pipeline.ts'
+import type { UploadApi } from '../src/api/upload-pipeline.ts'
 import { messageOf } from '../src/errors.ts'
 import type { Log } from '../src/runtime/log.ts'
 import { parseMultiaddr } from '../src/text/codec.ts'
@@ -47,13 +47,13 @@ interface ServersParts
   readonly access: Access
   readonly content: ContentApi
   readonly failover: FailoverApi
-  readonly pipelines: PipelineApi
+  readonly uploads: UploadApi
   readonly log: Log
 }
 
 /** @throws ClusterError `cannot_start` if one cannot listen. Nothing is left open then. */
 export async function openServers(
-  { api, access, content, failover, pipelines, log, serveHttp, pinRequests, repairedBlocks, copiedBytes, trashSize }: ServersParts,
+  { api, access, content, failover, uploads, log, serveHttp, pinRequests, repairedBlocks, copiedBytes, trashSize }: ServersParts,
   settings: ServersSettings
 ): Promise<Servers> {
   await using opened = new AsyncDisposableStack()
@@ -61,7 +61,7 @@ export async function openServers(
   const metrics = settings.metrics
     ? new (await import('./metrics/metrics.ts')).Metrics({ api, pinRequests, repairedBlocks, copiedBytes, trashSize })
     : undefined
-  const served = { api, access, content, pipelines, log, metrics }
+  const served = { api, access, content, uploads, log, metrics }
   const metricsServer: OpenServer | null = opened.use(
     settings.metrics && metrics ? await openMetricsServer({ metrics, log }, settings.metrics) : null
   )

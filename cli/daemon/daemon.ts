@@ -208,7 +208,7 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
         access: peer.access,
         content: peer.content,
         failover: peer.failover,
-        pipelines: peer.pipelines,
+        uploads: peer.uploads,
         copiedBytes: () => peer.copiedBytes(),
         log,
         trashSize: () => peer.trashSize(),

@@ -178,12 +178,12 @@ export const settleContent = endpoint('copies/settle', {
   timeoutMs: contentMs + 10_000
 })
 
+const measurements = z.array(z.union([z.int().nonnegative(), z.literal('measuring')]).nullable())
+
 /** The measured bytes of pins that the peer's Kubo has; see `Measurement`. */
-export const measureCopies = endpoint('copies/sizes', {
-  request: pinsToFind,
-  response: z.array(z.union([z.int().nonnegative(), z.literal('measuring')]).nullable()),
-  timeoutMs: 5_000
-})
+export const measureCopies = endpoint('copies/sizes', { request: pinsToFind, response: measurements, timeoutMs: 5_000 })
+/** The same, but for a large pin the size that it states is enough. 0.4.0 does not serve it. */
+export const estimateCopies = endpoint('copies/stated-sizes', { request: pinsToFind, response: measurements, timeoutMs: 5_000 })
 
 /** Those of the pins of which the peer has an intact copy by its records, holder or not. 0.3.0 does not serve it. */
 export const listRecorded = endpoint('copies/recorded', {

@@ -13,6 +13,7 @@ import {
   type Exception,
   type Exceptions,
   type ExceptionsQuery,
+  estimateCopies,
   listExceptions,
   listManual,
   listRecorded,
@@ -96,6 +97,7 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
 
   copyReplaced.serve(rpc, error => tracker.onReplaced(error).then(() => null))
   measureCopies.serve(rpc, pins => parts.sizes.measured(pins))
+  estimateCopies.serve(rpc, pins => parts.sizes.measured(pins, { isExact: false }))
 
   function operations({ statuses }: ExceptionsQuery) {
     const entries: Exception[] = []

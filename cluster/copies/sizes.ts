@@ -77,15 +77,19 @@ export class Sizes {
     return pins.map((pin, at) => sizes[at] ?? stated(pin))
   }
 
-  /** Measures the pins that Kubo has, whatever their size. */
-  async measured(pins: readonly KuboPin[]): Promise<readonly Measurement[]> {
-    const known = await this.#known(pins)
+  /** Measures the pins that Kubo has. @param options.isExact `false`: for a large one, the size that it states is enough */
+  async measured(pins: readonly KuboPin[], { isExact = true } = {}): Promise<readonly Measurement[]> {
+    const read = async () => {
+      const sizes = await this.#known(pins)
+      return isExact ? sizes : pins.map((pin, at) => sizes[at] ?? this.#statedIfLarge(pin))
+    }
+    const known = await read()
     const isMissing = await Promise.all(pins.map(({ cid }, at) => known[at] === null && this.#parts.isRecorded(cid)))
     const missing = pins.filter((_, at) => isMissing[at])
     if (missing.length === 0) return known
-    await this.#enqueue(missing, { isExact: true, waitMs: measureWaitMs })
+    await this.#enqueue(missing, { isExact, waitMs: measureWaitMs })
     const isRunning = pins.map(pin => this.#jobs.has(nameOf(pin)))
-    return (await this.#known(pins)).map((size, at) => size ?? (isRunning[at] ? 'measuring' : null))
+    return (await read()).map((size, at) => size ?? (isRunning[at] ? 'measuring' : null))
   }
 
   /**
@@ -133,6 +137,11 @@ export class Sizes {
 
   async #known(pins: readonly KuboPin[]): Promise<readonly (number | null)[]> {
     return (await this.#parts.store.getMany(pins.map(rowOf))).map(value => (value === undefined ? null : numberOf('', value)))
+  }
+
+  #statedIfLarge({ cid, mode }: KuboPin): number | null {
+    const stated = (mode === 'recursive' && this.#stated.get(cid)) || 0
+    return stated > largeBytes ? Math.min(stated, Number.MAX_SAFE_INTEGER) : null
   }
 
   #statedHere(cid: Cid, { signal }: Abortable): Promise<number | null> {

@@ -24,6 +24,8 @@ export interface WaitParts {
   readonly requireState: () => void
   /** Resolves when this peer has applied all that any peer has acknowledged. */
   readonly readBarrier: (options: Abortable) => Promise<void>
+  /** See `upkeep/holder-grace.ts`. */
+  readonly grace: { applies(peer: PeerId, cid: Cid, seenMs: number): boolean }
   /** See `upkeep/failover.ts`. */
   readonly failover: {
     hasJustChanged(cid: Cid): boolean
@@ -56,6 +58,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
   const copies = new Map<PeerId, Copy>()
   /** The holders that were seen without their copies. */
   const unfinished = new Set<PeerId>()
+  const work = new SeenWork(clock)
   const changed = new Wakeup()
   const wake = () => changed.wake()
   /** Resolves when the caller has consumed the latest progress. */
@@ -72,6 +75,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
       known = fingerprint(copy)
       // The fingerprint of a stalled fetch stays the same, but its error says for how long.
       copies.set(peer, copy)
+      work.note(peer, copy)
       if (operationStatuses.has(copy.status)) unfinished.add(peer)
       if (isChanged) {
         wake()
@@ -98,6 +102,13 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
     return isMoved
   }
 
+  /** A holder that is waited for counts like a cordoned one: it fails no call, and delays only one that needs its copy. */
+  const withGrace = (peer: KnownPeer): KnownPeer => {
+    const { id, unavailable } = peer
+    const isWaitedFor = unavailable?.isSick && parts.grace.applies(id, cid, work.fetchedMsOf(id))
+    return isWaitedFor ? { ...peer, unavailable: { ...unavailable, isSick: false } } : peer
+  }
+
   using _agreed = pinset.watch(cid, wake)
   using _timer = clock.every(progressMs, wake)
   signal?.addEventListener('abort', wake)
@@ -119,7 +130,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
       }
       if (pin === undefined) throw (await parts.takedownOf(cid)) ?? new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned`)
       const all = members()
-      const holders = all.filter(({ id }) => holds(id, pin))
+      const holders = all.filter(({ id }) => holds(id, pin)).map(withGrace)
       const lacksHolders = isUnderReplicated(pin, kubosOf(all)) || exceedsCluster(pin, all)
       if (staysUnderReplicated(lacksHolders)) throw tooFewHolders(pin, all)
       for (const { id } of holders) if (!polls.has(id)) polls.set(id, startPoll(id, pin))
@@ -140,6 +151,31 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
     limit.abort(ended)
     consumed.resolve()
     await Promise.all(polls.values())
+  }
+}
+
+/** For how long a wait has seen blocks arrive. This also covers a holder whose copy is complete, which its reports do not name. */
+class SeenWork {
+  readonly #clock: Clock
+  /** The most blocks of each holder that has any. */
+  readonly #nodes = new Map<PeerId, number>()
+  #firstMs: number | undefined
+  #fetchedMs = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  note(peer: PeerId, { status, progress }: Copy): void {
+    if (status === 'pinned') this.#nodes.set(peer, Number.POSITIVE_INFINITY)
+    if (progress === null || progress.nodes <= (this.#nodes.get(peer) ?? 0)) return
+    this.#nodes.set(peer, progress.nodes)
+    this.#firstMs ??= this.#clock.monotonicMs()
+    this.#fetchedMs = this.#clock.monotonicMs() - this.#firstMs
+  }
+
+  fetchedMsOf(peer: PeerId): number {
+    return this.#nodes.has(peer) ? this.#fetchedMs : 0
   }
 }
 

@@ -5,7 +5,7 @@ import type { Log } from '../../src/runtime/log.ts'
 import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import type { KuboIdentity } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import type { KuboSpace } from '../tracker/fetch-monitor.ts'
+import type { KuboSpace } from '../tracker/space-guard.ts'
 
 export interface InformerParts {
   readonly kubo: Pick<Kubo, 'id' | 'space' | 'diskSpace'>

@@ -94,6 +94,8 @@ const shape = z.object({
   counts: z.object({ queued: z.number(), pinning: z.number(), failed: z.number(), unpinning: z.number(), pinned: z.number() }),
   /** What it has fetched since its queue was last empty. Absent unless that is some seconds ago. */
   fetching: transfer.optional(),
+  /** The unfinished copies that have taken it longest, each with the milliseconds in which blocks arrived. */
+  longFetches: z.array(z.tuple([z.string(), z.number()])).optional(),
   /** The copies that its Kubo keeps only for the trash, their size, and how many have no known size. */
   held: z.object({ copies: z.number(), bytes: z.number(), unsized: z.number() }).optional(),
   /** Whether its Kubo had a `swarm.key` when it last answered. */

@@ -24,6 +24,13 @@ const ref = z.object({ Ref: z.string(), Err: z.string() })
 /** `Extra` is the record in base64. */
 const routingValue = z.object({ Extra: z.string() })
 
+export interface ReadOptions extends Abortable {
+  /** Only if Kubo has the block already. */
+  readonly isOffline?: boolean
+  /** The time limit. */
+  readonly ms?: number
+}
+
 export class Blocks {
   readonly #transport: Pick<Transport, 'bytes' | 'stream' | 'parse'>
 
@@ -31,17 +38,17 @@ export class Blocks {
     this.#transport = transport
   }
 
-  /** @param options.isOffline only if Kubo has the block already @throws ClusterError `timeout`, `kubo_error`, `kubo_unreachable` */
-  get(cid: Cid, { bytesMax, isOffline = false, signal }: { bytesMax: number; isOffline?: boolean } & Abortable): Promise<Uint8Array> {
+  /** @throws ClusterError `timeout`, `kubo_error`, `kubo_unreachable` */
+  get(cid: Cid, { bytesMax, isOffline = false, ms = blockMs, signal }: { bytesMax: number } & ReadOptions): Promise<Uint8Array> {
     // Bitswap would never bring an empty block.
     if (!isOffline && isEmptyBlock(cid)) return Promise.resolve(new Uint8Array())
-    return this.#transport.bytes(`block/get?arg=${cid}${isOffline ? '&offline=true' : ''}`, { bytesMax, signal: deadline(blockMs, signal) })
+    return this.#transport.bytes(`block/get?arg=${cid}${isOffline ? '&offline=true' : ''}`, { bytesMax, signal: deadline(ms, signal) })
   }
 
   /** The bytes of a block. Fetches it like {@link get}. */
-  async size(cid: Cid, { isOffline = false, signal }: { isOffline?: boolean } & Abortable): Promise<number> {
+  async size(cid: Cid, { isOffline = false, ms = blockMs, signal }: ReadOptions): Promise<number> {
     if (!isOffline && isEmptyBlock(cid)) return 0
-    const options = { bytesMax: answerBytesMax, signal: deadline(blockMs, signal) }
+    const options = { bytesMax: answerBytesMax, signal: deadline(ms, signal) }
     const answer = await this.#transport.bytes(`block/stat?arg=${cid}${isOffline ? '&offline=true' : ''}`, options)
     return this.#transport.parse(Buffer.from(answer).toString(), stat).Size
   }

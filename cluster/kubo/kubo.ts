@@ -5,7 +5,6 @@
  * @see https://docs.ipfs.tech/reference/kubo/rpc/
  */
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { isEmptyBlock } from '../../src/blocks/verify.ts'
 import { isFault, refused } from '../../src/errors.ts'
@@ -21,9 +20,11 @@ import { BlockReplacer } from './block-replacer.ts'
 import { Blocks } from './blocks.ts'
 import { CopyChecker } from './copy-checker.ts'
 import { type Damage, notProvided, unreadable } from './copy-errors.ts'
+import { DagDifferences } from './dag-differences.ts'
 import { Names } from './kubo-names.ts'
 import { type KuboPin, type NamedPin, nameInKubo } from './kubo-pin.ts'
 import { LocalBlocks, linksIn } from './local-blocks.ts'
+import { PinLock } from './pin-lock.ts'
 import { Providing } from './providing.ts'
 import { StallTimeout } from './stall-timeout.ts'
 import { Swarm } from './swarm.ts'
@@ -41,6 +42,11 @@ interface FetchOptions extends Abortable {
   readonly onProgress?: ((progress: FetchProgress) => void) | undefined
 }
 
+interface PinOptions extends FetchOptions {
+  /** Asked when no block has arrived for a while. The time limits apply only once it says no. */
+  readonly isWorthWaiting?: () => boolean
+}
+
 /** One call that fetches blocks. It must end after `idleMs` without progress. */
 type Attempt = (idleMs: number, onProgress: (progress: FetchProgress) => void) => Promise<unknown>
 
@@ -56,6 +62,7 @@ const cidText = z.string().transform(parseCid)
 /** Kubo's responses. It leaves out numbers that are 0. */
 const schemas = {
   pinAdd: z.object({ Pins: z.array(z.string()).nullish(), Progress: z.number().nullish(), Bytes: z.number().nullish() }),
+  pinUpdate: z.object({ Pins: z.array(z.string()).min(1) }),
   pinLookup: z.object({ Keys: z.record(z.string(), z.object({ Name: z.string().nullish() })) }),
   pinListLine: z.object({ Cid: cidText, Name: z.string().nullish() }),
   dagStatLine: z.object({
@@ -88,12 +95,11 @@ const statCommands = { direct: 'block/stat', recursive: 'dag/stat' } as const
 /** Type of the routing events that name providers (go-libp2p, routing.QueryEventType). */
 const providerEvent = 4
 const providersMax = 20
+const timerMsMax = 2 ** 31 - 1
 /** A Kubo that lacks this option ignores it, and announces no pin at once anyway. */
 const quietly = '&fast-provide-root=false'
-/** The identity CID without content. It needs no block. */
-const emptyCid = 'bafkqaaa'
-/** While the pin lock is free, Kubo answers the probe within milliseconds. */
-const lockProbeMs = 1_000
+/** A repeated call that takes longer to read the stored blocks reports them, so that it does not look stalled. */
+const rereadMs = 2_000
 /** A Kubo that needs longer to name its id counts as frozen. Calls on other members wait for it until then. */
 const heartbeatTimeoutMs = 4_000
 /** Created once: capturing a stack takes longer than the rest of the list. */
@@ -106,14 +112,14 @@ export class Kubo implements AsyncDisposable {
   readonly localBlocks: LocalBlocks
   readonly replacer: BlockReplacer = new BlockReplacer(this)
   readonly checker: CopyChecker = new CopyChecker(this)
+  readonly differences: DagDifferences
+  readonly pinLock: PinLock
   readonly names: Names
   readonly swarm: Swarm
   readonly providing: Providing
   readonly #settings: KuboSettings
   readonly #transport: Transport
   readonly #pinRequests = { asked: 0, failed: 0 }
-  /** The call that waits for the pin lock. It has no time limit, because an aborted call would stay in Kubo's queue. */
-  #lockProbe: Promise<boolean> | null = null
   #version: { readonly value: string | null; readonly readMs: number } | undefined
 
   constructor(settings: KuboSettings) {
@@ -123,6 +129,8 @@ export class Kubo implements AsyncDisposable {
     this.blocks = new Blocks(this.#transport)
     this.batches = new BlockBatches(this.#transport, options => this.#mayCrash(options))
     this.localBlocks = new LocalBlocks(this.#transport)
+    this.differences = new DagDifferences(this, settings.pinTimeoutMs)
+    this.pinLock = new PinLock(this.#transport, () => this.id())
     this.names = new Names(this.#transport)
     this.swarm = new Swarm(this.#transport)
     this.providing = new Providing(this.#transport)
@@ -143,7 +151,7 @@ export class Kubo implements AsyncDisposable {
    *
    * @throws ClusterError `timeout` if no block arrives
    */
-  pin(pin: NamedPin, { signal, onProgress }: FetchOptions = {}): Promise<void> {
+  pin(pin: NamedPin, { signal, onProgress, isWorthWaiting }: PinOptions = {}): Promise<void> {
     const label = pin.name === '' ? '' : `&name=${encodeURIComponent(nameInKubo(pin.name))}`
     const path = `pin/add?arg=${pin.cid}&recursive=${pin.mode === 'recursive'}&progress=true${label}${pin.isQuiet ? quietly : ''}`
     const attempt: Attempt = async (idleMs, report) => {
@@ -159,7 +167,7 @@ export class Kubo implements AsyncDisposable {
         return true
       }
       // A pin that has read a node holds the lock already. A garbage collection may wait for this very pin, which must time out then.
-      const shouldKeepWaiting = async () => last.nodes === 0 && (await this.isHoldingPins())
+      const shouldKeepWaiting = async () => (last.nodes === 0 ? this.isHoldingPins() : (isWorthWaiting?.() ?? false))
       await this.#transport.call({ path, onLine, idleMs, signal, shouldKeepWaiting })
       if (!isPinned) throw badResponse('Kubo ended the pin without saying that it is pinned')
     }
@@ -186,6 +194,20 @@ export class Kubo implements AsyncDisposable {
     })
     await this.#countPins(cids.length, signal, call)
     return bytes
+  }
+
+  /**
+   * Pins a new version under the name of the pin `from`, which stays. Kubo reads only the blocks in which they differ, and reports no
+   * progress, so fetch these first.
+   *
+   * @param options.readMs the time that Kubo may need to read them
+   */
+  update(from: Cid, { cid, isQuiet }: NamedPin, { readMs, signal }: { readonly readMs: number } & Abortable): Promise<void> {
+    const path = `pin/update?arg=${from}&arg=${cid}&unpin=false${isQuiet ? quietly : ''}`
+    const idleMs = Math.min(timerMsMax, this.#settings.pinTimeoutMs + readMs)
+    const call = this.#transport.call({ path, idleMs, signal, mayTakeLong: true, shouldKeepWaiting: () => this.isHoldingPins() })
+    const confirm = (text: string) => this.#transport.parse(text, schemas.pinUpdate)
+    return this.#countPins(1, signal, call.then(confirm))
   }
 
   /** Removes a pin from Kubo. Succeeds if there is none. */
@@ -248,25 +270,9 @@ export class Kubo implements AsyncDisposable {
     }
   }
 
-  /**
-   * Whether Kubo answers, but its pin lock blocks all pins and unpins. That is so while it collects garbage, and while a collection waits for
-   * a running pin to end. Kubo's API does not report every collection, so the lock is probed by updating a pin to itself, which changes
-   * nothing. Never rejects.
-   */
-  async isHoldingPins(): Promise<boolean> {
-    const probe = (this.#lockProbe ??= this.#transport
-      .call({ path: `pin/update?arg=${emptyCid}&arg=${emptyCid}&fast-provide-root=false` })
-      // Usually Kubo says that there is no such pin.
-      .catch(() => {})
-      .then(() => {
-        this.#lockProbe = null
-        return false
-      }))
-    if (!(await Promise.race([probe, sleep(lockProbeMs, true, { ref: false })]))) return false
-    return this.id().then(
-      () => this.#lockProbe === probe,
-      () => false
-    )
+  /** See {@link PinLock.isBlocked}. */
+  isHoldingPins(): Promise<boolean> {
+    return this.pinLock.isBlocked()
   }
 
   /**
@@ -476,6 +482,7 @@ export class Kubo implements AsyncDisposable {
     const { pinTimeoutMs } = this.#settings
     const timeout = new StallTimeout(pinTimeoutMs)
     let nodesMax = 0
+    let calledMs = 0
     let lastProgressMs = 0
     const report = (progress: FetchProgress) => {
       const nowMs = performance.now()
@@ -484,12 +491,13 @@ export class Kubo implements AsyncDisposable {
         nodesMax = progress.nodes
         timeout.onBlock(nowMs - lastProgressMs)
         onProgress?.(progress)
-      }
+      } else if (nowMs - calledMs >= rereadMs) onProgress?.(progress)
       lastProgressMs = nowMs
     }
     for (;;) {
       const idleMs = timeout.nextMs
-      lastProgressMs = performance.now()
+      calledMs = performance.now()
+      lastProgressMs = calledMs
       try {
         await attempt(idleMs, report)
         return

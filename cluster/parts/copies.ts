@@ -12,9 +12,11 @@ import { isUndecodable } from '../kubo/decodable.ts'
 import type { Pins } from '../pins/pins.ts'
 import { holds } from '../placement/allocator.ts'
 import { GarbageCollector } from '../repositories/garbage-collector.ts'
+import { GcAdmission } from '../repositories/gc-admission.ts'
 import { GcSessions } from '../repositories/gc-sessions.ts'
 import { Repositories } from '../repositories/repositories.ts'
 import { Failover } from '../upkeep/failover.ts'
+import { HolderGrace } from '../upkeep/holder-grace.ts'
 import type { LowerLayers } from './lower-layers.ts'
 import type { PeersParts } from './peers.ts'
 
@@ -22,7 +24,7 @@ export type CopiesParts = ReturnType<typeof buildCopies>
 
 export function buildCopies(
   { self, clock, network: rpc, pinset, agreed, ipfs, tasks, later, features, monitor, emit, log }: LowerLayers,
-  { roster, candidates }: PeersParts,
+  { roster, candidates, duties }: PeersParts,
   pins: Pick<Pins, 'setHolders'>
 ) {
   const { consensus, members, requireState, isLeader } = agreed
@@ -32,10 +34,19 @@ export function buildCopies(
   const statuses = new PinStatuses(reader)
   const recovery = new Recovery({ rpc, pinset, tracker, statuses, members })
   const readBarrier = (options: Abortable) => consensus.readBarrier(options)
-  const failover = new Failover({ ...reader, pins, candidates, lastReport: peer => monitor.of(peer), isLeader, emit, log })
+  const grace = new HolderGrace({
+    longFetchesOf: peer => (peer === self ? tracker.partial.reportSection : monitor.of(peer)?.report.longFetches) ?? [],
+    dutyOf: peer => duties.of(peer),
+    graceMsMax: ipfs.graceMsMax,
+    clock
+  })
+  const failover = new Failover({ ...reader, grace, pins, candidates, lastReport: peer => monitor.of(peer), isLeader, emit, log })
   const takedownOf = (cid: Cid) => features.parts.hooks.denials.takedownOf({ cid, mode: 'recursive' })
-  const waitParts = { ...reader, readBarrier, failover, takedownOf }
+  const waitParts = { ...reader, readBarrier, failover, grace, takedownOf }
+  const isReceiving = () => later.parts.pipelines.receiver.isBusy
   const collection = new GarbageCollector({
+    admission: new GcAdmission({ pinLock: kubo.pinLock, tracker, isReceiving, clock }),
+    clock,
     kubo,
     tracker,
     pinset,
@@ -53,6 +64,7 @@ export function buildCopies(
     statuses,
     recovery,
     failover,
+    grace,
     wait: (cid: Cid, options?: WaitOptions) => waitForCopies(waitParts, cid, options),
     measure: (some: readonly Pin[], options?: MeasureOptions) => sizesAtHolders({ rpc, members: reader.members }, some, options),
     lost: new LostPins({ ...reader, tracker, isLost, members, onChange: () => later.parts.reporter.schedule() }),

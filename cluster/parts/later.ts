@@ -37,7 +37,11 @@ export interface LaterParts {
   readonly memberBlocks: MemberBlocks
   readonly memberKubos: MemberKubos
   /** The tracker waits for pipelines, and `Pins` prefers their receivers, which it has chosen. */
-  readonly pipelines: { readonly holder: Pipelines; readonly source: Pick<PipelineSource, 'receiversOf'> }
+  readonly pipelines: {
+    readonly holder: Pipelines
+    readonly source: Pick<PipelineSource, 'receiversOf'>
+    readonly receiver: { readonly isBusy: boolean }
+  }
 }
 
 /** What the core knows of the features, which are built from it. */

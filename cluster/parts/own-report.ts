@@ -48,6 +48,7 @@ export function ownReport(
   const problems = episodes.reportSection
   const stray = strayError()
   const { fetching, kuboFailure } = tracker
+  const longFetches = tracker.partial.reportSection
   const counted = agreed.isLeader() ? shortPins.own : undefined
   const restoring = repinner.reportSection
   const { pinning, queued, failed, unpinning, pinned, held } = tracker.counts()
@@ -74,6 +75,7 @@ export function ownReport(
     arrivals: arrivals.sequence,
     counts: { pinning, queued, failed, unpinning, pinned },
     ...(fetching && { fetching }),
+    ...(longFetches && { longFetches }),
     ...(kuboFailure && { kuboFailure: { code: kuboFailure.code, text: kuboFailure.text } }),
     ...(held && { held }),
     ...(lost.reportSection && { lost: lost.reportSection }),

@@ -56,6 +56,7 @@ export function buildUpkeep(lower: LowerLayers, { peers, pins, copies }: { peers
       {
         ...shared,
         view: copies.view,
+        measure: copies.measure,
         rpc: lower.network,
         dutyOf: peer => peers.duties.of(peer),
         nameOf: peer => nameOf(roster.peers, peer),

@@ -1,7 +1,8 @@
 /** Builds the three roles that a peer has in pipelines. With the setting off it has none, and the others treat it like an older peer. */
-import type { PipelineApi, PlannedPin } from '../../src/api/upload-pipeline.ts'
+import type { PlannedPin, UploadApi } from '../../src/api/upload-pipeline.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
+import { UploadSpace } from '../content/upload-space.ts'
 import type { Pins } from '../pins/pins.ts'
 import { PipelineHolder } from '../pipeline/holder.ts'
 import { LinkProbe } from '../pipeline/link-probe.ts'
@@ -34,6 +35,11 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content }: { p
       return []
     }
   }
-  const uploads: PipelineApi = { open: async upload => (settings.hasPipelines ? source.openUpload(await receiversOf(upload)) : undefined) }
+  const otherMembers = () => peers.candidates().filter(({ id }) => id !== rpc.self)
+  const space = new UploadSpace({ kubo, space: () => ipfs.informer.watchSpace(), fetches: ipfs.tracker.spaceGuard, otherMembers })
+  const uploads: UploadApi = {
+    openPipeline: async upload => (settings.hasPipelines ? source.openUpload(await receiversOf(upload)) : undefined),
+    watchDisk: async port => (port === 'proxy' && settings.proxyKubo !== null ? undefined : space.watch())
+  }
   return { source, receiver, holder, uploads }
 }

@@ -29,6 +29,7 @@ export function buildTracker(
   const onChange = () => later.parts.reporter.schedule()
   const readBarrier = (options: Abortable) => later.parts.consensus.readBarrier(options)
   const isDenied = (cid: Cid) => features.parts.hooks.denials.isDenied(cid)
+  const graceMsMax = () => settings.restoring.delayMs ?? Number.POSITIVE_INFINITY
   const desired = new DesiredPins({
     isHolder: pin => holds(self, pin),
     confirm: (peer, pin, options) => verifier.confirm(peer, pin, options),
@@ -56,6 +57,7 @@ export function buildTracker(
         scrubIntervalMs: () => settings.scrubIntervalMs,
         sizeOf: (pin, options): Promise<number> => sizes.ofRemoved(pin, options),
         isSpare,
+        graceMsMax,
         space: () => informer.watchSpace(),
         prefetchSources: {
           kubo: kubo.batches,
@@ -120,6 +122,7 @@ export function buildTracker(
   return {
     kubo,
     sizes,
+    graceMsMax,
     records,
     desired,
     tracker,

@@ -31,6 +31,7 @@ const runningMax = 3 * hopsMax.near
 const heldBytesMax = 1.5 * batchBytes
 /** After so many blocks in a row that Kubo has lacked, the content counts as new. */
 const newBlocksMin = 24
+const nextBatchMs = 2_500
 
 export class PipelineReceiver {
   /** Since the peer started. */
@@ -38,9 +39,15 @@ export class PipelineReceiver {
   readonly #parts: PipelineReceiverParts
   #running = 0
   #newBlocks = 0
+  #endedMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: PipelineReceiverParts) {
     this.#parts = parts
+  }
+
+  /** Whether a batch is arriving, or the next one is likely to. */
+  get isBusy(): boolean {
+    return this.#running > 0 || this.#parts.clock.monotonicMs() - this.#endedMs < nextBatchMs
   }
 
   start(): void {
@@ -52,6 +59,7 @@ export class PipelineReceiver {
         return await this.#copy(from, cids, { signal })
       } finally {
         this.#running--
+        this.#endedMs = this.#parts.clock.monotonicMs()
       }
     })
   }

@@ -4,16 +4,20 @@
  * Like every copy that others are to hold, it goes once they have it (`desired.ts`).
  */
 import { ClusterError, refused } from '../../src/errors.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import type { Cid, Collected, Pin, PinStatus } from '../../src/types.ts'
 import type { PinStatuses } from '../copies/status.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
+import type { GcAdmission } from './gc-admission.ts'
 
 export interface GarbageCollectorParts {
   readonly kubo: Pick<Kubo, 'collect' | 'missing' | 'hasPin'>
-  readonly tracker: Pick<Tracker, 'keep' | 'recover' | 'prioritize' | 'hasPin'>
+  readonly tracker: Pick<Tracker, 'keep' | 'recover' | 'prioritize' | 'hasPin' | 'kuboGoneMs'>
+  readonly admission: Pick<GcAdmission, 'requireNoLongFetch' | 'admit'>
+  readonly clock: Pick<Clock, 'every'>
   readonly pinset: Pick<Pinset, 'get' | 'onChange'>
   readonly statuses: Pick<PinStatuses, 'many'>
   /** Whether this peer's Kubo once had the pin, and does not have it whole now. */
@@ -32,6 +36,10 @@ const checksMax = 8
 const passesMax = 3
 /** Time limit for a pin whose blocks are all here. Kubo may be busy with others. */
 const pinMs = 60_000
+/** Kubo has asked for its lock within this time. */
+const lockMs = 1_000
+/** A collection has no time limit, but those of other members wait for it. */
+const frozenMs = 60_000
 
 export class GarbageCollector {
   readonly #parts: GarbageCollectorParts
@@ -43,12 +51,21 @@ export class GarbageCollector {
   /**
    * Like `Kubo.collect`, but first keeps what pins wait for. Whatever is agreed before the call is taken into account.
    *
-   * @throws ClusterError `refused` if parts of a pin are here that is whole nowhere, and `no_leader` and others if it cannot be found out
-   * what is agreed
+   * @throws ClusterError `refused` if parts of a pin are here that is whole nowhere, or as `GcAdmission` says; `no_leader` and others if
+   * it cannot be found out what is agreed
    */
   async *collect({ signal }: Abortable = {}): AsyncIterable<Omit<Collected, 'peer'>> {
-    await this.keepAwaited({ signal })
-    yield* this.#parts.kubo.collect({ signal })
+    const { kubo, admission, tracker, clock } = this.#parts
+    using limit = new Limit([signal])
+    using _watching = clock.every(lockMs, () => {
+      if ((tracker.kuboGoneMs ?? 0) >= frozenMs) limit.abort(new ClusterError({ code: 'timeout' }, 'its Kubo does not answer'))
+    })
+    await admission.requireNoLongFetch()
+    await this.keepAwaited(limit)
+    using held = await admission.admit(limit)
+    // Pins that wait for the lock are what tells the other peers to avoid this one.
+    using _releasing = clock.every(lockMs, () => held[Symbol.dispose]())
+    yield* kubo.collect(limit)
   }
 
   /** Pins the content here that pins wait for. @throws ClusterError as {@link collect} */

@@ -43,6 +43,8 @@ const completedRestMsMax = 300_000
 const abortedRestMsMax = 30_000
 /** A call about a running garbage collection is answered after this time, even if nothing was removed. */
 const waitMs = 2_000
+/** A Kubo makes no pins while it collects, which may take hours. So only this share of them does at a time. */
+const collectingShare = 1 / 4
 
 /** Sent as text, because Kubo writes "no limit" as 2^64 - 1. */
 const amount = converted(z.string(), { decode: text => BigInt(text), encode: String })
@@ -90,7 +92,8 @@ export class Repositories {
   /** Yields each block when it is removed. If a peer fails, its last item says why. */
   collect({ which, signal }: CollectOptions = {}): AsyncIterable<Collected> {
     const { rpc, collection } = this.#parts
-    return merged(this.#peers(which), async function* (peer): AsyncGenerator<Collected, void, undefined> {
+    const waiting = [...this.#peers(which)]
+    async function* collectAt(peer: PeerId): AsyncGenerator<Collected, void, undefined> {
       try {
         const items = peer === rpc.self ? collection.collect({ signal }) : collectRemotely(rpc, peer, { signal })
         for await (const item of items) yield { peer, ...item }
@@ -98,6 +101,10 @@ export class Repositories {
         signal?.throwIfAborted()
         yield { peer, cid: null, error: messageOf(error) }
       }
+    }
+    const first = waiting.splice(0, Math.max(1, Math.floor(waiting.length * collectingShare)))
+    return merged(first, async function* (start): AsyncGenerator<Collected, void, undefined> {
+      for (let peer: PeerId | undefined = start; peer !== undefined; peer = waiting.shift()) yield* collectAt(peer)
     })
   }
 

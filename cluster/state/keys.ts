@@ -15,6 +15,7 @@
  * | `r/` name | at a follower: the last list that it accepted | features/followers/volunteer/chosen-pins.ts |
  * | `p/successor/` cid bytes, list slot | at a follower: the new version of a chosen pin | features/followers/volunteer/chosen-pins.ts |
  * | `p/generation` | number of the last reconciliation with Kubo | tracker/records.ts |
+ * | `p/partial` | the work that has gone into unfinished copies | tracker/partial-copies.ts |
  * | `p/scrub` | progress of the scrub; `p/inspection` is that of 0.3.0, which hashed nothing | tracker/scrub-passes.ts |
  * | `p/failure/` kind | why this peer's Kubo fails to store pins; empty if it does not | tracker/kubo-failures.ts |
  * | `p/checkpoint` | which pins have never been complete | copies/arrivals.ts |

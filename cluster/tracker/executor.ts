@@ -17,7 +17,9 @@ import type { PinNames } from '../kubo/pin-names.ts'
 import { Announcements } from './announcements.ts'
 import { Lookups } from './lookups.ts'
 import type { AttemptEvent, Operation } from './operation.ts'
+import type { PartialCopies } from './partial-copies.ts'
 import { abortGraceMs, PinBatches, type PinBatchesParts } from './pin-batches.ts'
+import type { PinUpdates } from './pin-updates.ts'
 import { type FetchOptions, fetchPipelined, type Pipelines } from './pipelined-fetch.ts'
 import type { Prefetcher } from './prefetch/prefetcher.ts'
 import type { Queue } from './queue.ts'
@@ -47,6 +49,8 @@ export interface ExecutorParts extends Pick<PinBatchesParts, 'onBatchBytes'> {
   readonly repairer: Pick<Repairer, 'repair' | 'replaceStored'>
   readonly names: Pick<PinNames, 'nameOf' | 'areHidden'>
   readonly records: Records
+  readonly updates: Pick<PinUpdates, 'predecessorOf' | 'make'>
+  readonly partial: Pick<PartialCopies, 'isWorthWaiting'>
   readonly prefetcher: Pick<Prefetcher, 'beside'>
   /** Absent in a follower, and if pipelines are turned off. */
   readonly pipelines?: () => Pipelines
@@ -92,6 +96,8 @@ interface PinOptions extends Pick<Attempt, 'signal' | 'waiter'> {
    */
   readonly claim: (direct: string | null) => Promise<void>
   readonly onProgress: (progress: FetchProgress) => void
+  /** A pin in Kubo of which this is a new version, and whose name it has. */
+  readonly predecessor?: Cid | undefined
   /** Bytes of the content, once they are known. */
   readonly size?: () => number | null | undefined
 }
@@ -125,12 +131,14 @@ export class Executor {
   async pin(attempt: Attempt, pin: Wanted): Promise<void> {
     const { kubo, names, records, queue, clock } = this.#parts
     const { signal, waiter } = attempt
-    const { cid, mode, name } = pin
+    const { cid, mode } = pin
     attempt.report({ type: 'calling' })
     // An aborted `pin/add` goes on for a moment, and would remove the pin of this attempt to make it again (see `Kubo.pin`).
     if (attempt.operation().followsPin) await clock.sleep(abortGraceMs, { signal })
     const before = await this.#readRecord(attempt, cid)
     if (pin.origins.length > 0 && !(await kubo.hasPin(pin, { signal }))) await this.connect(pin.origins, { signal })
+    const predecessor = pin.pinUpdate && !before?.isPinned ? await this.#parts.updates.predecessorOf(pin, { signal }) : undefined
+    const { name } = predecessor ?? pin
     let record = before
     let givenName: string | undefined
     // Write the record before Kubo is asked. After a crash in between, the pin would otherwise count as manual, and never be removed.
@@ -153,7 +161,7 @@ export class Executor {
       const isLikelyToStall = attempt.operation().attempts > 0 || queue.wasPostponed(cid)
       held = await this.ensurePinned(
         { cid, mode, name, isQuiet },
-        { signal, waiter, onProgress, size, claim, isOurs, isOld, isLikelyToStall, ownName: before?.name }
+        { signal, waiter, onProgress, size, claim, isOurs, isOld, isLikelyToStall, ownName: before?.name, predecessor: predecessor?.cid }
       )
     } catch (error) {
       // The block would fail every retry, and no scrub finds it unless another pin has it.
@@ -211,7 +219,9 @@ export class Executor {
       const hiddenName = isManual && direct === '' ? await names.nameOf({ cid: pin.cid, mode: 'direct' }, options) : null
       const added = isManual ? { ...pin, name: hiddenName ?? direct } : pin
       const recency = options.isOld ? 'old' : options.waiter() === null ? 'new' : 'awaited'
-      await this.#add({ ...added, isQuiet: pin.isQuiet || !this.#announcements.take(recency) }, askedMs, options)
+      const isQuiet = pin.isQuiet || !this.#announcements.take(recency)
+      // `pin/update` would leave the direct pin beside the new one.
+      await this.#add({ ...added, isQuiet }, askedMs, direct === null ? options : { ...options, predecessor: undefined })
       return { mode: added.mode, name: nameInKubo(added.name) }
     } finally {
       this.#begun--
@@ -220,12 +230,13 @@ export class Executor {
 
   /** @param missingMs when Kubo last reported that it lacks the pin, on the monotonic clock */
   async #add(pin: NamedPin, missingMs: number, options: PinOptions): Promise<void> {
-    const { signal, waiter } = options
-    const { kubo, queue, clock } = this.#parts
+    const { signal, waiter, predecessor } = options
+    const { kubo, queue, updates, clock } = this.#parts
     const pipelines = pin.mode === 'recursive' ? this.#parts.pipelines?.() : undefined
     const announced = pipelines?.takeAnnounced(pin.cid)
     this.#adding++
     try {
+      if (predecessor && (await updates.make(predecessor, pin, options))) return
       // A batch reports no progress.
       const isBatched = this.batches.accepts(pin) && waiter() !== 'progress' && !options.isLikelyToStall && announced === undefined
       // The batch need not wait if a client does and no other pin is about to join, or if the queue can start no other.
@@ -247,7 +258,7 @@ export class Executor {
 
   /** One `pin/add`, with a prefetch beside it if it is slow. */
   async #fetch(pin: NamedPin, { signal, onProgress, size = () => null }: PinOptions): Promise<void> {
-    const { kubo, prefetcher } = this.#parts
+    const { kubo, prefetcher, partial } = this.#parts
     using fetch = pin.mode === 'recursive' ? prefetcher.beside(pin.cid, { size, signal }) : undefined
     let counted: FetchProgress | undefined
     let reported: FetchProgress | undefined
@@ -256,7 +267,7 @@ export class Executor {
       reported = fetch?.onProgress(progress) ?? progress
       onProgress(reported)
     }
-    await kubo.pin(pin, { signal, onProgress: report })
+    await kubo.pin(pin, { signal, onProgress: report, isWorthWaiting: () => partial.isWorthWaiting(pin.cid) })
     // The last numbers are kept, and only those of Kubo are exact.
     if (counted !== undefined && counted !== reported) onProgress(counted)
   }

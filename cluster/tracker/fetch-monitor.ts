@@ -1,27 +1,18 @@
-/**
- * Watches the pins that Kubo is fetching. Moves stalled and long ones to their own lanes (`queue.ts`), and stops those that do not fit on
- * the disk. Size and providers are requested only for pins that take time.
- */
+/** Watches the pins that Kubo is fetching. Moves stalled and long ones to their own lanes (`queue.ts`), and notices garbage collections. */
 
-import { isFault } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
-import { formatSize } from '../../src/text/size.ts'
-import type { Cid } from '../../src/types.ts'
-import { CopyError, notProvided } from '../kubo/copy-errors.ts'
+import { notProvided } from '../kubo/copy-errors.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import type { KuboPin } from '../kubo/kubo-pin.ts'
 import type { Attempt } from './executor.ts'
-import { isRunning, type Operation } from './operation.ts'
+import { isRunning, type Operation, type Running, stallMs } from './operation.ts'
 import type { RunningFetch } from './overdue/oversized-blocks.ts'
+import type { PartialCopies } from './partial-copies.ts'
 import type { Lane, Queue } from './queue.ts'
 
 export interface FetchMonitorParts {
-  readonly kubo: Pick<Kubo, 'sizeOf' | 'providers' | 'missing' | 'isHoldingPins'>
-  /** The free space of Kubo. `null` if it is unknown. */
-  readonly space: () => KuboSpace | null
-  /** Allocates a pin that needs `bytes` more than Kubo has free to another peer. @returns `false` if no other peer can take it */
-  readonly onNoSpace: (cid: Cid, bytes: number) => Promise<boolean>
+  readonly kubo: Pick<Kubo, 'providers' | 'isHoldingPins'>
+  readonly partial: Pick<PartialCopies, 'isWorthWaiting' | 'forget'>
   /** Called four times a second while pins run. */
   readonly onTick: () => void
   /** Called at each tick for each pin that has made no progress for a second. */
@@ -31,16 +22,6 @@ export interface FetchMonitorParts {
   /** Called when the last of the running pins has ended. */
   readonly onDrained: () => void
   readonly clock: Clock
-}
-
-/** The space that a Kubo has left for pins. */
-export interface KuboSpace {
-  /** Bytes left up to `Datastore.StorageMax`. Kubo itself may exceed that limit. */
-  readonly limitBytes: number
-  /** Free bytes on its disk. `null` if Kubo does not report them. */
-  readonly diskBytes: number | null
-  /** With fewer bytes left than this, Kubo counts as full: pins are still being fetched, and a full disk can damage a repository. */
-  readonly reserveBytes: number
 }
 
 /** The abort reason of a large pin that gives way to others. It continues later in the lane `long`, with the blocks that it has. */
@@ -82,12 +63,11 @@ export class FetchMonitor {
   readonly #parts: FetchMonitorParts
   readonly #queue: Queue
   readonly #attempts = new Set<Attempt>()
-  /** Attempts whose pin was offered to other peers for lack of space. */
-  readonly #offered = new WeakSet<Attempt>()
   #ticker: Disposable | null = null
   #lookups = 0
   /** How many probes in a row have found that a garbage collection blocks all pins. */
   #blockedProbes = 0
+  #blockedSinceMs = 0
   #probedMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: FetchMonitorParts, queue: Queue) {
@@ -98,18 +78,6 @@ export class FetchMonitor {
   /** See `Tracker.isKuboBlocked`. */
   get isKuboBlocked(): boolean {
     return this.#blockedProbes >= blockedProbesMin
-  }
-
-  /** Bytes that running pins still have to fetch, as far as their size is known. */
-  get missingBytes(): number {
-    return [...this.#attempts].reduce((bytes, attempt) => bytes + (missingBytesOf(attempt.operation()) ?? 0), 0)
-  }
-
-  /** Free bytes in Kubo beyond those that running pins will take. 0 if its space is unknown. */
-  get spareBytes(): number {
-    const space = this.#parts.space()
-    if (!space) return 0
-    return Math.min(space.limitBytes, (space.diskBytes ?? Number.POSITIVE_INFINITY) - space.reserveBytes) - this.missingBytes
   }
 
   /** The attempts for which Kubo is at work. */
@@ -152,25 +120,13 @@ export class FetchMonitor {
     return this.#attempts.size
   }
 
-  /**
-   * Checks before a pin starts that it fits on the disk. Otherwise each attempt would fill a full disk a little more. Blocks that are
-   * already there need no space.
-   *
-   * @throws ClusterError `refused`
-   */
-  async requireSpace(attempt: Attempt, pin: KuboPin): Promise<void> {
-    const { kubo, space } = this.#parts
-    const { diskBytes = null, reserveBytes = 0 } = space() ?? {}
-    if (diskBytes === null || diskBytes - reserveBytes >= (missingBytesOf(attempt.operation()) ?? 0)) return
-    const missing = await kubo.missing(pin, { signal: attempt.signal }).catch(error => {
-      // Kubo may be configured to allow only some commands.
-      if (!isFault(error, 'kubo_error')) throw error
-    })
-    const { maxBytes, size } = attempt.operation()
-    // Kubo may need long to walk the blocks that it has, and the pin must not be aborted for lack of space meanwhile.
-    if (missing === null) return attempt.report({ type: 'learned', facts: { maxBytes: Math.max(maxBytes, size ?? 0) } })
-    await this.#offerToOthers(attempt, diskBytes)
-    attempt.signal.throwIfAborted()
+  /** Aborts the fetches that may have Kubo's pin lock. One that waits for its root has not taken it yet. */
+  preemptLockHolders(): void {
+    const nowMs = this.#parts.clock.monotonicMs()
+    for (const attempt of this.#attempts) {
+      const { state, progress, damage } = attempt.operation()
+      if (isRunning(state) && damage === '' && (progress?.nodes || nowMs - state.startedMs < pauseMs)) attempt.abort(new Preempted())
+    }
   }
 
   /** A blocked Kubo is probed also after its pins have gone to other peers, because it gets no new ones until a probe succeeds. */
@@ -195,7 +151,7 @@ export class FetchMonitor {
   #inspect(attempt: Attempt, tick: Tick): void {
     const { nowMs } = tick
     const operation = attempt.operation()
-    const { cid, state, progress, size, providersAfterMs } = operation
+    const { cid, state, progress, providersAfterMs } = operation
     if (!isRunning(state)) return
     // A pin that has read a node may be what the garbage collection waits for.
     const isBlocked = this.#blockedProbes > 0 && !progress?.nodes
@@ -204,14 +160,20 @@ export class FetchMonitor {
     const ageMs = nowMs - state.startedMs
     if (idleMs >= silenceMs) this.#parts.onSilence()
     if (idleMs >= pauseMs && nowMs - this.#probedMs >= pauseMs) void this.#probeForCollection()
+    this.#yieldIfBlocking(attempt, state, idleMs)
     const lane = this.#queue.laneOf(cid)
     if (lane === undefined || lane === 'quick') return
     this.#changeLane(attempt, { operation, lane, idleMs, ageMs }, tick)
     if (idleMs >= providersAfterMs && this.#lookups < lookupsMax) void this.#findProviders(attempt, idleMs)
-    // A small pin is complete before the rest is worth checking.
-    if (ageMs < pauseMs) return
-    this.#checkSpace(attempt)
-    if (progress?.nodes && size === undefined) void this.#measure(attempt)
+  }
+
+  /** A collection that Kubo has started itself waits for a stalled fetch, and all other pins wait for that collection. */
+  #yieldIfBlocking(attempt: Attempt, { startedMs }: Running, idleMs: number): void {
+    const { cid, damage } = attempt.operation()
+    // A repair takes no lock, and a later attempt waits behind the collection.
+    if (!this.isKuboBlocked || idleMs < stallMs || damage !== '' || startedMs > this.#blockedSinceMs) return
+    this.#parts.partial.forget(cid)
+    attempt.abort(new Preempted())
   }
 
   /** Moves a pin that has stalled, has resumed or has run for long to the lane for such pins. */
@@ -237,6 +199,7 @@ export class FetchMonitor {
     const wasBlocked = this.isKuboBlocked
     this.#blockedProbes = isLocked ? this.#blockedProbes + 1 : 0
     this.#probedMs = this.#parts.clock.monotonicMs()
+    if (this.#blockedProbes === 1) this.#blockedSinceMs = this.#probedMs
     if (this.isKuboBlocked !== wasBlocked) this.#parts.onKuboChange()
     this.#stopTickerIfIdle()
   }
@@ -250,37 +213,13 @@ export class FetchMonitor {
       const { cid, state } = attempt.operation()
       if (!isRunning(state) || this.#queue.laneOf(cid) !== 'stalled' || attempt.signal.aborted) continue
       // A waiting client would see the pin fail.
-      if (attempt.waiter() !== null || nowMs - state.progressMs <= idleMs) continue
+      if (attempt.waiter() !== null || nowMs - state.progressMs <= idleMs || this.#parts.partial.isWorthWaiting(cid)) continue
       longest = attempt
       idleMs = nowMs - state.progressMs
     }
     if (longest === undefined || idleMs < timeSliceMsOf(longest.operation().attempts)) return false
     longest.abort(notProvided(`no block arrived for ${Math.round(idleMs / 1_000)} s, and other pins wait`))
     return true
-  }
-
-  #checkSpace(attempt: Attempt): void {
-    const space = this.#parts.space()
-    if (!space) return
-    const { limitBytes, diskBytes, reserveBytes } = space
-    const missing = missingBytesOf(attempt.operation())
-    const isDiskFull = diskBytes !== null && diskBytes - reserveBytes < (missing ?? 0)
-    if (isDiskFull || limitBytes < (missing ?? 1)) void this.#offerToOthers(attempt, isDiskFull ? diskBytes : null)
-  }
-
-  /**
-   * @param diskBytes free bytes if the pin does not fit on the disk. It then fails unless another peer takes it. `null` if only
-   * `StorageMax` is reached: then Kubo continues to fetch
-   */
-  async #offerToOthers(attempt: Attempt, diskBytes: number | null): Promise<void> {
-    if (this.#offered.has(attempt) || !attempt.isCurrent()) return
-    this.#offered.add(attempt)
-    const missing = missingBytesOf(attempt.operation())
-    const isTaken = await this.#parts.onNoSpace(attempt.operation().cid, missing ?? 0).catch(() => false)
-    if (isTaken || diskBytes === null) return
-    const need = missing === undefined ? '' : `, and this pin needs ${formatSize(missing)} more`
-    const reason = `the disk of its Kubo has ${formatSize(diskBytes)} left${need}: make room there, or add a peer`
-    attempt.abort(new CopyError('disk_full', reason))
   }
 
   async #findProviders({ operation, report, signal }: Attempt, idleMs: number): Promise<void> {
@@ -292,16 +231,4 @@ export class FetchMonitor {
     this.#lookups--
     if (providers !== undefined) report({ type: 'learned', facts: { providers } })
   }
-
-  async #measure({ operation, report, signal }: Attempt): Promise<void> {
-    report({ type: 'learned', facts: { size: null } })
-    // Only files and directories have a size.
-    const size = await this.#parts.kubo.sizeOf(operation().cid, { signal }).catch(() => null)
-    report({ type: 'learned', facts: { size } })
-  }
-}
-
-/** The bytes that a pin still has to fetch. `undefined` if its size is unknown. */
-export function missingBytesOf({ size, maxBytes }: Operation): number | undefined {
-  return size == null ? undefined : Math.max(0, size - maxBytes)
 }

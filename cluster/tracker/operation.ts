@@ -266,7 +266,12 @@ export function isProgressing({ state }: Operation, { monotonicMs }: Pick<Contex
   return state.name === 'pinning' && monotonicMs - state.progressMs < stallMs
 }
 
+/** The bytes that a pin has to fetch at most. `undefined` if its size is unknown. */
+export function missingBytesOf({ size, maxBytes }: Operation): number | undefined {
+  return size == null ? undefined : Math.max(0, size - maxBytes)
+}
+
 /** Copies only the fields that an operation needs. The agreed pin has more, which would stay in memory. */
-function slim({ cid, mode, name, origins, timestamp, version }: Wanted): Wanted {
-  return { cid, mode, name, origins, timestamp, version }
+function slim({ cid, mode, name, origins, timestamp, version, pinUpdate }: Wanted): Wanted {
+  return { cid, mode, name, origins, timestamp, version, ...(pinUpdate && { pinUpdate }) }
 }

@@ -11,21 +11,34 @@ import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
-import { codeOfError } from '../kubo/copy-errors.ts'
+import { codeOfError, isFaultOfKubo } from '../kubo/copy-errors.ts'
 import { jittered, retryMinMs } from '../kubo/retries.ts'
 import { Watchers } from '../state/watchers.ts'
 import type { Attempt, Executor, Waiter } from './executor.ts'
-import { type FetchMonitor, missingBytesOf, Preempted } from './fetch-monitor.ts'
+import { type FetchMonitor, Preempted } from './fetch-monitor.ts'
 import type { KuboFailures } from './kubo-failures.ts'
-import { isProgressing, isRunning, type Operation, type OperationEvent, ownsAttempt, statusOf, transition } from './operation.ts'
+import {
+  isProgressing,
+  isRunning,
+  missingBytesOf,
+  type Operation,
+  type OperationEvent,
+  ownsAttempt,
+  statusOf,
+  transition
+} from './operation.ts'
+import type { PartialCopies } from './partial-copies.ts'
 import type { Queue } from './queue.ts'
 import type { Reconciler } from './reconciler.ts'
+import type { SpaceGuard } from './space-guard.ts'
 import type { Wanted } from './tracker-api.ts'
 
 export interface SchedulerParts {
   readonly queue: Queue
   readonly executor: Executor
   readonly monitor: FetchMonitor
+  readonly spaceGuard: Pick<SpaceGuard, 'watch' | 'requireSpace'>
+  readonly partial: Pick<PartialCopies, 'onProgress' | 'forget'>
   /** Counts what does not fit into memory, and finds it again later. */
   readonly backlog: Pick<Reconciler, 'drop' | 'onEvicted' | 'wake' | 'review' | 'backlog' | 'isCounting'>
   readonly tasks: Tasks
@@ -176,6 +189,7 @@ export class Scheduler {
     if (before) this.#counts[statusOf(before)]--
     if (after) this.#counts[statusOf(after)]++
     this.#measure(cid, event, before, after)
+    if (before) this.#notePartialCopy(before, event)
     if (after) this.#update(before, after)
     else if (before) this.#remove(before)
     return after
@@ -236,6 +250,14 @@ export class Scheduler {
     else if (type === 'progress' && before && after && after.maxBytes > before.maxBytes) this.addBytes(after.maxBytes - before.maxBytes)
   }
 
+  /** The blocks of a repair have a pin. */
+  #notePartialCopy({ cid, state, damage }: Operation, event: OperationEvent): void {
+    const { partial, clock } = this.#parts
+    if (event.type === 'succeeded' || event.type === 'cancel') partial.forget(cid)
+    else if (event.type === 'progress' && isRunning(state) && damage === '')
+      partial.onProgress(cid, event.progress, clock.monotonicMs() - state.progressMs)
+  }
+
   /** A pin that a client waits for always fits, because the number of clients is limited. */
   #fits(cid: Cid): boolean {
     return this.#operations.size < this.#windowMax || this.#operations.has(cid) || this.waiterOf(cid) !== null
@@ -283,7 +305,7 @@ export class Scheduler {
   }
 
   async #attempt(cid: Cid): Promise<void> {
-    const { executor, monitor, backlog, failures } = this.#parts
+    const { executor, monitor, spaceGuard, backlog, failures } = this.#parts
     const operation = this.dispatch(cid, { type: 'start' })
     if (operation?.state.name !== 'preparing') return
     const abort = new AbortController()
@@ -293,7 +315,8 @@ export class Scheduler {
     try {
       if (operation.pin) {
         using _monitored = monitor.watch(attempt)
-        await monitor.requireSpace(attempt, operation.pin)
+        using _counted = spaceGuard.watch(attempt)
+        await spaceGuard.requireSpace(attempt, operation.pin)
         await executor.pin(attempt, operation.pin)
       } else {
         const outcome = await executor.unpin(attempt, () => this.#justUnpinned.set(cid, true))
@@ -341,6 +364,8 @@ export class Scheduler {
     const code = codeOfError(error)
     const after = this.dispatch(cid, { type: 'failed', reason: messageOf(error), code, isKuboGone, backoffMs })
     if (after?.state.name !== 'failed') return
+    // A garbage collection may be the only way to get the space.
+    if (isFaultOfKubo(code)) this.#parts.partial.forget(cid)
     const { pin, attempts, error: reason } = after
     log.warn({ cid, attempt: attempts, code, reason }, pin ? 'pin failed' : 'unpin failed')
     this.#parts.failures.onFailed(cid, { code, text: reason })

@@ -8,10 +8,12 @@
 import { isFault, messageOf } from '../../src/errors.ts'
 import { type Abortable, Limit, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { Mutexes } from '../../src/runtime/mutexes.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Pause, Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PinMode, Transfer } from '../../src/types.ts'
 import type { CheckOptions, CopyChecker } from '../kubo/copy-checker.ts'
+import type { Kubo } from '../kubo/kubo.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import type { ReconcilerParts } from './reconciler.ts'
 import type { CopyRecord } from './records.ts'
@@ -21,7 +23,7 @@ import { restMsAfter, type ScrubOptions, ScrubPasses, type ScrubPassesParts } fr
 export interface ScrubberParts
   extends Pick<ReconcilerParts, 'records' | 'wantedPin' | 'isOwned' | 'isReady' | 'onUnreachable' | 'emit'>,
     Omit<ScrubPassesParts, 'scrub' | 'onStart'> {
-  readonly kubo: { readonly checker: Pick<CopyChecker, 'verdicts'> }
+  readonly kubo: Pick<Kubo, 'sizeOf'> & { readonly checker: Pick<CopyChecker, 'verdicts'> }
   /** Called once the record of `cid` says that the copy is damaged. */
   readonly onDamaged: (cid: Cid, damage: string) => Promise<void>
   readonly tasks: Pick<Tasks, 'runToEnd'>
@@ -50,6 +52,8 @@ const verificationWaitMs = 3_000
 const verificationsMax = 16
 /** A late result also counts for this many times as long as its read took, because all holders must have one at the same moment. */
 const validityFactor = 3
+/** Larger pins are verified one at a time, and take at most half of the slots. Each holder has its own queue, so their results count longer. */
+const large = { bytes: 64 << 20, max: verificationsMax / 2, validityFactor: 100, validityMsMax: 7 * 86_400_000 } as const
 
 export class Scrubber {
   readonly startCheck: StartCheck
@@ -58,6 +62,8 @@ export class Scrubber {
   readonly #passes: ScrubPasses
   readonly #checks = new Map<Cid, Promise<PinMode | null>>()
   readonly #verifications = new Map<string, Verification>()
+  readonly #disk = new Mutexes<'large'>()
+  #largeVerifications = 0
   /** Until when the successes of late verifications count, on the monotonic clock. */
   readonly #verifiedUntilMs = new Recent<string, number>(2_000)
   /** Checks without a result, in the order of their retries, each with its error. That is empty if an operation was in the way. */
@@ -291,12 +297,29 @@ export class Scrubber {
     else this.#hasOverflowed = true
   }
 
+  async #checkLarge(cid: Cid, options: Abortable): Promise<{ readonly mode: PinMode | null; readonly readMs: number }> {
+    const { clock } = this.#parts
+    if (this.#largeVerifications >= large.max) return { mode: null, readMs: 0 }
+    this.#largeVerifications++
+    try {
+      using _turn = await this.#disk.lock('large', options)
+      const startMs = clock.monotonicMs()
+      return { mode: await this.check(cid, options), readMs: clock.monotonicMs() - startMs }
+    } finally {
+      this.#largeVerifications--
+    }
+  }
+
   #startVerification(id: string, { cid, mode }: KuboPin): Verification {
-    const { tasks, clock, onUnreachable } = this.#parts
+    const { kubo, tasks, clock, onUnreachable } = this.#parts
     let readMode: PinMode | null = null
+    let largeReadMs = 0
     const ended = tasks.runToEnd('verification', async signal => {
       try {
-        readMode = await this.check(cid, { signal })
+        // Only files and folders state a size.
+        const size = mode === 'direct' ? 0 : await kubo.sizeOf(cid, { isOffline: true, signal }).catch(() => 0)
+        if (size <= large.bytes) readMode = await this.check(cid, { signal })
+        else ({ mode: readMode, readMs: largeReadMs } = await this.#checkLarge(cid, { signal }))
       } catch (error) {
         if (!isFault(error, 'kubo_unreachable')) throw error
         onUnreachable(error.message)
@@ -307,7 +330,8 @@ export class Scrubber {
       this.#verifications.delete(id)
       const isWhole = readMode === 'recursive' || readMode === mode
       const nowMs = clock.monotonicMs()
-      if (isWhole && verification.isLate) this.#verifiedUntilMs.set(id, nowMs + this.#validityMs + validityFactor * (nowMs - startMs))
+      const extraMs = validityFactor * (nowMs - startMs) + Math.min(large.validityMsMax, large.validityFactor * largeReadMs)
+      if (isWhole && verification.isLate) this.#verifiedUntilMs.set(id, nowMs + this.#validityMs + extraMs)
       return isWhole
     }
     const verification: Verification = { startMs, isLate: false, isWhole: ended.then(finish) }

@@ -15,6 +15,8 @@ export interface Wanted {
   readonly timestamp: number
   /** Log index of the last change. A newer version replaces the operation for an older one. */
   readonly version: number
+  /** The content of which this is a new version. */
+  readonly pinUpdate?: Cid | null
 }
 
 export interface LocalStatus {

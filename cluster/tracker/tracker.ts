@@ -19,6 +19,8 @@ import { KuboFailures, type KuboFailuresParts } from './kubo-failures.ts'
 import { statusFromOperation, statusFromRecord } from './local-status.ts'
 import { Supplier, type SupplierSources } from './overdue/supplier.ts'
 import { Ownership } from './ownership.ts'
+import { PartialCopies, type PartialCopiesParts } from './partial-copies.ts'
+import { PinUpdates, type PinUpdatesParts } from './pin-updates.ts'
 import { Prefetcher, type PrefetchSources } from './prefetch/prefetcher.ts'
 import { Queue } from './queue.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
@@ -26,15 +28,20 @@ import { meets, type RecordListener, Records } from './records.ts'
 import { Repairer, type RepairerParts } from './repairer.ts'
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
 import { Scrubber, type ScrubberParts } from './scrubber.ts'
+import { SpaceGuard, type SpaceGuardParts } from './space-guard.ts'
 import { StartGroups } from './start-groups.ts'
 import type { KuboFailure, LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
 
 export interface TrackerParts
-  extends Pick<FetchMonitorParts, 'space' | 'onNoSpace' | 'onKuboChange'>,
+  extends Pick<FetchMonitorParts, 'onKuboChange'>,
+    Pick<SpaceGuardParts, 'space' | 'onNoSpace'>,
+    Pick<PartialCopiesParts, 'graceMsMax'>,
     Pick<ExecutorParts, 'isSpare' | 'pipelines'> {
   readonly kubo: ExecutorParts['kubo'] &
     RepairerParts['kubo'] &
     FetchMonitorParts['kubo'] &
+    SpaceGuardParts['kubo'] &
+    PinUpdatesParts['kubo'] &
     ScrubberParts['kubo'] &
     KuboFailuresParts['kubo'] &
     Pick<Kubo, 'id' | 'version' | 'pins' | 'onDisconnect'>
@@ -73,6 +80,8 @@ const renewalMs = 30_000
 const graceMs = 1_000
 
 export class KuboTracker implements Tracker {
+  readonly partial: PartialCopies
+  readonly spaceGuard: SpaceGuard
   readonly #parts: TrackerParts
   readonly #tasks: Tasks
   readonly #queue: Queue
@@ -159,17 +168,25 @@ export class KuboTracker implements Tracker {
       clock: parts.clock,
       log: parts.log
     })
+    const partial = new PartialCopies({ ...parts, isUnfinished: cid => this.#isUnfinished(cid) })
+    const spaceGuard = new SpaceGuard({ ...parts, partial })
+    this.partial = partial
+    this.spaceGuard = spaceGuard
     const onTick = () => {
+      spaceGuard.check()
       this.#prefetcher.lookAhead()
       supplier.check()
     }
-    const monitor = new FetchMonitor({ ...parts, onTick, onSilence: () => this.checkKubo(), onDrained: () => supplier.reset() }, queue)
+    const monitor = new FetchMonitor(
+      { ...parts, partial, onTick, onSilence: () => this.checkKubo(), onDrained: () => supplier.reset() },
+      queue
+    )
     const prefetcher = new Prefetcher({
       ...parts.prefetchSources,
       tasks,
       clock: parts.clock,
       log: parts.log,
-      spareBytes: () => monitor.spareBytes,
+      spareBytes: () => spaceGuard.spareBytes,
       upcoming: options => queue.upcoming(options),
       postpone: cid => queue.postpone(cid),
       isRootLate: () => monitor.isRootLate,
@@ -184,6 +201,8 @@ export class KuboTracker implements Tracker {
       {
         ...parts,
         onBatchBytes,
+        partial,
+        updates: new PinUpdates({ ...parts, records, names, isUnchecked: cid => this.isUnchecked(cid) }),
         records,
         repairer,
         prefetcher,
@@ -203,7 +222,10 @@ export class KuboTracker implements Tracker {
     this.#executor = executor
     this.#monitor = monitor
     this.#startGroups = new StartGroups({ queue, batches: executor.batches, clock: parts.clock })
-    this.#scheduler = new Scheduler({ ...parts, failures, queue, executor, monitor, backlog: reconciler, tasks, onUnreachable }, settings)
+    this.#scheduler = new Scheduler(
+      { ...parts, failures, queue, executor, monitor, spaceGuard, partial, backlog: reconciler, tasks, onUnreachable },
+      settings
+    )
     this.#ownership = new Ownership({ scheduler: this.#scheduler, executor, reconciler, records, names, signal: tasks.signal })
   }
 
@@ -238,7 +260,7 @@ export class KuboTracker implements Tracker {
   }
 
   get missingBytes(): number {
-    return this.#monitor.missingBytes
+    return this.spaceGuard.missingBytes
   }
 
   /** What has arrived since no pin was last waiting, and how long the rest takes. `undefined` unless that is some seconds ago. */
@@ -274,6 +296,7 @@ export class KuboTracker implements Tracker {
     this.#tasks.spawn(
       clock,
       this.#presence.worker,
+      this.partial.worker,
       this.#reconciler.removalWorker,
       this.#reconciler.sweepWorker,
       this.#reconciler.reviewWorker,
@@ -372,13 +395,26 @@ export class KuboTracker implements Tracker {
    * Starts no operation until the result is disposed, and preempts the fetches that do not end soon. For commands that need Kubo's pin lock
    * for themselves: they would wait for the longest fetch, and all other pins would wait for them.
    */
-  async suspend({ signal = this.#tasks.signal }: Abortable = {}): Promise<Disposable & { readonly preempted: number }> {
+  async suspend(options: Abortable = {}): Promise<Disposable & { readonly preempted: number }> {
+    const suspension = await this.holdQueue(options)
+    return Object.assign(suspension, { preempted: this.#monitor.preemptAll() })
+  }
+
+  /** Starts no operation until the result is disposed, and gives the running ones a moment to end. */
+  async holdQueue({ signal = this.#tasks.signal }: Abortable = {}): Promise<Disposable> {
     using suspension = new DisposableStack()
     suspension.use(this.#queue.suspend())
     this.#prefetcher.interrupt()
     await sleepUnlessWoken(this.#parts.clock, graceMs, { woken: this.#queue.drained(), signal })
-    const preempted = this.#monitor.preemptAll()
-    return Object.assign(suspension.move(), { preempted })
+    return suspension.move()
+  }
+
+  /** Ends the fetches for which a garbage collection would wait. All unfinished copies lose their blocks to it. */
+  yieldToCollection(): void {
+    this.#monitor.preemptLockHolders()
+    for (const { cid } of this.partial.all) this.partial.forget(cid)
+    for (const { cid, maxBytes } of this.#scheduler.operations.values())
+      if (maxBytes > 0) this.#scheduler.dispatch(cid, { type: 'learned', facts: { maxBytes: 0 } })
   }
 
   /** Leaves pins in Kubo for good, as if they were manual. */
@@ -481,6 +517,11 @@ export class KuboTracker implements Tracker {
 
   #hasOperation(cid: Cid): boolean {
     return this.#scheduler.operations.has(cid)
+  }
+
+  async #isUnfinished(cid: Cid): Promise<boolean> {
+    const [wanted, record] = await Promise.all([this.#parts.wantedPin(cid), this.#records.get(cid)])
+    return wanted !== undefined && !record?.isPinned
   }
 
   #onKuboBack(queue: Queue, wasAway: boolean): void {

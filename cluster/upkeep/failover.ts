@@ -1,6 +1,6 @@
 /**
- * Gives the copies of new pins to other members if their holders become sick before they have them. `repin_delay` does not apply, because
- * it exists to avoid copying again what a member already has. The leader does this for all, and a call that waits for a pin does it too
+ * Gives the copies of new pins to other members if their holders become sick before they have them. `repin_delay` applies only as far
+ * as a holder has fetched the pin (`holder-grace.ts`). The leader does this for all, and a call that waits for a pin does it too
  * (`copies/wait.ts`). Every peer remembers the recent pins, because the sick member may be the leader.
  *
  * A former holder that has got the copy after all keeps it until the new holders have theirs (`tracker/desired.ts`).
@@ -26,11 +26,13 @@ import type { Pins } from '../pins/pins.ts'
 import { type Candidate, replaceHolders } from '../placement/allocator.ts'
 import type { PinChange } from '../state/draft.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { HolderGrace } from './holder-grace.ts'
 
 export interface FailoverParts {
   readonly pinset: Pick<Pinset, 'onChange'>
   readonly pins: Pick<Pins, 'setHolders'>
   readonly view: Pick<CopiesView, 'read'>
+  readonly grace: HolderGrace
   readonly members: () => readonly KnownPeer[]
   readonly candidates: () => readonly Candidate[]
   readonly lastReport: (peer: PeerId) => LastReport | undefined
@@ -132,11 +134,12 @@ export class Failover {
   }
 
   async #work(options: Abortable): Promise<void> {
-    const { members, isLeader } = this.#parts
+    const { members, isLeader, grace } = this.#parts
     this.#idleIndexes = new Map(members().map(({ id }) => [id, this.#idleIndexOf(id)]))
     const sick = members().filter(mayFailPins)
-    const stillSick = sick.filter(({ id }) => this.#sickBefore.has(id))
+    const stillSick = sick.filter(({ id }) => this.#sickBefore.has(id) && !grace.isInMaintenance(id))
     this.#sickBefore = new Set(sick.map(({ id }) => id))
+    grace.noteSick([...this.#sickBefore])
     if (isLeader()) await Promise.all(stillSick.map(({ id }) => this.#relieve(id, options)))
   }
 
@@ -147,10 +150,13 @@ export class Failover {
   }
 
   async #relieve(peer: PeerId, options: Abortable): Promise<void> {
-    const { members, isLeader } = this.#parts
+    const { members, isLeader, grace } = this.#parts
     const available = members().filter(({ unavailable }) => unavailable === undefined)
-    const canMove = ({ pending, moves, allocations }: RecentPin) =>
-      moves < movesMax && pending.some(one => one.peer === peer) && available.some(({ id }) => !allocations.includes(id))
+    const canMove = ({ cid, pending, moves, allocations }: RecentPin) =>
+      moves < movesMax &&
+      pending.some(one => one.peer === peer) &&
+      available.some(({ id }) => !allocations.includes(id)) &&
+      !grace.applies(peer, cid)
     for await (const batch of batches([...this.#recent.values()].filter(canMove), batchMax)) {
       const member = members().find(({ id }) => id === peer)
       if (!member?.unavailable || !mayFailPins(member) || !isLeader()) return

@@ -78,8 +78,7 @@ export class MoveProgress {
     }
     if (!queued || left === undefined) return moves
     const pinBytes = (moves.bytes + left.missingBytes) / Math.max(1, moves.pins + left.sized)
-    // No pin waits for the bytes of the last ones.
-    return this.#limited(moves, pinBytes * (running + Math.max(0, queued - this.#limits.pinsAtOnce)))
+    return this.#limited(moves, pinBytes * queued)
   }
 
   /** A pin has got new holders. Call {@link end} once they have it, or have failed. */
@@ -135,7 +134,7 @@ export class MoveProgress {
   }
 
   /**
-   * Under a limit of the rate, pins move in bursts at full speed, with pauses between them. So the recent rate would promise too much.
+   * Under a limit of the rate, pins move at full speed, with pauses between them. So the recent rate would promise too much.
    * @param bytes that the limit has yet to allow
    */
   #limited(moves: Transfer, bytes: number): Transfer {

@@ -1,12 +1,13 @@
 /**
  * Limits the pins that are in flight to new holders, for repairs, drains and balances together. A pin counts until its new holders have
- * it, so a slow Kubo slows the moves down.
+ * it, so a slow Kubo slows the moves down. Its size counts against the rate limit from its start, and is corrected at its end.
  */
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Wakeup } from '../../src/runtime/worker.ts'
 import type { PeerId, Pin } from '../../src/types.ts'
 import { fingerprint, notStarted } from '../copies/copy.ts'
+import type { MeasureOptions } from '../copies/holder-sizes.ts'
 import type { CopiesView } from '../copies/view.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { type Move, type MoveLimits, MoveProgress } from './move-progress.ts'
@@ -14,6 +15,8 @@ import { type Move, type MoveLimits, MoveProgress } from './move-progress.ts'
 export interface MovesParts {
   readonly pinset: Pick<Pinset, 'get' | 'list'>
   readonly view: Pick<CopiesView, 'copy'>
+  /** See `sizesAtHolders`. */
+  readonly measure: (pins: readonly Pin[], options: MeasureOptions) => Promise<readonly (number | null)[]>
   readonly clock: Clock
 }
 
@@ -34,6 +37,8 @@ export class Moves {
   /** Those among them that are moves of a balance. */
   #balancing = 0
   #throttledUntilMs = 0
+  /** Moves whose size is being looked up. The next one waits for that. */
+  #unsized = 0
   readonly #ended = new Wakeup()
 
   constructor(parts: MovesParts, settings: MoveLimits) {
@@ -50,8 +55,11 @@ export class Moves {
   async awaitCapacity({ signal }: Abortable): Promise<void> {
     const { clock } = this.#parts
     while (this.#running.size >= this.#settings.pinsAtOnce) await Promise.race(this.#running)
-    const restMs = this.#throttledUntilMs - clock.monotonicMs()
-    if (restMs > 0) await clock.sleep(restMs, { signal })
+    for (;;) {
+      const restMs = this.#unsized > 0 ? waitMs : Math.min(waitMs, this.#throttledUntilMs - clock.monotonicMs())
+      if (restMs <= 0) return
+      await sleepUnlessWoken(clock, Math.ceil(restMs), { woken: this.#ended.reset(), signal })
+    }
   }
 
   /**
@@ -62,7 +70,7 @@ export class Moves {
   async admitsRepair({ untilMs, signal }: { readonly untilMs: number } & Abortable): Promise<boolean> {
     const { clock } = this.#parts
     for (let nowMs = clock.monotonicMs(); nowMs < untilMs; nowMs = clock.monotonicMs()) {
-      const isFull = this.#running.size - this.#balancing >= this.#settings.pinsAtOnce
+      const isFull = this.#unsized > 0 || this.#running.size - this.#balancing >= this.#settings.pinsAtOnce
       if (!isFull && nowMs >= this.#throttledUntilMs) return true
       const nextMs = isFull ? untilMs : Math.min(untilMs, this.#throttledUntilMs)
       await sleepUnlessWoken(clock, Math.ceil(nextMs - nowMs), { woken: this.#ended.reset(), signal })
@@ -74,14 +82,15 @@ export class Moves {
   trackFetch(pin: Pin, before: Pin, { signal, isBalance }: MoveOptions): Promise<boolean> {
     const added = pin.allocations.filter(id => !before.allocations.includes(id))
     const move = this.progress.begin(added)
-    const running = Promise.all(added.map(peer => this.#fetched(peer, pin, { ...move, signal })))
-      .then(copies => {
+    const fetches = Promise.all(added.map(peer => this.#fetched(peer, pin, { ...move, signal })))
+    const running = Promise.all([fetches, this.#chargeSize(before, added.length, { signal })])
+      .then(([copies, chargedBytes]) => {
         const isComplete = copies.every(({ isPinned }) => isPinned)
         if (isComplete) move.meter.add({ pins: 1 })
-        this.#throttle(copies.reduce((sum, { bytes }) => sum + bytes, 0))
+        this.#throttle(copies.reduce((sum, { bytes }) => sum + bytes, 0) - chargedBytes)
         return isComplete
       })
-      // This fails only if `signal` aborts.
+      // A failure of the store stops the peer.
       .catch(() => false)
       .finally(() => {
         this.#running.delete(running)
@@ -92,6 +101,18 @@ export class Moves {
     this.#running.add(running)
     if (isBalance) this.#balancing++
     return running
+  }
+
+  /** @returns the bytes that were charged: 0 without a limit, or if no holder knows the size */
+  async #chargeSize(pin: Pin, copies: number, { signal }: Abortable): Promise<number> {
+    if (this.#settings.bytesPerSecond === 0) return 0
+    this.#unsized++
+    const [size] = await this.#parts.measure([pin], { isExact: false, signal }).catch(() => [])
+    const bytes = copies * (size ?? 0)
+    this.#throttle(bytes)
+    this.#unsized--
+    this.#ended.wake()
+    return bytes
   }
 
   #throttle(bytes: number): void {
@@ -111,7 +132,9 @@ export class Moves {
     let progressMs = clock.monotonicMs()
     let bytes = 0
     for (;;) {
-      const copy = await view.copy(peer, pin, { known, waitMs, signal })
+      // This fails only if `signal` aborts. The size of the pin must not stay charged then.
+      const copy = await view.copy(peer, pin, { known, waitMs, signal }).catch(() => undefined)
+      if (copy === undefined) return { bytes, isPinned: false }
       copies.set(peer, copy)
       const added = (copy.progress?.bytes ?? 0) - bytes
       if (added > 0) meter.add({ bytes: added })

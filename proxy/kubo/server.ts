@@ -11,7 +11,7 @@ import { tokenIn } from '../../src/api/customers.ts'
 import type { ContentApi } from '../../src/api/gateway.ts'
 import type { FailoverApi } from '../../src/api/proxy-failover.ts'
 import { allows } from '../../src/api/rights.ts'
-import type { PipelineApi } from '../../src/api/upload-pipeline.ts'
+import type { UploadApi } from '../../src/api/upload-pipeline.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
@@ -84,7 +84,7 @@ interface IpfsProxyParts {
   readonly access: Access
   readonly content: NameDirectory & Pick<ContentApi, 'self' | 'reportFailedRead'>
   readonly failover: FailoverApi
-  readonly pipelines: PipelineApi
+  readonly uploads: UploadApi
   readonly log: Log
   readonly metrics: IpfsProxyMetrics | undefined
 }
@@ -139,7 +139,7 @@ class IpfsProxy implements OpenServer {
   readonly #servers: Server[] = []
   readonly #connections = new Set<Connection>()
 
-  constructor({ api, access, content, failover: cluster, pipelines, log, metrics }: IpfsProxyParts, settings: IpfsProxySettings) {
+  constructor({ api, access, content, failover: cluster, uploads, log, metrics }: IpfsProxyParts, settings: IpfsProxySettings) {
     const clock = systemClock
     this.#log = log
     this.#metrics = metrics
@@ -158,7 +158,7 @@ class IpfsProxy implements OpenServer {
     const waitFor = (): ProxyWaitLevel => access.policy().pinWait ?? settings.waitFor
     this.#content = content
     this.#names = new OwnNames(content)
-    const parts = { api, pipelines, log, clock, names: this.#names, tasks: this.#tasks, upstream: this.#upstream }
+    const parts = { api, uploads, log, clock, names: this.#names, tasks: this.#tasks, upstream: this.#upstream }
     this.#runner = new CommandRunner(parts, { waitFor, keepsTrying, pinTimeoutMs, hasOwnSecrets: this.#secrets.isOn })
     this.#tokenRunner = new CommandRunner(parts, { waitFor, keepsTrying, pinTimeoutMs, hasOwnSecrets: true })
     this.#cluster = cluster

@@ -30,7 +30,7 @@ const heldLinesMax = 100_000
 
 export function addUploads(
   app: FastifyInstance,
-  { api, pipelines, log, callers }: Pick<UploadParts, 'api' | 'pipelines' | 'log'> & { callers: Callers },
+  { api, uploads, log, callers }: Pick<UploadParts, 'api' | 'uploads' | 'log'> & { callers: Callers },
   settings: KuboSettings
 ): void {
   const kubo = new Upstream(settings.node, settings.authorization)
@@ -43,7 +43,7 @@ export function addUploads(
     kubo[Symbol.dispose]()
   })
   const { pinTimeoutMs } = settings
-  const parts: UploadParts = { api, pipelines, log, kubo, closing: closing.signal, pinTimeoutMs }
+  const parts: UploadParts = { api, uploads, log, kubo, closing: closing.signal, pinTimeoutMs }
   withRawBodies(app, scope => {
     addPath(scope, '/add', {
       async POST({ query, signal }, reply) {

@@ -1,6 +1,6 @@
 /** The REST API of ipfs-cluster, port 9094, in front of `ClusterApi`. */
 import type { Access, ClusterApi } from '../../src/api/cluster-api.ts'
-import type { PipelineApi } from '../../src/api/upload-pipeline.ts'
+import type { UploadApi } from '../../src/api/upload-pipeline.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { MemberPages } from '../dashboard/member-pages.ts'
 import { addDashboard, isPageFile, pagePaths } from '../dashboard/routes.ts'
@@ -19,7 +19,7 @@ export interface RestSettings extends ApiServerSettings {
 export interface RestParts extends ApiServerParts {
   readonly api: ClusterApi
   readonly access: Access
-  readonly pipelines: PipelineApi
+  readonly uploads: UploadApi
 }
 
 const service = {
@@ -36,12 +36,12 @@ const service = {
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
 export function openRestServer(parts: RestParts, settings: RestSettings): Promise<OpenServer> {
-  const { api, pipelines, log } = parts
+  const { api, uploads, log } = parts
   const members = new MemberPages({ api }, settings)
   return openApiServer({ ...parts, isOfMember: origin => members.has(origin) }, service, settings, (app, callers) => {
     addDashboard(app, { log, members })
     addRoutes(app, { api, callers })
-    addUploads(app, { api, pipelines, log, callers }, settings.kubo)
+    addUploads(app, { api, uploads, log, callers }, settings.kubo)
   })
 }
 

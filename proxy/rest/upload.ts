@@ -7,10 +7,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Caller, ClusterApi, UploadLimit } from '../../src/api/cluster-api.ts'
 import type { AgreedPin, PinCall } from '../../src/api/core.ts'
 import { stagingKey } from '../../src/api/names.ts'
-import type { PipelineApi } from '../../src/api/upload-pipeline.ts'
-import { invalid, isFault, messageOf } from '../../src/errors.ts'
+import type { DiskWatch, UploadApi } from '../../src/api/upload-pipeline.ts'
+import { type ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { tryCid } from '../../src/text/codec.ts'
+import { storedButNotPinned } from '../../src/text/stored-upload.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { FirstPart } from '../http/first-part.ts'
 import { UploadMeter } from '../http/upload-meter.ts'
@@ -39,7 +40,7 @@ export interface Added {
 
 export interface UploadParts {
   readonly api: ClusterApi
-  readonly pipelines: PipelineApi
+  readonly uploads: UploadApi
   readonly kubo: Upstream
   readonly log: Log
   /** Ends uploads in progress when the server closes. */
@@ -100,7 +101,9 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
       signal.throwIfAborted()
       storage.tap?.onRoot(cid)
       // Not aborted when the client leaves: a pin can only be removed again if it is known whether it was agreed.
-      pins.push(await parts.api.pin(cid, { ...options.pin, mode: 'recursive', ...uploaded, ...paths, signal: parts.closing }))
+      const pinning = parts.api.pin(cid, { ...options.pin, mode: 'recursive', ...uploaded, ...paths, signal: parts.closing })
+      const canBePinnedAlone = roots.length === 1 && !options.pin?.staging
+      pins.push(await pinning.catch(error => Promise.reject(canBePinnedAlone ? storedButNotPinned(error, cid) : error)))
     }
     signal.throwIfAborted()
     isDone = true
@@ -137,6 +140,8 @@ class KuboStorage implements Disposable {
   readonly #sniff = (bytes: Buffer) => {
     this.#firstPart.read(bytes)
     if (this.#meter?.refusal === undefined) this.tap?.read(bytes)
+    this.#diskFull ??= this.#disk?.(bytes.length)
+    if (this.#diskFull) this.#giveUp(this.#diskFull)
   }
   // Once Kubo has the whole body, let it finish: to pin a root again it first removes the old pin, which an abort would lose.
   readonly #onDisconnect = () => {
@@ -146,6 +151,8 @@ class KuboStorage implements Disposable {
   readonly #meter: UploadMeter | undefined
   /** Only for an import that pins. */
   readonly #archives: ArchiveForm | undefined
+  #disk: DiskWatch | undefined
+  #diskFull: ClusterError | undefined
   #isGivenUp = false
   #kubo: KuboUpload | undefined
   #lines: AsyncGenerator<UploadStep, void, undefined> | undefined
@@ -167,11 +174,13 @@ class KuboStorage implements Disposable {
     this.#lines ??= await this.#begin()
     const { value } = await this.#lines.next()
     if (value === undefined && this.#meter?.refusal) throw this.#meter.refusal
+    if (value === undefined && this.#diskFull) throw this.#diskFull
     return value ?? null
   }
 
   async #begin(): Promise<AsyncGenerator<UploadStep, void, undefined>> {
     const { options, body, type, signal } = this.#call
+    this.#disk = await this.#parts.uploads.watchDisk('rest')
     signal.throwIfAborted()
     signal.addEventListener('abort', this.#onDisconnect, { once: true })
     body.on('data', this.#sniff)
@@ -254,6 +263,7 @@ class KuboStorage implements Disposable {
   /** Distinguishes invalid uploads from failures of Kubo, which has one status for both. */
   classify(error: unknown): unknown {
     if (this.#meter?.refusal) return this.#meter.refusal
+    if (this.#diskFull) return this.#diskFull
     if (!isFault(error, 'kubo_error')) return error
     if (refusedOption.test(messageOf(error))) return invalid(`Kubo cannot add content with these options: ${messageOf(error)}`)
     if (!this.#firstPart.exists || /malformed MIME header|^multipart: /.test(messageOf(error)))
@@ -292,9 +302,9 @@ class KuboStorage implements Disposable {
   }
 }
 
-function tapOf({ pipelines, kubo, log }: UploadParts, { options, caller }: UploadCall, boundary: string): UploadTap {
+function tapOf({ uploads, kubo, log }: UploadParts, { options, caller }: UploadCall, boundary: string): UploadTap {
   const upload = { ...options.pin, command: options.command, boundary, caller }
-  return new UploadTap({ pipelines, log, readLeafFormat: signal => readLeafFormat(kubo, String(options.kubo), signal) }, upload)
+  return new UploadTap({ uploads, log, readLeafFormat: signal => readLeafFormat(kubo, String(options.kubo), signal) }, upload)
 }
 
 /** Reads the lines of `add`. Roots are the entries outside of folders. If everything is wrapped in a folder, it is the only root. */

@@ -170,7 +170,7 @@ export const coreCalls: Declarations<CoreApi> = {
     isSigned: true,
     options: { which },
     yields: collectedJson,
-    client: { isRecent: false }
+    client: { isRecent: false, isLong: true, mayPause: true }
   },
 
   // ---- health ----

@@ -79,6 +79,8 @@ interface ClientHints {
   readonly isRecent?: false
   /** The response may take hours to begin, so there is no timeout. */
   readonly isLong?: true
+  /** The same for the time between two of its items. */
+  readonly mayPause?: true
   /** The call is idempotent although its method is not `GET`, so it may be repeated on another peer. */
   readonly isRepeatable?: true
   /** A plain 404, as ipfs-cluster sends it, means that the first argument is not pinned. */

@@ -1,13 +1,23 @@
-/** What the servers need to have an upload copied while it arrives. It is a hint, so nothing here fails. Not available over HTTP. */
+/** What the servers need while an upload arrives: to have it copied, and to end it before the disk is full. Not available over HTTP. */
 import type { Block } from '../blocks/types.ts'
+import type { ClusterError } from '../errors.ts'
 import type { Cid } from '../types.ts'
 import type { Caller } from './cluster-api.ts'
 import type { PinCall } from './core.ts'
 
-export interface PipelineApi {
-  /** Chooses the holders of an upload. @returns `undefined` if its copies are to be made after it has been pinned */
-  open(upload: PlannedPin): Promise<UploadPipeline | undefined>
+export interface UploadApi {
+  /** Chooses the holders of an upload, and never fails. @returns `undefined` if its copies are to be made after it has been pinned */
+  openPipeline(upload: PlannedPin): Promise<UploadPipeline | undefined>
+  /**
+   * Call it before an upload begins.
+   * @returns `undefined` if that port has another Kubo than the peer
+   * @throws ClusterError `refused` if the disk is full
+   */
+  watchDisk(port: 'rest' | 'proxy'): Promise<DiskWatch | undefined>
 }
+
+/** Counts bytes of an upload before Kubo gets them. @returns why the upload must end instead */
+export type DiskWatch = (bytes: number) => ClusterError | undefined
 
 /** What decides the holders of an upload. */
 export interface PlannedPin extends Pick<PinCall, 'replicationMin' | 'replicationMax' | 'userAllocations' | 'staging'> {

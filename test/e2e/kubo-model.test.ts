@@ -252,10 +252,19 @@ const scenarios: Readonly<Record<string, (session: Session) => Promise<void>>> =
     await s.ask('swarm/peering/ls', peerings)
     await s.ask(lookup(plain))
   },
+  async 'an update keeps the old pin, and takes its name'(s) {
+    const [from, to] = prefetched.backlog.slice(-2) as [Block, Block]
+    const update = `pin/update?arg=${from.cid}&arg=${to.cid}&unpin=false`
+    for (const root of [from, to]) await s.put(...blocksOf(root))
+    await s.ask(update)
+    await s.ask(`pin/add?arg=${from.cid}&name=first`)
+    for (const path of [update, update, lookup(from), lookup(to)]) await s.ask(path)
+  },
   async 'what a Kubo without connections says of itself'(s) {
     for (const path of ['id', 'version', 'repo/stat?size-only=true', 'diag/sys']) await s.ask(path, types)
     await s.ask('config/show', ({ lines }) => [lines[0]?.Bitswap, typeof lines[0]?.Datastore])
     await s.ask('swarm/addrs/autonat')
+    await s.ask('diag/cmds', ({ lines }) => Array.isArray(lines[0]))
     await s.ask('swarm/addrs/listen', types)
     await s.ask('provide/stat', types)
     await s.ask('swarm/filters', ({ lines }) => lines[0]?.Strings ?? [])
@@ -286,12 +295,7 @@ for (const [title, scenario] of Object.entries(scenarios)) {
 }
 
 test('every command of the model is compared', () => {
-  assert.deepEqual(
-    [...used].toSorted(),
-    Object.keys(commands)
-      .filter(command => command !== 'pin/update')
-      .toSorted()
-  )
+  assert.deepEqual([...used].toSorted(), Object.keys(commands).toSorted())
 })
 
 /** `value` without the fields that `shape` lacks. */

@@ -73,6 +73,6 @@ function file(name: string, links: readonly Block[]): Block {
   return block(name, dagPb.code, dagPb.encode(dagPb.prepare({ Data, Links })), links)
 }
 
-function block(name: string, codec: number, bytes: Uint8Array, links: readonly Block[]): Block {
+export function block(name: string, codec: number, bytes: Uint8Array, links: readonly Block[]): Block {
   return { cid: cidOf(CID.createV1(codec, create(sha256Code, createHash('sha256').update(bytes).digest()))), name, bytes, links }
 }

@@ -35,6 +35,9 @@ export type Invariant =
   | 'copies leave a broken member'
   | 'copies move a bounded number of times'
   | 'a broken member is named, and gets no new pins'
+  | 'small uploads keep working'
+  | 'work is not repeated'
+  | 'garbage is collected'
   | 'no unexpected error'
 
 /** A read barrier, and some calls. */

@@ -73,7 +73,8 @@ export class Member {
     this.#carrier = new ModelCarrier(this.id, async (to, signal) => {
       const connection = this.#connections.get(to)
       const other = world.members.find(({ id }) => id === to)
-      if (connection === undefined || other === undefined || life.aborted) throw unreachable(to)
+      // The blocks of an archive stand for megabytes, which only the model of Bitswap takes time for.
+      if (connection === undefined || other === undefined || life.aborted || world.archive) throw unreachable(to)
       other.dials++
       await clock.sleep(1 + other.latencyMs, { signal })
       return { carrier: other.#carrier, lost: connection.signal }
@@ -204,7 +205,7 @@ export class Member {
 
   /** The intervals that are minutes by default are shorter here, so that a seed sees many of them. */
   #settings(name: string): PeerSettings {
-    const { plan } = this.#world
+    const { plan, archive } = this.#world
     // These are for the parts that `replaced.ts` replaces.
     const unused = { store: {}, raft: {}, joining: {}, network: { identity: { id: this.id } } } as unknown as Pick<
       PeerSettings,
@@ -228,7 +229,7 @@ export class Member {
       kubo: {
         api: `/dns4/${name}/tcp/5001`,
         requestTimeoutMs,
-        pinTimeoutMs: 24_000,
+        pinTimeoutMs: archive ? 120_000 : 24_000,
         unpinTimeoutMs: requestTimeoutMs,
         authorization: null,
         checksDisk: true
@@ -244,7 +245,8 @@ export class Member {
       informerIntervalMs: 30_000,
       reportIntervalMs: 2_000,
       expiryIntervalMs: 10_000,
-      unpinDelayMs: plan.unpinDelayMs
+      unpinDelayMs: plan.unpinDelayMs,
+      ...archive?.settings
     }
   }
 }

@@ -49,6 +49,12 @@ test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every k
   )
 })
 
+test('an archive lives through new versions, collections, restarts and a dead member', async () => {
+  const { failure, counts } = await correct.simulate(1, { profile: 'small-archive' })
+  assert.equal(failure, null)
+  assert.ok(counts['skipped collections'] && counts['small uploads'], JSON.stringify(counts))
+})
+
 test('the same seed gives the same trace, also in a new thread, and another seed gives another', async () => {
   const traced = async (seed: number) => {
     const lines: string[] = []

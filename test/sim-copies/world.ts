@@ -13,6 +13,7 @@ import { ModelKubo } from '../support/kubo-model/model-kubo.ts'
 import { SimulatedServer } from '../support/kubo-model/simulated-server.ts'
 import { swarmOf } from '../support/kubo-model/swarm.ts'
 import { MemoryNetwork } from '../support/memory-rpc.ts'
+import { Archive, archivePlan, isArchive } from './archive.ts'
 import { runBalance } from './balances.ts'
 import { runBrokenMember } from './broken-member.ts'
 import { Clients } from './clients.ts'
@@ -52,6 +53,7 @@ const eventsPerTurn = 200
 
 export async function simulate(seed: number, { profile = 'all', ticks, trace }: RunOptions = {}): Promise<Outcome> {
   const random = new Random(seed)
+  if (isArchive(profile)) return { seed, ...(await new World(archivePlan, random, trace, new Archive(profile, random.fork())).run()) }
   const drawn = planOf(random, profile)
   const plan = seed % 4 === 0 ? withHolds(drawn, new Random(seed)) : drawn
   const world = new World({ ...withEnding(plan, seed), steps: ticks ?? plan.steps }, random, trace)
@@ -71,14 +73,17 @@ export class World {
   /** A node outside the cluster that has content for a while. */
   readonly provider: ModelKubo
   readonly invariants: Invariants
+  /** It has its own content, Kubos, scenario and checks. */
+  readonly archive: Archive | undefined
   readonly #trace: RunOptions['trace']
   readonly #counts: Record<string, number> = {}
   #digest = 0
   #failure: Outcome['failure'] = null
   #isOver = false
 
-  constructor(plan: Plan, random: Random, trace: RunOptions['trace']) {
+  constructor(plan: Plan, random: Random, trace: RunOptions['trace'], archive?: Archive) {
     const { agenda } = this
+    this.archive = archive
     this.plan = plan
     this.random = random
     this.#trace = trace
@@ -96,12 +101,14 @@ export class World {
     })
     const machines = Array.from({ length: plan.peers - Number(plan.isKuboShared) }, (_, number) => {
       const swarm = (): ModelKubo[] => [this.provider, ...this.kubos.filter(other => other !== kubo)]
-      const kubo = new ModelKubo(`kubo-${number}`, {
-        clock,
-        swarm: swarmOf(swarm),
-        ...simulatedContent,
-        onChange: (...change) => this.invariants.kuboChanged(...change)
-      })
+      const kubo: ModelKubo =
+        archive?.newKubo(`kubo-${number}`, { clock, swarm: swarmOf(swarm) }) ??
+        new ModelKubo(`kubo-${number}`, {
+          clock,
+          swarm: swarmOf(swarm),
+          ...simulatedContent,
+          onChange: (...change) => this.invariants.kuboChanged(...change)
+        })
       kubo.blockMs = random.pick([2, 20, 400])
       kubo.collectionMs = random.pick([5, 3_000])
       const server = new SimulatedServer({
@@ -111,6 +118,7 @@ export class World {
         onCall: ({ name }, path, outcome) => {
           if (polls.test(path)) return
           this.note(`${name} > ${kubo.id} ${path}: ${outcome}`)
+          if (archive) return
           this.invariants.kuboAnswered(kubo, path)
           if (/^(refs\?arg=\w+$|dag\/import)/.test(path) && outcome === 'ok')
             this.count(path.startsWith('refs') ? 'prefetched rounds' : 'imports of blocks')
@@ -131,8 +139,8 @@ export class World {
         onFailure,
         note: line => this.note(line),
         reaches: (from, to) => this.reaches(from, to),
-        onCommit: changes => this.invariants.committed(changes),
-        onApplied: cids => this.invariants.applied(cids)
+        onCommit: changes => archive || this.invariants.committed(changes),
+        onApplied: cids => archive || this.invariants.applied(cids)
       }
     )
     this.invariants = new Invariants(this)
@@ -156,8 +164,8 @@ export class World {
     this.#trace?.(withNames(timed))
   }
 
-  count(what: string): void {
-    this.#counts[what] = (this.#counts[what] ?? 0) + 1
+  count(what: string, times = 1): void {
+    this.#counts[what] = (this.#counts[what] ?? 0) + times
   }
 
   /** Ends the run. Only the first failure counts. */
@@ -206,7 +214,7 @@ export class World {
         hostOf(new URL(origin ?? '').hostname).dispatch(path, handler, body)
       )
     )
-    this.spawn(this.#scenario().then(() => (this.#isOver = true)))
+    this.spawn((this.archive?.run(this) ?? this.#scenario()).then(() => (this.#isOver = true)))
     while (!this.#isOver) {
       // Node.js runs all promise jobs between two immediates, so each event has had its whole effect before the next.
       for (let event = 0; event < eventsPerTurn; event++) setImmediate(step)

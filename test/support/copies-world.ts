@@ -31,7 +31,7 @@ export function copy(status: LocalStatus['status'], error = '', errorCode?: Loca
 }
 
 /** For waits whose holders no other member can replace. */
-export const noFailover = { hasJustChanged: () => false, replace: async () => false }
+export const noFailover = { failover: { hasJustChanged: () => false, replace: async () => false }, grace: { applies: () => false } }
 
 /** A peer that knows nothing of the past of any pin. */
 export const noArrivals = { of: () => 'unknown' as const, isDue: false, sequence: 0, commit: async () => {} }
@@ -173,7 +173,7 @@ export class CopiesPeer {
     const requireState = () => {
       if (!world.isReady) throw new ClusterError({ code: 'not_ready' }, 'joining')
     }
-    this.parts = { self, pinset, view: this.view, clock, members: () => world.members, requireState, failover: noFailover }
+    this.parts = { self, pinset, view: this.view, clock, members: () => world.members, requireState, ...noFailover }
     this.statuses = new PinStatuses(this.parts)
   }
 

@@ -125,7 +125,7 @@ export async function openTestIpfsProxy(
       api,
       access: api.access,
       content: api.content,
-      pipelines: api.pipelines,
+      uploads: api.uploads,
       failover,
       log: openLog({ level: 'debug', name: 'test' }, sink),
       metrics

@@ -165,6 +165,7 @@ export class Members implements AsyncDisposable {
         rpc,
         view: new CopiesView({ rpc, clock }),
         dutyOf: () => 'full',
+        measure: async () => [],
         awayMs: () => 0,
         nameOf: String,
         balanceBytes: () => undefined,

@@ -328,8 +328,10 @@ export class PlacementWorld implements Disposable {
     )
     const isLeader = () => this.leader === member
     const shared = { emit: () => {}, nameOf: (peer: PeerId) => peer, awayMs: (peer: PeerId) => absences.of(peer) }
+    const measure = async (some: readonly Pin[]) => some.map(() => this.measuredBytes)
     const repinner = new Repinner(
       {
+        measure,
         pinset,
         pins,
         view,
@@ -346,7 +348,6 @@ export class PlacementWorld implements Disposable {
     )
     const record = new BalanceRecord({ consensus, pinset, capabilities: { require: () => {} }, ...shared })
     const balancing = { record, pinset, view, candidates, clock, nowMs: () => Math.round(clock.wallMs()), ...shared }
-    const measure = async (some: readonly Pin[]) => some.map(() => this.measuredBytes)
     const all = this.members
     async function* repositories() {
       for (const { id, kubo } of all) {
@@ -355,7 +356,7 @@ export class PlacementWorld implements Disposable {
       }
     }
     const surveying = { ...balancing, sizes: repositories, reportOf: () => undefined, requireState: () => {} }
-    const balancer = new Balancer({ ...surveying, pins, repinner, measure, isLeader, log }, this.#settings)
+    const balancer = new Balancer({ ...surveying, pins, repinner, measure, grace: { applies: () => false }, isLeader, log }, this.#settings)
     const balance = new BalanceCalls(surveying, { isFilling: delayMs !== null })
     const stop = new AbortController()
     const life: Life = Object.assign(ending, {

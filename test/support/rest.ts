@@ -50,7 +50,13 @@ export async function openTestServer(
     }
   })
   const server = await openRestServer(
-    { api, pipelines: { open: async () => undefined }, access: api.access, metrics, log: openLog({ level, name: 'test' }, sink) },
+    {
+      api,
+      uploads: { openPipeline: async () => undefined, watchDisk: async () => undefined },
+      access: api.access,
+      metrics,
+      log: openLog({ level, name: 'test' }, sink)
+    },
     { ...restSettings, ...settings }
   )
   return {

@@ -23,6 +23,7 @@ export const idleTrackerParts: Omit<TrackerParts, 'kubo' | 'store' | 'wanted' | 
     localBlocks: { walk: refuse },
     isDenied: () => false
   },
+  graceMsMax: () => 600_000,
   onNoSpace: async () => false,
   emit() {},
   onIdle() {},

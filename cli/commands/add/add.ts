@@ -2,6 +2,7 @@
 
 import { addedFileJson } from '../../../src/api/json/add.ts'
 import { counted } from '../../../src/text/counted.ts'
+import { pinnedButNotCopied } from '../../../src/text/stored-upload.ts'
 import type { Cid } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
@@ -76,7 +77,9 @@ export const addCommand = command({
     // After the list of files, which would scroll it out of sight.
     if (form.hiddenLeftOut > 0) noteLine(`${counted(form.hiddenLeftOut, 'hidden name')} left out: --hidden adds them`)
     for (const cid of wait ? pinned : []) {
-      const copies = await waitForCopies(client, { cid }, { waitFor: wait ?? 'min', isQuiet })
+      const copies = await waitForCopies(client, { cid }, { waitFor: wait ?? 'min', isQuiet }).catch(error =>
+        Promise.reject(pinnedButNotCopied(error, cid))
+      )
       if (!isQuiet) printLine(`${cid}  pinned by ${counted(copies.pinned, 'peer')}`)
     }
     if (options.quieter && !options.json) printLine(pinned.at(-1))

@@ -25,7 +25,7 @@ export function buildBalance(core: Core): BalanceFeature {
   const { self, clock, log, settings, store, monitor, pinset, pins, ipfs, upkeep, emit } = core
   const { consensus, requireState, isLeader } = core.agreed
   const { candidates, roster, capabilities, nowMs } = core.peers
-  const { view, repositories, measure } = core.copies
+  const { view, repositories, measure, grace } = core.copies
   const shared = { pinset, pins, candidates, isLeader, emit, clock, log, view, nowMs, nameOf: (peer: PeerId) => nameOf(roster.peers, peer) }
   const record = new BalanceRecord({ ...shared, consensus, capabilities })
   const marks = new Marks({ store, capabilities, isReady: () => consensus.isReady, nowMs })
@@ -35,7 +35,7 @@ export function buildBalance(core: Core): BalanceFeature {
     const report = monitor.of(peer)?.report
     return { kuboDiskBytes: report?.kuboDiskBytes, marksSince: marksSection.of(report) }
   }
-  const balancer = new Balancer({ ...shared, record, sizes, reportOf, repinner: upkeep.repinner, measure }, settings.restoring)
+  const balancer = new Balancer({ ...shared, record, sizes, reportOf, repinner: upkeep.repinner, measure, grace }, settings.restoring)
   const calls = new BalanceCalls(
     { ...shared, record, sizes, reportOf, requireState },
     {

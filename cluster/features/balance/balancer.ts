@@ -8,14 +8,16 @@
 
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { isPlacedByHand } from '../../../src/pin-requests.ts'
-import { type Abortable, Limit } from '../../../src/runtime/lifetime.ts'
+import { Limit } from '../../../src/runtime/lifetime.ts'
 import type { Pause, Worker } from '../../../src/runtime/worker.ts'
 import type { BalanceState, Cid, PeerId, Pin } from '../../../src/types.ts'
 import { fingerprint, notStarted } from '../../copies/copy.ts'
+import type { MeasureOptions } from '../../copies/holder-sizes.ts'
 import type { CopiesView } from '../../copies/view.ts'
 import { unavailabilityOf } from '../../health/availability.ts'
 import type { Pins } from '../../pins/pins.ts'
 import type { Pinset } from '../../state/pinset.ts'
+import type { HolderGrace } from '../../upkeep/holder-grace.ts'
 import type { Repinner, RepinnerParts, RepinnerSettings } from '../../upkeep/repinning.ts'
 import { type BalanceCallsParts, type MeasuredMember, measuredMembers } from './balance-calls.ts'
 import { isSettled, Leveller, withMoves } from './balance-plan.ts'
@@ -30,8 +32,9 @@ export interface BalancerParts
   readonly pins: Pick<Pins, 'setHolders'>
   readonly repinner: Pick<Repinner, 'moves' | 'isRepairing'>
   readonly view: Pick<CopiesView, 'copy' | 'manual'>
+  readonly grace: Pick<HolderGrace, 'applies'>
   /** The bytes of pins; `null` where no holder knows them. Calls `onMeasuring` if one of those is still being measured. */
-  readonly measure: (pins: readonly Pin[], options: Abortable & { readonly onMeasuring: () => void }) => Promise<readonly (number | null)[]>
+  readonly measure: (pins: readonly Pin[], options: MeasureOptions) => Promise<readonly (number | null)[]>
   readonly nameOf: (peer: PeerId) => string
   readonly nowMs: () => number
 }
@@ -254,7 +257,7 @@ export class Balancer {
   async #measure(pins: readonly Pin[], { signal, cancelled }: Step): Promise<readonly (number | null)[]> {
     for (;;) {
       let isMeasuring = false
-      const sizes = await this.#parts.measure(pins, { signal, onMeasuring: () => (isMeasuring = true) })
+      const sizes = await this.#parts.measure(pins, { signal, isExact: false, onMeasuring: () => (isMeasuring = true) })
       if (!isMeasuring || cancelled.aborted) return sizes
       await this.#parts.clock.sleep(watchMs, { signal })
     }
@@ -342,7 +345,9 @@ export class Balancer {
       const needed = isPlacedByHand(pin) ? pin.replicationMax : Math.max(pin.replicationMin, Math.min(move.holders, pin.replicationMax))
       if (pin.allocations.length <= needed) return 'dropped'
       const isWhole = (await view.copy(move.to, pin, { signal })).status === 'pinned'
-      if (!isWhole && !cancelled.aborted && (pin.version !== version || waits++ < fetchWaitsMax)) {
+      const isSick = candidates().some(member => member.id === move.to && unavailabilityOf(member)?.isSick)
+      const isWaitedFor = isSick && this.#parts.grace.applies(move.to, move.cid)
+      if (!isWhole && !cancelled.aborted && (pin.version !== version || isWaitedFor || waits++ < fetchWaitsMax)) {
         version = pin.version
         await clock.sleep(idleMs, { signal })
         await this.#track(move, pin, step)

@@ -1,7 +1,7 @@
 /** Serves the requests of one class of clients: runs a command of the table, or translates a request that passes to Kubo. */
 
 import type { Caller, ClusterApi, UploadLimit } from '../../../src/api/cluster-api.ts'
-import type { PipelineApi } from '../../../src/api/upload-pipeline.ts'
+import type { DiskWatch, UploadApi } from '../../../src/api/upload-pipeline.ts'
 import type { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { Limit, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
@@ -35,7 +35,7 @@ import { type UploadContext, withoutPins } from './uploads.ts'
 
 interface CommandRunnerParts {
   readonly api: ClusterApi
-  readonly pipelines: PipelineApi
+  readonly uploads: UploadApi
   readonly log: Log
   readonly clock: Clock
   readonly tasks: Tasks
@@ -200,7 +200,9 @@ export class CommandRunner {
     const form = formOf(head.headers)
     const archives = upload.takesArchives && typeof form !== 'string' ? new ArchiveForm(form.boundary) : undefined
     let meter: UploadMeter | undefined
+    let disk: DiskWatch | undefined
     try {
+      if (!call.flag('only-hash', false)) disk = await this.#parts.uploads.watchDisk('proxy')
       if (caller?.beginUpload) meter = meterOf(await caller.beginUpload(context), call, head)
     } catch (error) {
       return sendFailure(exchange.response, error)
@@ -216,8 +218,16 @@ export class CommandRunner {
         : given
     const hasHost = headerOf(head.headers, 'host') !== undefined
     using tap = upload === command.upload && typeof form !== 'string' ? this.#tapOf(call, form.boundary, caller) : undefined
+    using limit = new Limit([context.signal])
+    const fits = (bytes: number): boolean => {
+      const refusal = disk?.(bytes)
+      if (refusal) limit.abort(refusal)
+      return refusal === undefined
+    }
     await forwardUpload(upload, {
       ...context,
+      signal: limit.signal,
+      fits,
       tap,
       meter,
       archives,
@@ -236,12 +246,9 @@ export class CommandRunner {
 
   /** For an upload that pins. */
   #tapOf({ name: command, query }: Call, boundary: string, caller: Caller | undefined): UploadTap | undefined {
-    const { pipelines, upstream, log } = this.#parts
+    const { uploads, upstream, log } = this.#parts
     if (command !== 'add' && command !== 'dag/import') return undefined
-    return new UploadTap(
-      { pipelines, log, readLeafFormat: signal => readLeafFormat(upstream, query, signal) },
-      { command, boundary, caller }
-    )
+    return new UploadTap({ uploads, log, readLeafFormat: signal => readLeafFormat(upstream, query, signal) }, { command, boundary, caller })
   }
 
   #waitLevelOf(call: Call, head: RequestHead): ProxyWaitLevel | undefined {

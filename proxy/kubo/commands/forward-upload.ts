@@ -39,6 +39,8 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'> {
   readonly meter: UploadMeter | undefined
   readonly archives: ArchiveForm | undefined
   readonly tap: UploadTap | undefined
+  /** Whether the disk has room for further bytes. If not, `signal` has aborted. */
+  readonly fits: (bytes: number) => boolean
   /** How long Kubo may wait for a block that an archive lacks. */
   readonly pinTimeoutMs: number
   /** Whether the caller has a prefix. It cannot remove pins that only Kubo has, and no quota counts them. */
@@ -46,6 +48,9 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'> {
   /** Called if Kubo is lost. @returns whether another member takes the call, so that no response must be written */
   readonly handOver: (outage: ClusterError) => boolean
 }
+
+/** Below the five minutes for which the `fetch` of Node.js waits. */
+const heartbeatMsMax = 240_000
 
 export async function forwardUpload(upload: Upload, parts: ForwardParts): Promise<void> {
   const uploadBegan = Date.now()
@@ -131,7 +136,7 @@ interface SentBody {
 }
 
 /** Streams the body. Once Kubo has closed the connection, the rest is discarded. */
-function sendBody({ exchange, upstream, head, tap }: ForwardParts): SentBody {
+function sendBody({ exchange, upstream, head, tap, fits }: ForwardParts): SentBody {
   const sent = { firstPart: new FirstPart(), isWhole: false }
   upstream.write(head, 'latin1')
   upstream.on('drain', () => exchange.resumeBody())
@@ -140,7 +145,7 @@ function sendBody({ exchange, upstream, head, tap }: ForwardParts): SentBody {
     ...(tap && { content: bytes => tap.read(bytes) }),
     raw: bytes => {
       sent.firstPart.read(bytes)
-      return upstream.destroyed || upstream.write(bytes)
+      return upstream.destroyed || !fits(bytes.length) || upstream.write(bytes)
     },
     end: isWhole => {
       sent.isWhole = isWhole
@@ -151,7 +156,7 @@ function sendBody({ exchange, upstream, head, tap }: ForwardParts): SentBody {
 }
 
 /** As {@link sendBody}, in chunks of its own, so that it decides where and how the body ends. */
-function sendInChunks({ exchange, upstream, head, meter, archives, tap }: ForwardParts, onEnd: () => void): SentBody {
+function sendInChunks({ exchange, upstream, head, meter, archives, tap, fits }: ForwardParts, onEnd: () => void): SentBody {
   let hasEnded = false
   const end = (isWhole: boolean) => {
     if (hasEnded) return
@@ -167,7 +172,7 @@ function sendInChunks({ exchange, upstream, head, meter, archives, tap }: Forwar
   exchange.consumeBody({
     content: received => {
       if (hasEnded || upstream.destroyed) return
-      if (meter?.read(received) === false) return sent.cutOff()
+      if (!fits(received.length) || meter?.read(received) === false) return sent.cutOff()
       const bytes = archives?.read(received) ?? received
       if (bytes.length === 0) return
       sent.firstPart.read(bytes)
@@ -202,7 +207,8 @@ async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, a
   const headers = endToEndHeaders(parts.toClient(head.text))
   if (head.status !== 200) return sendRefusal(parts, answer, head, headers)
   const output = new CommandAnswer(exchange.response, { format, isStream: false, headers: ownHeaders(headers) })
-  // The head leaves with the first line, so that a failure before it gets a status.
+  // The head leaves with the first line or heartbeat, so that a failure before it gets a status.
+  using _heartbeats = sendHeartbeats(output, parts, sent)
   try {
     for await (const line of upload.lines(parts, answer, sent.firstPart)) await output.write(uploadLine(upload, format, line))
     if (meter?.refusal) throw meter.refusal
@@ -216,6 +222,16 @@ async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, a
     if (releasesRoots(upload, parts) && sent.cutOff === undefined) for await (const _ of answer.lines());
     if (!isHandedOver(error)) output.breakOff(pinError(error))
   }
+}
+
+/**
+ * Keeps a reverse proxy from closing the connection while copies are made. Parsers of JSON and XML skip a space between values, but in text
+ * it would show. nginx stops sending a body once the response has begun, so none is sent before the body's end.
+ */
+function sendHeartbeats(output: CommandAnswer, { call, pinTimeoutMs }: ForwardParts, sent: SentBody): Disposable | undefined {
+  if (call.format === 'text') return undefined
+  // By then a copy that gets no block has failed.
+  return setInterval(() => sent.isWhole && void output.write(' '), Math.min(heartbeatMsMax, 2 * pinTimeoutMs))
 }
 
 /** Passes on Kubo's refusal: its status, headers, message and trailers. */

@@ -157,7 +157,7 @@ export const table: Readonly<Record<string, Command>> = {
   'repo/gc': {
     right: 'administer',
     isAllowedWithPrefix: false,
-    does: 'Runs garbage collection in the Kubos of all peers, and reports each removed block. A peer that is down is reported in the trailer. Pins of the cluster are safe everywhere, and so is [content that a pin waits for](pins.md#what-kubo-does-meanwhile).',
+    does: 'Runs garbage collection in the Kubos of all peers, and reports each removed block. A peer that is down or skipped is reported in the trailer. Pins of the cluster are safe everywhere, and so is [content that a pin waits for](pins.md#garbage-collection).',
     options: { 'stream-errors': ['flag'], quiet: ['flag', 'q'], silent: ['flag'] },
     isSum: true,
     arguments: 'none',

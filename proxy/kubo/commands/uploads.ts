@@ -6,6 +6,7 @@
 import { messageOf } from '../../../src/errors.ts'
 import { unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { tryCid } from '../../../src/text/codec.ts'
+import { pinnedButNotCopied, storedButNotPinned } from '../../../src/text/stored-upload.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { FirstPart } from '../../http/first-part.ts'
 import type { Call, Format } from './call.ts'
@@ -188,8 +189,8 @@ async function pinRoot(context: UploadContext, cid: Cid, name: string): Promise<
     signal
   })
   // The cluster asks Kubo about its pin, and a frozen Kubo would hold up the end of the call.
-  await unlessAborted(pinning, signal)
-  await waitForPeers(context, cid)
+  await unlessAborted(pinning, signal).catch(error => Promise.reject(storedButNotPinned(error, cid)))
+  await waitForPeers(context, cid).catch(error => Promise.reject(pinnedButNotCopied(error, cid)))
 }
 
 function fields(values: Readonly<Record<string, string | number>>): string {

@@ -1,5 +1,5 @@
 /** Reads an upload on its way to Kubo, and gives its blocks to a pipeline once it proves to be large. It never changes or slows the upload. */
-import type { PipelineApi, PlannedPin, UploadPipeline } from '../../../src/api/upload-pipeline.ts'
+import type { PlannedPin, UploadApi, UploadPipeline } from '../../../src/api/upload-pipeline.ts'
 import type { Block } from '../../../src/blocks/types.ts'
 import { messageOf } from '../../../src/errors.ts'
 import { deadline } from '../../../src/runtime/lifetime.ts'
@@ -10,7 +10,7 @@ import { ArchiveBlocks } from './archive-blocks.ts'
 import { LeafCutter, type LeafFormat } from './leaves.ts'
 
 export interface UploadTapParts {
-  readonly pipelines: PipelineApi
+  readonly uploads: Pick<UploadApi, 'openPipeline'>
   /** `undefined` if the leaves of this `add` cannot be predicted. */
   readonly readLeafFormat: (signal: AbortSignal) => Promise<LeafFormat | undefined>
   readonly log: Log
@@ -72,9 +72,9 @@ export class UploadTap implements Disposable {
 
   /** Never rejects. */
   async #open(): Promise<void> {
-    const { pipelines, readLeafFormat, log } = this.#parts
+    const { uploads, readLeafFormat, log } = this.#parts
     try {
-      this.#pipeline = await pipelines.open(this.#upload)
+      this.#pipeline = await uploads.openPipeline(this.#upload)
       if (this.#pipeline === undefined || !this.#isReading) return this[Symbol.dispose]()
       if (this.#upload.command === 'dag/import') return
       const format = await readLeafFormat(deadline(settingsTimeoutMs))

@@ -33,7 +33,7 @@ test('a wait ends even if a peer answers at the moment of its end', { timeout: 5
     clock: new ManualClock(),
     members: () => [first, second].map(id => ({ id, name: id, ipfsId: id, ipfsAddresses: [], isAlive: true })),
     requireState: () => {},
-    failover: noFailover,
+    ...noFailover,
     readBarrier: async () => {}
   }
   const seen: number[] = []
@@ -62,7 +62,7 @@ test('a caller waits for the copies of its own request, not for those that anoth
       clock: new ManualClock(),
       members: () => [first, second].map(id => ({ id, name: id, ipfsId: id, ipfsAddresses: [], isAlive: true })),
       requireState: () => {},
-      failover: noFailover,
+      ...noFailover,
       readBarrier: async () => {}
     }
     const wantedBy = async (prefix?: string) => {
@@ -88,7 +88,7 @@ test('a wait finds a pin that another peer has just acknowledged, as behind a lo
     clock: new ManualClock(),
     members: () => [{ id: first, name: first, ipfsId: first, ipfsAddresses: [], isAlive: true }],
     requireState: () => {},
-    failover: noFailover,
+    ...noFailover,
     readBarrier: async () => {
       barriers++
       applied = pin
@@ -127,7 +127,7 @@ test('a slow member is awaited only briefly once a majority has a pin on every p
       clock,
       members: () => ids.map(id => ({ id, name: id, ipfsId: id, ipfsAddresses: [], isAlive: true })),
       requireState: () => {},
-      failover: noFailover,
+      ...noFailover,
       readBarrier: async () => {}
     }
     await clock.settle(Array.fromAsync(waitForCopies(parts, pin.cid, { until })))

@@ -31,6 +31,8 @@ function world({ whole, parts = [], lost = [], refusal, isBusy = false }: WorldO
   const statusOf = (cid: Cid) =>
     ({ cid, peers: new Map([['other', { status: cid === there ? 'pinned' : 'pin_queued' }]]) }) as unknown as PinStatus
   const collection = new GarbageCollector({
+    admission: { requireNoLongFetch: async () => {}, admit: async () => new DisposableStack() },
+    clock: { every: () => new DisposableStack() },
     isUndecodable: async () => false,
     kubo: {
       hasPin: async () => false,
@@ -44,6 +46,7 @@ function world({ whole, parts = [], lost = [], refusal, isBusy = false }: WorldO
       }
     },
     tracker: {
+      kuboGoneMs: null,
       keep: async ({ cid }) => {
         if (refusal) throw refusal
         calls.push(`keep ${cid}`)

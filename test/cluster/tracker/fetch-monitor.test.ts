@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Attempt } from '../../../cluster/tracker/executor.ts'
-import { FetchMonitor, type KuboSpace } from '../../../cluster/tracker/fetch-monitor.ts'
+import { FetchMonitor } from '../../../cluster/tracker/fetch-monitor.ts'
+import type { KuboSpace } from '../../../cluster/tracker/space-guard.ts'
 import { type Operation, type OperationEvent, transition } from '../../../cluster/tracker/operation.ts'
 import { Queue } from '../../../cluster/tracker/queue.ts'
 import type { Cid } from '../../../src/types.ts'
@@ -140,7 +141,8 @@ for (const [what, movingMs, slots] of [
         onTick() {},
         onSilence() {},
         onDrained() {},
-        kubo: { sizeOf: never, providers: never, missing: never, isHoldingPins: never },
+        kubo: { providers: never, isHoldingPins: never },
+        partial: { isWorthWaiting: () => false, forget() {} },
         clock
       },
       queue

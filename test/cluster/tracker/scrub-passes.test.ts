@@ -42,7 +42,13 @@ async function scrubbing(dags: Dags, roots: readonly Cid[]) {
     const tasks = new Tasks((_, error) => assert.fail(String(error)))
     const onDamaged = async (cid: Cid, damage: string) => void world.damaged.set(cid, damage)
     const scrubber = new Scrubber(
-      { ...parts, tasks, kubo: { checker: new CopyChecker(kubo) }, onDamaged, scrubIntervalMs: () => world.intervalMs },
+      {
+        ...parts,
+        tasks,
+        kubo: { sizeOf: async () => 0, checker: new CopyChecker(kubo) },
+        onDamaged,
+        scrubIntervalMs: () => world.intervalMs
+      },
       { recoverIntervalMs: 60_000 }
     )
     tasks.spawn(clock, scrubber.worker)

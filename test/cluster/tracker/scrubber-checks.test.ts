@@ -13,8 +13,9 @@ const damage = { code: 'bad_block', text: 'a block is missing' } as const
 
 type DamageOf = (pin: KuboPin) => Promise<typeof damage | null>
 
-function kuboWith(damageOf: DamageOf): ScrubberParts['kubo'] {
+function kuboWith(damageOf: DamageOf, size = 0): ScrubberParts['kubo'] {
   return {
+    sizeOf: async () => size,
     checker: {
       async *verdicts(pins) {
         for (const pin of pins) yield { pin, damage: await damageOf(pin) }
@@ -108,11 +109,11 @@ test('damage to a pin that has an operation when the scrub reaches it is recorde
 })
 
 /** Reads end when the test says so, and callers never wait for them. */
-async function slowReads(cids = [one]) {
+async function slowReads(cids = [one], size = 0) {
   const state = { nowMs: 0, reads: [] as ((found: typeof damage | null) => void)[] }
   const parts = await detectorParts(cids)
   const clock = { ...parts.clock, monotonicMs: () => state.nowMs, sleep: () => parts.clock.advance(0) }
-  const kubo = kuboWith(() => new Promise(resolve => state.reads.push(resolve)))
+  const kubo = kuboWith(() => new Promise(resolve => state.reads.push(resolve)), size)
   const scrubber = new Scrubber({ ...parts, clock, kubo, onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
   const end = async (read: number, isWhole: boolean) => {
     state.reads[read]?.(isWhole ? null : damage)
@@ -144,6 +145,19 @@ test('holders whose reads take hours, each another time, soon all confirm the co
     }
     assert.equal(answers.every(Boolean), minute === 530, `minute ${minute}`)
   }
+})
+
+test('large copies are verified one after another', async () => {
+  const cids = ['a', 'b', 'c'].map(inline)
+  const { state, end, verify } = await slowReads(cids, 18e9)
+  for (const cid of cids) await verify(cid)
+  assert.equal(state.reads.length, 1)
+  state.nowMs = 840_000
+  await end(0, true)
+  assert.equal(state.reads.length, 2)
+  // Another holder may have a longer queue.
+  state.nowMs = 12 * 3_600_000
+  assert.equal(await verify(cids[0]), true)
 })
 
 test('at most 16 verifications run at a time', async () => {

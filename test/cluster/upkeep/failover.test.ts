@@ -6,6 +6,7 @@ import { type MemberState, unavailabilityOf } from '../../../cluster/health/avai
 import type { Report } from '../../../cluster/health/report.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import { Failover } from '../../../cluster/upkeep/failover.ts'
+import { HolderGrace } from '../../../cluster/upkeep/holder-grace.ts'
 import { withPlacedMark } from '../../../src/pin-requests.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import type { PeerId, Pin } from '../../../src/types.ts'
@@ -23,7 +24,14 @@ function cluster(first: Partial<Pin> = {}) {
   const report = { applied: 1, counts: { queued: 0, pinning: 0 } } as Report
   const candidates = () => world.members.map(member => ({ ...member, freeBytes: 1, ...states.get(member.id) }))
   const members = () => candidates().map(member => ({ ...member, unavailable: unavailabilityOf(member) }))
-  const parts = { ...world.peer(a).parts, members, readBarrier: async () => {} }
+  const inMaintenance = new Set<PeerId>()
+  const grace = new HolderGrace({
+    longFetchesOf: () => report.longFetches ?? [],
+    dutyOf: peer => (inMaintenance.has(peer) ? 'maintenance' : 'full'),
+    graceMsMax: () => 600_000,
+    clock: world.clock
+  })
+  const parts = { ...world.peer(a).parts, grace, members, readBarrier: async () => {} }
   let onChange = (_changes: readonly PinChange[]) => {}
   const change = (fields: Partial<Pin>) => {
     const before = world.pins.get(cid)
@@ -68,7 +76,7 @@ function cluster(first: Partial<Pin> = {}) {
     stop.abort(new Error('still waiting'))
     return outcome
   }
-  return { world, states, report, change, holders, lead, wait }
+  return { inMaintenance, world, states, report, change, holders, lead, wait }
 }
 
 test('the leader moves a copy that a sick holder lacks, but not one that it has, is receiving, or was told not to fetch', async () => {
@@ -177,5 +185,38 @@ test('a holder that vanishes before it has reported on a pin is replaced, unless
     states.set(b, { isAlive: false })
     report.applied = 0
     assert.equal(await lead(), allocations.length === 1 ? 'b' : 'a,c')
+  }
+})
+
+test('a sick holder keeps an unfinished copy for twice the time that it has fetched, up to repin_delay', async () => {
+  for (const [fetchedMs, graceMs] of [
+    [30_000, 60_000],
+    [7_200_000, 600_000]
+  ] as const) {
+    const { world, states, report, lead, wait } = cluster()
+    world.peer(b).lack(cid)
+    states.set(b, down)
+    report.longFetches = [[cid, fetchedMs]]
+    assert.equal(await lead(), 'a,b')
+    report.longFetches = []
+    assert.match(await wait(), /still waiting/)
+    await world.clock.advance(graceMs - 11_000)
+    assert.equal(await lead(), 'a,b')
+    await world.clock.advance(2_000)
+    assert.equal(await lead(), 'a,c')
+  }
+})
+
+test('a holder in maintenance keeps its copies, except a small one for which a call waits', async () => {
+  for (const isLong of [true, false]) {
+    const { world, states, report, inMaintenance, holders, lead, wait } = cluster()
+    world.peer(b).lack(cid)
+    states.set(b, down)
+    inMaintenance.add(b)
+    if (isLong) report.longFetches = [[cid, 30_000]]
+    assert.equal(await lead(), 'a,b')
+    await world.clock.advance(3_600_000)
+    await wait()
+    assert.equal(holders(), isLong ? 'a,b' : 'a,c')
   }
 })

@@ -120,7 +120,7 @@ test('content is fetched no faster than it may be', async () => {
   assert.ok(lost)
   world.kill(lost)
   await world.run(3 * minute)
-  assert.ok(world.moves > 60 && world.moves < 140 + settings.pinsAtOnce, `${world.moves} in two minutes`)
+  assert.ok(world.moves > 60 && world.moves <= 122, `${world.moves} in two minutes`)
   await world.run(5 * minute)
   assert.equal(await world.short(), 0)
 })
@@ -195,8 +195,8 @@ test('the leader says how many pins are left to move, and its time left comes tr
   assert.deepEqual([moves(), world.moves, await world.short()], [undefined, pins + pinsLeft, 0])
 })
 
-test('under a limit of the rate the time left holds in a burst and in a pause, and a new leader says that more will move', async () => {
-  // A burst of 20 pins takes 10 s, and is followed by a pause of 200 s.
+test('under a limit of the rate the time left holds during a move and in a pause, and a new leader says that more will move', async () => {
+  // A move takes 5 s, and is followed by a pause of 5 s.
   using world = await PlacementWorld.open({ ...settings, fetchMs: 5_000, delayMs: minute, bytesPerSecond: 100_000 })
   await world.fill(250, { min: 2 })
   const section = () => world.leader?.life?.repinner.reportSection

@@ -22,7 +22,7 @@ async function open(api: TestCluster, settings: Settings = {}) {
   let accept: ((connection: Duplex) => void) | undefined
   const server = await openRestServer(
     {
-      pipelines: { open: async () => undefined },
+      uploads: { watchDisk: async () => undefined, openPipeline: async () => undefined },
       api,
       access: api.access,
       log: silent,

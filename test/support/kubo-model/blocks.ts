@@ -11,6 +11,12 @@ export interface Block {
   readonly links: readonly Block[]
   /** The size that the block states for its DAG, if that is not the true one. `null` if the block is not UnixFS. */
   readonly statedBytes?: number | null
+  /** Set if the block stands for a run of blocks with so many bytes. */
+  readonly runBytes?: number
+}
+
+export function bytesOf({ bytes, runBytes }: Block): number {
+  return runBytes ?? bytes.length
 }
 
 const dags = new WeakMap<Block, readonly Block[]>()

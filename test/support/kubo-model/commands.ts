@@ -6,7 +6,7 @@ import { linksOf } from '../../../src/blocks/links.ts'
 import { sectionHead } from '../../../src/blocks/sections.ts'
 import type { Cid, PinMode } from '../../../src/types.ts'
 import { streamOf } from '../stream.ts'
-import { type Block, blocksOf, keyOf } from './blocks.ts'
+import { type Block, blocksOf, bytesOf, keyOf } from './blocks.ts'
 import { type Call, CommandError, type ModelKubo, notFound } from './model-kubo.ts'
 
 export interface Request extends Call {
@@ -28,6 +28,8 @@ export const commands: Readonly<Record<string, Command>> = {
   version: (kubo, { emit }) => emit({ Version: kubo.version }),
   'config/show': (kubo, { emit }) => emit({ Bitswap: {}, Datastore: { BlockKeyCacheSize: kubo.keyCacheSize } }),
   'repo/stat': (kubo, { emit }) => emit({ RepoSize: kubo.repoBytes, StorageMax: kubo.storageMaxBytes, NumObjects: 0 }),
+  // The model has no other clients, and its uploads take no time.
+  'diag/cmds': (_, { emit }) => emit([]),
   'diag/sys'(kubo, { emit }) {
     const freeBytes = kubo.isDiskFull ? 0 : kubo.diskBytes
     emit({ diskinfo: { free_space: freeBytes, total_space: freeBytes } })
@@ -50,10 +52,10 @@ export const commands: Readonly<Record<string, Command>> = {
     await kubo.unpin(cid, request)
     request.emit({ Pins: [cid] })
   },
-  /** Only as peers use it: a CID that is not pinned, to see whether the lock is free. */
   async 'pin/update'(kubo, request) {
-    await kubo.untilUnlocked(request)
-    throw new CommandError("'from' cid was not recursively pinned already")
+    const [from, to] = request.query.getAll('arg') as [Cid, Cid]
+    await kubo.update(from, to, request)
+    request.emit({ Pins: [from, to] })
   },
   async 'pin/ls'(kubo, request) {
     const { query, emit } = request
@@ -75,7 +77,7 @@ export const commands: Readonly<Record<string, Command>> = {
   async 'block/stat'(kubo, request) {
     const block = argumentOf(kubo, request)
     await kubo.read(block, request, optionsOf(request))
-    request.emit({ Key: block.cid, Size: block.bytes.length })
+    request.emit({ Key: block.cid, Size: bytesOf(block) })
   },
   async 'block/get'(kubo, request) {
     const block = argumentOf(kubo, request)
@@ -232,7 +234,7 @@ function addressesOf(query: URLSearchParams): ReadonlyMap<string, readonly strin
 }
 
 function sizeOf(blocks: readonly Block[]): number {
-  return blocks.reduce((sum, { bytes }) => sum + bytes.length, 0)
+  return blocks.reduce((sum, block) => sum + bytesOf(block), 0)
 }
 
 /** Wraps an error of Kubo as its Go code does. */

@@ -224,15 +224,23 @@ export class ModelKubo {
     }
   }
 
+  /** As `pin/update` with `unpin=false`. It reads the blocks that only one of the versions has. */
+  async update(from: Cid, to: Cid, call: Call): Promise<void> {
+    using _lock = await this.#pinLock(call)
+    const pin = this.pins.get(from)
+    if (pin?.mode !== 'recursive') throw new CommandError("'from' cid was not recursively pinned already")
+    if (from === to) return
+    if (this.pins.get(to)?.mode === 'recursive') throw new CommandError("'to' cid was already recursively pinned")
+    for (const block of new Set(blocksOf(this.blockOf(from))).symmetricDifference(new Set(blocksOf(this.blockOf(to)))))
+      await this.read(block, call)
+    this.pins.set(to, pin)
+    this.#parts.onChange(this, call)
+  }
+
   async unpin(cid: Cid, call: Call): Promise<void> {
     using _lock = await this.#pinLock(call)
     if (!this.pins.delete(cid)) throw new CommandError('not pinned or pinned indirectly')
     this.#parts.onChange(this, call)
-  }
-
-  /** Returns once pins can be changed. */
-  async untilUnlocked(call: Call): Promise<void> {
-    using _lock = await this.#pinLock(call)
   }
 
   /** @returns the blocks that were removed, or the roots whose links cannot be read: then nothing is removed */

@@ -53,10 +53,11 @@ const trackerSettings = {
   areAllNamed: true
 }
 /** A follower has no trash that holds copies, no members that could take a pin, and no events or reports. */
-const withoutCluster: Pick<TrackerParts, 'holds' | 'sizeOf' | 'onNoSpace' | 'emit' | 'onIdle' | 'onKuboChange'> = {
+const withoutCluster: Pick<TrackerParts, 'holds' | 'sizeOf' | 'onNoSpace' | 'graceMsMax' | 'emit' | 'onIdle' | 'onKuboChange'> = {
   holds: { async *held() {}, isHeld: async () => false },
   sizeOf: async () => null,
   onNoSpace: async () => false,
+  graceMsMax: () => 600_000,
   emit() {},
   onIdle() {},
   onKuboChange() {}

@@ -27,9 +27,9 @@ async function tapped(command: 'add' | 'dag/import', files: readonly Uint8Array[
     assert.equal(flawOf(block), undefined)
     cids.push(block.cid)
   }
-  const pipelines = { open: async () => ({ isOpen: true, add, onRoot() {}, [Symbol.dispose]() {} }) }
+  const uploads = { openPipeline: async () => ({ isOpen: true, add, onRoot() {}, [Symbol.dispose]() {} }) }
   const readLeafFormat = async () => ({ chunkBytes, kind: 'raw' as const })
-  using tap = new UploadTap({ pipelines, log, readLeafFormat }, { command, boundary: 'edge', caller: undefined })
+  using tap = new UploadTap({ uploads, log, readLeafFormat }, { command, boundary: 'edge', caller: undefined })
   tap.read(preamble)
   await nextTurn()
   const form = Buffer.concat([...files.map(partOf), Buffer.from('\r\n--edge--\r\n')])
