@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
-import { parsePeerId } from '../../src/text/codec.ts'
+import type { PeerId } from '../../src/types.ts'
 import { swarmKind } from '../kubo/swarm-kind.ts'
 import type { MemberState } from './availability.ts'
 import type { SectionSource } from './report-section.ts'
@@ -103,7 +103,7 @@ const shape = z.object({
   /** See `SwarmGuard.isInMinority`. */
   isInOtherSwarm: z.boolean().optional(),
   /** Members whose Kubos have had no connection to its own Kubo for a while. */
-  kubosMissed: z.array(z.string().transform(parsePeerId)).optional(),
+  kubosMissed: z.array(z.custom<PeerId>(id => typeof id === 'string')).optional(),
   /** Members whose Kubos reach its own Kubo only through a tunnel between the peers. */
   kubosThroughPeers: z.array(z.string()).optional(),
   /** The blocks of all its pins were scrubbed or fetched within this time. `null` until the first scrub is complete. */

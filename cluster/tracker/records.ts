@@ -106,6 +106,8 @@ export class Records {
   readonly #counts = new Counts()
   readonly #listeners = new Set<RecordListener>()
   #sweeps = 0
+  /** No earlier process has had these records. Known after {@link start}. */
+  areNew = false
   /** Number of calls of {@link writeLater} whose records are not in the store yet. */
   #unwritten = 0
   /** The same for all writes. */
@@ -118,6 +120,7 @@ export class Records {
   /** Call it once, before the first sweep. */
   async start(): Promise<void> {
     const value = await this.#store.get(generationKey)
+    this.areNew = value === undefined
     this.#sweeps = value === undefined ? 0 : numberOf('', value)
   }
 

@@ -13,7 +13,7 @@ import type { Records } from './records.ts'
 import { restMsAfter, type ScrubOptions } from './scrub-passes.ts'
 
 export interface StartCheckParts {
-  readonly records: Pick<Records, 'all'>
+  readonly records: Pick<Records, 'all' | 'areNew'>
   readonly isReady: () => boolean
   /** Reads a copy, and records its damage. @throws ClusterError without a verdict */
   readonly check: (cid: Cid, options: ScrubOptions) => Promise<void>
@@ -39,6 +39,7 @@ export class StartCheck {
   /** The earliest start that has had no check, in Unix milliseconds. */
   #startMs: number | undefined
   #failures = 0
+  #starts = 0
 
   constructor(parts: StartCheckParts) {
     this.#parts = parts
@@ -46,6 +47,7 @@ export class StartCheck {
 
   /** Call it when Kubo may have stopped or started. */
   request(): void {
+    this.#starts++
     this.#startMs ??= this.#parts.clock.wallMs()
     this.#wakeup.wake()
   }
@@ -66,7 +68,9 @@ export class StartCheck {
     this.#startMs = undefined
     try {
       const scanStartMs = clock.monotonicMs()
-      const cids = await this.#choose(startMs, signal)
+      // A new peer has counted no copy before this start.
+      const isFirstStart = this.#parts.records.areNew && this.#starts === 1
+      const cids = isFirstStart ? new Set<Cid>() : await this.#choose(startMs, signal)
       const scanMs = clock.monotonicMs() - scanStartMs
       await this.#checkAll(cids, signal)
       log.info({ copies: cids.size }, 'copies were checked after a start')

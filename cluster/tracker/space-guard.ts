@@ -12,6 +12,7 @@ import { CopyError } from '../kubo/copy-errors.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import type { Attempt } from './executor.ts'
+import { Preempted } from './fetch-monitor.ts'
 import { isRunning, missingBytesOf, stallMs } from './operation.ts'
 import type { PartialCopies } from './partial-copies.ts'
 
@@ -60,7 +61,7 @@ const estimateMs = 30_000
 
 export class SpaceGuard {
   readonly #parts: SpaceGuardParts
-  /** In the order of their starts, in which they get space. */
+  /** They get space in this order: that in which their sizes became known. */
   readonly #needs = new Map<Attempt, Need>()
   #isReviewing = false
   #estimating: Promise<void> | undefined
@@ -108,8 +109,9 @@ export class SpaceGuard {
     const known = this.#parts.space()
     const wasRefused = attempt.operation().errorCode === 'disk_full'
     if (!known || (!wasRefused && this.#fitsOnDisk(attempt, known))) return
-    if (usableBytes(known) >= 0) await this.#estimate(attempt)
+    if (usableBytes(known) >= 0) await Promise.all([this.#estimate(attempt), this.estimateAll()])
     const space = await this.#refreshed(known)
+    this.#moveToBack(attempt)
     if (this.#fitsOnDisk(attempt, space) || (await this.#isComplete(attempt, pin))) return
     await this.#refuse({ attempt, isDiskFull: true }, space)
     attempt.signal.throwIfAborted()
@@ -121,18 +123,33 @@ export class SpaceGuard {
     const space = fetching.length === 0 ? null : this.#parts.space()
     for (const attempt of fetching) void this.#measure(attempt)
     if (!space) return
-    const misfits = this.#misfits(space)
-    // In the reserve, there is no time for an estimate.
-    if (usableBytes(space) < 0) for (const misfit of misfits) void this.#refuse(misfit, space)
-    else if (misfits.length > 0 && !this.#isReviewing) void this.#review(space)
+    for (const misfit of this.#misfits(space)) {
+      // In the reserve, there is no time for an estimate.
+      if (usableBytes(space) < 0) void this.#refuse(misfit, space)
+      // An estimate may wait long for its blocks, so a fetch with little to lose pauses for it, in `requireSpace`.
+      else if (misfit.isDiskFull && this.#isNew(misfit.attempt)) misfit.attempt.abort(new Preempted())
+      else if (!this.#isReviewing) void this.#review(space)
+    }
+  }
+
+  #isNew(attempt: Attempt): boolean {
+    const { state, size } = attempt.operation()
+    const isYoung = isRunning(state) && this.#parts.clock.monotonicMs() - state.startedMs < estimateMs
+    return isYoung && Boolean(size) && this.#needs.get(attempt)?.estimate === undefined
+  }
+
+  #moveToBack(attempt: Attempt): void {
+    const need = this.#needs.get(attempt)
+    if (need && this.#needs.delete(attempt)) this.#needs.set(attempt, need)
   }
 
   async #review(known: KuboSpace): Promise<void> {
     this.#isReviewing = true
-    await this.estimateAll()
+    const stalled = this.#misfits(known).filter(({ attempt }) => this.#heldBy(attempt) === 0)
+    await Promise.all([this.estimateAll(), inParallel(stalled, ({ attempt }) => this.#estimate(attempt))])
     const space = await this.#refreshed(this.#parts.space() ?? known)
     // A fetch whose size has come meanwhile waits for the next review.
-    const isEstimated = ({ attempt }: Misfit) => !this.#heldBy(attempt) || this.#needs.get(attempt)?.estimate !== undefined
+    const isEstimated = ({ attempt }: Misfit) => !this.#bytesOf(attempt) || this.#needs.get(attempt)?.estimate !== undefined
     for (const misfit of this.#misfits(space).filter(isEstimated)) void this.#refuse(misfit, space)
     this.#isReviewing = false
   }
@@ -170,7 +187,7 @@ export class SpaceGuard {
   #heldBy(attempt: Attempt): number {
     const { clock, partial } = this.#parts
     const { cid, state } = attempt.operation()
-    if (!isRunning(state) || this.#needs.get(attempt)?.isRefused) return 0
+    if (state.name !== 'pinning' || this.#needs.get(attempt)?.isRefused) return 0
     const isAlive = clock.monotonicMs() - state.progressMs < stallMs || partial.isWorthWaiting(cid)
     return isAlive ? (this.#bytesOf(attempt) ?? 0) : 0
   }
@@ -191,12 +208,14 @@ export class SpaceGuard {
     return diskBytes === null ? space : { ...space, diskBytes: Math.min(diskBytes, space.diskBytes ?? diskBytes) }
   }
 
-  async #measure({ operation, report, signal }: Attempt): Promise<void> {
+  async #measure(attempt: Attempt): Promise<void> {
+    const { operation, report, signal } = attempt
     const { cid, progress, size } = operation()
     if (!progress?.nodes || size !== undefined) return
     report({ type: 'learned', facts: { size: null } })
     // Only files and directories have a size.
     report({ type: 'learned', facts: { size: await this.#parts.kubo.sizeOf(cid, { signal }).catch(() => null) } })
+    this.#moveToBack(attempt)
   }
 
   async #estimate(attempt: Attempt): Promise<void> {

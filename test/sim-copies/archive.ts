@@ -70,7 +70,7 @@ export class Archive {
     for (let day = 1; day <= days; day++) {
       await this.#checked(`the version of day ${day}`, () => this.#updateDataset())
       await this.#checked(`the dataset of day ${day}`, () => this.#addDataset(day % 7))
-      if (day % 7 === 3) await this.#collect({ isIdle: true })
+      if (day % 7 === 3) await this.#collect()
       if (day === Math.ceil(days / 2)) await this.#checked('the repair', () => this.#loseMember())
     }
     world.count('GB needed', Math.round(this.#neededBytes / 1e9))
@@ -134,10 +134,10 @@ export class Archive {
     provider.add(root, null)
     this.#pins.add(root)
     this.#neededBytes += copies * sizeOf(root)
-    await this.#peer.pin(root.cid)
+    const { allocations } = await this.#peer.pin(root.cid)
     await clock.sleep(50_000)
     if (weekday === 1) await this.#restartAll()
-    if (weekday === 2) await this.#collect({ isIdle: false })
+    if (weekday === 2) await this.#collect(this.#running.find(({ id }) => id === allocations[0]))
   }
 
   async #updateDataset(): Promise<void> {
@@ -169,13 +169,14 @@ export class Archive {
     }
   }
 
-  /** An idle Kubo must lose its garbage. */
-  async #collect({ isIdle }: { isIdle: boolean }): Promise<void> {
+  /** Collects on one member that is fetching, or else on all, which must then lose their garbage. */
+  async #collect(fetching?: Member): Promise<void> {
     const garbage = this.#content.leaf()
-    for (const { kubo } of this.#running) kubo.add(garbage, null)
-    await Array.fromAsync(this.#peer.collectGarbage())
-    for (const { id } of this.#running.filter(({ kubo }) => kubo.canRead(garbage))) {
-      if (isIdle) this.#world.fail('garbage is collected', `${id} was skipped`)
+    const asked = fetching ? [fetching] : this.#running
+    for (const { kubo } of asked) kubo.add(garbage, null)
+    await Array.fromAsync((fetching?.peer ?? this.#peer).collectGarbage({ which: fetching ? 'local' : 'all' }))
+    for (const { id } of asked.filter(({ kubo }) => kubo.canRead(garbage))) {
+      if (!fetching) this.#world.fail('garbage is collected', `${id} was skipped`)
       this.#world.count('skipped collections')
     }
   }

@@ -9,10 +9,13 @@ import { Queue } from '../../../cluster/tracker/queue.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
+import { blockCidOf, withCodec } from '../../../src/blocks/cids.ts'
 import { idleTrackerParts } from '../../support/tracker-parts.ts'
 import { TrackerWorld, until } from '../../support/tracker-world.ts'
 
-const cid = inline('large')
+/** A raw block that Kubo has would need no space, whatever size it states. */
+const fileCid = (name: string) => blockCidOf(withCodec(0x70, Uint8Array.of(0, name.length, ...Buffer.from(name))))
+const cid = fileCid('large')
 const plenty: KuboSpace = { limitBytes: 1e12, diskBytes: 1e12, reserveBytes: 1_000 }
 
 test('a pin that takes time says how large it is, and when its last block came', async () => {
@@ -60,7 +63,7 @@ test('a pin that exceeds StorageMax goes to another peer, or continues if none t
   assert.ok(offered[0]?.[0] === cid && offered[0][1] > 4_000_000)
   world.release(cid)
   isTaken = false
-  const other = inline('nobody else has room')
+  const other = fileCid('nobody else has room')
   world.fake.sizes.set(other, 5_000_000)
   world.want(other)
   await until('it is offered', () => offered.length > 1)
