@@ -24,6 +24,11 @@ const reserveBytesMax = 1 << 30
 /** Reserve of a small Kubo, as a share of its limit. */
 const reserveShare = 0.01
 
+/** See `KuboSpace.reserveBytes`. The free bytes in a report include it. */
+export function reserveOf(storageMaxBytes: number): number {
+  return Math.min(reserveBytesMax, reserveShare * storageMaxBytes)
+}
+
 export class Informer {
   readonly worker: Worker
   readonly #parts: InformerParts
@@ -89,8 +94,7 @@ export class Informer {
     try {
       const [{ repoBytes, maxBytes }, diskBytes] = await Promise.all([kubo.space({ signal }), kubo.diskSpace({ signal })])
       this.#maxBytes = maxBytes
-      const reserveBytes = Math.min(reserveBytesMax, reserveShare * maxBytes)
-      this.#space = { limitBytes: Math.max(0, maxBytes - repoBytes), diskBytes, reserveBytes }
+      this.#space = { limitBytes: Math.max(0, maxBytes - repoBytes), diskBytes, reserveBytes: reserveOf(maxBytes) }
     } catch (error) {
       if (this.#space === null) throw error
       signal.throwIfAborted()

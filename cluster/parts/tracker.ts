@@ -7,7 +7,7 @@ import { MissingPins } from '../copies/missing-pins.ts'
 import { Sizes } from '../copies/sizes.ts'
 import { CopyVerifier } from '../copies/verify.ts'
 import { Findability } from '../health/findability.ts'
-import { Informer } from '../health/informer.ts'
+import { Informer, reserveOf } from '../health/informer.ts'
 import { KuboSetup } from '../health/kubo-setup.ts'
 import { UpstreamCheck } from '../health/upstream-check.ts'
 import { Kubo } from '../kubo/kubo.ts'
@@ -75,7 +75,9 @@ export function buildTracker(
           isDenied
         },
         async onNoSpace(cid, bytes) {
-          const isTaken = await later.parts.pins.giveAway(cid, { bytes })
+          // A peer that could take the pin only into its reserve would give it back.
+          const reserveAt = (peer: PeerId) => reserveOf(monitor.of(peer)?.report.maxBytes ?? 0)
+          const isTaken = await later.parts.pins.giveAway(cid, { bytes, reserveAt })
           if (isTaken) emit('pins given away', `${cid} goes to another peer, because the Kubo of ${settings.name} has no room for it`)
           return isTaken
         },

@@ -340,18 +340,22 @@ export class Pins {
   }
 
   /**
-   * Replaces this peer as a holder by another one that has `bytes` of free space.
+   * Replaces this peer as a holder by another one that has `bytes` of free space beyond its reserve.
    *
    * @returns `false` if there is none, or if the pin is on every peer
    */
-  giveAway(cid: Cid, { bytes, signal }: Abortable & { readonly bytes: number }): Promise<boolean> {
+  giveAway(
+    cid: Cid,
+    { bytes, reserveAt, signal }: Abortable & { readonly bytes: number; readonly reserveAt?: (peer: PeerId) => number }
+  ): Promise<boolean> {
     return this.#change<boolean>(cid, { signal }, async before => {
       const { self, candidates } = this.#parts
       if (!before?.allocations.includes(self)) return unchanged
       const { allocations: current, replicationMin, replicationMax } = before
       const able = candidates().map(candidate => {
         if (candidate.id === self) return { ...candidate, isDraining: true }
-        return (candidate.freeBytes ?? 0) > bytes ? candidate : { ...candidate, isCordoned: true }
+        const roomBytes = (candidate.freeBytes ?? 0) - (reserveAt?.(candidate.id) ?? 0)
+        return roomBytes > bytes ? candidate : { ...candidate, isCordoned: true }
       })
       const allocations = relocate({ cid, replicationMin, replicationMax, current, preferred: [], candidates: able })
       if (allocations.includes(self)) return unchanged

@@ -16,6 +16,8 @@ import { smallDisk } from '../support/small-disk.ts'
 import { until } from '../support/until.ts'
 
 const mib = 1 << 20
+/** Gives a Kubo a reserve of 40 MiB. */
+const configure = (config: KuboConfig) => (config.Datastore = { ...config.Datastore, StorageMax: '4000MiB' })
 
 function formOf(...files: Buffer[]): FormData {
   const form = new FormData()
@@ -111,8 +113,6 @@ test('a small disk ends with whole pins, takes what shares their blocks, and sto
   const disk = await smallDisk(t, { mebibytes: 100 })
   if (disk === undefined) return
   await using owned = new AsyncDisposableStack()
-  // The reserve is a hundredth of this.
-  const configure = (config: KuboConfig) => (config.Datastore = { ...config.Datastore, StorageMax: '4000MiB' })
   const world = owned.use(await KuboWorld.open({ peers: 1, configure, within: number => (number === 0 ? disk : undefined) }))
   const { client, proxy, rest } = world.peer(0)
   const source = await slowSource(owned, world, 3 * mib)
@@ -139,6 +139,25 @@ test('a small disk ends with whole pins, takes what shares their blocks, and sto
     assert.ok(bavail * bsize > 10 * mib)
     await until('its blocks are gone', async () => (await collect(world)).length === 0)
   }
+})
+
+test('a pin that would fit only into the reserves does not go from member to member', async t => {
+  const disks = [await smallDisk(t, { mebibytes: 50 }), await smallDisk(t, { mebibytes: 50 })]
+  if (disks.includes(undefined)) return
+  await using owned = new AsyncDisposableStack()
+  const world = owned.use(await KuboWorld.open({ peers: 2, configure, within: number => disks[number] }))
+  const { client } = world.peer(0)
+  const cid = await add(await slowSource(owned, world, mib / 4), [randomBytes(25 * mib)])
+  const { allocations } = await client.pin(cid, { replicationMin: 1, replicationMax: 1 })
+  await until(
+    'it is refused',
+    async () => {
+      assert.deepEqual((await client.allocation(cid)).allocations, allocations)
+      return (await client.status(cid)).peers.values().some(({ error }) => /this pin needs/.test(error))
+    },
+    90_000
+  )
+  assert.doesNotMatch(world.daemons.map(({ process }) => process.output).join(), /goes to another peer/)
 })
 
 async function endlessUpload(url: string): Promise<string> {
