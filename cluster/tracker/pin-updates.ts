@@ -1,4 +1,5 @@
 /** Makes a new version from the copy of the one before it, so that Kubo reads only their difference. Otherwise `pin/add` makes the pin. */
+import { isRaw } from '../../src/blocks/cids.ts'
 import { isFault, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -36,7 +37,7 @@ export class PinUpdates {
   /** The intact copy from which `pin` can be made, with its name in Kubo, which the new pin inherits. */
   async predecessorOf({ pinUpdate: cid, mode }: Wanted, { signal }: Abortable): Promise<Pick<NamedPin, 'cid' | 'name'> | undefined> {
     const { kubo, names } = this.#parts
-    if (!cid || mode !== 'recursive' || !(await this.#isIntact(cid))) return undefined
+    if (!cid || isRaw(cid) || mode !== 'recursive' || !(await this.#isIntact(cid))) return undefined
     // Only files and folders state a size.
     const size = await kubo.sizeOf(cid, { isOffline: true, signal }).catch(() => Number.POSITIVE_INFINITY)
     const name = size < predecessorBytesMin ? null : await names.nameOf({ cid, mode }, { signal })

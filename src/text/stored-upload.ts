@@ -7,16 +7,17 @@ const temporary: readonly Fault['code'][] = ['no_leader', 'not_ready', 'overload
 
 /** The cluster has not agreed on the pin. */
 export function storedButNotPinned(error: unknown, cid: Cid): unknown {
-  return withAdvice(error, `pin ${cid} before the next garbage collection`)
+  return withAdvice(error, cid, 'pin it before the next garbage collection')
 }
 
 /** The wait for its copies has failed. */
 export function pinnedButNotCopied(error: unknown, cid: Cid): unknown {
-  return withAdvice(error, `${cid} stays pinned, and gets its copies later`)
+  return withAdvice(error, cid, 'it stays pinned, and gets its copies later')
 }
 
-function withAdvice(error: unknown, advice: string): unknown {
-  const message = `${messageOf(error).replace(/\.?\s*$/, '')}. The upload is stored, and need not be sent again: ${advice}`
+/** It names the root, because later files of the same call may not have arrived. */
+function withAdvice(error: unknown, cid: Cid, advice: string): unknown {
+  const message = `${messageOf(error).replace(/\.?\s*$/, '')}. ${cid} is stored, and need not be sent again: ${advice}`
   // A plain error is the timeout of the call. Callers tell other classes apart.
   if (!(error instanceof ClusterError)) return error?.constructor === Error ? new Error(message, { cause: error }) : error
   return temporary.includes(error.fault.code) ? new ClusterError(error.fault, message, { cause: error }) : error

@@ -186,7 +186,7 @@ test('an upload that waits long for its copies gets heartbeats, and its failure 
     fetch(`${world.peer(0).proxy}/api/v0/add?flotilla-wait=all&${query}`, { method: 'POST', body: formOf(randomBytes(9)) })
 
   const [waiting, failing] = await Promise.all([upload('progress=false'), upload('timeout=5s&encoding=text&progress=false')])
-  assert.match(await failing.text(), /^context deadline exceeded. The upload is stored, and need not be sent again/)
+  assert.match(await failing.text(), /^context deadline exceeded. Qm\w+ is stored, and need not be sent again/)
   open.end('\r\n--edge--\r\n')
   await collection
   assert.match(await waiting.text(), /^ +{"Name":"file-0","Hash":"Qm\w+".*}\n *$/)

@@ -75,7 +75,7 @@ const upload = (path: string) => {
   return `POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Type: multipart/form-data; boundary=B\r\nContent-Length: ${body.length}\r\n\r\n${body}`
 }
 
-test('a root that the cluster does not take is not named, and the client gets an error status', async () => {
+test('a root that the cluster does not take gets no line, and the client gets an error status', async () => {
   const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
@@ -84,7 +84,8 @@ test('a root that the cluster does not take is not named, and the client gets an
   }
   const { answers } = await exchange(proxy.port, { steps: [upload('/api/v0/add')], isLeft: true })
   assert.equal(answers[0]?.statusLine, 'HTTP/1.1 503 Service Unavailable')
-  assert.equal(answers[0]?.body.toString(), '{"Message":"nobody leads","Code":0,"Type":"error"}\n')
+  const advice = `${a} is stored, and need not be sent again: pin it before the next garbage collection`
+  assert.equal(answers[0]?.body.toString(), `{"Message":"nobody leads. ${advice}","Code":0,"Type":"error"}\n`)
 })
 
 test('a folder that is refused after the lines of its files fails in a client that reads no trailers', async () => {
@@ -98,7 +99,7 @@ test('a folder that is refused after the lines of its files fails in a client th
   await assert.rejects(call(proxy, 'add', { body: form('x'), headers: { connection: 'close' } }))
   const [answer] = (await exchange(proxy.port, { steps: [upload('/api/v0/add')], isLeft: true })).answers
   assert.equal(answer?.isComplete, false)
-  assert.match(String(answer?.body), /^\{"Name":"dir\/x".*\n\{"Message":"nobody leads","Code":0,"Type":"error"\}\n$/)
+  assert.match(String(answer?.body), /^\{"Name":"dir\/x".*\n\{"Message":"nobody leads\. [^"]+","Code":0,"Type":"error"\}\n$/)
 })
 
 test('an import reports a root that the cluster refuses in its line, and goes on', async () => {
@@ -112,7 +113,7 @@ test('an import reports a root that the cluster refuses in its line, and goes on
     return pin(cid, options)
   }
   const { text } = await call(proxy, 'dag/import', { body: form('x') })
-  assert.match(text, new RegExp(`^\\{"Root":\\{"Cid":\\{"/":"${a}"\\},"PinErrorMsg":"nobody leads"\\}\\}\\n.*"${b}"\\},"PinErrorMsg":""`))
+  assert.match(text, new RegExp(`^\\{"Root":\\{"Cid":\\{"/":"${a}"\\},"PinErrorMsg":"nobody leads. [^"]+"\\}\\}\\n.*"${b}"\\},"PinErrorMsg":""`))
 })
 
 test('if Kubo aborts, the upload fails and its root is not pinned', async () => {
