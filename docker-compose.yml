@@ -33,6 +33,8 @@ x-variables: &variables
 services:
   kubo0:
     <<: *kubo
+    # Nodes outside this host reach the Kubos only through relays. To serve them, publish this port, and open it in your firewall:
+    # ports: ["4001:4001", "4001:4001/udp"]
     volumes: [kubo0:/data/ipfs]
   kubo1:
     <<: *kubo

@@ -557,7 +557,18 @@ export interface PinPlacement {
   readonly peers: readonly PeerPlacement[]
 }
 
+/** Whether nodes outside the cluster can fetch a pin from one holder. `null` means unknown. */
+export interface HolderReach {
+  /** The Kubo of another member finds it as a provider of the root. */
+  readonly isAnnounced: boolean | null
+  readonly isDialable: boolean | null
+  /** Empty if both are true. */
+  readonly advice: string
+}
+
 export interface PeerPlacement {
+  /** Only for a holder, and if the option `network` was set. */
+  readonly reach?: HolderReach | undefined
   readonly peer: PeerId
   readonly peerName: string
   readonly isChosen: boolean

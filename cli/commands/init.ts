@@ -8,6 +8,7 @@ import type { Multiaddr } from '../../src/types.ts'
 import { command } from '../command.ts'
 import { environment, textIn, withoutQuotes } from '../config/environment.ts'
 import { configFileOf, loadConfig, peerFolder, withValuesOfFiles } from '../config/file.ts'
+import { withIpv6IfNeeded } from '../config/ipv6.ts'
 import { peerAddresses } from '../config/kinds.ts'
 import { changesFromVariables, parseConfig, unusedVariables } from '../config/parse.ts'
 import { profiles } from '../config/profiles.ts'
@@ -81,7 +82,7 @@ export const initCommand = command({
     const isMember = !force && invitation !== undefined && (await hasSecretOf(invitation, folder))
     const { identity, isNewIdentity, isNewConfig } = isMember
       ? { identity: await identityOf(folder, variables), isNewIdentity: false, isNewConfig: false }
-      : await initFolder(folder, changes, { force, variables, mayKeep: invitation === undefined })
+      : await initFolder(folder, withIpv6IfNeeded(changes), { force, variables, mayKeep: invitation === undefined })
     if (invitation !== undefined) await saveJoinTarget(folder, invitation)
     const written = { folder, id: identity.id, config: configFileOf(folder), identity: identityFileOf(folder), new_identity: isNewIdentity }
     if (json) return printJson(written)

@@ -8,11 +8,12 @@ import type { PeerId } from '../../src/types.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Configuration, Entry, Fetch, Message, NodeId, RaftStatus, Refusal } from '../raft/types.ts'
 import type { WriteOp } from '../state/store.ts'
+import { Campaigns } from './campaigns.ts'
 import type { ConsensusStatus, Proposed } from './consensus.ts'
 import { folderIdentity } from './folder-identity.ts'
 import { IdleHeartbeat } from './idle-heartbeat.ts'
 import { IndexWaiters } from './index-waiters.ts'
-import { type CampaignOptions, campaignEarly, DiskStallDetector, transferLeadership } from './leadership.ts'
+import { DiskStallDetector, transferLeadership } from './leadership.ts'
 import { Applier, CatchUp, type Step } from './log/apply.ts'
 import { DeferredWrites } from './log/deferred-writes.ts'
 import { orCannotStart } from './log/storage.ts'
@@ -73,13 +74,16 @@ export class Driver implements AsyncDisposable {
   #currentWrite: Promise<void> | undefined
   /** Set once this peer stops or has failed. Every later call fails with it. */
   #stopError: ClusterError | undefined
-  /** Until a connection was lost, a new one is part of a normal start, and no reason for an early campaign. */
-  #hasLostConnection = false
-  #isCampaigningAfterReconnect = false
+  readonly #campaigns: Campaigns
   #lastObserved: Pick<Raft, 'term' | 'leader' | 'role'> | undefined
   #onStatus: () => void = () => {}
 
   constructor(parts: DriverParts, settings: DriverSettings) {
+    const isBarred = () => this.#stopError !== undefined || this.members.removedAt !== null || this.#rollbackGuard.isWaiting
+    this.#campaigns = new Campaigns(
+      { ...parts, core: () => this.#core, campaign: () => this.#campaign(), isBarred, signal: this.#stopping.signal },
+      settings.timing
+    )
     this.#parts = parts
     this.#settings = settings
     this.#proposals = new Proposals(parts, settings.proposals)
@@ -136,7 +140,7 @@ export class Driver implements AsyncDisposable {
     this.members.syncWithLog()
     this.#rollbackGuard.start({ isRestart })
     this.#announceRestart()
-    this.#transport.receive(message => this.#rollbackGuard.receive(message))
+    this.#transport.receive(message => this.#campaigns.admits(message) && this.#rollbackGuard.receive(message))
     this.#delivery.serve()
     this.#reads.serve()
     this.#subscriptions.use(rpc.onConnection((peer, isUp) => this.#onConnection(peer, isUp)))
@@ -144,8 +148,7 @@ export class Driver implements AsyncDisposable {
     const { timing } = this.#settings
     const idleMs = () => (raft.role === 'leader' ? this.#idleHeartbeat.heartbeatMs : timing.electionMs / 2)
     this.#ticker = this.#subscriptions.use(new Ticker({ clock, core: raft, onTick: () => this.#tick(), idleMs }, timing))
-    // The only voter needs no election timeout: there is no other leader to wait for.
-    if (this.members.hasOneVoter && !this.#rollbackGuard.isWaiting) raft.campaign()
+    this.#campaigns.onStart({ isOnlyVoter: this.members.hasOneVoter })
     this.#wake()
   }
 
@@ -245,7 +248,7 @@ export class Driver implements AsyncDisposable {
       this.#isTickDue = false
       this.#ticker?.beforeTick()
       this.#rollbackGuard.tick()
-      raft.tick({ mayCampaign: this.members.removedAt === null && !this.#rollbackGuard.isWaiting })
+      raft.tick({ mayCampaign: this.#campaigns.areAllowed })
       this.#watchDisk()
       if (this.#ticker?.isSlow || ++this.#ticks % housekeepingTicks === 0) this.#doHousekeeping()
     }
@@ -445,12 +448,13 @@ export class Driver implements AsyncDisposable {
   }
 
   #onDisconnected(peer: PeerId): void {
-    this.#hasLostConnection = true
     const { leader, role } = this.#core
-    if (this.#stopError || leader !== peer || role === 'leader' || this.members.removedAt !== null) return
-    this.#core.forgetLeader()
-    this.#watchLeader()
-    void this.#campaignEarly({ isObsolete: () => this.#parts.rpc.isConnected(peer) })
+    const wasLeader = !this.#stopError && leader === peer && role !== 'leader' && this.members.removedAt === null
+    if (wasLeader) {
+      this.#core.forgetLeader()
+      this.#watchLeader()
+    }
+    this.#campaigns.onDisconnected(peer, { wasLeader })
   }
 
   #onConnected(peer: PeerId): void {
@@ -459,28 +463,12 @@ export class Driver implements AsyncDisposable {
     // It may be back with an older disk and not say so: a machine that was reverted with its memory, or a peer of 0.3.0.
     this.#core.forgetMatch(peer)
     this.#rollbackGuard.ask(peer)
-    if (this.#hasLostConnection && this.#core.leader === null) void this.#campaignAfterReconnect()
+    this.#campaigns.onConnected(peer)
   }
 
-  /** A partition that left no side a majority may have healed. Without this, the election would wait for up to two election timeouts. */
-  async #campaignAfterReconnect(): Promise<void> {
-    if (this.#isCampaigningAfterReconnect) return
-    this.#isCampaigningAfterReconnect = true
-    // If there is a leader, its heartbeat comes first.
-    await this.#parts.clock.sleep(this.#settings.timing.heartbeatMs, { signal: this.#stopping.signal }).catch(() => {})
-    await this.#campaignEarly({
-      isObsolete: () => this.#stopError !== undefined || this.members.removedAt !== null || this.#rollbackGuard.isWaiting
-    })
-    this.#isCampaigningAfterReconnect = false
-  }
-
-  #campaignEarly({ isObsolete }: Pick<CampaignOptions, 'isObsolete'>): Promise<void> {
-    const campaign = () => {
-      this.#tryOrStop(() => this.#core.campaign())
-      this.#wake()
-    }
-    const options = { forMs: this.#settings.timing.electionMs, isObsolete, signal: this.#stopping.signal }
-    return campaignEarly({ ...this.#parts, core: () => this.#core, campaign }, options)
+  #campaign(): void {
+    this.#tryOrStop(() => this.#core.campaign())
+    this.#wake()
   }
 
   // ---- stopping and failures ----

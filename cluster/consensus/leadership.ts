@@ -3,45 +3,6 @@ import type { Rpc } from '../net/rpc.ts'
 import type { FollowerProgress, NodeId, RaftStatus, Refusal } from '../raft/types.ts'
 import type { DriverParts, RaftTiming } from './settings.ts'
 
-/** Longest random wait before an early campaign. It keeps the followers from campaigning all at once. */
-const campaignWaitMs = 100
-
-export interface CampaignParts extends Pick<DriverParts, 'clock' | 'random'> {
-  readonly core: () => Pick<RaftStatus, 'leader' | 'role' | 'term'>
-  readonly campaign: () => void
-}
-
-export interface CampaignOptions {
-  /** The election timeout: after that the core campaigns by itself. */
-  readonly forMs: number
-  /** Whether the reason for the campaign has gone, although no leader is known yet. */
-  readonly isObsolete: () => boolean
-  readonly signal: AbortSignal
-}
-
-/**
- * Campaigns before the election timeout is over. Safe if a leader is alive: the others refuse their pre-votes. Repeats it until a leader is
- * known or `forMs` has passed, because the others may notice a lost or restored connection later than this peer, and votes may split.
- * Never rejects.
- */
-export async function campaignEarly(
-  { clock, random, core, campaign }: CampaignParts,
-  { forMs, isObsolete, signal }: CampaignOptions
-): Promise<void> {
-  let candidacy = 0
-  for (let leftMs = forMs; leftMs > 0; ) {
-    const waitMs = 10 + random(campaignWaitMs)
-    leftMs -= waitMs
-    await clock.sleep(waitMs, { signal }).catch(() => {})
-    if (signal.aborted) return
-    const { leader, role, term } = core()
-    if (leader !== null || isObsolete()) return
-    // An election that began since the last check gets time to collect its votes.
-    if (role !== 'candidate' || candidacy === term) campaign()
-    candidacy = role === 'candidate' ? term : 0
-  }
-}
-
 export interface TransferParts extends Pick<DriverParts, 'clock' | 'log'> {
   readonly rpc: Pick<Rpc, 'isConnected'>
   readonly core: () => RaftStatus

@@ -9,24 +9,33 @@ type Peer = Pick<PeerHealth, 'id' | 'name' | 'kuboError'>
 
 const hourMs = 3_600_000
 const ifPrivate = 'If its content is not meant to be found, set Provide.Enabled to false'
-const fewerCids = 'set Provide.Strategy to "pinned+entities" or "roots", which announce fewer CIDs'
+const fewerCids =
+  'set Provide.Strategy to "pinned+entities" or "roots", which announce fewer CIDs (the first with Import.FastProvideDAG, or new files wait a day)'
 
 export const unfindableKubo: PeerCheck = (peer, { findability }) => {
   if (findability === undefined || peer.kuboError !== '') return []
   return [...cutOff(peer, findability), ...lateAnnouncements(peer, findability), ...undialable(peer, findability)]
 }
 
-/** Without a gateway nothing shows that the operator wants readers, and many private clusters are behind a NAT. So it is only a note. */
-export function undialableNotes(answering: readonly Peer[], reportOf: ReportOf): string[] {
-  const names = answering
-    .filter(({ id, kuboError }) => kuboError === '' && reportOf(id)?.findability?.undialable?.hasGateway === false)
-    .map(({ name }) => name)
-  if (names.length === 0) return []
-  const listed = [...names.slice(0, namedPeersMax), ...(names.length > namedPeersMax ? [`${names.length - namedPeersMax} more`] : [])]
+/** Nothing shows that the operator wants readers here: many private clusters are behind a NAT, or have no way out. So these are only notes. */
+export function findabilityNotes(answering: readonly Peer[], reportOf: ReportOf): string[] {
+  const namesWith = (applies: (report: Report) => boolean | undefined) => {
+    const names = answering.flatMap(({ id, name, kuboError }) => {
+      const report = reportOf(id)
+      return kuboError === '' && report && applies(report) ? name : []
+    })
+    return [...names.slice(0, namedPeersMax), ...(names.length > namedPeersMax ? [`${names.length - namedPeersMax} more`] : [])].join(', ')
+  }
+  const undialable = namesWith(({ findability }) => findability?.undialable?.hasGateway === false)
+  const withoutDht = namesWith(({ findability, kuboSwarm }) => findability?.lacksDht && kuboSwarm !== 'private')
   return [
-    `Nodes on the internet cannot dial the Kubo of ${listed.join(', ')}, so browsers cannot load content from there. ` +
-      `If they should, open or forward the swarm port (4001, TCP and UDP). ${ifPrivate}.`
-  ]
+    undialable &&
+      `Nodes on the internet cannot dial the Kubo of ${undialable}, so browsers cannot load content from there. ` +
+        `If they should, open or forward the swarm port (4001, TCP and UDP). ${ifPrivate}.`,
+    withoutDht &&
+      `The Kubo of ${withoutDht} has never reached the DHT, so readers outside the cluster do not find content there. ` +
+        `If they should, check its outgoing connections and its Bootstrap list. ${ifPrivate}.`
+  ].filter(Boolean)
 }
 
 function cutOff({ id, name }: Peer, { isCutOff }: Findings): DetectedProblem[] {

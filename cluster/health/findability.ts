@@ -106,6 +106,7 @@ function findingsOf(samples: readonly Sample[], { pinned, hasGateway }: { pinned
 
 function sweepFindings(sweeps: readonly SweepStats[], spanMs: number): Findings {
   if (sweeps.every(({ dht }) => dht === 'lost')) return { isCutOff: true }
+  if (sweeps.every(({ dht }) => dht === 'never')) return { lacksDht: true }
   const [first, last] = [sweeps[0], sweeps.at(-1)]
   if (first === undefined || last === undefined || sweeps.some(({ dht }) => dht !== 'online')) return {}
   // Kubo stays "online" for as long as its routing table lists servers, also dead ones.

@@ -3,7 +3,7 @@ import type { Overview, PeerHealth, PeerId, Problem, Role, Status, Transfer } fr
 import type { ClusterMember, ConsensusStatus } from '../consensus/consensus.ts'
 import { etcdNotes } from './etcd-problems.ts'
 import type { HealthView } from './feature-health.ts'
-import { undialableNotes } from './findability-problems.ts'
+import { findabilityNotes } from './findability-problems.ts'
 import { kuboNotes } from './kubo-advice.ts'
 import { neverArrivedNotes } from './pin-problems.ts'
 import type { DetectedProblem } from './problem.ts'
@@ -19,7 +19,7 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
   const notes = [
     ...neverArrivedNotes(view),
     ...etcdNotes(answering, reportOf),
-    ...undialableNotes(answering, reportOf),
+    ...findabilityNotes(answering, reportOf),
     ...kuboNotes(view),
     ...features.flatMap(feature => feature.notes?.(view) ?? [])
   ]

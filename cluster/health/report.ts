@@ -70,6 +70,8 @@ const shape = z.object({
     .object({
       /** It has lost its connection to the DHT. */
       isCutOff: z.boolean().optional(),
+      /** It has never had one. */
+      lacksDht: z.boolean().optional(),
       /** New CIDs that wait for their first announcement, and the pace of the last hour. */
       queue: z.object({ cids: z.number(), perHour: z.number() }).optional(),
       renewalDelayMs: z.number().optional(),

@@ -92,8 +92,8 @@ const schemas = {
 
 /** The command that reads every block that a pin keeps. */
 const statCommands = { direct: 'block/stat', recursive: 'dag/stat' } as const
-/** Type of the routing events that name providers (go-libp2p, routing.QueryEventType). */
-const providerEvent = 4
+/** See go-libp2p, routing.QueryEventType. */
+const routingEvents = { response: 1, provider: 4 } as const
 const providersMax = 20
 const timerMsMax = 2 ** 31 - 1
 /** A Kubo that lacks this option ignores it, and announces no pin at once anyway. */
@@ -369,13 +369,22 @@ export class Kubo implements AsyncDisposable {
   }
 
   /** How many nodes announce a CID, at most {@link providersMax}. May take long, because it asks the routing system. */
-  async providers(cid: Cid, { signal }: Abortable = {}): Promise<number> {
+  async providers(cid: Cid, options: Abortable = {}): Promise<number> {
+    const ids = new Set<string>()
+    await this.findProviders(cid, ids, options)
+    return ids.size
+  }
+
+  /** Adds the ids of these nodes to `ids` as they are found. @returns whether servers of the DHT have answered, and know no others */
+  async findProviders(cid: Cid, ids: Set<string>, { signal }: Abortable): Promise<boolean> {
     if (await this.#mayCrash({ signal })) throw refused(`a search for providers can crash a Kubo before ${recommendedKubo}`)
     const path = `routing/findprovs?arg=${cid}&num-providers=${providersMax}`
-    const ids = new Set<string>()
-    for await (const { Type, Responses } of this.#transport.stream(path, schemas.routingEvent, { signal }))
-      if (Type === providerEvent) for (const { ID } of Responses ?? []) ids.add(ID)
-    return ids.size
+    let isAnswered = false
+    for await (const { Type, Responses } of this.#transport.stream(path, schemas.routingEvent, { signal })) {
+      isAnswered ||= Type === routingEvents.response
+      if (Type === routingEvents.provider) for (const { ID } of Responses ?? []) ids.add(ID)
+    }
+    return isAnswered && ids.size < providersMax
   }
 
   /** Whether Kubo may have the crashes that {@link recommendedKubo} has fixed. */

@@ -208,10 +208,15 @@ export class Neighbours implements AsyncDisposable {
       return
     }
     try {
-      const connected = await this.#parts.swarm.connected({ signal: stop })
+      const connected = await this.#parts.swarm.remoteAddresses({ signal: stop })
       if (!this.#isKuboUp) this.#parts.onChange()
       this.#isKuboUp = true
-      for (const neighbour of this.#known.values()) this.#setConnected(neighbour, connected.has(neighbour.id))
+      for (const neighbour of this.#known.values()) {
+        const addresses = connected.get(neighbour.id)
+        this.#setConnected(neighbour, addresses !== undefined)
+        // The Kubos also reconnect by themselves. The far end of a tunnel has another address, and is reported by the other peer.
+        if (addresses) neighbour.isThroughPeers = addresses.some(address => address === neighbour.tunnel)
+      }
     } catch {
       stop.throwIfAborted()
       this.#isKuboUp = false

@@ -72,7 +72,15 @@ export class Swarm {
 
   /** Peer ids of the nodes to which Kubo is connected. Leaves out connections over a relay, because Bitswap does not use them. */
   async connected(options: Abortable = {}): Promise<ReadonlySet<string>> {
-    return new Set((await this.#connections(options)).filter(({ Addr }) => !isRelayed(Addr)).map(({ Peer }) => Peer))
+    return new Set((await this.remoteAddresses(options)).keys())
+  }
+
+  /** The same nodes, each with the remote addresses of its connections. */
+  async remoteAddresses(options: Abortable = {}): Promise<ReadonlyMap<string, readonly string[]>> {
+    const addresses = new Map<string, string[]>()
+    for (const { Peer, Addr } of await this.#connections(options))
+      if (!isRelayed(Addr)) addresses.set(Peer, [...(addresses.get(Peer) ?? []), Addr])
+    return addresses
   }
 
   /** Networks that Kubo neither dials nor accepts connections from (`Swarm.AddrFilters`). Empty also if it refuses the command. */

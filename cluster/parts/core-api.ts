@@ -89,9 +89,9 @@ export function coreApi(core: Core): CoreApi {
         await requireFresh(options)
         return pinset.pages()
       }),
-    async explain(cid) {
+    async explain(cid, { network, signal } = {}) {
       requireState()
-      return explained(cid, await pinset.get(cid), {
+      const placement = explained(cid, await pinset.get(cid), {
         candidates: candidates(),
         nameOf: names(),
         awayMs: peer => absences.of(peer),
@@ -99,6 +99,7 @@ export function coreApi(core: Core): CoreApi {
         spreadOver: settings.placement.spreadOver,
         factors: { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
       })
+      return network && placement.isPinned ? core.networkCheck.annotate(placement, { signal }) : placement
     },
     requested: ({ consistency, signal, reader, scope, ...filter } = {}) =>
       lists.of('requests', { signal, reader }, async () => {

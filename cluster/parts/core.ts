@@ -7,6 +7,7 @@ import { Activity } from '../health/activity.ts'
 import { EventFile } from '../health/event-file.ts'
 import { type EmitEvent, Events } from '../health/events.ts'
 import { Monitor } from '../health/monitor.ts'
+import { NetworkCheck } from '../health/network-check.ts'
 import { Kubo } from '../kubo/kubo.ts'
 import { RowWriter } from '../peers/row-writer.ts'
 import { ListLimiter } from '../pins/list-limits.ts'
@@ -68,6 +69,9 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
   const pipelines = buildPipelines(lower, { peers, pins, content })
   const upkeep = buildUpkeep(lower, { peers, pins, copies })
   const health = buildHealth(lower, { entrance, neighbours, swarmGuard, peers, copies, upkeep, strayError, notify })
+  const hasSwarmKey = () => swarmGuard.kind === 'private'
+  const networkCheck = new NetworkCheck({ rpc: network, kubo, members: () => peers.roster.peers, hasSwarmKey })
+  networkCheck.start()
   const arrived = () => ipfs.tracker.arrived
   const activity = new Activity({ rpc: network, members: agreed.members, pinset, arrived, folder: settings.dataFolder, clock, log })
   const rows = new RowWriter({ consensus: agreed.consensus, requireState: agreed.requireState, capabilities: peers.capabilities, pinset })
@@ -95,6 +99,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
     transfer,
     copies,
     content,
+    networkCheck,
     pipelines,
     upkeep,
     health,

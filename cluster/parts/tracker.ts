@@ -12,6 +12,7 @@ import { KuboSetup } from '../health/kubo-setup.ts'
 import { UpstreamCheck } from '../health/upstream-check.ts'
 import { Kubo } from '../kubo/kubo.ts'
 import { Neighbours } from '../kubo/neighbours.ts'
+import { OriginPeerings } from '../kubo/origin-peerings.ts'
 import { swarmKindOf } from '../kubo/swarm-kind.ts'
 import { SwarmTunnels, swarmProtocol } from '../kubo/swarm-tunnels.ts'
 import { holds } from '../placement/allocator.ts'
@@ -46,6 +47,7 @@ export function buildTracker(
     const isOutdated = await features.parts.hooks.denials.keepRemainder(cid, options)
     return !isOutdated || desired.isSpare(cid, options)
   }
+  const originPeerings = new OriginPeerings({ swarm: kubo.swarm, self, clock })
   const tracker: KuboTracker = opened.use(
     new KuboTracker(
       {
@@ -58,6 +60,7 @@ export function buildTracker(
         sizeOf: (pin, options): Promise<number> => sizes.ofRemoved(pin, options),
         isSpare,
         graceMsMax,
+        originPeerings,
         space: () => informer.watchSpace(),
         prefetchSources: {
           kubo: kubo.batches,
@@ -142,7 +145,7 @@ export function buildTracker(
       const record = await records.get(cid)
       return record !== undefined && isLost(record)
     },
-    workers: [informer, kuboSetup, findability, proxyKubo, sizes].flatMap(part => part?.worker ?? [])
+    workers: [informer, kuboSetup, findability, proxyKubo, sizes, originPeerings].flatMap(part => part?.worker ?? [])
   }
 }
 

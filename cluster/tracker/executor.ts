@@ -4,7 +4,7 @@
  */
 
 import { isFault } from '../../src/errors.ts'
-import type { Clock } from '../../src/runtime/clock.ts'
+import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
@@ -13,6 +13,7 @@ import { blockFaultOf } from '../kubo/block-faults.ts'
 import { isDamage, unreadable } from '../kubo/copy-errors.ts'
 import { isPinnedRecursively, type Kubo } from '../kubo/kubo.ts'
 import { type KuboPin, type NamedPin, nameInKubo } from '../kubo/kubo-pin.ts'
+import type { OriginPeerings } from '../kubo/origin-peerings.ts'
 import type { PinNames } from '../kubo/pin-names.ts'
 import { Announcements } from './announcements.ts'
 import { Lookups } from './lookups.ts'
@@ -54,6 +55,8 @@ export interface ExecutorParts extends Pick<PinBatchesParts, 'onBatchBytes'> {
   readonly prefetcher: Pick<Prefetcher, 'beside'>
   /** Absent in a follower, and if pipelines are turned off. */
   readonly pipelines?: () => Pipelines
+  /** Absent in a follower, whose pins have no origins. */
+  readonly originPeerings?: Pick<OriginPeerings, 'add'>
   readonly queue: Pick<Queue, 'count' | 'adaptTo' | 'wasPostponed'>
   /** Called if an operation begins for a CID whose failure was evicted from memory. */
   readonly onReadmitted: () => void
@@ -104,6 +107,8 @@ interface PinOptions extends Pick<Attempt, 'signal' | 'waiter'> {
 
 /** The most addresses that are dialled for one pin. */
 const originsMax = 10
+/** A pin waits no longer for its origins. One that is connected later gets the open requests of Bitswap. */
+const dialWaitMs = 2_000
 
 export class Executor {
   readonly lookups: Lookups
@@ -240,7 +245,8 @@ export class Executor {
       // A batch reports no progress.
       const isBatched = this.batches.accepts(pin) && waiter() !== 'progress' && !options.isLikelyToStall && announced === undefined
       // The batch need not wait if a client does and no other pin is about to join, or if the queue can start no other.
-      const isSaturated = this.#adding - queue.count('stalled') - queue.count('long') >= this.#settings.concurrentPins
+      const isSaturated =
+        this.#adding - queue.count('stalled') - queue.count('lookup') - queue.count('long') >= this.#settings.concurrentPins
       const isLast = isSaturated || (waiter() !== null && this.#adding === this.#begun)
       if (isBatched && (await this.batches.join({ cid: pin.cid, isQuiet: pin.isQuiet ?? false, signal, missingMs }, { isLast }))) return
       signal.throwIfAborted()
@@ -370,7 +376,11 @@ export class Executor {
 
   /** Connects Kubo to nodes that have the content. Failures do not matter, because Kubo also searches the network. */
   async connect(origins: readonly Multiaddr[], { signal }: Abortable): Promise<void> {
-    await Promise.all(origins.slice(0, originsMax).map(origin => this.#parts.kubo.connect(origin, { signal }).catch(() => {})))
+    const { kubo, originPeerings, clock } = this.#parts
+    if (origins.length === 0) return
+    const dial = (origin: Multiaddr) => kubo.connect(origin, { signal }).then(() => originPeerings?.add(origin, { signal }))
+    const dialled = Promise.allSettled(origins.slice(0, originsMax).map(dial)).then(() => {})
+    await sleepUnlessWoken(clock, dialWaitMs, { woken: dialled, signal }).catch(() => {})
   }
 
   /** The record of a CID that Kubo has not pinned, as of now. */

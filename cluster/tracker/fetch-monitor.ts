@@ -24,8 +24,15 @@ export interface FetchMonitorParts {
   readonly clock: Clock
 }
 
-/** The abort reason of a large pin that gives way to others. It continues later in the lane `long`, with the blocks that it has. */
-export class Preempted extends Error {}
+/** The abort reason of a pin that gives way to others. It continues later in `lane`, with the blocks that it has. */
+export class Preempted extends Error {
+  readonly lane: 'long' | 'lookup'
+
+  constructor(lane: Preempted['lane'] = 'long') {
+    super()
+    this.lane = lane
+  }
+}
 
 interface Tick {
   readonly nowMs: number
@@ -163,7 +170,7 @@ export class FetchMonitor {
     this.#yieldIfBlocking(attempt, state, idleMs)
     const lane = this.#queue.laneOf(cid)
     if (lane === undefined || lane === 'quick') return
-    this.#changeLane(attempt, { operation, lane, idleMs, ageMs }, tick)
+    if (lane !== 'lookup') this.#changeLane(attempt, { operation, lane, idleMs, ageMs }, tick)
     if (idleMs >= providersAfterMs && this.#lookups < lookupsMax) void this.#findProviders(attempt, idleMs)
   }
 

@@ -58,7 +58,7 @@ interface Facts {
 
 /** Times are on the monotonic clock. */
 export type State =
-  | { readonly name: 'queued' }
+  | { readonly name: 'queued'; readonly awaitsLookup?: true }
   | Running
   | { readonly name: 'failed'; readonly retryAtMs: number }
   /** Never retried automatically. If it `wasRunning`, the aborted attempt may still succeed. */
@@ -90,8 +90,8 @@ export type OperationEvent =
 /** What an attempt reports. A CID has one attempt at a time, so one whose operation is not running was superseded. */
 export type AttemptEvent =
   | { readonly type: 'learned'; readonly facts: Partial<Facts> }
-  /** `calling`: the checks have passed. `preempted`: a large pin gives way to others. */
-  | { readonly type: 'calling' | 'preempted' | 'succeeded' }
+  /** `calling`: the checks have passed. `preempted`: a large pin gives way to others. `deferred`: it waits for a provider lookup. */
+  | { readonly type: 'calling' | 'preempted' | 'deferred' | 'succeeded' }
   | { readonly type: 'progress'; readonly progress: FetchProgress }
   | { readonly type: 'blocked'; readonly isBlocked: boolean }
   | {
@@ -178,6 +178,8 @@ function advanceAttempt(operation: Operation, state: Running, event: OperationEv
       return { ...operation, state: { ...state, isBlocked: event.isBlocked, ...(event.isBlocked && { progressMs }) } }
     case 'preempted':
       return enqueue({ ...operation, isLarge: true }, context)
+    case 'deferred':
+      return { ...enqueue(operation, context), state: { name: 'queued', awaitsLookup: true }, followsPin: true }
     case 'failed':
       return fail(operation, event, context)
     default:

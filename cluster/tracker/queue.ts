@@ -1,15 +1,16 @@
 /**
  * Orders the attempts that wait for Kubo, and limits how many run. A CID has one job at a time.
  *
- * Running pins are in three lanes, so that neither pins without a provider nor large ones delay the others. Each pin begins in `main`. If
- * no block arrives it moves to `stalled`, and after fetching for a while to `long`. Operations that fetch nothing use the lane `quick`.
+ * Running pins are in four lanes, so that neither pins without a provider nor large ones delay the others. Each pin begins in `main`. If
+ * no block arrives it moves to `stalled`, and after fetching for a while to `long`. `lookup` is for those that search for providers
+ * (`provider-lookups.ts`). Operations that fetch nothing use the lane `quick`.
  *
  * In `main`, pins that a client waits for start first, then those with priority, then the rest. To prevent starvation, every fourth start
  * goes to a lower class. Last of all come postponed pins, whose root was asked for in vain: each would hold a slot as long as dozens of others.
  */
 import type { Cid } from '../../src/types.ts'
 
-export type Lane = 'main' | 'stalled' | 'long' | 'quick'
+export type Lane = 'main' | 'stalled' | 'lookup' | 'long' | 'quick'
 
 export interface Job {
   readonly cid: Cid
@@ -43,13 +44,14 @@ export class Queue {
     normal: new Map<Cid, Job>(),
     postponed: new Map<Cid, Job>(),
     stalled: new Map<Cid, Job>(),
+    lookup: new Map<Cid, Job>(),
     long: new Map<Cid, Job>(),
     quick: new Map<Cid, Job>()
   }
   readonly #running = new Map<Cid, Lane>()
   /** The running jobs that had been postponed. */
   readonly #startedLate = new Set<Cid>()
-  readonly #counts: Record<Lane, number> = { main: 0, stalled: 0, long: 0, quick: 0 }
+  readonly #counts: Record<Lane, number> = { main: 0, stalled: 0, lookup: 0, long: 0, quick: 0 }
   /** Waiting jobs that {@link upcoming} has returned. */
   readonly #announced = new WeakSet<Job>()
   readonly #ends = new Set<Promise<void>>()
@@ -76,8 +78,8 @@ export class Queue {
 
   /** A client begins to wait for the pin. */
   prioritize(cid: Cid): void {
-    const { priority, normal, postponed, stalled } = this.#waiting
-    const job = priority.get(cid) ?? normal.get(cid) ?? postponed.get(cid) ?? stalled.get(cid)
+    const { priority, normal, postponed, stalled, lookup } = this.#waiting
+    const job = priority.get(cid) ?? normal.get(cid) ?? postponed.get(cid) ?? stalled.get(cid) ?? lookup.get(cid)
     if (job) this.add({ ...job, lane: 'main', isAwaited: true })
   }
 
@@ -108,6 +110,15 @@ export class Queue {
     else if (this.#latencyMs < slowMs / 2) this.#limits.main = Math.min(this.#mainMax, before + 1)
     if (this.#limits.main === before) return
     this.#adaptedMs = nowMs
+    this.#startJobs()
+  }
+
+  get waitingForLookup(): number {
+    return this.#waiting.lookup.size
+  }
+
+  limitLookups(slots: number): void {
+    this.#limits.lookup = slots
     this.#startJobs()
   }
 
@@ -206,7 +217,7 @@ export class Queue {
     if (this.#isHalted) return
     const { awaited, priority, normal } = this.#waiting
     if (awaited.size > 0 || priority.size + normal.size >= this.#limits.main) this.#isLingering = false
-    for (const lane of ['main', 'stalled', 'long', 'quick'] as const) {
+    for (const lane of ['main', 'stalled', 'lookup', 'long', 'quick'] as const) {
       if (lane === 'main' && this.#isLingering) continue
       // A pin that has left `stalled` for a full `main` may stall again, so its slot stays reserved.
       const reserved = lane === 'stalled' ? Math.max(0, this.#counts.main - this.#limits.main) : 0
@@ -220,8 +231,9 @@ export class Queue {
 
   /** Takes the next job for `lane` whose CID has no running job. */
   #take(lane: Lane): Job | undefined {
+    // The newest gets the next lookup, or a new pin would wait for all the dead ones of a list.
     for (const jobs of lane === 'main' ? this.#mainOrder() : [this.#waiting[lane]])
-      for (const [cid, job] of jobs) {
+      for (const [cid, job] of lane === 'lookup' ? [...jobs].reverse() : jobs) {
         if (this.#running.has(cid)) continue
         jobs.delete(cid)
         if (jobs === this.#waiting.postponed) this.#startedLate.add(cid)

@@ -28,6 +28,7 @@ import {
   transition
 } from './operation.ts'
 import type { PartialCopies } from './partial-copies.ts'
+import type { ProviderLookups } from './provider-lookups.ts'
 import type { Queue } from './queue.ts'
 import type { Reconciler } from './reconciler.ts'
 import type { SpaceGuard } from './space-guard.ts'
@@ -37,6 +38,7 @@ export interface SchedulerParts {
   readonly queue: Queue
   readonly executor: Executor
   readonly monitor: FetchMonitor
+  readonly providerLookups: Pick<ProviderLookups, 'watch'>
   readonly spaceGuard: Pick<SpaceGuard, 'watch' | 'requireSpace'>
   readonly partial: Pick<PartialCopies, 'onProgress' | 'forget'>
   /** Counts what does not fit into memory, and finds it again later. */
@@ -294,13 +296,14 @@ export class Scheduler {
     for (const listener of this.listeners) listener(cid)
   }
 
-  #enqueue({ cid, pin, isLarge, isPriority, attempts }: Operation): void {
+  #enqueue({ cid, pin, state, isLarge, isPriority, attempts }: Operation): void {
     const { queue, tasks } = this.#parts
     // A pin that is wanted again right after its removal starts at once, before a garbage collection takes its blocks.
     const isQuick = pin === null || this.#justUnpinned.get(cid)
     if (pin) this.#justUnpinned.delete(cid)
     const isAwaited = this.waiterOf(cid) !== null
-    const lane = isQuick ? 'quick' : isLarge ? 'long' : attempts > 0 && !isAwaited ? 'stalled' : 'main'
+    const fetchLane = isLarge ? 'long' : attempts > 0 && !isAwaited ? 'stalled' : 'main'
+    const lane = isQuick ? 'quick' : 'awaitsLookup' in state ? 'lookup' : fetchLane
     queue.add({ cid, lane, isPriority, isAwaited, run: () => tasks.runToEnd('pin', () => this.#attempt(cid)) })
   }
 
@@ -315,6 +318,7 @@ export class Scheduler {
     try {
       if (operation.pin) {
         using _monitored = monitor.watch(attempt)
+        using _limited = this.#parts.providerLookups.watch(attempt)
         using _counted = spaceGuard.watch(attempt)
         await spaceGuard.requireSpace(attempt, operation.pin)
         await executor.pin(attempt, operation.pin)
@@ -357,7 +361,7 @@ export class Scheduler {
     const before = this.#operations.get(cid)
     // If the store has failed, this peer is about to stop. The operation has not failed: the next start finds it.
     if (!before || !isRunning(before.state) || tasks.signal.aborted || isFault(error, 'storage_failed')) return
-    if (error instanceof Preempted) return void this.dispatch(cid, { type: 'preempted' })
+    if (error instanceof Preempted) return void this.dispatch(cid, { type: error.lane === 'lookup' ? 'deferred' : 'preempted' })
     const isKuboGone = isFault(error, 'kubo_unreachable')
     if (isKuboGone) onUnreachable(messageOf(error))
     const backoffMs = this.#backoffMs(retryMinMs * 2 ** before.attempts)

@@ -22,6 +22,7 @@ import { Ownership } from './ownership.ts'
 import { PartialCopies, type PartialCopiesParts } from './partial-copies.ts'
 import { PinUpdates, type PinUpdatesParts } from './pin-updates.ts'
 import { Prefetcher, type PrefetchSources } from './prefetch/prefetcher.ts'
+import { lookupSlots, ProviderLookups } from './provider-lookups.ts'
 import { Queue } from './queue.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
 import { meets, type RecordListener, Records } from './records.ts'
@@ -36,7 +37,7 @@ export interface TrackerParts
   extends Pick<FetchMonitorParts, 'onKuboChange'>,
     Pick<SpaceGuardParts, 'space' | 'onNoSpace'>,
     Pick<PartialCopiesParts, 'graceMsMax'>,
-    Pick<ExecutorParts, 'isSpare' | 'pipelines'> {
+    Pick<ExecutorParts, 'isSpare' | 'pipelines' | 'originPeerings'> {
   readonly kubo: ExecutorParts['kubo'] &
     RepairerParts['kubo'] &
     FetchMonitorParts['kubo'] &
@@ -44,7 +45,7 @@ export interface TrackerParts
     PinUpdatesParts['kubo'] &
     ScrubberParts['kubo'] &
     KuboFailuresParts['kubo'] &
-    Pick<Kubo, 'id' | 'version' | 'pins' | 'onDisconnect'>
+    Pick<Kubo, 'id' | 'config' | 'version' | 'pins' | 'onDisconnect'>
   readonly store: Store
   /** The pins that this peer should hold, in the order of CID bytes, after `after`. */
   readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
@@ -68,7 +69,7 @@ export interface TrackerParts
 }
 
 export interface TrackerSettings extends SchedulerSettings, ExecutorSettings, ReconcilerSettings {
-  /** The most stalled pins that run at a time. Each costs Kubo a little memory, and an occasional lookup. For tests. */
+  /** The most stalled pins that run at a time. Each costs Kubo a little memory. For tests. */
   readonly stalledMax?: number
 }
 
@@ -108,7 +109,7 @@ export class KuboTracker implements Tracker {
     const isHeld = (cid: Cid) => holds.isHeld(cid)
     const tasks = new Tasks(logFailures(parts.log))
     const records = new Records(parts.store)
-    const queue = new Queue({ main: concurrentPins, long: concurrentPins, stalled: stalledMax, quick: 4 })
+    const queue = new Queue({ main: concurrentPins, long: concurrentPins, stalled: stalledMax, lookup: lookupSlots.first, quick: 4 })
     const onUnreachable = (reason: string) => this.#presence.lost(reason)
     this.#tasks = tasks
     this.#queue = queue
@@ -172,7 +173,9 @@ export class KuboTracker implements Tracker {
     const spaceGuard = new SpaceGuard({ ...parts, partial })
     this.partial = partial
     this.spaceGuard = spaceGuard
+    const providerLookups = new ProviderLookups({ ...parts, queue, members: parts.supplierSources.members, tasks })
     const onTick = () => {
+      providerLookups.check()
       spaceGuard.check()
       this.#prefetcher.lookAhead()
       supplier.check()
@@ -223,7 +226,7 @@ export class KuboTracker implements Tracker {
     this.#monitor = monitor
     this.#startGroups = new StartGroups({ queue, batches: executor.batches, clock: parts.clock })
     this.#scheduler = new Scheduler(
-      { ...parts, failures, queue, executor, monitor, spaceGuard, partial, backlog: reconciler, tasks, onUnreachable },
+      { ...parts, failures, queue, executor, monitor, providerLookups, spaceGuard, partial, backlog: reconciler, tasks, onUnreachable },
       settings
     )
     this.#ownership = new Ownership({ scheduler: this.#scheduler, executor, reconciler, records, names, signal: tasks.signal })

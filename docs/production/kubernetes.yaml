@@ -112,6 +112,7 @@ spec:
         - name: kubo
           image: ipfs/kubo:v0.43.1
           ports:
+            # Nodes on the internet reach Kubo only through relays, unless you add hostPort: 4001 here, and open that port.
             - { name: swarm, containerPort: 4001 }
           readinessProbe:
             exec: { command: [ipfs, --api, /ip4/127.0.0.1/tcp/5001, id] }

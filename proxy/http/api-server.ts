@@ -140,7 +140,7 @@ class ApiServer implements OpenServer {
     const { title, listenSetting, section } = this.#service
     for (const address of this.#settings.listen) {
       const server = await this.#createServer(this.#settings.certificate)
-      this.addresses.push(await listen(server, address, listenSetting))
+      this.addresses.push(await listen(server, address, listenSetting, this.#settings.listen))
       this.#servers.push(server)
       // For example if there are no file descriptors left. Open connections stay.
       server.on('error', error => this.#log.error({ err: error }, `${title} cannot accept a connection`))

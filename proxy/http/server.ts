@@ -46,11 +46,15 @@ const settingsByPort = new Map<number | string, string>()
  * Listens on `multiaddr`, a TCP address or a Unix socket.
  *
  * @param settingName the configuration key that holds the address, for the error
+ * @param all the addresses of that setting
  * @returns the multiaddress with its real port
  * @throws ClusterError `cannot_start` if the address is in use, forbidden or not of this machine; `invalid` if it cannot be parsed
  */
-export async function listen(server: Server, multiaddr: string, settingName: string): Promise<string> {
+export async function listen(server: Server, multiaddr: string, settingName: string, all: readonly string[] = []): Promise<string> {
   const address = socketAddressOf(multiaddr)
+  // By itself, `::` also takes the port on IPv4.
+  const ipv6Only =
+    multiaddr.startsWith('/ip6/') && all.some(other => other.startsWith('/ip4/') && other.split('/')[4] === multiaddr.split('/')[4])
   if ('path' in address) await removeStaleSocket(address.path)
   await new Promise<void>((resolve, reject) => {
     const refuse = (error: NodeJS.ErrnoException) => {
@@ -64,7 +68,7 @@ export async function listen(server: Server, multiaddr: string, settingName: str
       reject(cannotStart(`cannot listen on ${multiaddr}: ${reason}; the setting is ${settingName}`, error))
     }
     server.once('error', refuse)
-    server.listen('path' in address ? { path: address.path } : { host: address.host, port: address.port }, () => {
+    server.listen('path' in address ? { path: address.path } : { host: address.host, port: address.port, ipv6Only }, () => {
       server.off('error', refuse)
       resolve()
     })

@@ -172,7 +172,7 @@ class IpfsProxy implements OpenServer {
       // With `allowHalfOpen`, a client that has closed its sending side still gets its answer.
       const server = createServer({ allowHalfOpen: true, noDelay: true }, client => this.#accept(client))
       this.#servers.push(server)
-      this.addresses.push(await listen(server, address, 'api.ipfsproxy.listen_multiaddress'))
+      this.addresses.push(await listen(server, address, 'api.ipfsproxy.listen_multiaddress', this.#settings.listen))
     }
     this.#tasks.spawn(systemClock, this.#unreplicated.worker, this.#runner.gate.worker)
     const checkForStalls = (): void => {

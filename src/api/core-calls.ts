@@ -67,6 +67,7 @@ export const coreCalls: Declarations<CoreApi> = {
     right: 'read',
     customers: 'filtered',
     args: [cid],
+    options: { network: param.flag('network', doc('`true`: also checks whether other nodes can fetch it, for up to 25 s')) },
     returns: placementJson,
     client: { isRecent: false, needsPin: true }
   },

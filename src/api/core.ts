@@ -157,7 +157,7 @@ export interface CoreApi {
    * Why `cid` is on its peers, and why not on the others. For a CID that is not pinned: where it would go.
    * @throws ClusterError `not_ready`
    */
-  explain(cid: Cid, options?: Abortable): Promise<PinPlacement>
+  explain(cid: Cid, options?: Abortable & { network?: boolean | undefined }): Promise<PinPlacement>
 
   /**
    * Requests of the pinning service, the newest first. They are read lazily. Not available over HTTP.

@@ -42,8 +42,8 @@ test('the firewall loads, also twice, leaves the rules of other programs, and ha
   const behindNginx = ['9094', '9095', '9097']
   const needed = listed.filter(port => !behindNginx.includes(port))
   const open = stdout.match(/(?<=dport )\d{4}\b/g) ?? []
-  // Kubo has TCP and UDP.
-  assert.deepEqual(open.toSorted(), [...needed, '4001'].toSorted())
+  // Kubo has TCP and UDP. Peers and metrics have a rule for each family of addresses.
+  assert.deepEqual(open.toSorted(), [...needed, '4001', '9096', '8888'].toSorted())
 })
 
 interface Container {

@@ -22,10 +22,14 @@ export class MachineKubo implements AsyncDisposable {
   }
 
   /** @param options.routing type of Kubo's routing. Default: none */
-  static async start(machine: Machine, address: string, { routing }: { readonly routing?: 'dhtserver' } = {}): Promise<MachineKubo> {
+  static async start(
+    machine: Machine,
+    address: string,
+    { routing, changes }: { readonly routing?: 'dhtserver' | 'dhtclient'; readonly changes?: object } = {}
+  ): Promise<MachineKubo> {
     const kubo = new MachineKubo(machine, await ensureKubo({ say: line => console.log(line) }))
     await prepareTestKubo(kubo.#binary, kubo.#folder, { rpc: 5001, gateway: 8080, swarm: 4001 })
-    await kubo.#run(address, routing && { Routing: { Type: routing } })
+    await kubo.#run(address, { ...(routing && { Routing: { Type: routing } }), ...changes })
     return kubo
   }
 
@@ -48,7 +52,7 @@ export class MachineKubo implements AsyncDisposable {
     const file = join(this.#folder, 'config')
     const config = JSON.parse(await readFile(file, 'utf8'))
     const api = ['/ip4/127.0.0.1/tcp/5001', `/unix${this.#socket}`]
-    config.Addresses = { ...config.Addresses, API: api, Swarm: [`/ip4/${address}/tcp/4001`] }
+    config.Addresses = { ...config.Addresses, API: api, Swarm: [`/ip${address.includes(':') ? 6 : 4}/${address}/tcp/4001`] }
     await writeFile(file, JSON.stringify({ ...config, ...changes }))
     const env = { ...process.env, IPFS_PATH: this.#folder }
     this.#process = new DaemonProcess(['ip', 'netns', 'exec', this.#machine.namespace, this.#binary, 'daemon'], { env })

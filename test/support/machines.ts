@@ -99,7 +99,7 @@ export class Machine implements AsyncDisposable {
     const cable = `c${number}-${this.#cards++}`
     ip('-n', bridge, 'link', 'add', cable, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespace)
     ip('-n', bridge, 'link', 'set', cable, 'master', 'bridge', 'up')
-    ip('-n', namespace, 'addr', 'add', address, 'dev', 'eth0')
+    ip('-n', namespace, 'addr', 'add', address, 'dev', 'eth0', ...(address.includes(':') ? ['nodad'] : []))
     ip('-n', namespace, 'link', 'set', 'eth0', 'up')
   }
 
@@ -119,6 +119,22 @@ export class Machine implements AsyncDisposable {
   /** Starts `flotilla daemon`, with the default address for other peers, and returns before it is ready. */
   async start(variables: Readonly<Record<string, string>>, ...words: readonly string[]): Promise<void> {
     await initFolder(this.folder, changesFromVariables(variables), { force: true, variables: {} })
+    this.startPrepared(variables, ...words)
+  }
+
+  /** Runs a command to its end. @returns its output */
+  flotilla(words: readonly string[], input = ''): string {
+    const env = { ...process.env, FLOTILLA_PATH: this.folder, FLOTILLA_HOST: this.#rest }
+    return execFileSync('ip', ['netns', 'exec', this.namespace, process.execPath, bin, ...words], {
+      env,
+      input,
+      encoding: 'utf8',
+      stdio: 'pipe'
+    })
+  }
+
+  /** Like {@link start}, with the folder as it is. */
+  startPrepared(variables: Readonly<Record<string, string>>, ...words: readonly string[]): void {
     const env = {
       ...process.env,
       FLOTILLA_PATH: this.folder,

@@ -6,10 +6,12 @@ import { invitationJson } from '../../../src/api/json/invitations.ts'
 import { peerInfoJson } from '../../../src/api/json/peers.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError, invalid, isFault } from '../../../src/errors.ts'
+import { isLoopback } from '../../../src/text/address.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'
 import type { ListedInvitation, MadeInvitation, PeerId } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
 import { configFileOf, loadConfig, peerFolder } from '../../config/file.ts'
+import { hasOnlyIpv6 } from '../../config/ipv6.ts'
 import { connect } from '../../connection.ts'
 import { memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
@@ -98,7 +100,11 @@ const addCommand = command({
     const made = await inviteOrWarn(client, asked, { isNeeded: config.flotilla.admission === 'invitation' })
     const [info, { clusterId }] = [await client.id(), await client.overview()]
     const { secret } = config.cluster
-    const invitation = formatInvitation({ clusterId, secret, addresses: reachable(info), token: made?.token ?? null })
+    const addresses = reachable(info)
+    // A peer that listens only on loopback is meant for one machine.
+    if (addresses.every(isLoopback) && !config.cluster.listenMultiaddress.every(isLoopback) && hasOnlyIpv6())
+      noteLine('No other machine can use this invitation: add /ip6/::/tcp/9096 to cluster.listen_multiaddress, and restart the peer.')
+    const invitation = formatInvitation({ clusterId, secret, addresses, token: made?.token ?? null })
     if (options.json) printJson({ invitation, ...(made && invitationJson.write(made)) })
     else printLine(invitation)
   }

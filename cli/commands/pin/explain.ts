@@ -7,7 +7,7 @@ import type { PinPlacement } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { forEachItem, inputItems } from '../../input-items.ts'
-import { printJson, printLines, sizeOf, tableOf } from '../../output.ts'
+import { ProgressLine, printJson, printLines, sizeOf, tableOf } from '../../output.ts'
 import { noteOtherVersion } from './other-version.ts'
 
 export const pinExplainCommand = command({
@@ -21,13 +21,17 @@ export const pinExplainCommand = command({
         demandOption: true,
         describe: 'Pinned or unpinned CIDs; - reads a list from stdin'
       })
+      .option('network', { type: 'boolean', describe: 'Check whether other nodes can fetch it; the default for one CID without --json' })
       .example('$0 pin explain bafybei…', 'each peer with the reason'),
   async handler({ cids, ...options }) {
     await using input = await inputItems(cids, { parseArgument: typedCid, parseList: cidsInFile })
     await using client = connect(options)
+    const network = options.network ?? (cids.length === 1 && cids[0] !== '-' && !options.json)
     await forEachItem(input, {
       async call(cid) {
-        const placement = await client.explain(cid)
+        using line = new ProgressLine()
+        if (network) line.show('the members look it up in the IPFS network')
+        const placement = await client.explain(cid, network ? { network } : {})
         if (!placement.isPinned) await noteOtherVersion(client, cid)
         return placement
       },
@@ -56,6 +60,17 @@ function describe({ cid, isPinned, replicationMin, replicationMax, problem, peer
   return [
     `${cid}  ${isPinned ? copies : `not pinned; it would get ${copies}`}`,
     ...(problem === '' ? [] : [problem]),
-    ...tableOf(['HOLDER', 'PEER', 'FREE', 'TAGS', 'WHY'], rows)
+    ...tableOf(['HOLDER', 'PEER', 'FREE', 'TAGS', 'WHY'], rows),
+    ...describeReach(peers)
   ]
+}
+
+function describeReach(peers: PinPlacement['peers']): readonly string[] {
+  const holders = peers.flatMap(({ peer, peerName, reach }) => (reach ? { name: peerName || peer, ...reach } : []))
+  if (holders.length === 0) return []
+  const answer = (value: boolean | null) => (value === null ? 'unknown' : value ? 'yes' : 'no')
+  const rows = holders.map(({ name, isAnnounced, isDialable }) => [name, answer(isAnnounced), answer(isDialable)])
+  const byAdvice = Map.groupBy(holders, ({ advice }) => advice)
+  const advice = [...byAdvice].flatMap(([text, some]) => (text ? `${some.map(({ name }) => name).join(', ')}: ${text}` : []))
+  return ['', 'Can others fetch this?', ...tableOf(['PEER', 'ANNOUNCED', 'DIALABLE'], rows), ...advice]
 }

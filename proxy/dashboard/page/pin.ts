@@ -27,6 +27,7 @@ import {
 import { gatewayLink } from './gateway-links.ts'
 import { live, type Member, may } from './live.ts'
 import { nameHref } from './name-dialogs.ts'
+import { networkSection } from './network-section.ts'
 import { affectsOthers, describeOwners, ownersAmong } from './owners.ts'
 import { type Page, poll } from './page.ts'
 import { changeDialog } from './pin-changes.ts'
@@ -102,13 +103,16 @@ export function pinPage(text: string): Page {
     void read()
   }
   const drawRequests = requestsSection(reload)
+  const drawNetwork = networkSection()
   return {
     end,
     draw: () => {
       if (cid === undefined)
         return [pageHeader('This is not a CID.', 'A CID begins with baf or Qm.'), h('a', { href: '#/pins' }, 'All pins')]
       if (details === undefined) return pageHeader(skeleton(240), '')
-      return details.pin === null ? notPinnedView(cid, details.removal) : pinView(details.pin, details, { reload, drawRequests })
+      return details.pin === null
+        ? notPinnedView(cid, details.removal)
+        : [pinView(details.pin, details, { reload, drawRequests }), drawNetwork(cid)]
     }
   }
 }

@@ -1,8 +1,18 @@
 /** The placement of pins as JSON of the REST API. */
-import type { PeerPlacement, PinPlacement, PlannedPeer, StayingPins } from '../../types.ts'
+import type { HolderReach, PeerPlacement, PinPlacement, PlannedPeer, StayingPins } from '../../types.ts'
 import { component, describeFields } from '../descriptions.ts'
 import { converted, field, object, optional } from './fields.ts'
 import { cid, count, flag, integer, list, nullable, number, peerId, text, textList, textMap } from './values.ts'
+
+const reachJson = object<HolderReach>({
+  isAnnounced: field('announced', nullable(flag)),
+  isDialable: field('dialable', nullable(flag)),
+  advice: field('advice', text)
+})
+describeFields(reachJson, {
+  announced: 'whether another member finds this holder as a provider; `null` if that is unknown',
+  dialable: 'whether nodes on the internet can dial its Kubo; `null` if that is unknown'
+})
 
 const peerPlacementJson = object<PeerPlacement>({
   peer: field('peer', peerId),
@@ -10,7 +20,8 @@ const peerPlacementJson = object<PeerPlacement>({
   isChosen: field('chosen', flag),
   reason: field('reason', text),
   freeBytes: field('free_bytes', nullable(number)),
-  places: field('tags', textMap)
+  places: field('tags', textMap),
+  reach: optional('reach', reachJson)
 })
 
 export const placementJson = object<PinPlacement>({

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { Findability } from '../../../cluster/health/findability.ts'
-import { undialableNotes, unfindableKubo } from '../../../cluster/health/findability-problems.ts'
+import { findabilityNotes, unfindableKubo } from '../../../cluster/health/findability-problems.ts'
 import type { Report } from '../../../cluster/health/report.ts'
 import type { PeerHealth, PeerId } from '../../../src/types.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
@@ -36,7 +36,7 @@ async function watched({ hasGateway = true, pinned = 1_000, version = '0.43.1' }
   const report = () => ({ findability: findability.reportSection }) as Report
   return {
     fake,
-    notes: () => undialableNotes([peer], report),
+    notes: () => findabilityNotes([peer], report),
     restart: () => void (startMs = nowMs + 9 * minuteMs),
     /** Polls every ten minutes. @param change gets the answers and the number of the poll @returns the problems afterwards */
     async poll(polls: number, name: string, change: (answers: Answers, at: number) => void = () => {}) {
@@ -73,7 +73,10 @@ function asLarge({ stat: { Sweep } }: Answers, at: number) {
 test('a Kubo that is found, is private, announces nothing or has just started is no problem', async () => {
   for (const name of ['public', 'legacy', 'just-started', 'test-profile', 'routing-none', 'providing-off']) {
     await using kubo = await watched()
-    assert.deepEqual([...(await kubo.poll(12, name)), ...kubo.notes()], [], name)
+    assert.deepEqual([...(await kubo.poll(6, name)), ...kubo.notes()], [], name)
+    assert.deepEqual(await kubo.poll(6, name), [], name)
+    // A note says so if it is still outside the DHT after an hour.
+    assert.match(kubo.notes().join(), ['just-started', 'test-profile'].includes(name) ? /has never reached the DHT/ : /^$/, name)
   }
   await using kubo = await watched()
   assert.deepEqual(await kubo.poll(12, 'public', asLarge), [])

@@ -137,7 +137,7 @@ for (const [what, movingMs, slots] of [
   test(`retried pins take no more slots than there are if ${what}`, async () => {
     const clock = new ManualClock()
     const never = () => new Promise<never>(() => {})
-    const queue = new Queue({ main: 2, long: 2, stalled: 10, quick: 1 })
+    const queue = new Queue({ main: 2, long: 2, stalled: 10, lookup: 1, quick: 1 })
     const monitor = new FetchMonitor(
       {
         ...idleTrackerParts,

@@ -12,7 +12,7 @@ class Bench {
   readonly #ends = new Map<string, () => void>()
 
   constructor({ pins = 2 } = {}) {
-    this.queue = new Queue({ main: pins, stalled: 2, long: 1, quick: 1 })
+    this.queue = new Queue({ main: pins, stalled: 2, long: 1, lookup: 1, quick: 1 })
   }
 
   add(
@@ -166,7 +166,7 @@ test('fewer pins start while Kubo answers slowly, and no more than configured on
 })
 
 test('postponed jobs start last and leave a slot free, but do not starve, and go first for a client', async () => {
-  const queue = new Queue({ main: 4, long: 1, stalled: 10, quick: 1 })
+  const queue = new Queue({ main: 4, long: 1, stalled: 10, lookup: 1, quick: 1 })
   const started: string[] = []
   const add = (name: string, end: Promise<void>) => {
     const run = () => {
