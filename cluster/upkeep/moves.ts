@@ -28,6 +28,8 @@ interface MoveOptions extends Abortable {
 const waitMs = 5_000
 /** After this time without progress a pin no longer counts as in flight, because it may have no provider. */
 const stalledMs = 15_000
+/** The same for a large pin that has begun. On a full link Bitswap lets some pins wait, and further moves would only add to those. */
+const starved = { ms: 120_000, bytes: 64 << 20 } as const
 
 export class Moves {
   readonly progress: MoveProgress
@@ -145,7 +147,8 @@ export class Moves {
       // A pin that is still queued on the new holder does not count as stalled.
       if (now !== known || copy.status === 'pin_queued') progressMs = nowMs
       known = now
-      if (nowMs - progressMs >= stalledMs || (await pinset.get(pin.cid))?.version !== pin.version) return { bytes, isPinned: false }
+      const limitMs = (copy.progress?.size ?? bytes) > starved.bytes ? starved.ms : stalledMs
+      if (nowMs - progressMs >= limitMs || (await pinset.get(pin.cid))?.version !== pin.version) return { bytes, isPinned: false }
     }
   }
 }

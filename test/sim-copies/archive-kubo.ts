@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import * as dagPb from '@ipld/dag-pb'
 import { CID } from 'multiformats/cid'
 import { rawCodec } from '../../src/blocks/cids.ts'
+import { Mutexes } from '../../src/runtime/mutexes.ts'
 import type { Cid } from '../../src/types.ts'
 import { type Block, blocksOf, bytesOf, keyOf } from '../support/kubo-model/blocks.ts'
 import { type Call, ModelKubo, type ModelKuboParts } from '../support/kubo-model/model-kubo.ts'
@@ -10,8 +11,8 @@ import { block } from './content.ts'
 
 const runBytes = 64e6
 const linksMax = 174
-/** A link of a gigabit, and a spinning disk. */
-const bytesPerMs = { link: 110_000, disk: 180_000 } as const
+/** A link of 2.5 Gbit/s, and a small array of spinning disks. */
+const bytesPerMs = { link: 280_000, disk: 500_000 } as const
 /** The reads of a scrub take no time here. */
 const timedCommands = ['pin/add', 'pin/update', 'dag/stat']
 
@@ -56,7 +57,7 @@ export function sizeOf(root: Block): number {
 export class ArchiveKubo extends ModelKubo {
   /** The bytes that it has fetched, and those of stored blocks that it has read for pins. */
   readonly moved = { link: 0, disk: 0 }
-  readonly #users = { link: 0, disk: 0 }
+  readonly #devices = new Mutexes<string>()
 
   constructor(id: string, parts: Pick<ModelKuboParts, 'clock' | 'swarm' | 'blockOf'>) {
     super(id, { ...parts, repoBytes: ({ blocks }) => runBytes * blocks.size, onChange() {} })
@@ -70,13 +71,15 @@ export class ArchiveKubo extends ModelKubo {
     }
     while (!this.swarm.canFetch(this, block)) await this.work(500, call)
     await this.#take('link', block, call)
-    this.put(block, call)
   }
 
-  /** All that use a device share its rate. */
+  /** A device serves one block after another. */
   async #take(device: 'link' | 'disk', block: Block, call: Call): Promise<void> {
-    const users = ++this.#users[device]
-    await this.work((users * bytesOf(block)) / bytesPerMs[device], call).finally(() => this.#users[device]--)
+    using _turn = await this.#devices.lock(device, call)
+    // Bitswap fetches a block once for all that want it.
+    if (device === 'link' && this.canRead(block)) return
+    await this.work(bytesOf(block) / bytesPerMs[device], call)
+    if (device === 'link') this.put(block, call)
     this.moved[device] += bytesOf(block)
   }
 }

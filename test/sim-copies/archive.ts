@@ -130,12 +130,12 @@ export class Archive {
 
   async #addDataset(weekday: number): Promise<void> {
     const { provider, clock } = this.#world
-    const root = this.#content.dataset(Math.max(12e9, this.#scale.meanBytes))
+    const root = this.#content.dataset(18e9)
     provider.add(root, null)
     this.#pins.add(root)
     this.#neededBytes += copies * sizeOf(root)
     const { allocations } = await this.#peer.pin(root.cid)
-    await clock.sleep(50_000)
+    await clock.sleep(25_000)
     if (weekday === 1) await this.#restartAll()
     if (weekday === 2) await this.#collect(this.#running.find(({ id }) => id === allocations[0]))
   }

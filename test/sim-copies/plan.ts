@@ -38,8 +38,8 @@ export const profiles: Readonly<Record<string, readonly Fault[]>> = { all: fault
 
 /** The profiles that `archive.ts` runs. */
 export const archives = {
-  archive: { pins: 2_400, meanBytes: 18e9, days: 30, collectionMs: 600_000 },
-  'small-archive': { pins: 30, meanBytes: 4e9, days: 7, collectionMs: 60_000 }
+  archive: { pins: 2_400, meanBytes: 18e9, days: 30, collectionMs: 240_000 },
+  'small-archive': { pins: 30, meanBytes: 4e9, days: 7, collectionMs: 40_000 }
 } as const
 
 /** What is likely to do harm after a step. The next step is one of these half of the time, for the same content and member. */
