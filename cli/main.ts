@@ -74,8 +74,16 @@ export function commandLine(args: readonly string[], version: string, onHelp?: (
 
 /** All commands by task, in the order of the help. A description fits on its line there. */
 const commandGroups: Readonly<Record<string, readonly Command[]>> = {
+  Monitor: [
+    lazy('status [cid]', 'Show the status of the cluster, or of one pin on each peer', () => import('./commands/pin/status.ts')),
+    lazy('health', 'List problems; the exit code is 1 if there are any', () => import('./commands/health/health.ts')),
+    lazy('events', 'Show recent decisions, and problems that began or ended', () => import('./commands/health/events.ts')),
+    lazy('id', 'Show the contacted peer and its Kubo', () => import('./commands/peers/id.ts')),
+    lazy('version', 'Show the version of the contacted peer', () => import('./commands/version.ts'))
+  ],
   'Set up': [
     lazy('up', 'Run a private cluster with its own Kubos on this machine', () => import('./up/up.ts')),
+    lazy('install', 'Run a peer and its Kubo as services of this machine', () => import('./install/install.ts')),
     lazy('init', 'Create the configuration and the identity of a peer', () => import('./commands/init.ts')),
     lazy('daemon', 'Run a peer until it is stopped', () => import('./daemon/daemon.ts')),
     lazy('config', 'Show and change settings for all peers at once', () => import('./commands/config.ts')),
@@ -99,13 +107,6 @@ const commandGroups: Readonly<Record<string, readonly Command[]>> = {
     lazy('backup', 'Back up content and state to a folder or S3, and restore them', () => import('./commands/backup/backup.ts')),
     lazy('state', 'Export the pinset, or import pins from a file or another service', () => import('./state/state.ts')),
     lazy('recover', 'Continue with one peer after the majority is permanently lost', () => import('./commands/recover.ts'))
-  ],
-  Monitor: [
-    lazy('status [cid]', 'Show the status of the cluster, or of one pin on each peer', () => import('./commands/pin/status.ts')),
-    lazy('health', 'List problems; the exit code is 1 if there are any', () => import('./commands/health/health.ts')),
-    lazy('events', 'Show recent decisions, and problems that began or ended', () => import('./commands/health/events.ts')),
-    lazy('id', 'Show the contacted peer and its Kubo', () => import('./commands/peers/id.ts')),
-    lazy('version', 'Show the version of the contacted peer', () => import('./commands/version.ts'))
   ],
   'Manage peers and access': [
     lazy('peers', 'List, invite, drain, balance and remove members', () => import('./commands/peers/peers.ts')),

@@ -50,6 +50,22 @@ export function noteLine(text: string): void {
   process.stderr.write(`${visible(text)}\n`)
 }
 
+/** Like {@link noteLine}, but wrapped on a terminal. */
+export function noteWrapped(text: string): void {
+  for (const line of process.stderr.isTTY ? wrap(text, process.stderr.columns || 80) : [text]) noteLine(line)
+}
+
+/** Breaks text at spaces, except inside double quotes, so that commands and CIDs can be copied. Only these can exceed the width. */
+export function wrap(text: string, columns: number): readonly string[] {
+  const lines: string[] = []
+  for (const word of visible(text).match(/(?:"[^"]*"|\S)+/g) ?? []) {
+    const longer = `${lines.at(-1)} ${word}`
+    if (lines.length > 0 && widthOf(longer) <= columns) lines[lines.length - 1] = longer
+    else lines.push(word)
+  }
+  return lines
+}
+
 /** Prints one document as a line, without any change. */
 export function printJson(document: Json | readonly string[]): void {
   process.stdout.write(`${JSON.stringify(document)}\n`)

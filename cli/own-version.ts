@@ -1,13 +1,12 @@
-/** The version in `package.json`, which is one folder up, or two in the compiled package. */
-import { readFileSync } from 'node:fs'
+/** Reads the files of this package, whose root is one folder up, or two in the compiled package. */
+import { existsSync, readFileSync } from 'node:fs'
+import { tryParse } from '../src/errors.ts'
 
 export function ownVersion(): string {
-  for (const path of ['../package.json', '../../package.json']) {
-    try {
-      return String(JSON.parse(readFileSync(new URL(path, import.meta.url), 'utf8')).version)
-    } catch {
-      // The file is in the other folder.
-    }
-  }
-  return 'unknown'
+  return tryParse(() => String(JSON.parse(readPackageFile('package.json')).version)) ?? 'unknown'
+}
+
+export function readPackageFile(path: string): string {
+  const near = new URL(`../${path}`, import.meta.url)
+  return readFileSync(existsSync(near) ? near : new URL(`../../${path}`, import.meta.url), 'utf8')
 }

@@ -1,6 +1,7 @@
 /** One peer of the cluster: builds the core, then the features, and starts them. */
 import type { Duplex } from 'node:stream'
 import type { Access, ClusterApi } from '../src/api/cluster-api.ts'
+import type { ConsensusObserver } from '../src/api/consensus-observer.ts'
 import type { ContentApi } from '../src/api/gateway.ts'
 import type { FailoverApi } from '../src/api/proxy-failover.ts'
 import type { UploadApi } from '../src/api/upload-pipeline.ts'
@@ -9,6 +10,7 @@ import { diskFaultOf } from '../src/runtime/disk-fault.ts'
 import type { Abortable } from '../src/runtime/lifetime.ts'
 import type { PeerId, PeerServices } from '../src/types.ts'
 import { buildFeatures, tables } from './features/features.ts'
+import { ReadinessProbe } from './health/readiness-probe.ts'
 import type { PinRequests } from './kubo/kubo.ts'
 import { Network } from './net/network.ts'
 import { buildCore } from './parts/core.ts'
@@ -34,6 +36,10 @@ export interface Peer extends ClusterApi, AsyncDisposable {
   repairedBlocks(): number
   /** The bytes of blocks that have come to this peer's Kubo in each way. */
   copiedBytes(): Promise<Readonly<Record<string, number | undefined>>>
+  /** Whether a load balancer should send pins and uploads here. */
+  canTakePins(): Promise<boolean>
+  /** Sets the one observer, for as long as this peer runs. */
+  observeConsensus(observer: ConsensusObserver): void
   /** Number of removals in the trash. */
   trashSize(): number
   /** Resolves once this peer knows the settings of its cluster. No port may serve before that. */
@@ -84,6 +90,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
 
   const { consensus } = core.agreed
   const api: ClusterApi = { ...coreApi(core), ...apiOf(features.all) }
+  const readiness = new ReadinessProbe({ self, consensus, members: () => core.peers.roster.candidates, clock })
   const owned = opened.move()
   // The peer is the very object that `access` calls, so a wrapper around one of its calls sees every caller.
   return Object.assign<ClusterApi, Omit<Peer, keyof ClusterApi>>(api, {
@@ -96,6 +103,8 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
       pipeline: core.pipelines.receiver.fetchedBytes,
       bitswap: await core.ipfs.kubo.bitswap.receivedBytes()
     }),
+    canTakePins: () => readiness.canTakePins(),
+    observeConsensus: core.agreed.observe,
     peerId: self,
     clusterId: consensus.status().clusterId,
     trashSize: () => core.pinset.trashCounts.rows,

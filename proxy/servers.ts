@@ -40,9 +40,7 @@ interface Servers extends AsyncDisposable {
   readonly services: PeerServices
 }
 
-interface ServersParts
-  extends Pick<RestParts, 'serveHttp'>,
-    Pick<MetricsParts, 'pinRequests' | 'repairedBlocks' | 'copiedBytes' | 'trashSize'> {
+interface ServersParts extends Pick<RestParts, 'serveHttp' | 'canTakePins'>, Omit<MetricsParts, 'api'> {
   readonly api: ClusterApi
   readonly access: Access
   readonly content: ContentApi
@@ -53,19 +51,17 @@ interface ServersParts
 
 /** @throws ClusterError `cannot_start` if one cannot listen. Nothing is left open then. */
 export async function openServers(
-  { api, access, content, failover, uploads, log, serveHttp, pinRequests, repairedBlocks, copiedBytes, trashSize }: ServersParts,
+  { api, access, content, failover, uploads, log, serveHttp, canTakePins, ...measured }: ServersParts,
   settings: ServersSettings
 ): Promise<Servers> {
   await using opened = new AsyncDisposableStack()
   // prom-client is loaded only if the metrics are served.
-  const metrics = settings.metrics
-    ? new (await import('./metrics/metrics.ts')).Metrics({ api, pinRequests, repairedBlocks, copiedBytes, trashSize })
-    : undefined
+  const metrics = settings.metrics ? new (await import('./metrics/metrics.ts')).Metrics({ api, ...measured }) : undefined
   const served = { api, access, content, uploads, log, metrics }
   const metricsServer: OpenServer | null = opened.use(
     settings.metrics && metrics ? await openMetricsServer({ metrics, log }, settings.metrics) : null
   )
-  const rest: OpenServer | null = opened.use(settings.rest && (await openRestServer({ ...served, serveHttp }, settings.rest)))
+  const rest: OpenServer | null = opened.use(settings.rest && (await openRestServer({ ...served, serveHttp, canTakePins }, settings.rest)))
   const kubo: OpenServer | null = opened.use(settings.kubo && (await openIpfsProxy({ ...served, failover }, settings.kubo)))
   const gateway: OpenServer | null = opened.use(
     settings.gateway && (await openGatewayServer({ ...served, gatewayMetrics: metrics?.ofGateway() }, settings.gateway))

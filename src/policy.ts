@@ -8,6 +8,7 @@ export interface Policy {
   readonly isRepinningDisabled: boolean
   readonly allocateBy: readonly string[]
   readonly isTokenRequired: boolean
+  readonly admission: 'secret' | 'invitation'
   readonly pinWait: 'committed' | 'min' | 'all'
   readonly repinDelayMs: number
   readonly unpinDelayMs: number

@@ -58,6 +58,7 @@ export const problemTitles = {
   'tokens-unknown': 'The version of a peer does not support tokens',
   'config-ignored': 'The version of a peer ignores settings of the cluster',
   'kubo-shared': 'Peers share a Kubo, so their copies count as one',
+  'too-few-members': 'New pins fail, because their minimum exceeds the number of members',
   'too-few-peers-for-pins': 'Pins have fewer holders than their minimum',
   'pins-cannot-move': 'Pins cannot move away from drained or lost peers',
   'kubos-not-connected': 'Kubos are not connected to each other',

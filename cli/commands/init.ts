@@ -1,17 +1,14 @@
 /** `flotilla init`: makes `service.json` and `identity.json`, in the format of ipfs-cluster, before the first start of a peer. */
 
-import { randomBytes } from 'node:crypto'
 import type { Invitation } from '../../src/api/json/invitation-line.ts'
 import { cannotStart, invalid } from '../../src/errors.ts'
-import { Secret } from '../../src/secret.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import { command } from '../command.ts'
 import { environment, textIn, withoutQuotes } from '../config/environment.ts'
 import { configFileOf, loadConfig, peerFolder, withValuesOfFiles } from '../config/file.ts'
-import { withIpv6IfNeeded } from '../config/ipv6.ts'
 import { peerAddresses } from '../config/kinds.ts'
-import { changesFromVariables, parseConfig, unusedVariables } from '../config/parse.ts'
-import { profiles } from '../config/profiles.ts'
+import { hasSecretOf, joinOption, newConfig, profileOption } from '../config/new-config.ts'
+import { unusedVariables } from '../config/parse.ts'
 import { readInvitation, saveJoinTarget } from '../folder/invitation-file.ts'
 import { exists, identityFileOf, identityOf, initFolder } from '../folder/peer-folder.ts'
 import { printJson, printLine } from '../output.ts'
@@ -25,17 +22,8 @@ export const initCommand = command({
         default: [],
         describe: 'Addresses of other peers, such as /ip4/10.0.0.1/tcp/9096/p2p/12D3Koo…, separated by commas or spaces'
       })
-      .option('join', {
-        type: 'string',
-        path: 'file',
-        nargs: 1,
-        describe: 'File with an invitation, or - for stdin: the peer joins that cluster at its first start [default: $FLOTILLA_INVITATION]'
-      })
-      .option('profile', {
-        choices: ['lan', 'wan'] as const,
-        default: 'lan' as const,
-        describe: 'Timeouts for peers in one network (lan), or with round trips of up to 300 ms (wan); the same on every peer'
-      })
+      .option('join', joinOption)
+      .option('profile', { ...profileOption, default: 'lan' as const })
       .option('consensus', { type: 'string', describe: 'Accepted for scripts of ipfs-cluster; the only value is raft' })
       .option('force', {
         alias: 'f',
@@ -60,29 +48,12 @@ export const initCommand = command({
       throw cannotStart('the variable CLUSTER_SECRET has only blanks: set 64 hexadecimal digits, or "" for a cluster that anybody can join')
     const variables = isOpen ? { ...given, CLUSTER_SECRET: 'null' } : given
     const folder = peerFolder(variables)
-    const fromVariables = changesFromVariables(variables)
-    const addresses = addressesOf(peers)
     const hasSecret = textIn(variables, 'CLUSTER_SECRET') !== undefined
-    if (invitation !== undefined && hasSecret) {
-      throw invalid('the invitation contains the secret: leave CLUSTER_SECRET unset')
-    }
-    const { consensus, flotilla } = profiles[profile]
-    const changes = {
-      ...fromVariables,
-      consensus: { raft: { ...consensus?.raft, ...fromVariables.consensus?.raft } },
-      flotilla: { ...flotilla, ...fromVariables.flotilla },
-      cluster: {
-        secret: invitation === undefined ? new Secret<Uint8Array>(randomBytes(32)) : invitation.secret,
-        ...(addresses.length > 0 && { peerAddresses: addresses }),
-        ...fromVariables.cluster
-      }
-    }
-    // Checks the variables, so that the error names the variable and comes now, not at the first start.
-    const { doubts } = parseConfig('{}', { file: configFileOf(folder), variables })
-    const isMember = !force && invitation !== undefined && (await hasSecretOf(invitation, folder))
+    const { changes, doubts } = newConfig(configFileOf(folder), { variables, invitation, profile, addresses: addressesOf(peers) })
+    const isMember = !force && invitation !== undefined && (await isFormerMember(invitation, folder))
     const { identity, isNewIdentity, isNewConfig } = isMember
       ? { identity: await identityOf(folder, variables), isNewIdentity: false, isNewConfig: false }
-      : await initFolder(folder, withIpv6IfNeeded(changes), { force, variables, mayKeep: invitation === undefined })
+      : await initFolder(folder, changes, { force, variables, mayKeep: invitation === undefined })
     if (invitation !== undefined) await saveJoinTarget(folder, invitation)
     const written = { folder, id: identity.id, config: configFileOf(folder), identity: identityFileOf(folder), new_identity: isNewIdentity }
     if (json) return printJson(written)
@@ -94,7 +65,7 @@ export const initCommand = command({
     const unused = unusedVariables(variables)
     if (unused.length > 0) printLine(`variables without effect: ${unused.join(', ')}`)
     for (const doubt of doubts) printLine(doubt)
-    if (changes.cluster.secret === null)
+    if (changes.cluster?.secret === null)
       printLine(
         'CLUSTER_SECRET is empty, so anybody who reaches this peer can join the cluster: unset it and run "flotilla init --force" to get a secret'
       )
@@ -111,12 +82,9 @@ export const initCommand = command({
 })
 
 /** A former member that is invited again keeps its configuration. */
-async function hasSecretOf({ secret }: Invitation, folder: string): Promise<boolean> {
+async function isFormerMember(invitation: Invitation, folder: string): Promise<boolean> {
   const file = configFileOf(folder)
-  if (!(await exists(file))) return false
-  const { config } = await loadConfig(file)
-  const [own, invited] = [config.cluster.secret, secret].map(one => Buffer.from(one?.reveal() ?? []).toString('hex'))
-  return own === invited
+  return (await exists(file)) && hasSecretOf(invitation, (await loadConfig(file)).config)
 }
 
 /** @throws ClusterError `invalid` */

@@ -5,7 +5,7 @@ import { counted } from '../../src/text/counted.ts'
 import type { PeerSecret, SecretStatus } from '../../src/types.ts'
 import { command, group } from '../command.ts'
 import { connect } from '../connection.ts'
-import { printJson, printLine, printLines, tableOf } from '../output.ts'
+import { noteLine, printJson, printLine, printLines, tableOf } from '../output.ts'
 
 const labels: Readonly<Record<PeerSecret['knows'], string>> = {
   new: 'the new one',
@@ -59,6 +59,8 @@ const replaceCommand = command({
     if (options.json) return printJson(secretStatusJson.write(status))
     const where = `${counted(status.peers.length, 'peer')} ${status.peers.length === 1 ? 'has' : 'have'} a new secret, in cluster.secret of service.json`
     printLine(keepOld ? `${where}; the old one is valid until "flotilla secret end-old"` : where)
+    noteLine('Check that you know each of them:')
+    for (const { id, name } of status.peers) noteLine(`  ${id}  ${name}`)
   }
 })
 

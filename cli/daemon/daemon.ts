@@ -202,6 +202,7 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
     why = peer.whyNotReady
     await peer.awaitPolicy({ signal })
     await waiting[Symbol.asyncDispose]()
+    const isStillServed = (): boolean => servesMembersPort(config, peer.access.policy().admission)
     await using opened = await openServers(
       {
         api: peer,
@@ -214,7 +215,11 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
         trashSize: () => peer.trashSize(),
         repairedBlocks: () => peer.repairedBlocks(),
         pinRequests: () => peer.pinRequests(),
-        serveHttp: servesMembersPort(config) ? accept => peer.serveHttp(accept) : undefined
+        canTakePins: () => peer.canTakePins(),
+        observeConsensus: observer => peer.observeConsensus(observer),
+        serveHttp: servesMembersPort(config)
+          ? accept => peer.serveHttp(socket => (isStillServed() ? accept(socket) : socket.destroy()))
+          : undefined
       },
       servers
     )

@@ -17,6 +17,7 @@ export function policySettings(config: Config, variables: Variables): PolicySett
       isRepinningDisabled: key(rows.cluster.disableRepinning, cluster.disableRepinning),
       allocateBy: key(rows.allocator.balanced.allocateBy, allocator.balanced.allocateBy),
       isTokenRequired: key(rows.flotilla.requireToken, flotilla.requireToken),
+      admission: key(rows.flotilla.admission, flotilla.admission),
       pinWait: key(rows.flotilla.pinWait, flotilla.pinWait),
       repinDelayMs: key(rows.flotilla.repinDelayMs, flotilla.repinDelayMs),
       unpinDelayMs: key(rows.flotilla.unpinDelayMs, flotilla.unpinDelayMs),
@@ -24,7 +25,6 @@ export function policySettings(config: Config, variables: Variables): PolicySett
     },
     comparedKeys: [
       key(rows.flotilla.massRemovalThreshold, flotilla.massRemovalThreshold),
-      key(rows.flotilla.admission, flotilla.admission),
       key(rows.flotilla.followerIntervalMs, flotilla.followerIntervalMs)
     ],
     logins: loginsOf(config),

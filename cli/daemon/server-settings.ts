@@ -78,8 +78,8 @@ export function serverSettings(config: Config, folder: string): DoorSettings {
  * Whether the REST API is also available at the port for peers, for anybody with the secret of the cluster. If new peers need an
  * invitation, the secret alone must not be enough to make one.
  */
-export function servesMembersPort({ api: { restapi }, flotilla }: Config): boolean {
-  return restapi !== null && (flotilla.admission === 'secret' || restapi.basicAuthCredentials !== null)
+export function servesMembersPort({ api: { restapi }, flotilla }: Config, admission = flotilla.admission): boolean {
+  return restapi !== null && (admission === 'secret' || restapi.basicAuthCredentials !== null)
 }
 
 /** The REST API and the pinning service have the same keys. */

@@ -2,7 +2,8 @@
 import { join } from 'node:path'
 import { StoppedPeer, salvage } from '../../cluster/stopped-peer.ts'
 import type { Pin } from '../../src/types.ts'
-import { configFileOf, loadConfig, peerFolder } from '../config/file.ts'
+import { configFileOf, loadConfig } from '../config/file.ts'
+import { writablePeerFolder } from './installed-folder.ts'
 import { lockFolder } from './lock.ts'
 import { identityOf } from './peer-folder.ts'
 
@@ -14,7 +15,7 @@ export interface StoppedFolder extends AsyncDisposable {
 /** @throws ClusterError `cannot_start` if a daemon uses the folder, if it is not the folder of a peer, or if its data are damaged */
 export async function openStopped(): Promise<StoppedFolder> {
   await using opened = new AsyncDisposableStack()
-  const folder = peerFolder()
+  const folder = writablePeerFolder()
   const { config } = await loadConfig(configFileOf(folder))
   const { id } = await identityOf(folder)
   const lock = opened.use(await lockFolder(folder))
@@ -36,7 +37,7 @@ export async function openStopped(): Promise<StoppedFolder> {
 
 /** The pins that can still be read from a folder that {@link openStopped} refuses as damaged. */
 export async function* salvageStopped(): AsyncIterable<Pin> {
-  const folder = peerFolder()
+  const folder = writablePeerFolder()
   const { config } = await loadConfig(configFileOf(folder))
   await using _lock = await lockFolder(folder)
   yield* salvage({ dataFolder: join(folder, 'data'), store: { engine: config.flotilla.store } })

@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto'
 import { join, relative, resolve } from 'node:path'
 import { FlotillaClient } from '../../src/client/node-client.ts'
-import { cannotStart, invalid, messageOf } from '../../src/errors.ts'
+import { cannotStart, invalid, isFault, messageOf } from '../../src/errors.ts'
 import { aborted } from '../../src/runtime/lifetime.ts'
 import { Secret } from '../../src/secret.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
@@ -20,7 +20,8 @@ import type { CommonOptions } from '../connection.ts'
 import { makePrivateFolder } from '../files.ts'
 import { lockFolder } from '../folder/lock.ts'
 import { exists, identityOf, initFolder } from '../folder/peer-folder.ts'
-import { noteLine, printJson, printLine, printLines, roleOf, shellWord, tableOf } from '../output.ts'
+import { noteLine, noteWrapped, printJson, printLine, printLines, roleOf, shellWord, tableOf } from '../output.ts'
+import { isReady } from '../probe.ts'
 import { openInBrowser } from './browser.ts'
 import { type Consensus, consensusOf, endpointOf, startEtcd } from './etcd.ts'
 import { kuboIsUp } from './local-kubo.ts'
@@ -128,7 +129,7 @@ async function up(options: UpOptions): Promise<void> {
   await makePrivateFolder(resolve(options.dir))
   await using _lock = await lockFolder(resolve(options.dir))
   try {
-    const ready = await start(options, running, { say: noteLine, signal: AbortSignal.any([stop.signal, ending.signal]) })
+    const ready = await start(options, running, { say: noteWrapped, signal: AbortSignal.any([stop.signal, ending.signal]) })
     announce(ready, options)
     const page = pageOf(ready)
     if (options.open) openInBrowser(page, () => noteLine(`no browser could be opened: open ${page} in yours`))
@@ -167,9 +168,9 @@ async function start(
       : kubo !== null &&
         layouts.some(({ kuboFolder }) => kuboFolder === folder) &&
         `IPFS_PATH=${shellWord(folder)} ${shellWord(kubo)} daemon`
-    const again = command ? ` Start it again with: ${command}.` : ''
+    const again = command ? ` Start it again with "${command}".` : ''
     say(`${name} ended ${how}; it is not restarted.${again} The end of ${join(folder, 'log')}:`)
-    for (const line of lastLines.split('\n')) say(`  ${line}`)
+    for (const line of lastLines.split('\n')) noteLine(`  ${line}`)
   }
   if (consensus === 'etcd') nodes.push(await startEtcd(layouts, { dir: options.dir, signal, onExit }))
   for (const layout of layouts) nodes.push(await startIpfsNode(layout, { kubo, flags: daemonFlags, onExit }))
@@ -200,6 +201,7 @@ async function start(
       whenReady(layout, { id: identities[number] as PeerId, child: started.get(layout), peers: layouts.length, signal: limit })
     )
   )
+  signal.throwIfAborted()
   return ready.map(one => ({ ...one, kubo }))
 }
 
@@ -245,18 +247,23 @@ async function whenReady(
   layout: PeerLayout,
   { id, child, peers, signal }: { id: PeerId; child: Child | undefined; peers: number; signal: AbortSignal }
 ): Promise<Omit<Ready, 'kubo'>> {
-  await using client = new FlotillaClient({ address: `/ip4/127.0.0.1/tcp/${layout.rest}` })
+  const address = `/ip4/127.0.0.1/tcp/${layout.rest}`
+  await using client = new FlotillaClient({ address })
   const log = join(layout.folder, 'log')
+  let needsLogin = false
   for (let why = ''; ; ) {
     if (child && !child.isRunning) throw cannotStart(`${layout.name} did not start: see ${log}`)
-    if (signal.aborted)
+    if (signal.aborted && !needsLogin)
       throw cannotStart(`${layout.name} was not ready within ${startMs / 1_000} s.${why && ` It says: ${why}`} See ${log}`)
     const overview: Overview | undefined = await client.overview({ signal }).catch(error => {
+      needsLogin ||= isFault(error, 'unauthorized')
       if (!signal.aborted) why = `${messageOf(error)}.`
       return undefined
     })
     if (overview !== undefined) why = overview.problems[0] ?? ''
-    const own = overview && readyPeer(overview, { id, peers })
+    // The probe also fails for a full Kubo, so its timeout is no reason to stop the cluster.
+    const isUp = needsLogin && (signal.aborted || (await isReady({ address })))
+    const own = isUp ? { role: 'member', isVoter: false } : overview && readyPeer(overview, { id, peers })
     if (own !== undefined) {
       const { gateway } = (await loadConfig(configFileOf(layout.folder), {})).config.api
       return {
@@ -309,22 +316,7 @@ function announce(ready: readonly Ready[], { json }: UpOptions): void {
     }))
     return printJson({ event: 'ready', peers })
   }
-  const rows = ready.map(({ layout, kubo, role, isVoter, gateway }) => [
-    nameOf(layout, kubo),
-    roleOf({ role, isVoter }),
-    ...[layout.rest, layout.proxy, gateway === null ? null : layout.gateway, layout.kubo.rpc].map(port =>
-      port === null ? '' : `127.0.0.1:${port}`
-    ),
-    relative(process.cwd(), layout.folder)
-  ])
-  printLines(tableOf(['NAME', 'ROLE', 'REST', 'IPFS PROXY', 'GATEWAY', 'KUBO RPC', 'DATA FOLDER'], rows))
-  printLine()
-  printLines(
-    tableOf(
-      ['NAME', 'PEER ID'],
-      ready.map(({ layout, kubo, id }) => [nameOf(layout, kubo), id])
-    )
-  )
+  printLines(process.stdout.isTTY ? portTable(ready) : fullTables(ready))
   printLine()
   printLine(`The dashboard is at ${pageOf(ready)}`)
   const [first] = ready
@@ -338,6 +330,31 @@ function announce(ready: readonly Ready[], { json }: UpOptions): void {
   if (first?.gateway) printLine(`  open ${first.gateway}/ipfs/<cid> in a browser`)
   printLine()
   printLine('Ctrl-C stops everything; the next start comes back with all pins.')
+}
+
+const portHeads = ['NAME', 'ROLE', 'REST', 'IPFS PROXY', 'GATEWAY', 'KUBO RPC']
+
+/** It fits into 80 columns. */
+function portTable(ready: readonly Ready[]): readonly string[] {
+  return [
+    '',
+    'Ports on 127.0.0.1:',
+    ...tableOf(
+      portHeads,
+      ready.map(one => portRow(one, ''))
+    )
+  ]
+}
+
+function fullTables(ready: readonly Ready[]): readonly string[] {
+  const rows = ready.map(one => [...portRow(one, '127.0.0.1:'), relative(process.cwd(), one.layout.folder)])
+  const ids = ready.map(({ layout, kubo, id }) => [nameOf(layout, kubo), id])
+  return [...tableOf([...portHeads, 'DATA FOLDER'], rows), '', ...tableOf(['NAME', 'PEER ID'], ids)]
+}
+
+function portRow({ layout, kubo, role, isVoter, gateway }: Ready, prefix: string): readonly string[] {
+  const ports = [layout.rest, layout.proxy, gateway === null ? null : layout.gateway, layout.kubo.rpc]
+  return [nameOf(layout, kubo), roleOf({ role, isVoter }), ...ports.map(port => (port === null ? '' : `${prefix}${port}`))]
 }
 
 /** Without CLUSTER_PEERNAME, CLUSTER_ID and others, which are for a single peer and would be the same for all. */

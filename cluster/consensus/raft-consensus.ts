@@ -12,6 +12,7 @@ import { Introductions } from './members/introductions.ts'
 import { type Newcomer, type RaftMember, toMember } from './members/member-codec.ts'
 import { OwnMembership } from './members/own-membership.ts'
 import { removedError } from './members/view.ts'
+import { ProposalTimer } from './proposal-timer.ts'
 import type { DriverParts, DriverSettings } from './settings.ts'
 
 export type RaftConsensusParts = Omit<DriverParts, 'storage'> & { readonly admissions: Admissions }
@@ -39,6 +40,7 @@ export type Bootstrap =
     }
 
 export class RaftConsensus implements Consensus {
+  readonly timer = new ProposalTimer()
   readonly #parts: RaftConsensusParts
   readonly #settings: RaftConsensusSettings
   readonly #storage: LogStorage
@@ -93,7 +95,7 @@ export class RaftConsensus implements Consensus {
       const message = `a change of ${data.length} bytes is too large: at most ${operationBytesMax}`
       return Promise.reject(invalid(message))
     }
-    return this.#driver.propose(data, options)
+    return this.timer.measure(this.#driver.propose(data, options), this.#parts.clock)
   }
 
   async readBarrier(options: Abortable = {}): Promise<void> {

@@ -15,6 +15,8 @@ export interface CopyHolder {
   readonly isSilent: boolean
   /** By its last report, it has pins that are queued, running, failed or lost. */
   readonly isBusy: boolean
+  /** It gets no new copies, for example because it is full. */
+  readonly isUnavailable?: boolean
 }
 
 export interface CopyCountParts {
@@ -77,6 +79,12 @@ export function kindOf({ intact, wanted, arrival, isMoving, isUncertain }: CopyC
 /** Whether the pin once was complete, and neither a holder nor another member that answers has it now. */
 export function isLostEverywhere(count: CopyCount): boolean {
   return kindOf(count) === 'unreachable' && !count.isUncertain
+}
+
+/** Whether the pin gets another holder if its silent ones stay away: it needs one, has a source, and a member can take it. */
+export function isRepinnable({ pin: { allocations, replicationMin }, intact }: CopyCount, members: readonly CopyHolder[]): boolean {
+  if (allocations.length === 0 || intact === 0 || intact >= replicationMin) return false
+  return members.some(({ id, isSilent, isUnavailable }) => !isSilent && !isUnavailable && !allocations.includes(id))
 }
 
 export function membersKeyOf(members: readonly CopyHolder[]): string {

@@ -19,7 +19,7 @@ import type { Rpc } from '../net/rpc.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Arrivals } from './arrivals.ts'
 import { type CidPage, pinsOf, type Scan, scanPage, sortedAfter } from './cid-pages.ts'
-import { type CopyCount, type CopyCountParts, type CopyHolder, countCopies, kindOf, membersKeyOf } from './copy-counts.ts'
+import { type CopyCount, type CopyCountParts, type CopyHolder, countCopies, isRepinnable, kindOf, membersKeyOf } from './copy-counts.ts'
 import { listShortage, queryPinsMax } from './endpoints.ts'
 import { ShortageTally } from './shortage-tally.ts'
 import { type CopiesView, exceptionalCids, type Snapshot } from './view.ts'
@@ -76,6 +76,7 @@ interface Count {
   readonly tally: ShortageTally
   /** No report tells when a member that has missed a call answers again. */
   haveAllAnswered: boolean
+  isAnyRepinnable: boolean
 }
 
 /** The rest after the last count. */
@@ -115,6 +116,11 @@ export class ShortageCounter {
     return this.#last?.tally.withoutCopy
   }
 
+  /** `false` also while that is unknown. */
+  get isAnyRepinnable(): boolean {
+    return this.#validCount()?.isAnyRepinnable ?? false
+  }
+
   /** The figures of the cluster. `null` while they are being counted. */
   get current(): Shortage | null {
     const reported = this.#parts.ofLeader()
@@ -152,11 +158,12 @@ export class ShortageCounter {
     if (inputsKey !== rest.inputsKey || observer.isWatching) rest.idleFactor = restFactor
     if (previous !== null && startMs < rest.endMs + rest.idleFactor * rest.tookMs) return
 
-    const before = this.withoutCopy
+    const reported = () => [this.withoutCopy, this.isAnyRepinnable]
+    const before = reported()
     const count = await this.#count({ signal: stop })
     if (count !== null) observer.onCountEnd()
     this.#last = count ?? (this.#last && { ...this.#last, membersKey: null })
-    if (!isDeepStrictEqual(before, this.withoutCopy)) this.#parts.onChange()
+    if (!isDeepStrictEqual(before, reported())) this.#parts.onChange()
 
     const isIdle = count?.haveAllAnswered && isDeepStrictEqual(count.tally.figures, previous?.tally.figures)
     rest.idleFactor = isIdle ? Math.min(idleRest.factorMax, rest.idleFactor * idleRest.growth) : restFactor
@@ -201,7 +208,7 @@ export class ShortageCounter {
     const members = this.#parts.members()
     const tally = new ShortageTally(this.#keptMax)
     const keys = { membersKey: membersKeyOf(members), lossesKey: this.#parts.lossesKey() }
-    const count = { ...keys, atMs: clock.monotonicMs(), pins: pinset.count, tally, haveAllAnswered: true }
+    const count = { ...keys, atMs: clock.monotonicMs(), pins: pinset.count, tally, haveAllAnswered: true, isAnyRepinnable: false }
     const makesCheckpoint = leader() === rpc.self && arrivals.isDue
     const checkpoint = { sequence: arrivals.sequence + 1, index: pinset.index, startedAt: clock.wallMs() }
     const needsScan = members.some(({ isSilent }) => isSilent) || isAnyUnplaced()
@@ -215,6 +222,7 @@ export class ShortageCounter {
       count.haveAllAnswered &&= peers.every(({ error }) => error === '')
       for (const copies of await countCopies(this.#parts, { members, peers }, batch, options)) {
         tally.add(copies)
+        count.isAnyRepinnable ||= isRepinnable(copies, members)
         this.#parts.observer.onCounted(copies)
       }
     }

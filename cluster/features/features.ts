@@ -17,6 +17,7 @@ import { buildFollowers } from './followers/followers-feature.ts'
 import { publicationTable } from './followers/publication-table.ts'
 import { buildGateway } from './gateway/gateway-feature.ts'
 import { buildIpns } from './ipns/ipns-feature.ts'
+import { buildLocalContent } from './local-content/local-content-feature.ts'
 import { nameTable } from './names/name-table.ts'
 import { buildNames } from './names/names-feature.ts'
 import { removedNameTable } from './names/removed-names.ts'
@@ -54,6 +55,7 @@ export function buildFeatures(core: Core) {
   const customers = buildCustomers(core, { config, names })
   const backup = buildBackup(core, { rules: takedown.rules, names: names.names, objectionToRow: config.objectionToRow })
   const followers = buildFollowers(core, { ipns, restoredLists: backup.restoredLists })
+  const localContent = buildLocalContent(core, followers)
 
   const all = [
     advice,
@@ -69,6 +71,7 @@ export function buildFeatures(core: Core) {
     gateway,
     customers,
     backup,
+    localContent,
     config
   ] as const
   const hooks: Hooks = {

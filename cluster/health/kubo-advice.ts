@@ -2,6 +2,7 @@
 import { syncChoiceKey } from '../../src/kubo/datastore.ts'
 import { configCommand, recommendedSettings } from '../../src/kubo/recommended-settings.ts'
 import { isAtLeast, recommendedKubo } from '../../src/kubo/versions.ts'
+import { adviceNote } from '../../src/status/advice.ts'
 import type { HealthView } from './feature-health.ts'
 import { peerNames } from './name-lists.ts'
 import type { Report } from './report.ts'
@@ -57,6 +58,6 @@ export function kuboNotes({ peers, answering, reportOf }: HealthView): readonly 
       const setup = reportOf(id)?.kuboSetup
       return setup && applies(setup, peers.length)
     })
-    return concerned.length > 0 ? `Advice for the Kubo of ${peerNames(concerned)}: ${text}.` : []
+    return concerned.length > 0 ? adviceNote({ subject: `the Kubo of ${peerNames(concerned)}`, text: `${text}.` }) : []
   })
 }

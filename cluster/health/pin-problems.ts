@@ -19,7 +19,9 @@ export function lostEverywhere(view: HealthView): readonly DetectedProblem[] {
   if (named.length === 0) return []
   // Several holders may count one pin, but it is in the share of only one.
   const shares = ofHolders.reduce((sum, { share = 0 }) => sum + share, 0)
-  const count = Math.max(shares, named.length, ...reported.map(({ count }) => count))
+  const areAllNamed = reported.every(({ count, named }) => count <= named.length)
+  // Shares can overlap for a moment, so they count only where the names do not tell.
+  const count = areAllNamed ? named.length : Math.max(shares, named.length, ...reported.map(({ count }) => count))
   const them = count === 1 ? 'it' : 'them'
   const silent = silentPeers(view).map(({ name }) => name)
   const state =

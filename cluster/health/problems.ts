@@ -142,13 +142,19 @@ function unavailable({ isReady, isAvailable, voters }: ConsensusStatus, { self, 
 
 function unreachablePeers(peers: Peers, observed: Observed, restoring: Report['restoring']): DetectedProblem[] {
   const own = peers.find(({ id }) => id === observed.self)?.name ?? 'this peer'
-  return peers.flatMap(({ id, name, role, silentMs }) => {
+  const voters = peers.filter(({ isVoter }) => isVoter)
+  const isBareMajority = voters.filter(({ role }) => role !== 'unreachable').length === Math.floor(voters.length / 2) + 1
+  return peers.flatMap(({ id, name, role, silentMs, isVoter }) => {
     if (role !== 'unreachable') return []
     const silence = silentMs > 0 ? ` for ${Math.round(silentMs / 1_000)} s` : ''
     const end = observed.known(id)?.report.end
     const reason = end ? `, because it had to stop: ${end}` : ''
     const { urgency, figures, advice } = repinningOf(id, observed, restoring)
-    const attributes = ofPeer(id, end ? 'act' : urgency, { silent_seconds: Math.round(silentMs / 1_000), ...figures })
+    const attributes = ofPeer(id, end ? 'act' : urgency, {
+      silent_seconds: Math.round(silentMs / 1_000),
+      ...(end && { has_stopped: 1 }),
+      ...figures
+    })
     return [
       detected(
         'peer-unreachable',
@@ -156,7 +162,8 @@ function unreachablePeers(peers: Peers, observed: Observed, restoring: Report['r
         `${name} does not answer ${own}${silence}${reason}`,
         // The reason for a stop has its own remedy, and a damaged peer never comes back.
         ...(end ? [] : ['It catches up when it is back']),
-        ...advice
+        ...advice,
+        ...(isVoter && isBareMajority ? ['If one more peer fails, pins cannot be changed'] : [])
       )
     ]
   })
@@ -187,9 +194,10 @@ function repinningOf(peer: PeerId, { dutyOf, awayMs }: Observed, restoring: Repo
   // Without a leader nothing is copied.
   if (restoring === undefined) return { urgency: 'act', figures: {}, advice: [] }
   if (ms === 0) return { urgency: 'mending', figures: {}, advice: [] }
-  const { delayMs, lost, moved, running } = restoring
+  const { delayMs, lost, moved, running, isAnyRepinnable = true } = restoring
   if (delayMs === null)
     return { urgency: 'act', figures: {}, advice: ['Its pins are not copied to other peers, because cluster.disable_repinning is set'] }
+  if (!isAnyRepinnable && moved === 0) return { urgency: 'mending', figures: {}, advice: [] }
   const what = 'Pins that have too few copies without it, but at least one, are copied to other peers'
   if (!lost.includes(peer)) {
     const seconds = Math.max(1, Math.ceil((delayMs - ms) / 1_000))
@@ -309,7 +317,12 @@ function sharedKubos(peers: Peers, reportOf: ReportOf): DetectedProblem[] {
     if (kubo === null || members.length < 2) return []
     const names = members.map(({ name }) => name)
     const what = `${names.slice(0, -1).join(', ')} and ${names.at(-1)} have the same Kubo, so their copies count as one`
-    const remedy = 'give each a Kubo of its own (node_multiaddress in service.json)'
+    // A machine that has lost its peer's folder comes back as a new member with the same name.
+    const isReplaced = ({ name, role }: PeerHealth) => role === 'unreachable' && members.some(one => one.name === name && one.role !== role)
+    const former = members.find(isReplaced)
+    const remedy = former
+      ? `remove the former peer of that machine with "flotilla peers rm ${former.id}"`
+      : 'give each a Kubo of its own (node_multiaddress in service.json)'
     return [detected('kubo-shared', { about: kubo, urgency: 'act', peers: members.map(({ id }) => id) }, what, remedy)]
   })
 }

@@ -1,6 +1,7 @@
 /** Builds consensus, and what this peer says while it cannot serve. */
 import { randomBytes, randomInt } from 'node:crypto'
 import type { ReadOptions } from '../../src/api/call-options.ts'
+import type { ConsensusObserver } from '../../src/api/consensus-observer.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
@@ -56,6 +57,17 @@ export function buildConsensus(foundation: Foundation, { onFatal }: { onFatal: (
     engine,
     consensus,
     removalTime,
+    observe({ onProposal, onNewLeader }: ConsensusObserver): void {
+      engine.consensus.timer.listener = onProposal
+      const first = consensus.status()
+      let seenTerm = first.leader === null ? undefined : first.leaderTerm
+      // The subscription ends with consensus.
+      consensus.onChange(({ leader, leaderTerm }) => {
+        if (leader === null || leaderTerm === seenTerm) return
+        seenTerm = leaderTerm
+        onNewLeader()
+      })
+    },
     members: () => consensus.members.map(({ id }) => id),
     /** Whether this peer does the leader's tasks. They change pins by what its store says, so they wait for its first check. */
     isLeader: () => consensus.status().role === 'leader' && foundation.storeCheck.hasPassed,

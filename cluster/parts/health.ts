@@ -164,13 +164,14 @@ function lossesKeyOf(report: CopiesReport | undefined): string {
 }
 
 /** What is known of the copies of a member. */
-function copyHolder({ id, ipfsId, isAlive }: KnownPeer, report: CopiesReport | undefined): CopyHolder {
+function copyHolder({ id, ipfsId, isAlive, unavailable }: KnownPeer, report: CopiesReport | undefined): CopyHolder {
   const { queued = 0, pinning = 0, failed = 0 } = report?.counts ?? {}
   return {
     id,
     kubo: ipfsId ?? id,
     // Records that were never reconciled with Kubo prove nothing. Older versions do not report whether they were.
     isSilent: !isAlive || report === undefined || report.kuboError !== '' || report.recordsAgeMs === null,
+    isUnavailable: unavailable !== undefined,
     isBusy: queued + pinning + failed > 0 || report?.lost !== undefined
   }
 }

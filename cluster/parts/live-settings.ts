@@ -35,6 +35,10 @@ export function liveSettings(own: PeerSettings, agreed: AgreedPolicy): PeerSetti
     get scrubIntervalMs() {
       return agreed().scrubIntervalMs ?? own.scrubIntervalMs
     },
+    get invitesOnly() {
+      const { admission } = agreed()
+      return admission === undefined ? own.invitesOnly : admission === 'invitation'
+    },
     get isTokenRequired() {
       return agreed().isTokenRequired ?? own.isTokenRequired
     }

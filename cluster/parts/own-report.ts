@@ -60,7 +60,7 @@ export function ownReport(
     ...(invitesOnly && { invitesOnly }),
     away: absences.own,
     ...(network.relayed.length > 0 && { relayed: network.relayed.map(([peer, relay]) => [peer, relay]) }),
-    ...(restoring && { restoring }),
+    ...(restoring && { restoring: { ...restoring, isAnyRepinnable: shortPins.isAnyRepinnable } }),
     ...(stray !== null && { strayError: stray }),
     ...(kuboSetup.reportSection && { kuboSetup: kuboSetup.reportSection }),
     ...(findability.reportSection && { findability: findability.reportSection }),

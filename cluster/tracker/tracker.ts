@@ -7,6 +7,7 @@ import { isFault, messageOf } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, Limit, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
@@ -25,7 +26,7 @@ import { Prefetcher, type PrefetchSources } from './prefetch/prefetcher.ts'
 import { lookupSlots, ProviderLookups } from './provider-lookups.ts'
 import { Queue } from './queue.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
-import { meets, type RecordListener, Records } from './records.ts'
+import { isManualPin, meets, type RecordListener, Records } from './records.ts'
 import { Repairer, type RepairerParts } from './repairer.ts'
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
 import { Scrubber, type ScrubberParts } from './scrubber.ts'
@@ -375,6 +376,14 @@ export class KuboTracker implements Tracker {
   onEveryChange(listener: (cid: Cid) => void): Disposable {
     this.#scheduler.listeners.add(listener)
     return { [Symbol.dispose]: () => this.#scheduler.listeners.delete(listener) }
+  }
+
+  /** The pins that Kubo had at the last sweep, and that the cluster has not made. */
+  async *manualPins(signal: AbortSignal): AsyncIterable<Pick<Wanted, 'cid' | 'mode'>> {
+    for await (const [key, record] of this.#records.all()) {
+      signal.throwIfAborted()
+      if (isManualPin(record)) yield { cid: cidFromBytes(key), mode: record.mode }
+    }
   }
 
   /** See {@link Records.onChange}. */

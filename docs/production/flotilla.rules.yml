@@ -268,6 +268,11 @@ groups:
         annotations:
           summary: 'Peers share a Kubo, so their copies count as one{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaTooFewMembers
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="too-few-members"}) > 120
+        annotations:
+          summary: 'New pins fail, because their minimum exceeds the number of members{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaTooFewPeersForPins
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="too-few-peers-for-pins"}) > 120
         annotations:
@@ -299,7 +304,7 @@ groups:
           summary: 'A Kubo cannot be dialled from the internet{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaProblem
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|state-differs|pins-lost-everywhere|mass-removal|not-ready|no-leader|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|holders-unreachable|peer-unreachable|kubo-unreachable|kubo-lacks-swarm-key|kubo-cannot-pin|kubo-blocked|pins-unreadable|denied-content-kept|takedown-pending|pins-failed|kubo-full|peer-lagging|peers-not-connected|peers-relayed|kubos-relayed|clock-wrong|name-expiring|name-taken-over|name-unresolved|name-without-content|name-behind-source|pins-lost|pin-checks-refused|kubo-outdated|kubo-serves-no-blocks|ipfs-proxy-broken|gateway-broken|block-index-stuck|backups-stopped|backup-failed|backup-damaged|backup-incomplete|notices-undelivered|unexpected-error|disk-nearly-full|kubo-nearly-full|pins-not-imported|no-secret|two-secrets|other-cluster|tokens-unknown|config-ignored|kubo-shared|too-few-peers-for-pins|pins-cannot-move|kubos-not-connected|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable"}) > 120
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|state-differs|pins-lost-everywhere|mass-removal|not-ready|no-leader|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|holders-unreachable|peer-unreachable|kubo-unreachable|kubo-lacks-swarm-key|kubo-cannot-pin|kubo-blocked|pins-unreadable|denied-content-kept|takedown-pending|pins-failed|kubo-full|peer-lagging|peers-not-connected|peers-relayed|kubos-relayed|clock-wrong|name-expiring|name-taken-over|name-unresolved|name-without-content|name-behind-source|pins-lost|pin-checks-refused|kubo-outdated|kubo-serves-no-blocks|ipfs-proxy-broken|gateway-broken|block-index-stuck|backups-stopped|backup-failed|backup-damaged|backup-incomplete|notices-undelivered|unexpected-error|disk-nearly-full|kubo-nearly-full|pins-not-imported|no-secret|two-secrets|other-cluster|tokens-unknown|config-ignored|kubo-shared|too-few-members|too-few-peers-for-pins|pins-cannot-move|kubos-not-connected|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable"}) > 120
         annotations:
           summary: 'There is a problem: {{ $labels.code }}{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'

@@ -6,7 +6,7 @@ kind: Service
 metadata:
   name: flotilla-peers
 spec:
-  # The name leads to all peers, so that new ones find the cluster.
+  # The name leads to all peers, also to those that are not ready. New peers find the cluster by it, and it serves reads without a majority.
   clusterIP: None
   publishNotReadyAddresses: true
   selector: { app: flotilla }
@@ -21,6 +21,7 @@ spec:
   selector: { app: flotilla }
   ports:
     - { name: rest, port: 9094 }
+    - { name: proxy, port: 9095 }
     - { name: pinning, port: 9097 }
 ---
 apiVersion: policy/v1
@@ -45,6 +46,7 @@ spec:
   ingress:
     - ports:
         - { port: 9094 }
+        - { port: 9095 }
         - { port: 9097 }
         - { port: 8888 }
         - { port: 4001 }
@@ -86,6 +88,7 @@ metadata:
 spec:
   serviceName: flotilla-peers
   replicas: 3
+  # No peer is ready without a majority, so all must start at once.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: flotilla }
@@ -118,6 +121,8 @@ spec:
             exec: { command: [ipfs, --api, /ip4/127.0.0.1/tcp/5001, id] }
             periodSeconds: 30
             timeoutSeconds: 10
+          resources:
+            requests: { cpu: 500m, memory: 2Gi }
           volumeMounts:
             - { name: ipfs, mountPath: /data/ipfs }
             - { name: kubo-config, mountPath: /container-init.d }
@@ -137,17 +142,24 @@ spec:
             - { name: CLUSTER_ANNOUNCEMULTIADDRESS, value: /dns4/$(POD_NAME).flotilla-peers/tcp/9096 }
             - { name: CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS, value: /ip4/0.0.0.0/tcp/9094 }
             - { name: CLUSTER_PINSVCAPI_HTTPLISTENMULTIADDRESS, value: /ip4/0.0.0.0/tcp/9097 }
+            - { name: CLUSTER_IPFSPROXY_LISTENMULTIADDRESS, value: /ip4/0.0.0.0/tcp/9095 }
+            # The IPFS proxy has no password. Its clients get tokens from "flotilla token add".
+            - { name: CLUSTER_FLOTILLA_REQUIRETOKEN, value: "true" }
             - { name: CLUSTER_METRICS_ENABLESTATS, value: "true" }
             - { name: CLUSTER_METRICS_PROMETHEUSENDPOINT, value: /ip4/0.0.0.0/tcp/8888 }
             - { name: CLUSTER_REPLICATIONFACTORMIN, value: "2" }
             - { name: CLUSTER_REPLICATIONFACTORMAX, value: "3" }
           ports:
             - { name: rest, containerPort: 9094 }
+            - { name: proxy, containerPort: 9095 }
             - { name: peers, containerPort: 9096 }
             - { name: pinning, containerPort: 9097 }
             - { name: metrics, containerPort: 8888 }
           readinessProbe:
-            httpGet: { path: /health, port: rest }
+            httpGet: { path: /health/ready, port: rest }
+            periodSeconds: 2
+            timeoutSeconds: 3
+            failureThreshold: 2
           livenessProbe:
             # A peer that waits for others, or for space on its disk, goes on by itself.
             tcpSocket: { port: rest }

@@ -8,10 +8,12 @@
 
 import { Counter, Gauge, Registry } from 'prom-client'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
+import type { ConsensusObserver } from '../../src/api/consensus-observer.ts'
 import type { Publication } from '../../src/api/followers.ts'
 import { problemCodes, severities } from '../../src/problem-codes.ts'
 import type { Overview, Shortage } from '../../src/types.ts'
 import { GatewayMetrics } from './gateway.ts'
+import { registerInternals } from './internals.ts'
 
 export interface MetricsParts {
   readonly api: Pick<ClusterApi, 'overview' | 'shortage' | 'publications'>
@@ -23,6 +25,7 @@ export interface MetricsParts {
   readonly copiedBytes: () => Promise<Readonly<Record<string, number | undefined>>>
   /** Number of removals in the trash. */
   readonly trashSize: () => number
+  readonly observeConsensus: (observer: ConsensusObserver) => void
 }
 
 interface PinRequests {
@@ -53,6 +56,8 @@ export const gauges: Readonly<Record<string, GaugeRow>> = {
     // 0 would mean a full disk.
     read: overview => own(overview)?.freeBytes ?? undefined
   },
+  flotilla_has_leader: { unit: '0 or 1', help: 'Whether this peer knows a leader', read: ({ leader }) => Number(leader !== null) },
+  flotilla_is_leader: { unit: '0 or 1', help: 'Whether this peer leads', read: ({ leader, answeredBy }) => Number(leader === answeredBy) },
   flotilla_pins_short: {
     unit: 'pins',
     help: 'Pins with fewer reachable copies than requested; absent while they are being counted',
@@ -187,7 +192,8 @@ export class Metrics {
   readonly #refusedSecrets: Counter<'door'>
   #gateway: GatewayMetrics | undefined
 
-  constructor({ api, pinRequests, repairedBlocks, copiedBytes, trashSize }: MetricsParts) {
+  constructor({ api, pinRequests, repairedBlocks, copiedBytes, trashSize, observeConsensus }: MetricsParts) {
+    observeConsensus(registerInternals(this.#registry))
     const registers = [this.#registry]
     this.#api = api
     this.#trashSize = trashSize

@@ -12,6 +12,7 @@ export interface RestCall<Query extends z.ZodObject = z.ZodObject> extends Route
   readonly api: ClusterApi
   /** It is not restricted to the caller: see `BaseVersion`. */
   readonly blocks: Pick<ClusterApi, 'readBlocks'>
+  readonly canTakePins: () => Promise<boolean>
   readonly caller: CallerRights & Pick<Caller, 'allowance'>
   /** The query, parsed by the route's `query` schema. Empty without a schema. */
   readonly options: z.output<Query>

@@ -1,7 +1,7 @@
 /** All routes of the REST API except `POST /add`. Each parses its options and makes one call. Decisions belong behind `ClusterApi`. */
 
 import type { FastifyInstance } from 'fastify'
-import type { Caller, ClusterApi } from '../../src/api/cluster-api.ts'
+import type { Caller } from '../../src/api/cluster-api.ts'
 import { errorToJson } from '../../src/api/json/fault.ts'
 import type { Json } from '../../src/api/json/fields.ts'
 import { allows, type Right } from '../../src/api/rights.ts'
@@ -12,7 +12,7 @@ import { type ErrorForm, restErrors, sendEmpty, sendJson } from '../http/reply.t
 import { uploadRoute } from './add-options.ts'
 import { declaredRoutes } from './declared-routes.ts'
 import { readOptions, refuseIgnored } from './options/read-options.ts'
-import { type RestRoute, type RouteDescription, schemaOf } from './route.ts'
+import { type RestCall, type RestRoute, type RouteDescription, schemaOf } from './route.ts'
 import { blockRoutes } from './routes/blocks.ts'
 import { bulkChangeRoutes } from './routes/bulk-changes.ts'
 import { descriptionRoute, tokenRoute } from './routes/description.ts'
@@ -48,7 +48,10 @@ export const described: readonly RouteDescription[] = [...routes, uploadRoute, t
 /** The header `Allow` has this order, also if some routes of a path are declared and others are written by hand. */
 const methodOrder: readonly Method[] = ['GET', 'POST', 'DELETE']
 
-export function addRoutes(app: FastifyInstance, { api, callers }: { api: ClusterApi; callers: Callers }): void {
+export function addRoutes(
+  app: FastifyInstance,
+  { api, callers, canTakePins }: Pick<RestCall, 'api' | 'canTakePins'> & { callers: Callers }
+): void {
   const handlerOf =
     ({ right, query, answers, answerType, isStream, isStrict, answer }: RestRoute): Handler =>
     async (call, reply) => {
@@ -58,7 +61,14 @@ export function addRoutes(app: FastifyInstance, { api, callers }: { api: Cluster
       if (isStrict) refuseIgnored(query && schemaOf(query), call.query)
       const options = query ? readOptions(schemaOf(query), call.query) : {}
       const document = await answer(
-        { ...call, api: caller?.api ?? api, blocks: api, caller: { name, may, prefix, ...(allowance && { allowance }) }, options },
+        {
+          ...call,
+          api: caller?.api ?? api,
+          blocks: api,
+          canTakePins,
+          caller: { name, may, prefix, ...(allowance && { allowance }) },
+          options
+        },
         reply
       )
       if (answers === undefined) sendEmpty(reply)

@@ -9,6 +9,7 @@ import { restErrors, sendEmpty, sendError } from '../http/reply.ts'
 import type { OpenServer } from '../http/server.ts'
 import { addUploads, type KuboSettings } from './add.ts'
 import { sendEnd, wantsEvents } from './feed-response.ts'
+import { cannotTakePins, readinessPath } from './routes/health.ts'
 import { addRoutes } from './routes.ts'
 
 export interface RestSettings extends ApiServerSettings {
@@ -20,6 +21,7 @@ export interface RestParts extends ApiServerParts {
   readonly api: ClusterApi
   readonly access: Access
   readonly uploads: UploadApi
+  readonly canTakePins: () => Promise<boolean>
 }
 
 const service = {
@@ -28,7 +30,7 @@ const service = {
   section: 'api.restapi',
   listenSetting: 'api.restapi.http_listen_multiaddress',
   errors: restErrors,
-  openPaths: ['/health', ...pagePaths],
+  openPaths: ['/health', readinessPath, ...pagePaths],
   hasTokens: true,
   hasPage: true,
   isPageFile
@@ -36,11 +38,11 @@ const service = {
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
 export function openRestServer(parts: RestParts, settings: RestSettings): Promise<OpenServer> {
-  const { api, uploads, log } = parts
+  const { api, uploads, log, canTakePins } = parts
   const members = new MemberPages({ api }, settings)
   return openApiServer({ ...parts, isOfMember: origin => members.has(origin) }, service, settings, (app, callers) => {
     addDashboard(app, { log, members })
-    addRoutes(app, { api, callers })
+    addRoutes(app, { api, callers, canTakePins })
     addUploads(app, { api, uploads, log, callers }, settings.kubo)
   })
 }
@@ -73,6 +75,7 @@ export function openStartupServer(parts: ApiServerParts, settings: ApiServerSett
     // In a hook, because a route would first read the body of an upload.
     app.addHook('onRequest', async (request, reply) => {
       if (isStarting && request.url === '/health') sendEmpty(reply)
+      else if (request.url.startsWith(readinessPath)) sendError(reply, cannotTakePins(), restErrors)
       else if (request.url.startsWith('/changes') && wantsEvents(request)) sendEnd(reply, reason())
       else sendError(reply, new ClusterError({ code: 'not_ready' }, reason()), restErrors)
       return reply

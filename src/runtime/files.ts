@@ -5,17 +5,17 @@ import { link, open, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 
 /**
- * Writes a temporary file, syncs it and renames it, so that a crash leaves the old file or the new one. Only the owner can read it.
+ * Writes a temporary file, syncs it and renames it, so that a crash leaves the old file or the new one. By default only the owner can read it.
  * @param options.replace `false` fails with EEXIST if the file exists
  */
 export async function writeAtomically(
   file: string,
   content: string | Uint8Array | AsyncIterable<Uint8Array>,
-  { replace = true } = {}
+  { replace = true, mode = 0o600 } = {}
 ): Promise<void> {
   const temporary = join(dirname(file), `.${basename(file)}.${randomBytes(6).toString('hex')}`)
   try {
-    await using handle = await open(temporary, 'wx', 0o600)
+    await using handle = await open(temporary, 'wx', mode)
     await writeFile(handle, content)
     await handle.sync()
     // Unlike a rename, a link fails if the file exists.

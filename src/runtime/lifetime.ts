@@ -3,7 +3,7 @@
 import { isFault, messageOf } from '../errors.ts'
 import type { Clock } from './clock.ts'
 import type { Log } from './log.ts'
-import { runWorker, type Worker } from './worker.ts'
+import { runWorker, totalsOf, type Worker } from './worker.ts'
 
 /** Backoff before a failed loop is restarted. It doubles with each consecutive failure. */
 const backoffMs = 1_000
@@ -52,6 +52,7 @@ export class Tasks implements AsyncDisposable {
       const startMs = clock.monotonicMs()
       const isDone = await this.#attempt(worker.name, () => runWorker(worker, { clock, signal }))
       if (isDone || signal.aborted) return
+      totalsOf(worker).errors++
       if (clock.monotonicMs() - startMs > backoffMsMax) waitMs = backoffMs
       await clock.sleep(waitMs, { signal })
       waitMs = Math.min(2 * waitMs, backoffMsMax)

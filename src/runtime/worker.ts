@@ -2,7 +2,7 @@
 import { type Clock, sleepUnlessWoken } from './clock.ts'
 
 export interface Worker<State = void> {
-  /** Identifies the worker in logs and events. */
+  /** Identifies the worker in logs, events and metrics. */
   readonly name: string
   /** Pause from the end of one run to the start of the next. Runs never overlap. */
   readonly intervalMs: number
@@ -42,6 +42,21 @@ export class Wakeup {
   }
 }
 
+export interface WorkerTotals {
+  runs: number
+  errors: number
+  elapsedMs: number
+}
+
+/** By the names of the workers, since this process started. Many owners spawn workers, and the metrics need them all. */
+export const workerTotals = new Map<string, WorkerTotals>()
+
+export function totalsOf({ name }: Pick<Worker, 'name'>): WorkerTotals {
+  const totals = workerTotals.get(name) ?? { runs: 0, errors: 0, elapsedMs: 0 }
+  workerTotals.set(name, totals)
+  return totals
+}
+
 interface LoopOptions {
   readonly clock: Pick<Clock, 'sleep' | 'monotonicMs'>
   readonly signal: AbortSignal
@@ -66,16 +81,19 @@ export async function runWorker<State>(worker: Worker<State>, options: LoopOptio
 
 async function repeat<State>(worker: Worker<State>, state: State, { clock, signal }: LoopOptions): Promise<void> {
   const { intervalMs, isDelayed = false, dutyCycle = 1, wakeup } = worker
+  const totals = totalsOf(worker)
   for (let isSkipped = isDelayed; ; isSkipped = false) {
     void wakeup?.reset()
     const startMs = clock.monotonicMs()
+    if (!isSkipped) totals.runs++
     const requested = isSkipped ? undefined : await worker.work(signal, state)
+    const endMs = clock.monotonicMs()
+    totals.elapsedMs += endMs - startMs
     if (requested === 'done') return
     if (requested === 'none') {
       signal.throwIfAborted()
       continue
     }
-    const endMs = clock.monotonicMs()
     const restMs = (endMs - startMs) * (1 / dutyCycle - 1)
     const pauseMs = Math.max(restMs, typeof requested === 'number' ? requested : intervalMs)
     if (wakeup === undefined) await clock.sleep(pauseMs, { signal })

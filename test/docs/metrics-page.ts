@@ -1,5 +1,6 @@
 /** The reference page of the metrics for Prometheus, printed from their tables: `docs/reference/metrics.md`. */
 import { gatewayMetrics } from '../../proxy/metrics/gateway.ts'
+import { internalMetrics } from '../../proxy/metrics/internals.ts'
 import {
   clientCounters,
   copiedBytesCounter,
@@ -52,13 +53,19 @@ export function metricsPage(): string {
         ])
       ]
     ),
+    '## Consensus, process and workers',
+    typedRows(internalMetrics),
     '## The gateway',
     'A peer has these if its [gateway](gateway.md) is open. Calls of followers, and requests without the right password, are not counted.',
-    rowsOf(
-      ['metric', 'type', 'labels', 'meaning'],
-      Object.entries(gatewayMetrics).map(([name, { kind, help, labels }]) => [`\`${name}\``, kind, labelsOf(labels), help])
-    )
+    typedRows(gatewayMetrics)
   ].join('\n\n')}\n`
+}
+
+function typedRows(metrics: typeof internalMetrics): string {
+  return rowsOf(
+    ['metric', 'type', 'labels', 'meaning'],
+    Object.entries(metrics).map(([name, { kind, help, labels }]) => [`\`${name}\``, kind, labelsOf(labels), help])
+  )
 }
 
 function labelsOf(labels: Readonly<Record<string, string>>): string {

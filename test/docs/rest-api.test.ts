@@ -41,7 +41,7 @@ test('the page has each route, and no other', async () => {
   const paths = new Set<string>()
   app.addHook('onRoute', ({ url }) => void paths.add(url))
   const callers = new Callers({ authentication: new Authentication(null), access: api.access, isTokenRequired: false })
-  addRoutes(app, { api, callers })
+  addRoutes(app, { api, callers, canTakePins: api.canTakePins })
   addUploads(
     app,
     { api, uploads: api.uploads, callers, log: openLog({ level: 'silent', name: 'test' }) },

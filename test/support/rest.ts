@@ -35,7 +35,7 @@ export interface TestServer extends OpenServer {
 
 /** @param level of the log; default: `info`, as in production */
 export async function openTestServer(
-  api: ClusterApi & { readonly access: Access },
+  api: ClusterApi & { readonly access: Access; readonly canTakePins?: () => Promise<boolean> },
   {
     level = 'info',
     metrics,
@@ -54,6 +54,7 @@ export async function openTestServer(
       api,
       uploads: { openPipeline: async () => undefined, watchDisk: async () => undefined },
       access: api.access,
+      canTakePins: api.canTakePins ?? (async () => true),
       metrics,
       log: openLog({ level, name: 'test' }, sink)
     },

@@ -116,8 +116,20 @@ export function answering(...lines: readonly unknown[]): Fault {
 
 /** What the daemon passes from its peer to the servers. */
 export function partsOf(peer: Peer) {
-  const { access, content, failover, uploads, copiedBytes, pinRequests, repairedBlocks, trashSize } = peer
-  return { api: peer, access, content, failover, uploads, copiedBytes, pinRequests, repairedBlocks, trashSize }
+  const { access, content, failover, uploads, copiedBytes, pinRequests, repairedBlocks, trashSize, canTakePins, observeConsensus } = peer
+  return {
+    api: peer,
+    access,
+    content,
+    failover,
+    uploads,
+    copiedBytes,
+    pinRequests,
+    repairedBlocks,
+    trashSize,
+    canTakePins,
+    observeConsensus
+  }
 }
 
 export function settingsOf(number: number, kubo: FakeKubo, folder: string, file: object = {}): PeerSettings {

@@ -1,27 +1,34 @@
-/** `flotilla health`: prints problems, and nothing if the cluster is healthy. Details are in `health metrics`, `alerts` and `graph`. */
+/** `flotilla health`: prints problems, and into a pipe nothing if there are none. Details are in `health metrics`, `alerts` and `graph`. */
 
-import { get, type IncomingMessage } from 'node:http'
-import { get as getSecurely } from 'node:https'
 import { backupStatusJson } from '../../../src/api/json/backup-status.ts'
 import { problemJson } from '../../../src/api/json/problems.ts'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
-import type { BackupTargetStatus, Multiaddr, Overview, Problem } from '../../../src/types.ts'
+import type { BackupTargetStatus, Overview, Problem, Shortage } from '../../../src/types.ts'
 import { command } from '../../command.ts'
-import { configFileOf, loadConfig, peerFolder } from '../../config/file.ts'
+import { configFileOf, loadConfig } from '../../config/file.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
+import { localPeer } from '../../folder/installed-folder.ts'
 import { lockOwnerOf } from '../../folder/lock.ts'
 import { Failed, momentOf, noteLine, printJson, printLine, roughly } from '../../output.ts'
+import { probe, probeTimeoutMs } from '../../probe.ts'
 import { outsideCopies } from '../follower-copies.ts'
 import { graphCommand } from './graph.ts'
 import { describeHeld } from './held.ts'
 import { alertsCommand, metricsCommand } from './metrics.ts'
 import { restrictedView } from './restricted-view.ts'
+import { shortageOf } from './shortage.ts'
 import { describeTransfers } from './transfers.ts'
 
 export const healthCommand = command({
   builder: parser =>
     parser
+      .option('all', {
+        type: 'boolean',
+        default: false,
+        global: false,
+        describe: 'Show advice and notes even if they scroll problems off the terminal'
+      })
       .option('alive', {
         type: 'boolean',
         default: false,
@@ -52,7 +59,7 @@ export const healthCommand = command({
       ...(showsTransfers ? describeTransfers(overview) : []),
       ...(overview.notes ?? []),
       ...(overview.held ? [describeHeld(overview.held)] : []),
-      ...(isIncomplete ? [own.summary] : [])
+      ...(own && (isIncomplete || (process.stdout.isTTY && !options.json)) ? [own.summary] : [])
     ]
     if (options.json)
       printJson({
@@ -62,12 +69,33 @@ export const healthCommand = command({
         ...(overview.backup?.last && { backup: backupStatusJson.write(overview.backup) }),
         ...(notes.length > 0 && { notes })
       })
-    else for (const [at, problem] of problems.entries()) printLine(`${problem}${ageOf(problemDetails[at])}`)
-    // Not on stdout, which is empty if all is well.
-    if (!options.json) for (const line of [...notes, ...describeBackup(overview), ...(await outsideCopies(client))]) noteLine(line)
+    else {
+      notes.push(...describeBackup(overview), ...(await outsideCopies(client)))
+      if (process.stdout.isTTY && own === undefined) await showScreen(overview, await shortageOf(client), notes, options)
+      else {
+        for (const [at, problem] of problems.entries()) printLine(`${problem}${ageOf(problemDetails[at])}`)
+        // Not on stdout, which is empty if all is well.
+        notes.forEach(noteLine)
+      }
+    }
     if (problems.length > 0) throw new Failed('unhealthy')
   }
 })
+
+async function showScreen(
+  overview: Overview,
+  shortage: Shortage | null,
+  notes: readonly string[],
+  { all }: { all: boolean }
+): Promise<void> {
+  const { Screen } = await import('./screen.ts')
+  const [whole, brief] = [new Screen(overview, shortage), new Screen(overview, shortage)]
+  for (const screen of [whole, brief]) screen.addProblems()
+  whole.addNotes(notes)
+  brief.addNoteCount(notes)
+  // Advice must not push a problem off the screen.
+  process.stdout.write(String(all || overview.problems.length === 0 || whole.fits() ? whole : brief))
+}
 
 /** A cluster without backups says so only on a terminal: cron would mail it with every check. */
 function describeBackup({ backup, pins }: Overview): readonly string[] {
@@ -92,42 +120,22 @@ function ageOf(problem: Problem | undefined): string {
 
 /** Calls the REST API at the address in the configuration. If there is none, it checks that the process of the peer runs. */
 async function mustAnswer({ host, json }: CommonOptions): Promise<void> {
-  const folder = peerFolder()
-  const { config } = await loadConfig(configFileOf(folder))
+  const { folder, variables } = await localPeer()
+  const { config } = await loadConfig(configFileOf(folder), variables)
   const { restapi } = config.api
   const [listened] = restapi?.httpListenMultiaddress ?? []
   if (host !== undefined) {
     await using client = connect({ host })
-    await client.version({ signal: AbortSignal.timeout(answerMs) }).catch(error => {
+    await client.version({ signal: AbortSignal.timeout(probeTimeoutMs) }).catch(error => {
       if (!isFault(error, 'unauthorized')) throw error
     })
   } else if (listened !== undefined) {
-    await probeHealth(listened, { speaksHttps: restapi?.sslCertFile !== '' })
+    await probe({ address: listened, speaksHttps: restapi?.sslCertFile !== '' }, '/health').catch(error => {
+      const message = `the peer does not answer at ${urlOf(socketAddressOf(listened))}: ${messageOf(error)}`
+      throw new ClusterError({ code: 'peer_unreachable', peer: null }, message, { cause: error })
+    })
   } else if ((await lockOwnerOf(folder)) === undefined) {
     throw new ClusterError({ code: 'peer_unreachable', peer: null }, `no process runs the peer of ${folder}`)
   }
   if (json) printJson({ alive: true })
 }
-
-/**
- * Calls `GET /health`, which needs no password. The certificate is not checked, because it is for public names and not for this address.
- */
-async function probeHealth(listened: Multiaddr, { speaksHttps }: { readonly speaksHttps: boolean }): Promise<void> {
-  const address = socketAddressOf(listened)
-  const where = 'path' in address ? { socketPath: address.path } : { host: address.host, port: address.port }
-  const options = { ...where, path: '/health', agent: false, signal: AbortSignal.timeout(answerMs) }
-  await new Promise<void>((resolve, reject) => {
-    const onResponse = (answer: IncomingMessage) => {
-      answer.resume()
-      resolve()
-    }
-    const request = speaksHttps ? getSecurely({ ...options, rejectUnauthorized: false }, onResponse) : get(options, onResponse)
-    request.on('error', reject)
-  }).catch(error => {
-    const message = `the peer does not answer at ${urlOf(address)}: ${messageOf(error)}`
-    throw new ClusterError({ code: 'peer_unreachable', peer: null }, message, { cause: error })
-  })
-}
-
-/** Shorter than the usual limit for health checks of containers. */
-const answerMs = 4_000

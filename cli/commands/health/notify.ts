@@ -1,13 +1,15 @@
 /** `flotilla health --notify`: sends a test notification to the webhook in this machine's configuration. No peer has to run. */
 import { ClusterError, invalid, messageOf } from '../../../src/errors.ts'
-import { configFileOf, loadConfig, peerFolder } from '../../config/file.ts'
+import { configFileOf, loadConfig } from '../../config/file.ts'
 import { Webhook } from '../../daemon/webhook.ts'
+import { localPeer } from '../../folder/installed-folder.ts'
 import { printJson, printLine } from '../../output.ts'
 
 /** @throws ClusterError `invalid` if there is no address; `peer_unreachable` if the message did not arrive */
 export async function sendTest({ json }: { readonly json: boolean }): Promise<void> {
-  const file = configFileOf(peerFolder())
-  const { config } = await loadConfig(file)
+  const { folder, variables } = await localPeer()
+  const file = configFileOf(folder)
+  const { config } = await loadConfig(file, variables)
   const { notifyUrl } = config.flotilla
   if (notifyUrl === null) {
     throw invalid(

@@ -10,9 +10,10 @@ import { isLoopback } from '../../../src/text/address.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'
 import type { ListedInvitation, MadeInvitation, PeerId } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
-import { configFileOf, loadConfig, peerFolder } from '../../config/file.ts'
+import { configFileOf, loadConfig } from '../../config/file.ts'
 import { hasOnlyIpv6 } from '../../config/ipv6.ts'
 import { connect } from '../../connection.ts'
+import { localPeer } from '../../folder/installed-folder.ts'
 import { memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
 import { momentOf, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
@@ -80,21 +81,24 @@ const addCommand = command({
         describe: 'Validity of the invitation, such as 2h or 3d, or its last day (2027-05-11) [default: 1d]'
       })
       .option('peer', { type: 'string', describe: 'Id of the only peer that can use it; needed for a peer that was removed' })
-      .example('$0 peers add | ssh new-host flotilla init --join -', 'the new peer joins when its daemon starts')
+      .example('$0 peers add | ssh new-host sudo flotilla install --join -', 'make that machine a member')
       .epilogue(
         'The invitation contains the secret of the cluster, so treat it as a password. The secret is read from the folder of the member ' +
-          '($FLOTILLA_PATH, else $IPFS_CLUSTER_PATH, else ~/.flotilla).'
+          '($FLOTILLA_PATH, else $IPFS_CLUSTER_PATH, else that of the service or ~/.flotilla).'
       ),
   async handler({ for: time, peer, ...options }) {
     const asked = {
       ...(time !== undefined && { forMs: parseValidity('--for', time) }),
       ...(peer !== undefined && { peer: parsePeerId(peer) })
     }
-    const file = configFileOf(peerFolder())
-    const { config } = await loadConfig(file).catch((error: { readonly cause?: NodeJS.ErrnoException }) => {
+    const { folder, variables } = await localPeer()
+    const file = configFileOf(folder)
+    const { config } = await loadConfig(file, variables).catch((error: { readonly cause?: NodeJS.ErrnoException }) => {
       // The advice of `loadConfig` is "flotilla init", which would found another cluster.
       if (error.cause?.code !== 'ENOENT' || error.cause.path !== file) throw error
-      throw invalid(`${file} does not exist: run this on a member of the cluster, with its folder in FLOTILLA_PATH`)
+      throw invalid(
+        `${file} does not exist: run this on a member of the cluster, with its folder in FLOTILLA_PATH, or with sudo if it is a service`
+      )
     })
     await using client = connect(options)
     const made = await inviteOrWarn(client, asked, { isNeeded: config.flotilla.admission === 'invitation' })

@@ -6,7 +6,7 @@ import { overviewJson } from '../../../src/api/json/overview.ts'
 import { pinStatusToJson } from '../../../src/api/json/pins.ts'
 import { hasAllCopies } from '../../../src/api/json/shortage.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { ClusterError, invalid } from '../../../src/errors.ts'
+import { invalid } from '../../../src/errors.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { dutyLabel } from '../../../src/text/duty-label.ts'
 import { recordsAgeMs } from '../../../src/text/records-age.ts'
@@ -20,7 +20,6 @@ import {
   pageLimitMax,
   type Shortage,
   type ShortageFilter,
-  type ShortageKind,
   type Status,
   shortageFilters
 } from '../../../src/types.ts'
@@ -30,6 +29,7 @@ import { momentOf, printJson, printLine, printLines, roleOf, roughly, sizeOf, ta
 import { copiesOutside, outsideCopies } from '../follower-copies.ts'
 import { describeHeld } from '../health/held.ts'
 import { type RestrictedView, restrictedView } from '../health/restricted-view.ts'
+import { describeShortage, shortageOf } from '../health/shortage.ts'
 import { describeTransfers } from '../health/transfers.ts'
 import { noteOtherVersion } from './other-version.ts'
 import { fetchedText, isFetching } from './progress.ts'
@@ -99,6 +99,7 @@ async function show(client: FlotillaClient, { cid, filter, shortage, ...options 
     const own = await restrictedView(client, overview)
     if (own !== undefined) return showRestricted(own, options)
     if (options.json) printJson(overviewJson.write(overview))
+    else if (process.stdout.isTTY) await showScreen(client, overview)
     else printLines([...describeOverview(overview, await shortageOf(client)), ...(await outsideCopies(client)).flatMap(line => ['', line])])
     return
   }
@@ -138,27 +139,9 @@ async function* shortPins(client: FlotillaClient, shortage: ShortageFilter): Asy
   } while (cursor !== undefined)
 }
 
-async function shortageOf(client: FlotillaClient): Promise<Shortage | null> {
-  try {
-    return await client.shortage()
-  } catch (error) {
-    // The rest of the status is most needed when the peer is in trouble.
-    if (!(error instanceof ClusterError)) throw error
-    return null
-  }
-}
-
 /** Says that nothing is wrong only if the count of copies proves it. */
 export function describeHealth(overview: Pick<Overview, 'pins' | 'copies' | 'problems'>, shortage: Shortage | null): readonly string[] {
-  const { short = 0, unreachable = 0, arriving = 0, neverArrived = 0 } = shortage ?? {}
-  const line = (kind: ShortageKind, pins: number, what: string) =>
-    pins === 0 ? [] : [`${counted(pins, 'pin')} ${pins === 1 ? 'has' : 'have'} ${what}: flotilla status --shortage ${kind}`]
-  const lacking = [
-    ...line('unreachable', unreachable, 'no copy that can be reached'),
-    ...line('arriving', neverArrived, 'never arrived, because nobody has provided the content'),
-    ...line('arriving', arriving - neverArrived, 'no copy yet'),
-    ...line('short', short > unreachable + arriving ? short : 0, 'fewer copies than asked for')
-  ]
+  const lacking = describeShortage(shortage)
   if (overview.problems.length > 0)
     return [...lacking, ...(lacking.length > 0 ? [''] : []), 'Problems:', ...overview.problems.map(problem => `- ${problem}`)]
   if (lacking.length > 0) return lacking
@@ -170,17 +153,58 @@ export function describeHealth(overview: Pick<Overview, 'pins' | 'copies' | 'pro
   ]
 }
 
-function describeOverview(overview: Overview, shortage: Shortage | null): readonly string[] {
-  const { peers, leader, term } = overview
+const peerHeads = ['PEER', 'ROLE', 'LAG', 'FREE', 'QUEUED', 'PINNING', 'PINNED', 'FAILED', 'CHECKED']
+/** A narrow terminal lacks these columns, from the first on. */
+const optionalHeads = ['CHECKED', 'LAG', 'PINNING', 'QUEUED']
+
+async function showScreen(client: FlotillaClient, overview: Overview): Promise<void> {
+  const { Screen } = await import('../health/screen.ts')
+  const shortage = await shortageOf(client)
+  const peers = overview.peers.toSorted(byName)
+  const screen = new Screen(overview, shortage)
+  screen.addTable([peerTable(peers), ...optionalHeads.map((_, at) => peerTable(peers, optionalHeads.slice(0, at + 1)))])
+  screen.addText([
+    describeConsensus(overview),
+    describePins(overview),
+    ...describeShortage(shortage, '"'),
+    ...describeTransfers(overview),
+    // The table has the age of each peer's last scrub.
+    ...describeScrubs(peers.map(({ scrubEndAgeMs: _, ...peer }) => peer)),
+    ...(overview.held ? [describeHeld(overview.held)] : []),
+    ...(await outsideCopies(client))
+  ])
+  screen.addProblems()
+  screen.addNoteCount(overview.notes ?? [])
+  process.stdout.write(screen.toString())
+}
+
+function peerTable(peers: readonly PeerHealth[], omitted: readonly string[] = []): readonly string[] {
+  const isShown = (_: unknown, column: number): boolean => !omitted.includes(peerHeads[column] ?? '')
+  return tableOf(
+    peerHeads.filter(isShown),
+    peers.map(peer => peerRow(peer).filter(isShown))
+  )
+}
+
+function describeConsensus({ peers, leader, term, answeredBy, voters, votersReached }: Overview): string {
   const nameOf = (id: string | null) => peers.find(peer => peer.id === id)?.name || id
+  // Peers that agree by etcd have no votes.
+  const votes = voters === 0 ? '' : `; ${votersReached} of ${counted(voters, 'voter')} reached`
+  return `${nameOf(answeredBy)} answers; ${leader === null ? 'no peer leads' : `${nameOf(leader)} leads`} in term ${term}${votes}`
+}
+
+function describePins(overview: Overview): string {
+  return `${counted(overview.pins, 'pin')} agreed; copies: ${copiesOf(overview)}`
+}
+
+function describeOverview(overview: Overview, shortage: Shortage | null): readonly string[] {
+  const { peers } = overview
   return [
-    `${nameOf(overview.answeredBy)} answers; ${leader === null ? 'no peer leads' : `${nameOf(leader)} leads`} in term ${term}` +
-      // Peers that agree by etcd have no votes.
-      (overview.voters === 0 ? '' : `; ${overview.votersReached} of ${counted(overview.voters, 'voter')} reached`),
+    describeConsensus(overview),
     '',
-    ...tableOf(['PEER', 'ROLE', 'LAG', 'FREE', 'QUEUED', 'PINNING', 'PINNED', 'FAILED', 'CHECKED'], peers.toSorted(byName).map(peerRow)),
+    ...peerTable(peers.toSorted(byName)),
     '',
-    `${counted(overview.pins, 'pin')} agreed; copies: ${copiesOf(overview)}`,
+    describePins(overview),
     ...describeTransfers(overview),
     ...describeScrubs(peers.toSorted(byName)),
     ...(overview.held ? [describeHeld(overview.held)] : []),
@@ -226,9 +250,10 @@ function copiesOf({ copies }: Overview): string {
 
 /** The status of one pin on each peer, with the reasons as sentences. */
 export function describeStatus(status: PinStatus): readonly string[] {
-  const rows = [...status.peers].map(([id, one]) => [shortened(one.peerName || id, 24), statusLabel(one), momentOf(one.timestamp)] as const)
+  const peers = [...status.peers].sort(([, one], [, other]) => one.peerName.localeCompare(other.peerName, 'en', { numeric: true }))
+  const rows = peers.map(([id, one]) => [shortened(one.peerName || id, 24), statusLabel(one), momentOf(one.timestamp)] as const)
   // Reasons are whole sentences, so they are below the table.
-  const reasons = [...status.peers].filter(([, one]) => one.error !== '').map(([id, one]) => `- ${one.peerName || id}: ${reasonOf(one)}`)
+  const reasons = peers.filter(([, one]) => one.error !== '').map(([id, one]) => `- ${one.peerName || id}: ${reasonOf(one)}`)
   return [
     status.name === '' ? status.cid : `${status.cid}  ${status.name}`,
     '',

@@ -1,10 +1,9 @@
-/** The ports and folders of each peer that `flotilla up` runs, and whether they can be used. */
-import { createServer } from 'node:net'
 import { join, resolve } from 'node:path'
 import { cannotStart } from '../../../src/errors.ts'
 import { configFileOf, loadConfig } from '../../config/file.ts'
 import { lockOwnerOf } from '../../folder/lock.ts'
 import { exists } from '../../folder/peer-folder.ts'
+import { isPortFree } from '../../probe.ts'
 
 export interface PeerLayout {
   readonly name: string
@@ -90,14 +89,6 @@ async function refuseTaken(layout: PeerLayout): Promise<void> {
     'the Kubo swarm': layout.kubo.swarm
   }
   for (const [use, port] of Object.entries(ports)) {
-    if (!(await isFree(port))) throw cannotStart(`port ${port} is in use (${use} of ${layout.name}): choose another --base-port`)
+    if (!(await isPortFree(port))) throw cannotStart(`port ${port} is in use (${use} of ${layout.name}): choose another --base-port`)
   }
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise(resolve => {
-    const server = createServer()
-    server.once('error', () => resolve(false))
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)))
-  })
 }

@@ -10,6 +10,7 @@ import type { ClusterMember, Consensus, ConsensusStatus, EtcdMember, Objection, 
 import { clusterIdOf, mirrorIdentityWrite } from '../folder-identity.ts'
 import type { Admissions } from '../members/changes.ts'
 import { removedError } from '../members/view.ts'
+import { ProposalTimer } from '../proposal-timer.ts'
 import type { ProposalLimits } from '../proposals/proposals.ts'
 import { Changes } from './changes.ts'
 import { EtcdConnection } from './connection.ts'
@@ -52,6 +53,7 @@ const repairWaitMs = 5_000
 const leaseWaitMs = 2_000
 
 export class EtcdConsensus implements Consensus {
+  readonly timer = new ProposalTimer()
   readonly #parts: EtcdConsensusParts
   readonly #settings: EtcdConsensusSettings
   readonly #tasks: Tasks
@@ -150,7 +152,7 @@ export class EtcdConsensus implements Consensus {
       return Promise.reject(new ClusterError({ code: 'not_ready' }, 'this peer is joining and has no state yet: ask another one'))
     }
     if (!this.#isExpiring) this.#tasks.run('etcd timeouts', stop => this.#expire(stop))
-    return this.#changes.propose(data, options)
+    return this.timer.measure(this.#changes.propose(data, options), this.#parts.clock)
   }
 
   async readBarrier({ signal }: Abortable = {}): Promise<void> {

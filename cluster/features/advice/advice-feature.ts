@@ -3,6 +3,7 @@
  * each can be intended, as an open port behind a firewall is.
  */
 import { z } from 'zod'
+import { adviceNote } from '../../../src/status/advice.ts'
 import type { HealthView } from '../../health/feature-health.ts'
 import { peerNames } from '../../health/name-lists.ts'
 import { reportSection } from '../../health/report-section.ts'
@@ -67,5 +68,5 @@ function repinningNotes({ peers, consensus, leaderReport }: HealthView): readonl
 }
 
 function adviceFor(peers: HealthView['peers'], text: string): readonly string[] {
-  return peers.length > 0 ? [`Advice for ${peerNames(peers)}: ${text}.`] : []
+  return peers.length > 0 ? [adviceNote({ subject: peerNames(peers), text: `${text}.` })] : []
 }

@@ -7,7 +7,7 @@ import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
 import type { Table } from '../../state/table.ts'
 import { ConfigCalls } from './config-calls.ts'
-import { ignoredSettings, loginNotes, policyNotes } from './config-health.ts'
+import { ignoredSettings, loginNotes, policyNotes, tooFewMembers } from './config-health.ts'
 import { type ConfigReport, configSection, loginFingerprints, type MemberConfig, ownValues } from './config-report.ts'
 import { configRow, configTable, type ReadConfig, readConfig, type StoredConfig } from './config-table.ts'
 import { LockoutGuard } from './lockout-guard.ts'
@@ -46,7 +46,10 @@ export function buildConfig(core: Core): ConfigFeature {
     awaitPolicy: options => awaitPolicy({ consensus, hasState: () => engine.consensus.hasState, clock, log }, options),
     health: {
       sections: [configSection.from(report)],
-      problems: ({ answering, checkEach }) => checkEach(answering, ignoredSettings(current().stored)),
+      problems: ({ peers, answering, checkEach }) => [
+        ...checkEach(answering, ignoredSettings(current().stored)),
+        ...tooFewMembers(peers.length, policy())
+      ],
       notes: () => [...policyNotes(members(), settings, current().stored), ...loginNotes(members()), ...guard.expiryNotes()]
     },
     start: () => calls.start(),

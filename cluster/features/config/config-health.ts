@@ -1,7 +1,7 @@
 /** Says where members differ in policy or logins, and detects those that do not apply what is set for the cluster. */
-import type { PolicySettings } from '../../../src/policy.ts'
+import type { Policy, PolicySettings } from '../../../src/policy.ts'
 import { namedPeersMax, peerNames } from '../../health/name-lists.ts'
-import { detected, ofPeer, type PeerCheck } from '../../health/problem.ts'
+import { type DetectedProblem, detected, ofPeer, type PeerCheck } from '../../health/problem.ts'
 import { configSection, type MemberConfig, reportedKeys, valueAt } from './config-report.ts'
 import type { StoredConfig } from './config-table.ts'
 
@@ -41,6 +41,12 @@ export function ignoredSettings(stored: StoredConfig): PeerCheck {
     const what = `${name} has version ${report.version}, which ignores what is set for the cluster in ${ignored.join(', ')}`
     return detected('config-ignored', ofPeer(id, 'act'), what, 'upgrade it')
   }
+}
+
+export function tooFewMembers(members: number, { replicationMin = -1 }: Partial<Policy>): readonly DetectedProblem[] {
+  if (replicationMin <= members) return []
+  const what = `New pins without factors of their own fail, because they need ${replicationMin} members, and there are ${members}`
+  return [detected('too-few-members', { urgency: 'act' }, what, 'add a peer, or lower replication_factor_min with "flotilla config set"')]
 }
 
 function describeGroups(groups: ReadonlyMap<string, readonly MemberConfig[]>, labelOf: (value: string) => string): string {

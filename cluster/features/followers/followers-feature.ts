@@ -23,10 +23,15 @@ const peersMs = 3_000
 /** Followers report at least every 75 seconds, or every third of a round if that is shorter. */
 const settleMs = 80_000
 
+export interface FollowersFeature extends Feature<FollowersApi> {
+  /** Whether this is a published list, which Kubo pins apart from the pinset. */
+  ownsList(cid: Cid): Promise<boolean>
+}
+
 export function buildFollowers(
   core: Core,
   { ipns: { records }, restoredLists }: { readonly ipns: IpnsFeature } & Pick<PublisherParts, 'restoredLists'>
-): Feature<FollowersApi> {
+): FollowersFeature {
   const { self, clock, log, settings, store, network, pinset, monitor, agreed, ipfs, peers, emit } = core
   const { consensus, members, isLeader, requireState } = agreed
   const { kubo, informer } = ipfs
@@ -72,6 +77,7 @@ export function buildFollowers(
       outsideCopies: (cid, options) => publisher.copiesOf(cid, options),
       answerFollower: (message, options) => endpoint.answer(message, options)
     },
+    ownsList: cid => pinner.owns(cid),
     start(subscriptions) {
       sync.start()
       subscriptions.use(publisher.start())

@@ -2,9 +2,9 @@
 
 import type { ListedToken } from '../../../src/api/customers.ts'
 import { messageOf } from '../../../src/errors.ts'
+import { dayMs, formatCount, formatDateTime, formatDuration, plural, sanitize, timeAgo } from '../../../src/status/format.ts'
 import { actionButton, asSentence, pageHeader, type TableRow, table } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { dayMs, formatCount, formatDateTime, formatDuration, plural, sanitize, timeAgo } from './format.ts'
 import { live } from './live.ts'
 import { type Page, poll } from './page.ts'
 import { pageClient } from './page-client.ts'

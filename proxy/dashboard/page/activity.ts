@@ -1,8 +1,9 @@
 /** An area chart of the copies made in the last day, with incidents on its time axis. The pointer or the arrow keys move a cursor. */
+
+import { dayMs, formatCount, formatTime, plural, sanitize } from '../../../src/status/format.ts'
 import type { ActivitySlot, ClusterEvent } from '../../../src/types.ts'
 import { type Child, h, svg } from './dom.ts'
 import { endOf } from './events.ts'
-import { dayMs, formatCount, formatTime, plural, sanitize } from './format.ts'
 import { live } from './live.ts'
 
 const [width, height, bottom] = [600, 160, 114]

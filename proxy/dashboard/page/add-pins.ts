@@ -2,11 +2,11 @@
 
 import type { FileToAdd } from '../../../src/client/client-calls.ts'
 import { messageOf } from '../../../src/errors.ts'
+import { plural, sanitize } from '../../../src/status/format.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath, PeerId, PeerStatus, PinOptions } from '../../../src/types.ts'
 import { asSentence, button, dialogFooter, errorLine, field, openDialog, toast, tryChange } from './components.ts'
 import { h } from './dom.ts'
-import { plural, sanitize } from './format.ts'
 import { live } from './live.ts'
 import { type PinFields, pinFields } from './pin-fields.ts'
 import { type Copies, knownSizes, summarizePin } from './pin-summary.ts'

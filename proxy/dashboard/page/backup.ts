@@ -1,8 +1,9 @@
 /** The age of the last complete backup. If backups stop or fail, that is among the problems. */
+
+import { formatDateTime, formatDuration, plural, sanitize } from '../../../src/status/format.ts'
 import type { BackupStatus } from '../../../src/types.ts'
 import { section } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { formatDateTime, formatDuration, plural, sanitize } from './format.ts'
 
 export function backupSection(status: BackupStatus | undefined): Child {
   if (status === undefined) return false

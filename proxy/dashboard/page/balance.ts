@@ -1,11 +1,11 @@
 /** The running balance, and the dialog that shows the plan of one and starts it. */
 
 import type { BalancePlan } from '../../../src/api/balance.ts'
+import { formatBytes, formatCount, fraction, plural, sanitize } from '../../../src/status/format.ts'
 import type { BalancedPeer } from '../../../src/types.ts'
 import { gauge, gaugeList, gaugeWidth } from './capacity-gauge.ts'
 import { actionButton, asSentence, button, dialogFooter, errorLine, openDialog, section, tryChange } from './components.ts'
 import { type Child, h, nodesOf } from './dom.ts'
-import { formatBytes, formatCount, fraction, plural, sanitize } from './format.ts'
 import { live, may } from './live.ts'
 
 export function balanceSection(): Child {

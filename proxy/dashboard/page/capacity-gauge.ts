@@ -1,8 +1,8 @@
 /** A gauge for one peer. Its fill level is the used part of the disk, or the fetched part of a pin; its width is the size of the disk. */
 
+import { formatBytes, formatCount, formatDuration, formatTransfer, fraction, sanitize } from '../../../src/status/format.ts'
 import { dutyLabel } from '../../../src/text/duty-label.ts'
 import { type Child, h } from './dom.ts'
-import { formatBytes, formatCount, formatDuration, formatTransfer, fraction, sanitize } from './format.ts'
 import { live, type Member } from './live.ts'
 import { isDown, isNearlyFull, isUnreachable, queueLabel, spaceOf } from './member-state.ts'
 

@@ -1,8 +1,9 @@
 /** The command palette (Ctrl+K): opens a page, finds pins or runs an action by a part of its name. */
+
+import { sanitize } from '../../../src/status/format.ts'
 import { addDialog } from './add-pins.ts'
 import { openDialog } from './components.ts'
 import { h } from './dom.ts'
-import { sanitize } from './format.ts'
 import { invite } from './invitations.ts'
 import { live, may } from './live.ts'
 import { changePeer } from './peer-change.ts'

@@ -1,7 +1,7 @@
 /** The components that pages share: buttons, toasts, dialogs, form fields, tables and code blocks. */
 import { isFault, messageOf } from '../../../src/errors.ts'
+import { sanitize } from '../../../src/status/format.ts'
 import { type Child, h, nodesOf } from './dom.ts'
-import { sanitize } from './format.ts'
 import { live } from './live.ts'
 
 type ButtonKind = '' | 'primary' | 'danger' | 'quiet'

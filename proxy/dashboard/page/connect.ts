@@ -1,9 +1,10 @@
 /** The Connect page: examples for each kind of client, with the real addresses of this cluster. */
+
+import { sanitize } from '../../../src/status/format.ts'
 import { serviceAddressOf } from '../../../src/text/service-address.ts'
 import type { ServiceName } from '../../../src/types.ts'
 import { actionButton, codeBlock, highlight, pageHeader } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { sanitize } from './format.ts'
 import { publicUrl } from './gateway-links.ts'
 import { live, type Member, may } from './live.ts'
 import type { Page } from './page.ts'

@@ -1,8 +1,9 @@
 /** The Events page: what the peers decided and detected. The end of a problem is shown in the row of its beginning. */
+
+import { formatDuration, formatTime, plural, relativeDay, sanitize } from '../../../src/status/format.ts'
 import type { ClusterEvent } from '../../../src/types.ts'
 import { button, pageHeader, skeleton, tabs } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { formatDuration, formatTime, plural, relativeDay, sanitize } from './format.ts'
 import { live } from './live.ts'
 import type { Page } from './page.ts'
 import { withPinLinks } from './pin-links.ts'

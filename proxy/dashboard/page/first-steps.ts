@@ -1,8 +1,9 @@
 /** What a cluster without pins shows instead of the overview and the pin list. */
+
+import { formatBytes, joinNames, plural, sanitize } from '../../../src/status/format.ts'
 import { addDialog, chooseFiles, publicText } from './add-pins.ts'
 import { actionButton, codeBlock, highlight, pageHeader } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { formatBytes, joinNames, plural, sanitize } from './format.ts'
 import { invite } from './invitations.ts'
 import { live, may } from './live.ts'
 import { freeBytesOf } from './member-state.ts'

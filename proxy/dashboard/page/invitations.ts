@@ -1,8 +1,9 @@
 /** Creates, lists and revokes invitations for new peers. */
+
+import { formatDateTime, formatDuration, sanitize, shortId, timeAgo } from '../../../src/status/format.ts'
 import type { ListedInvitation, MadeInvitation } from '../../../src/types.ts'
 import { actionButton, button, cliHint, codeBlock, openDialog, table, toast, tryChange } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { formatDateTime, formatDuration, sanitize, shortId, timeAgo } from './format.ts'
 import { live } from './live.ts'
 
 /** Creates an invitation and shows it, once. */

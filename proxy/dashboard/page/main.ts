@@ -2,6 +2,7 @@
 
 import type { Right } from '../../../src/api/rights.ts'
 import { messageOf } from '../../../src/errors.ts'
+import { formatCount, plural, sanitize } from '../../../src/status/format.ts'
 import { accessPage } from './access.ts'
 import { addDialog, addFiles, droppedFiles, publicText } from './add-pins.ts'
 import { openPalette } from './command-palette.ts'
@@ -9,7 +10,6 @@ import { asSentence, pageHeader, skeleton, toast, undoLast } from './components.
 import { connectPage } from './connect.ts'
 import { type Child, h, nodesOf, update } from './dom.ts'
 import { eventsPage } from './events.ts'
-import { formatCount, plural, sanitize } from './format.ts'
 import { live, may } from './live.ts'
 import { isDown, isUnreachable } from './member-state.ts'
 import { namesPage } from './names.ts'

@@ -1,5 +1,5 @@
 /** What the pages derive from a member's health report: reachability, space and queue. */
-import { formatCount } from './format.ts'
+import { formatCount } from '../../../src/status/format.ts'
 import type { Member } from './live.ts'
 
 export function isUnreachable({ role }: Member): boolean {

@@ -1,11 +1,11 @@
 /** Changes a name: rolls it back, edits its settings, removes or restores it, or lets it track another one. */
 import { defaultTrackedBytes, keepMax, type Name, type NameVersion, parseDomain } from '../../../src/api/names.ts'
 import { invalid } from '../../../src/errors.ts'
+import { formatDateTime, plural, sanitize } from '../../../src/status/format.ts'
 import { isPath } from '../../../src/text/codec.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import { asSentence, field, formDialog, toast, tryChange } from './components.ts'
 import { h } from './dom.ts'
-import { formatDateTime, plural, sanitize } from './format.ts'
 import { live, may } from './live.ts'
 
 export function nameHref(label: string): string {

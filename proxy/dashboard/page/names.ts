@@ -2,10 +2,10 @@
 
 import { currentVersion, type Name, type NameVersion } from '../../../src/api/names.ts'
 import { dnsRecords } from '../../../src/client/name-addresses.ts'
+import { formatBytes, formatDateTime, plural, sanitize, shortId, timeAgo } from '../../../src/status/format.ts'
 import { actionButton, codeBlock, copyButton, pageHeader, section, type TableRow, table } from './components.ts'
 import { chooseSite, deployDialog, deployNotices, droppedSite } from './deploys.ts'
 import { type Child, h } from './dom.ts'
-import { formatBytes, formatDateTime, plural, sanitize, shortId, timeAgo } from './format.ts'
 import { nameAddresses, publicPeer } from './gateway-links.ts'
 import { live, may } from './live.ts'
 import { nameHref, removeDialog, restoreName, rollBackDialog, settingsDialog, trackDialog } from './name-dialogs.ts'

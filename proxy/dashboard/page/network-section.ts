@@ -1,9 +1,9 @@
 /** Whether nodes outside the cluster can fetch a pin. It is checked only on request, because that takes lookups in the DHT. */
 import { messageOf } from '../../../src/errors.ts'
+import { sanitize } from '../../../src/status/format.ts'
 import type { Cid, PinPlacement } from '../../../src/types.ts'
 import { actionButton, section } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { sanitize } from './format.ts'
 import { live } from './live.ts'
 
 /** @returns the function that draws the section */

@@ -1,4 +1,6 @@
 /** The Overview page: the headline, open problems, and what each peer holds. */
+
+import { formatBytes, formatTime, plural } from '../../../src/status/format.ts'
 import { activitySection } from './activity.ts'
 import { recentPins } from './add-pins.ts'
 import { backupSection } from './backup.ts'
@@ -8,7 +10,6 @@ import { pageHeader, section } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { eventRow } from './events.ts'
 import { firstSteps } from './first-steps.ts'
-import { formatBytes, formatTime, plural } from './format.ts'
 import { type Headline, headlineOf } from './headline.ts'
 import { live } from './live.ts'
 import { freeBytesOf } from './member-state.ts'

@@ -1,9 +1,9 @@
 /** Who owns a pin, as the pages show it, and the field that chooses an owner. */
 
 import { requestId, requestsOf, storedForm } from '../../../src/pin-requests.ts'
+import { joinNames, plural, sanitize, someNames } from '../../../src/status/format.ts'
 import type { OwnedRequest, Pin, ShownPin } from '../../../src/types.ts'
 import { type Child, h, update } from './dom.ts'
-import { joinNames, plural, sanitize, someNames } from './format.ts'
 import { live, may } from './live.ts'
 
 /** Distinct owners. `names` may have only the first few. */

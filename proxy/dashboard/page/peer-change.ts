@@ -1,9 +1,10 @@
 /** The dialog that cordons, drains, pauses or removes a peer, with a preview of the consequences. */
+
+import { formatCount, fraction, joinNames, plural, sanitize } from '../../../src/status/format.ts'
 import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
 import { gauge, gaugeList, gaugeWidth } from './capacity-gauge.ts'
 import { button, cliHint, errorLine, openDialog, toast, tryChange } from './components.ts'
 import { type Child, h, nodesOf } from './dom.ts'
-import { formatCount, fraction, joinNames, plural, sanitize } from './format.ts'
 import { live, type Member } from './live.ts'
 import { isDown, isUnreachable, spaceOf } from './member-state.ts'
 import { readNames, withPinLinks } from './pin-links.ts'

@@ -1,12 +1,22 @@
 /** The Peers page: state, space and queue of each member. */
 
+import {
+  formatBytes,
+  formatCount,
+  formatDone,
+  formatDuration,
+  formatEstimate,
+  fraction,
+  numberWord,
+  plural,
+  sanitize
+} from '../../../src/status/format.ts'
 import { dutyLabel } from '../../../src/text/duty-label.ts'
 import type { ListedInvitation } from '../../../src/types.ts'
 import { balanceSection, offerBalance } from './balance.ts'
 import { movesLine } from './capacity-gauge.ts'
 import { actionButton, pageHeader, type TableRow, table } from './components.ts'
 import { h } from './dom.ts'
-import { formatBytes, formatCount, formatDone, formatDuration, formatEstimate, fraction, numberWord, plural, sanitize } from './format.ts'
 import { invitationList, invite } from './invitations.ts'
 import { live, type Member, may } from './live.ts'
 import { isDown, isNearlyFull, isUnreachable, queueLabel, spaceOf } from './member-state.ts'

@@ -2,10 +2,10 @@
 
 import { refused } from '../../../src/errors.ts'
 import { inParallel } from '../../../src/runtime/pool.ts'
+import { plural, sanitize } from '../../../src/status/format.ts'
 import type { OwnedRequest, Pin } from '../../../src/types.ts'
 import { button, formDialog, openDialog, toast, tryChange } from './components.ts'
 import { h } from './dom.ts'
-import { plural, sanitize } from './format.ts'
 import { live, may } from './live.ts'
 import { copiesChoices, pinFields, replicationOf } from './pin-fields.ts'
 

@@ -1,8 +1,9 @@
 /** The form fields for the options of a pin: name, copies and expiry. */
+
+import { dayMs, formatDate } from '../../../src/status/format.ts'
 import type { Pin, PinOptions } from '../../../src/types.ts'
 import { field, select } from './components.ts'
 import { h } from './dom.ts'
-import { dayMs, formatDate } from './format.ts'
 import { live } from './live.ts'
 
 export interface PinFields {

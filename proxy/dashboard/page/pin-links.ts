@@ -1,8 +1,9 @@
 /** Turns CIDs in the cluster's messages into links to their pins. */
+
+import { sanitize, shortId } from '../../../src/status/format.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { type Child, h } from './dom.ts'
-import { sanitize, shortId } from './format.ts'
 import { live } from './live.ts'
 
 const namesMax = 500

@@ -1,7 +1,8 @@
 /** Summarizes the copies of a pin: one label for the pin, and one cell for each peer. */
+
+import { fraction, sanitize } from '../../../src/status/format.ts'
 import type { Cid, PeerId, PeerStatus, Pin, Status } from '../../../src/types.ts'
 import { h } from './dom.ts'
-import { fraction, sanitize } from './format.ts'
 import { live } from './live.ts'
 
 /** `complete`: all copies exist, even if that is one. `short`: a holder is unreachable or missing. `unreachable`: no copy can be reached. */

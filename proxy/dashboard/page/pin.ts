@@ -4,12 +4,6 @@ import type { Name } from '../../../src/api/names.ts'
 import type { TrashedRequest } from '../../../src/api/trash.ts'
 import { isFault } from '../../../src/errors.ts'
 import { requestedFactors, versionNumberOf } from '../../../src/pin-requests.ts'
-import { tryCid } from '../../../src/text/codec.ts'
-import type { Cid, OwnedRequest, PeerStatus, Pin, PinPlacement } from '../../../src/types.ts'
-import { addDialog } from './add-pins.ts'
-import { gauge, gaugeLabel, gaugeList } from './capacity-gauge.ts'
-import { actionButton, copyButton, pageHeader, section, skeleton, toast, tryChange } from './components.ts'
-import { type Child, h } from './dom.ts'
 import {
   formatBytes,
   formatDate,
@@ -23,7 +17,13 @@ import {
   sanitize,
   shortId,
   timeAgo
-} from './format.ts'
+} from '../../../src/status/format.ts'
+import { tryCid } from '../../../src/text/codec.ts'
+import type { Cid, OwnedRequest, PeerStatus, Pin, PinPlacement } from '../../../src/types.ts'
+import { addDialog } from './add-pins.ts'
+import { gauge, gaugeLabel, gaugeList } from './capacity-gauge.ts'
+import { actionButton, copyButton, pageHeader, section, skeleton, toast, tryChange } from './components.ts'
+import { type Child, h } from './dom.ts'
 import { gatewayLink } from './gateway-links.ts'
 import { live, type Member, may } from './live.ts'
 import { nameHref } from './name-dialogs.ts'

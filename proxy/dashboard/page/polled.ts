@@ -1,7 +1,7 @@
 /** Keeps the data of a page current. Of readings that overlap only the latest counts, so an old answer never replaces a newer one. */
 import { isFault, messageOf } from '../../../src/errors.ts'
+import { sanitize } from '../../../src/status/format.ts'
 import { asSentence } from './components.ts'
-import { sanitize } from './format.ts'
 import { live } from './live.ts'
 import { poll } from './page.ts'
 

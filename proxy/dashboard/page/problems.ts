@@ -1,9 +1,11 @@
 /** The list of open problems, each with the buttons that resolve it. */
+
+import { formatBytes, formatCount, formatDuration, formatTime, plural, sanitize } from '../../../src/status/format.ts'
+import { needingAction } from '../../../src/status/summary.ts'
 import type { Problem } from '../../../src/types.ts'
 import { actionButton, toast, tryChange } from './components.ts'
 import { type Child, h, svg } from './dom.ts'
-import { formatBytes, formatCount, formatDuration, formatTime, plural, sanitize } from './format.ts'
-import { needingAction, problemLink } from './headline.ts'
+import { problemLink } from './headline.ts'
 import { live, type Member, may } from './live.ts'
 import { isUnreachable } from './member-state.ts'
 import { changePeer, maintenanceMs } from './peer-change.ts'
@@ -45,6 +47,8 @@ function failedRow(): readonly HTMLElement[] {
   const { failed } = live
   if (failed === undefined || failed.total === 0) return []
   const { pins, total, isTotalExact } = failed
+  const lost = openProblems().find(({ code }) => code === 'pins-lost-everywhere')?.figures.pins ?? 0
+  if (!live.isRestricted && isTotalExact && total <= lost) return []
   const named = pins.map(({ cid, name }, at) => [at > 0 && ', ', pinLink(cid, name)])
   // Unreadable copies have the same status. They stay unreadable if no member has the block, or Kubo cannot overwrite it.
   const hasUnreadable = openProblems().some(({ code }) => code === 'pins-unreadable')
@@ -75,7 +79,7 @@ export function failedPins(): number {
 
 function viewOf(problem: Problem): ProblemView {
   const { code, peers, figures, since, text, help } = problem
-  const member = live.members.find(({ id }) => id === peers[0])
+  const member = peers.length === 1 ? live.members.find(({ id }) => id === peers[0]) : undefined
   const advice = help.map(one => one.text).join(' ')
   const isAdmin = may('administer')
   switch (code) {

@@ -1,9 +1,9 @@
 /** The copies that followers hold of the published pinsets. Shown only if something is published. */
 import type { OutsideCopies, Publication } from '../../../src/api/followers.ts'
+import { formatBytes, formatCount, plural, sanitize, shortId, timeAgo } from '../../../src/status/format.ts'
 import type { Cid } from '../../../src/types.ts'
 import { copyButton, section, table } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { formatBytes, formatCount, plural, sanitize, shortId, timeAgo } from './format.ts'
 import { live } from './live.ts'
 
 const namedMax = 5

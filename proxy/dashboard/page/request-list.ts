@@ -1,8 +1,9 @@
 /** The list of a pin's requests, on its page. */
+
+import { formatDateTime, plural, sanitize } from '../../../src/status/format.ts'
 import type { OwnedRequest, Pin } from '../../../src/types.ts'
 import { actionButton, section, type TableRow, table } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { formatDateTime, plural, sanitize } from './format.ts'
 import { live, may } from './live.ts'
 import { ownerName, ownersAmong } from './owners.ts'
 import { changeDialog } from './pin-changes.ts'

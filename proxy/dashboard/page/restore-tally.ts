@@ -1,6 +1,6 @@
 /** Sums up the outcomes of a restore in constant memory. A restored request says nothing about its content, so that is counted apart. */
 import type { RestoreOutcome, TrashedRequest } from '../../../src/api/trash.ts'
-import { formatCount, plural, sanitize } from './format.ts'
+import { formatCount, plural, sanitize } from '../../../src/status/format.ts'
 
 const goneListedMax = 200
 

@@ -1,7 +1,8 @@
 /** Shows the beginning of a list that is in memory. A long one gets a search field, and a button for more. */
+
+import { formatCount } from '../../../src/status/format.ts'
 import { button } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { formatCount } from './format.ts'
 import { live } from './live.ts'
 
 interface ShortListOptions<Item> {

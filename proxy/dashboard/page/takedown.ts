@@ -1,9 +1,9 @@
 /** The Takedown page: the deny rules, and whether each peer has removed their blocks. */
 import type { DenyState, ListedDenyRule } from '../../../src/api/takedown.ts'
 import { describePeerState } from '../../../src/client/takedown-steps.ts'
+import { formatCount, formatDateTime, plural, sanitize, shortId } from '../../../src/status/format.ts'
 import { actionButton, formDialog, pageHeader, type TableRow, table, toast } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { formatCount, formatDateTime, plural, sanitize, shortId } from './format.ts'
 import { live } from './live.ts'
 import type { Page } from './page.ts'
 import { polled } from './polled.ts'

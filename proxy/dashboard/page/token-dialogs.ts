@@ -3,9 +3,9 @@
 import type { CustomerRemoval, ListedToken, MadeToken, TokenEdit } from '../../../src/api/customers.ts'
 import { type Right, rights } from '../../../src/api/rights.ts'
 import { messageOf } from '../../../src/errors.ts'
+import { dayMs, formatCount, formatDate, formatDateTime, plural, sanitize, someNames } from '../../../src/status/format.ts'
 import { asSentence, button, choice, codeBlock, field, formDialog, openDialog, select, toast, tryChange } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { dayMs, formatCount, formatDate, formatDateTime, plural, sanitize, someNames } from './format.ts'
 import { live } from './live.ts'
 import { trashHref } from './trash-filter.ts'
 

@@ -2,9 +2,9 @@
 
 import type { RestoreOptions } from '../../../src/api/trash.ts'
 import { messageOf } from '../../../src/errors.ts'
+import { formatCount, plural, sanitize } from '../../../src/status/format.ts'
 import { asSentence, button, choice, formDialog, toast, tryChange } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { formatCount, plural, sanitize } from './format.ts'
 import { live } from './live.ts'
 import { describeOwners, ownersAmong } from './owners.ts'
 import { pinLink } from './pin-links.ts'

@@ -1,8 +1,8 @@
 /** The filter of the Trash page, as it is kept in the page's address, and removals as text. */
 
 import type { TrashedRequest, TrashFilter } from '../../../src/api/trash.ts'
+import { formatDateTime, sanitize, shortId } from '../../../src/status/format.ts'
 import { tryCid } from '../../../src/text/codec.ts'
-import { formatDateTime, sanitize, shortId } from './format.ts'
 
 export interface PageFilter extends Omit<TrashFilter, 'entries'> {
   /** The name of a token with a prefix. */

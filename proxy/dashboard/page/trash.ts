@@ -1,10 +1,10 @@
 /** The Trash page: removed and expired requests, with a filter, in pages. */
 
 import type { TrashedRequest } from '../../../src/api/trash.ts'
+import { formatBytes, formatCount, formatDateTime, plural, sanitize, shortId } from '../../../src/status/format.ts'
 import type { Port } from '../../../src/types.ts'
 import { actionButton, button, field, pageHeader, skeleton, type TableRow, table } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { formatBytes, formatCount, formatDateTime, plural, sanitize, shortId } from './format.ts'
 import { live, may } from './live.ts'
 import { ownerField, ownerName } from './owners.ts'
 import type { Page } from './page.ts'

@@ -1,8 +1,8 @@
 /** What a customer uses of their limits: in the list of tokens, and on their own first page. */
 import type { CallerRights, TokenAllowance } from '../../../src/api/customers.ts'
+import { formatBytes, formatCount, formatDateTime, fraction, plural, sanitize } from '../../../src/status/format.ts'
 import { section } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { formatBytes, formatCount, formatDateTime, fraction, plural, sanitize } from './format.ts'
 
 type Usage = Partial<TokenAllowance>
 

@@ -4,11 +4,19 @@ import { z } from 'zod'
 import { alertJson, graphJson, metricJson } from '../../../src/api/json/monitoring.ts'
 import { collectionJson } from '../../../src/api/json/repositories.ts'
 import { list } from '../../../src/api/json/values.ts'
+import { ClusterError } from '../../../src/errors.ts'
 import { collectToDocument } from '../garbage.ts'
 import { graphOf } from '../graph.ts'
 import { alertsOf, metricNames, metricsOf } from '../monitoring.ts'
 import { localOptions } from '../options/filters.ts'
 import { type RestRoute, route } from '../route.ts'
+
+export const readinessPath = '/health/ready'
+
+/** Anybody may ask, so the answer has no reason. */
+export function cannotTakePins(): ClusterError {
+  return new ClusterError({ code: 'not_ready' }, 'this peer cannot take pins now')
+}
 
 export const healthRoutes: readonly RestRoute[] = [
   route({
@@ -17,6 +25,16 @@ export const healthRoutes: readonly RestRoute[] = [
     right: null,
     summary: 'shows whether the peer answers',
     answer: async () => {}
+  }),
+  route({
+    method: 'GET',
+    path: readinessPath,
+    right: null,
+    summary: 'shows whether the peer can take pins, for load balancers',
+    errors: { 503: 'the peer cannot take pins now' },
+    async answer({ canTakePins }) {
+      if (!(await canTakePins())) throw cannotTakePins()
+    }
   }),
   route({
     method: 'GET',

@@ -1,7 +1,8 @@
 /** The headline of the dashboard, for every combination of what a peer may report. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type ClusterState, headlineOf, needingAction, problemLink } from '../../../proxy/dashboard/page/headline.ts'
+import { headlineOf, problemLink } from '../../../proxy/dashboard/page/headline.ts'
+import { type ClusterState, needingAction } from '../../../src/status/summary.ts'
 import type { Overview, Problem, Shortage } from '../../../src/types.ts'
 import { changeOverview } from '../../support/overrides.ts'
 import { testCluster } from '../../support/test-cluster.ts'

@@ -25,6 +25,7 @@ async function open(api: TestCluster, settings: Settings = {}) {
       uploads: { watchDisk: async () => undefined, openPipeline: async () => undefined },
       api,
       access: api.access,
+      canTakePins: () => api.canTakePins(),
       log: silent,
       async serveHttp(given) {
         accept = given

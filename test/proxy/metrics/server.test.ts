@@ -3,12 +3,14 @@ import { test } from 'node:test'
 import { Metrics } from '../../../proxy/metrics/metrics.ts'
 import { openMetricsServer } from '../../../proxy/metrics/server.ts'
 import { ClusterError } from '../../../src/errors.ts'
+import { Tasks } from '../../../src/runtime/lifetime.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import type { Problem, Urgency } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { changeOverview, rejecting } from '../../support/overrides.ts'
 import { partsOf, testCluster } from '../../support/test-cluster.ts'
+import { until } from '../../support/until.ts'
 
 const log = openLog({ level: 'silent', name: 'test' })
 
@@ -134,4 +136,20 @@ test('there is nothing else, and a failure has a reason', async () => {
   cluster.overview = rejecting(new ClusterError({ code: 'not_ready' }, 'this peer is joining'))
   const failed = await fetch(`${url}/metrics`)
   assert.deepEqual([failed.status, await failed.text()], [500, 'this peer is joining\n'])
+})
+
+test('commits, elections, the process and workers are measured', async () => {
+  const cluster = await testCluster({ peers: 3 })
+  const { peer } = cluster.member(1)
+  const metrics = new Metrics(partsOf(peer))
+  await using tasks = new Tasks(() => {})
+  tasks.spawn(cluster.clock, { name: 'always failing', intervalMs: 1, work: () => Promise.reject(new Error('broken')) })
+  await peer.pin(testCid(1))
+  const text = await metrics.text()
+  assert.match(text, /^flotilla_leader_changes_total 0$/m)
+  const positive = ['flotilla_commit_seconds_count', 'process_resident_memory_bytes', 'flotilla_worker_runs_total{worker="reconciler"}']
+  for (const series of [...positive, 'flotilla_worker_errors_total{worker="always failing"}'])
+    assert.match(text, new RegExp(`^${series} [1-9]`, 'm'))
+  await cluster.member(0).stop()
+  await until('the election is counted', async () => /^flotilla_leader_changes_total [1-9]/m.test(await metrics.text()))
 })

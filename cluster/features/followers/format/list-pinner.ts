@@ -68,6 +68,10 @@ export class ListPinner {
     this.#next = null
   }
 
+  async owns(root: Cid): Promise<boolean> {
+    return (await this.#read()).has(root) || this.#retained().has(root)
+  }
+
   async #work(signal: AbortSignal): Promise<number | undefined> {
     try {
       await this.#reconcile({ signal })

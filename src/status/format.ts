@@ -1,6 +1,6 @@
-/** Formats numbers, sizes and times for display, in the browser's time zone. */
-import { scaledSize } from '../../../src/text/size.ts'
-import type { Transfer } from '../../../src/types.ts'
+/** Formats numbers, sizes and times for display, in the reader's time zone. */
+import { scaledSize } from '../text/size.ts'
+import type { Transfer } from '../types.ts'
 
 export const formatCount: (n: number) => string = new Intl.NumberFormat('en').format
 

@@ -1,0 +1,28 @@
+/** The count of copies, for `status` and `health`. */
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
+import { ClusterError } from '../../../src/errors.ts'
+import { counted } from '../../../src/text/counted.ts'
+import type { Shortage, ShortageKind } from '../../../src/types.ts'
+
+export async function shortageOf(client: FlotillaClient): Promise<Shortage | null> {
+  try {
+    return await client.shortage()
+  } catch (error) {
+    // The rest of the status is most needed when the peer is in trouble.
+    if (!(error instanceof ClusterError)) throw error
+    return null
+  }
+}
+
+/** One line for each kind of pins that lack copies. @param quote encloses the command that lists them */
+export function describeShortage(shortage: Shortage | null, quote = ''): readonly string[] {
+  const { short = 0, unreachable = 0, arriving = 0, neverArrived = 0 } = shortage ?? {}
+  const line = (kind: ShortageKind, pins: number, what: string) =>
+    pins === 0 ? [] : [`${counted(pins, 'pin')} ${pins === 1 ? 'has' : 'have'} ${what}: ${quote}flotilla status --shortage ${kind}${quote}`]
+  return [
+    ...line('unreachable', unreachable, 'no copy that can be reached'),
+    ...line('arriving', neverArrived, 'never arrived, because nobody has provided the content'),
+    ...line('arriving', arriving - neverArrived, 'no copy yet'),
+    ...line('short', short > unreachable + arriving ? short : 0, 'fewer copies than asked for')
+  ]
+}

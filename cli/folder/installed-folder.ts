@@ -1,0 +1,35 @@
+/** Finds the peer that runs as a service, for commands that read its configuration. */
+import { existsSync } from 'node:fs'
+import { parseEnv } from 'node:util'
+import { cannotStart } from '../../src/errors.ts'
+import { readIfExists } from '../../src/runtime/files.ts'
+import { environment, type Variables } from '../config/environment.ts'
+import { configFileOf, folderVariable, peerFolder } from '../config/file.ts'
+import { lockOwnerOf } from './lock.ts'
+
+/** Both paths are those of `flotilla.service`. */
+export const installedFolder = '/var/lib/flotilla'
+export const installedVariablesFile = '/etc/flotilla.env'
+
+/** The folder and the variables of this machine's peer: those of the service, unless the user names or runs another peer. */
+export async function localPeer(): Promise<{ readonly folder: string; readonly variables: Variables }> {
+  const own = { folder: peerFolder(), variables: environment() }
+  if (!isServiceVisible() || (await lockOwnerOf(own.folder)) !== undefined) return own
+  return { folder: installedFolder, variables: { ...(await variablesIn(installedVariablesFile)), ...own.variables } }
+}
+
+/** For commands that write to a stopped peer. The service could not open the files that root would leave in its folder. */
+export function writablePeerFolder(): string {
+  const folder = peerFolder()
+  if (existsSync(configFileOf(folder)) || !isServiceVisible()) return folder
+  throw cannotStart(`this machine's peer is a service: run the command after "sudo -u flotilla FLOTILLA_PATH=${installedFolder}"`)
+}
+
+export async function variablesIn(file: string): Promise<Variables> {
+  return parseEnv((await readIfExists(file)) ?? '')
+}
+
+/** Only root and the user of the service can look into its folder. */
+function isServiceVisible(): boolean {
+  return folderVariable(environment()) === undefined && existsSync(configFileOf(installedFolder))
+}

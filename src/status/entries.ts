@@ -1,0 +1,63 @@
+/** The problems as people read them, with one entry for each cause. Programs, metrics and notifications get every problem. */
+import type { Overview, Problem, ProblemCode } from '../types.ts'
+import { someNames } from './format.ts'
+
+const ofCopies: readonly ProblemCode[] = ['pins-lost', 'pins-unreadable', 'pins-failed']
+const outages: readonly ProblemCode[] = ['peer-unreachable', 'kubo-unreachable']
+
+/** The worst comes first. */
+export function entriesOf({ problemDetails: all = [], peers }: Overview): readonly Problem[] {
+  const causes = all.filter(problem => !all.some(other => explains(other, problem)))
+  return mergeEqual(withUnreadablePins(causes), peers)
+}
+
+/** Whether an operator is needed. The cluster repairs the other problems itself, and a failed pin may be just a client's typo. */
+export function needsAction({ urgency, code }: Problem): boolean {
+  return urgency !== 'mending' || code === 'peer-unreachable'
+}
+
+function explains(cause: Problem, effect: Problem): boolean {
+  if (effect.peers.length === 0 || !effect.peers.every(peer => cause.peers.includes(peer))) return false
+  switch (cause.code) {
+    case 'pins-lost-everywhere':
+      return ofCopies.includes(effect.code) && (effect.figures.pins ?? 0) <= (cause.figures.pins ?? 0)
+    case 'no-leader':
+      // It names the missing peers, but not why one of them had to stop.
+      return needsAction(cause) && effect.code === 'peer-unreachable' && effect.figures.has_stopped === undefined
+    case 'pins-unreadable':
+      return effect.code === 'pins-failed' && (effect.figures.pins ?? 0) <= (cause.figures.pins ?? 0)
+    case 'peer-unreachable':
+    case 'kubo-unreachable':
+    case 'kubo-cannot-pin':
+    case 'kubo-full':
+      return effect.code === 'pins-failed'
+    default:
+      return false
+  }
+}
+
+/** If one absent member makes pins unreadable, its entry says so, and takes their rank. */
+function withUnreadablePins(problems: readonly Problem[]): readonly Problem[] {
+  const pins = problems.find(({ code, peers }) => code === 'holders-unreachable' && peers.length === 1)
+  const outage = problems.find(({ code, peers }) => outages.includes(code) && peers[0] === pins?.peers[0])
+  if (pins === undefined || outage === undefined) return problems
+  const remedy = outage.code === 'kubo-unreachable' ? outage.help.slice(0, 1) : []
+  const both: Problem = { ...outage, urgency: 'act', figures: pins.figures, help: [...remedy, { text: pins.text }, ...pins.help] }
+  return problems.filter(problem => problem !== outage).map(problem => (problem === pins ? both : problem))
+}
+
+/** Merges the problems that differ only in the name with which they begin. */
+function mergeEqual(problems: readonly Problem[], peers: Overview['peers']): readonly Problem[] {
+  const nameOf = (id: string | undefined): string => peers.find(peer => peer.id === id)?.name ?? ''
+  const entries = new Map<string | Problem, Problem>()
+  for (const problem of problems) {
+    const name = nameOf(problem.peers[0])
+    const rest = problem.text.slice(name.length)
+    const isOfOnePeer = problem.peers.length === 1 && problem.text.startsWith(`${name}: `)
+    const key = isOfOnePeer ? JSON.stringify([problem.code, problem.urgency, rest, problem.help]) : problem
+    const first = entries.get(key)
+    const all = [...(first?.peers ?? []), ...problem.peers]
+    entries.set(key, first ? { ...first, peers: all, text: `On each of ${someNames(all.map(nameOf).sort())}${rest}` } : problem)
+  }
+  return [...entries.values()]
+}
