@@ -146,7 +146,7 @@ function unreachablePeers(peers: Peers, observed: Observed, restoring: Report['r
   const isBareMajority = voters.filter(({ role }) => role !== 'unreachable').length === Math.floor(voters.length / 2) + 1
   return peers.flatMap(({ id, name, role, silentMs, isVoter }) => {
     if (role !== 'unreachable') return []
-    const silence = silentMs > 0 ? ` for ${Math.round(silentMs / 1_000)} s` : ''
+    const silence = silentMs >= 1_000 ? ` for ${Math.floor(silentMs / 1_000)} s` : ''
     const end = observed.known(id)?.report.end
     const reason = end ? `, because it had to stop: ${end}` : ''
     const { urgency, figures, advice } = repinningOf(id, observed, restoring)

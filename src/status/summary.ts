@@ -81,6 +81,10 @@ function summarize(state: ClusterState): Draft {
   }
   if (short > 0) return { title: `${plural(short, 'pin has', 'pins have')} too few copies for now.`, sentences: [readable] }
   if (!hasAllCopies(shortage, overview)) return { title: 'The copies are being counted.', sentences: [readable] }
+  return summarizeComplete(state)
+}
+
+function summarizeComplete({ overview, listsAllProblems }: ClusterState): Draft {
   const all =
     overview.pins === 0 ? 'There are no pins yet.' : `${plural(overview.pins, 'pin')}, and every one has the copies you asked for.`
   if (overview.problems.length > 0)

@@ -2,22 +2,30 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { stripVTControlCharacters } from 'node:util'
+import { setSetting } from '../../cli/up/local-kubo.ts'
+import { syncChoiceKey } from '../../src/kubo/datastore.ts'
 import { damageBlock } from '../support/block-files.ts'
 import { answeredOnTerminal, runner } from '../support/command.ts'
-import { useDefaultSettings } from '../support/kubo.ts'
+import { type KuboConfig, useDefaultSettings } from '../support/kubo.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+function configure(config: KuboConfig) {
+  useDefaultSettings(config)
+  setSetting(config, 'Datastore.StorageMax', '10GB')
+  setSetting(config, syncChoiceKey, undefined)
+}
+
 test('each state begins with its headline, has one entry for its cause, and fits', async t => {
-  await using world = await KuboWorld.open({ peers: 3, configure: useDefaultSettings })
+  await using world = await KuboWorld.open({ peers: 3, configure })
   const { client, rest } = world.peer(0)
   const screen = async (command: string, awaited: RegExp) => {
     const text = await until(
       `${command} shows ${awaited}`,
       async () => {
         const seen = stripVTControlCharacters(await answeredOnTerminal(rest, `stty cols 80 rows 24; flotilla ${command}`, ''))
-        return awaited.test(seen.replace(/\s+/g, ' ')) && seen
+        return awaited.test(seen.replace(/\s+/g, ' ')) ? seen : undefined
       },
       60_000
     )
@@ -30,7 +38,7 @@ test('each state begins with its headline, has one entry for its cause, and fits
   const [cid = assert.fail()] = await world.content(1)
   await client.pin(cid)
   await collect(client.follow(cid, { until: 'all' }))
-  await screen('status', /^All is well\..*pieces of advice/)
+  await screen('status', /^All is well\..* 5 pieces of advice/)
   await screen('health', /^All is well\..*Advice for the Kubo of peer-0, peer-1, peer-2 > .* Notes - .*exit 0/)
   assert.equal((await runner(rest)('health')).out, '')
 

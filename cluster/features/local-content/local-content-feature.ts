@@ -12,7 +12,6 @@ import { reportSection } from '../../health/report-section.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
 import type { FollowersFeature } from '../followers/followers-feature.ts'
-import { nameTable } from '../names/name-table.ts'
 
 const shape = z.object({ mfs: z.number(), pins: z.number(), keys: z.number(), kubo: z.string() })
 const section = reportSection('localContent', shape)
@@ -31,7 +30,7 @@ export function buildLocalContent(core: Core, followers: Pick<FollowersFeature, 
 
   const countMfs = async (signal: AbortSignal): Promise<number> => Number(await isLocal(await kubo.localBlocks.mfsRoot({ signal })))
   const countKeys = async (signal: AbortSignal): Promise<number> =>
-    (await kubo.keyLabels({ signal })).filter(label => label !== 'self' && !pinset.table(nameTable).byLabel(label)).length
+    (await kubo.keyLabels({ signal })).filter(label => label !== 'self').length
   const countPins = async (signal: AbortSignal): Promise<number> => {
     let count = 0
     for await (const pin of tracker.manualPins(signal)) {
@@ -78,7 +77,11 @@ function notesOf({ answering, reportOf }: HealthView): readonly string[] {
   const sentences = [
     ...sentence('mfs', 'Files in MFS', '"flotilla pin add $(ipfs files stat --hash /)", after each change'),
     ...sentence('pins', pins, `"flotilla state import --keep-existing --from ${source}"`),
-    ...sentence('keys', counted(total('keys'), 'IPNS key'), '"ipfs key export KEY", then "flotilla name import KEY KEY.key"')
+    ...sentence(
+      'keys',
+      counted(total('keys'), 'IPNS key'),
+      '"ipfs key export KEY", "ipfs key rm KEY", then "flotilla name import KEY KEY.key"'
+    )
   ]
   return sentences.length === 0
     ? []

@@ -23,6 +23,9 @@ interface ResponseWriterParts {
   readonly onEnd: (mustClose: boolean) => void
 }
 
+/** HAProxy drops the chunks that it reads together with a broken one, and the last of them has the error message. */
+const breakDelayMs = 200
+
 export class ResponseWriter {
   readonly #parts: ResponseWriterParts
   #state: 'none' | 'chunked' | 'until the end' | 'over' = 'none'
@@ -122,12 +125,17 @@ export class ResponseWriter {
     if (this.#state === 'over') return
     const { client } = this.#parts
     const looksFinished = this.#state !== 'chunked'
-    if (!looksFinished && !this.isOver) client.write(brokenChunk)
+    const isOpen = !this.isOver
     this.#state = 'over'
     this.#onOver?.()
     const end = () => this.#parts.onEnd(true)
     if (looksFinished && !client.destroyed) resetLater(client, end)
-    else end()
+    else if (!isOpen) end()
+    else
+      setTimeout(() => {
+        if (client.writable) client.write(brokenChunk)
+        end()
+      }, breakDelayMs)
   }
 
   #writeHead(status: number, headers: readonly Header[], framing: string): void {

@@ -143,7 +143,7 @@ test('commits, elections, the process and workers are measured', async () => {
   const { peer } = cluster.member(1)
   const metrics = new Metrics(partsOf(peer))
   await using tasks = new Tasks(() => {})
-  tasks.spawn(cluster.clock, { name: 'always failing', intervalMs: 1, work: () => Promise.reject(new Error('broken')) })
+  tasks.spawn(cluster.clock, { name: 'always failing', intervalMs: 1, work: () => assert.fail('broken') })
   await peer.pin(testCid(1))
   const text = await metrics.text()
   assert.match(text, /^flotilla_leader_changes_total 0$/m)
