@@ -1,5 +1,5 @@
 /**
- * `npm run bench:add`: what an upload costs through `POST /add` of the REST API, beside the same upload through the IPFS proxy: processor time of the peer alone,
+ * `npm run bench -- add`: what an upload costs through `POST /add` of the REST API, beside the same upload through the IPFS proxy: processor time of the peer alone,
  * and together with its Kubo, which works on it in both cases; and how much memory the peer took on. One peer and one Kubo, by turns, each time with new content.
  * A figure is the median of the rounds, the ratio the median of the rounds' ratios.
  *

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:backup-get`: `flotilla backup get` beside `restic restore`, by turns, from folders. A real Kubo and a peer make the backup,
+ * `npm run bench -- backup-get`: `flotilla backup get` beside `restic restore`, by turns, from folders. A real Kubo and a peer make the backup,
  * and are stopped before it is read. Each run has an empty home, so no cache; its time includes the program's start, and its result is compared
  * with the original.
  *

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:backup`: `flotilla backup create` beside `ipfs dag export` to a file, from one real Kubo behind one peer, by turns. Large and
+ * `npm run bench -- backup`: `flotilla backup create` beside `ipfs dag export` to a file, from one real Kubo behind one peer, by turns. Large and
  * small blocks go to a folder and to S3. Then a pin with ten times the small blocks shows that time is linear and memory bounded.
  * Times include the start of each program.
  *

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:block-index`: a daemon builds the block index of one large pin in a real Kubo. It shows the time, the bytes on disk, the
+ * `npm run bench -- block-index`: a daemon builds the block index of one large pin in a real Kubo. It shows the time, the bytes on disk, the
  * daemon's memory on the way, commits beside the build, lookups through the gateway, and how soon the blocks are refused after an unpin.
  *
  * Environment: KUBO_BIN; BLOCKS (default 1000000); FOLDER, which keeps the filled repositories for the next run.

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:copies [CASE…]`: how long content takes from one Kubo into the others, through flotilla, through ipfs-cluster, and by plain
+ * `npm run bench -- copies [CASE…]`: how long content takes from one Kubo into the others, through flotilla, through ipfs-cluster, and by plain
  * `pin add` (ten at a time, as both do). All three use the same Kubos, which are emptied in between. Far means 80 ms between the Kubos,
  * and between the peers. Kubos have their default Bitswap settings, except in the case `tuned-file`.
  *

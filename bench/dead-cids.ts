@@ -1,5 +1,5 @@
 /**
- * `npm run bench:dead-cids`: how long the good pins of an imported list take to get three copies if other CIDs of the list exist nowhere,
+ * `npm run bench -- dead-cids`: how long the good pins of an imported list take to get three copies if other CIDs of the list exist nowhere,
  * beside a list of only the same number of good pins. Each list gets a new cluster, whose first Kubo has the content without pins.
  *
  * Environment: KUBO_BIN; PINS of the mixed list (default 2000); DEAD, their share (default 0.1); NAMED=1 gives the pins names, so that Kubo

@@ -2,7 +2,7 @@
  * What many pins cost with etcd: their import, a newcomer, and a peer that comes back after a compaction. Both read all pins while a client of another peer
  * goes on pinning. Three members of etcd with their default quota. There are no Kubos: pins are agreed, and wait.
  *
- *     node bench/etcd-catching-up.ts 1000000
+ *     npm run bench -- etcd-catching-up 1000000
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { testCid } from '../test/support/cids.ts'

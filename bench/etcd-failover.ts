@@ -1,5 +1,5 @@
 /**
- * `npm run bench:etcd-failover`: for how long pinning pauses if one of three members of etcd fails. A client pins through each of three peers, one pin
+ * `npm run bench -- etcd-failover`: for how long pinning pauses if one of three members of etcd fails. A client pins through each of three peers, one pin
  * after the other, while each member in turn is cut off from the others, frozen, or out of reach of the peers. Then new peers start with a learner
  * among their endpoints. There are no Kubos: pins are agreed, and wait. Exits with 1 if a pause is longer than 5 s, or a pin fails or is missing.
  *

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:etcd`: pins a second by 64 clients of one peer that agrees by etcd, beside plain puts of 64 clients into the same three members of etcd. They take
+ * `npm run bench -- etcd`: pins a second by 64 clients of one peer that agrees by etcd, beside plain puts of 64 clients into the same three members of etcd. They take
  * turns, and the ratio is the median of the rounds' ratios. There are no Kubos: pins are agreed, and wait.
  *
  * Environment: ANCHORS, a folder with `etcdload`; CLIENTS (default 64); SECONDS a turn (default 5); ROUNDS (default 5).

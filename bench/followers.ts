@@ -3,7 +3,7 @@
  * between two decisions of a follower, in life an hour or less. Prints a line for each round: followers, the fewest copies of a pin, pins without a copy, how
  * full the followers are, and what they fetched.
  *
- *     node bench/followers.ts --followers 10000 --pins 1000000 --copies 4 --rounds 60 --plot docs/followers.svg
+ *     npm run bench -- followers --followers 10000 --pins 1000000 --copies 4 --rounds 60 --plot docs/followers.svg
  *
  * It needs no Kubo and no network. Time and memory grow with followers × pins that each holds: ten thousand and a million take minutes.
  */

@@ -2,7 +2,7 @@
  * Downloads from a gateway on loopback, as cheaply as Node can: the bytes are counted, not parsed. Prints `running` once every client has a
  * response, and at the end a line of JSON.
  *
- * node bench/gateway-load.ts PORT PATH CLIENTS SECONDS
+ * npm run bench -- gateway-load PORT PATH CLIENTS SECONDS
  */
 import { connect } from 'node:net'
 

@@ -1,5 +1,5 @@
 /**
- * The case `site` of `bench:gateway`: requests a second for 200 files of 10 kB, by domain and with `pinned_only`, beside the holder's Kubo.
+ * The case `site` of `npm run bench -- gateway`: requests a second for 200 files of 10 kB, by domain and with `pinned_only`, beside the holder's Kubo.
  * The load comes from wrk, because a client in Node would take more processor time than the gateway.
  */
 import { execFile, spawnSync } from 'node:child_process'

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:gateway`: the gateway through a holder and through a peer that holds nothing, beside nginx in front of the holder's Kubo, in
+ * `npm run bench -- gateway`: the gateway through a holder and through a peer that holds nothing, beside nginx in front of the holder's Kubo, in
  * one run. All take turns, round after round; a ratio is the median of the rounds' ratios. The peer that holds nothing is the leader.
  *
  * Environment: KUBO_BIN; CASES, some of `site,throughput,first-byte,commits,carrier,failover` (default all); ROUNDS (default 5); SCALE, by which

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:joining`: peers join a cluster one after the other, with Raft up to nine, and with three members of etcd up to thirty. For each size:
+ * `npm run bench -- joining`: peers join a cluster one after the other, with Raft up to nine, and with three members of etcd up to thirty. For each size:
  * the longest time from the start of a process until a client of that peer has pinned something, the memory of a peer, and its processor time at rest
  * and while pins change. There are no Kubos: pins are agreed, and wait.
  *

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:links [CASE[:FAULT]…]`, as root: the time from the start of an upload until all copies exist, on limited links. A client
+ * `npm run bench -- links [CASE[:FAULT]…]`, as root: the time from the start of an upload until all copies exist, on limited links. A client
  * calls member 1. Kubos have the recommended settings, and sync each block. It exits with 1 if a call fails or a copy is missing.
  *
  * Cases (default: all): `file`; `folder` of files of 200 KiB; `cidv1`; `car`; `local`, with the client on member 1; `changed`, likewise,
@@ -12,7 +12,7 @@
  * Environment: MEMBERS (default 3); MBIT of each link (100; 0 is unlimited); MIB of content (240); ROUND_TRIP_MS (0); REPLICATION (-1);
  * SYSTEMS, separated by commas: kubo, ipfs-cluster, flotilla, or the path of another checkout; VICTIM, a member from 2 on (default: the one
  * that has sent the most); SMALL=1 makes small uploads meanwhile; LIMIT of each wait in seconds (600); LOGS, a folder for the peers' logs;
- * TMPDIR (/var/tmp); KUBO_BIN; ANCHORS, the folder with ipfs-cluster. Peers get the CLUSTER_ variables.
+ * CHART, an SVG file for the case `file`; TMPDIR (/var/tmp); KUBO_BIN; ANCHORS, the folder with ipfs-cluster. Peers get the CLUSTER_ variables.
  */
 import { randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
@@ -23,6 +23,7 @@ import { until } from '../test/support/until.ts'
 import { baselines, type Case, commandOf, faults, prepare } from './links-cases.ts'
 import { flotillaOf, Member } from './links-member.ts'
 import { Host, isolate } from './links-network.ts'
+import { type Bar, barChart } from './plot.ts'
 import { cpuMs, memoryMiB, settled } from './processes.ts'
 
 interface Row {
@@ -56,6 +57,7 @@ if (withoutIpfsCluster && !process.env.SYSTEMS) console.log(withoutIpfsCluster)
 const hosts: Host[] = []
 while (hosts.length < memberCount) hosts.push(await Host.open(hosts.length + 1, { mbit, roundTripMs }))
 const client = await Host.open(memberCount + 1, { mbit, roundTripMs })
+const bars: Bar[] = []
 const oneKuboMs = new Map<Case, number>()
 
 console.log(
@@ -77,6 +79,7 @@ for (const system of systems.filter(system => system !== 'kubo')) {
   if (disk) await runCluster(system, disk)
   if (memory) await runCluster(system, memory)
 }
+if (process.env.CHART) writeFileSync(process.env.CHART, barChart(`Time until all copies of ${mib} MiB exist, at ${mbit} Mbit/s`, bars))
 
 async function runCluster(system: string, rows: readonly Row[]): Promise<void> {
   await using opened = new AsyncDisposableStack()
@@ -147,6 +150,11 @@ async function measure(cluster: Cluster, { name, fault }: Row): Promise<void> {
   if (reads.includes(false)) fail(new Error('a copy does not read back'))
 
   if (system === 'kubo' && copiesMs) oneKuboMs.set(name, copiesMs)
+  if (name === 'file' && !fault && copiesMs)
+    bars.push({
+      label: system === 'kubo' ? 'one Kubo, 1 copy' : `${basename(system)}, ${holders.length} copies`,
+      seconds: copiesMs / 1_000
+    })
   const ratio = system === 'kubo' ? 1 : Number(copiesMs) / Number(oneKuboMs.get(baselines[name]))
   const list = (key: keyof Usage, digits: number) => used.map(usage => figure(usage[key], digits)).join(' ')
   const times = [seconds(returnedMs), seconds(copiesMs), figure(ratio, 2)]

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:lookups`: pins of content outside the cluster, if a provider lookup takes 3 s, and a fruitless one 10 s. A router on loopback
+ * `npm run bench -- lookups`: pins of content outside the cluster, if a provider lookup takes 3 s, and a fruitless one 10 s. A router on loopback
  * stands in for the DHT. Bitswap's broadcasts are off, so each pin needs a lookup, as if each had another provider. The three cases mostly
  * wait, so they run at the same time.
  *

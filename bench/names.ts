@@ -1,5 +1,5 @@
 /**
- * `npm run bench:names`: the processor time of a peer at rest with many names, beside that of a peer with the same pins and no names. Both
+ * `npm run bench -- names`: the processor time of a peer at rest with many names, beside that of a peer with the same pins and no names. Both
  * clusters have three peers, whose Kubos form a DHT, and they are measured at the same time. The routine puts of the records are spread evenly
  * over four hours, so each round has its share of them.
  *

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:one-client -- [COMMIT]`: what a pin costs when one client pins one CID after another, beside ipfs-cluster and an earlier
+ * `npm run bench -- one-client [COMMIT]`: what a pin costs when one client pins one CID after another, beside ipfs-cluster and an earlier
  * commit. Each system has three peers and three Kubos with the same settings. They take turns, and a turn lasts until the Kubos have caught up.
  *
  * Environment: KUBO_BIN; TABLE, `rates` (default) or `counts`; PORTS (default rest,proxy); ROUNDS (default 3); PINS a turn (default 200);

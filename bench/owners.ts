@@ -1,5 +1,5 @@
 /**
- * `npm run bench:owners [-- COMMIT]`: latency of a page of one owner among many, and the rates of pins and unpins beside an earlier commit in
+ * `npm run bench -- owners [COMMIT]`: latency of a page of one owner among many, and the rates of pins and unpins beside an earlier commit in
  * the same run: three peers each. All tokens share one more pin, their newest. The Kubos are stopped, so pins are agreed, and wait.
  *
  * Neither side gains from the order: both clusters are started anew after the fill, they take turns, and each measurement begins when all

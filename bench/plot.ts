@@ -25,6 +25,29 @@ export const style = `
     .line { stroke: #4493f8 } .dot { fill: #4493f8 } .bar { stroke: #f0883e } .word { fill: #f0883e }
   }`
 
+export interface Bar {
+  readonly label: string
+  readonly seconds: number
+}
+
+/** Horizontal bars from 0. The last one is highlighted. */
+export function barChart(title: string, bars: readonly Bar[]): string {
+  const longest = Math.max(...bars.map(({ seconds }) => seconds))
+  const rows = bars.map(({ label, seconds }, at) => {
+    const length = Math.round((320 * seconds) / longest)
+    return `<g transform="translate(170 ${42 + 28 * at})"><text x="-10" y="14" text-anchor="end">${escaped(label)}</text>
+<rect class="${at === bars.length - 1 ? 'dot' : 'faint'}" width="${length}" height="20" rx="2"/><text x="${length + 8}" y="14">${seconds.toFixed(0)} s</text></g>`
+  })
+  return `<svg xmlns="http://www.w3.org/2000/svg" width="550" height="${48 + 28 * bars.length}" role="img">
+<title>${escaped(title)}</title>
+<style>${style}
+</style>
+<rect class="paper" width="100%" height="100%"/><text class="title" x="12" y="24">${escaped(title)}</text>
+${rows.join('\n')}
+</svg>
+`
+}
+
 /** @param sizes ascending; the axis along is logarithmic, those upwards begin at 0 */
 export function plot(sizes: readonly number[], charts: readonly Series[]): string {
   const rows = Math.ceil(charts.length / columns)

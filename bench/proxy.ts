@@ -1,5 +1,5 @@
 /**
- * `npm run bench:proxy [-- COMMIT]`, with an earlier commit as one more proxy. `bench:versions` compares the rate of pins with that commit.
+ * `npm run bench -- proxy [COMMIT]`, with an earlier commit as one more proxy.
  *
  * What the IPFS proxy costs: processor time (from /proc, the proxy alone on a core) of small calls, downloads, uploads and lists, added latency, memory;
  * beside nginx, the Go ipfs-cluster proxy and Kubo without a proxy, in front of one real Kubo in one run. Everybody does the same work in turns, round

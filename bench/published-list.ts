@@ -3,7 +3,7 @@
  * and Kubos are real, on loopback, with the intervals that people have. The content is in the CIDs, and the Kubo that should hold it is stopped, because to
  * pin a million would take longer than all the rest.
  *
- *     node bench/published-list.ts 1000000
+ *     npm run bench -- published-list 1000000
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inline } from '../test/support/cids.ts'

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:rest -- COMMIT`: processor time of a cluster in which nothing happens, and how long no pin is agreed after its leader is killed or
+ * `npm run bench -- rest COMMIT`: processor time of a cluster in which nothing happens, and how long no pin is agreed after its leader is killed or
  * freezes, beside an earlier commit. Three peers each, at the same time on this machine.
  *
  * Environment: KUBO_BIN; SECONDS_AT_REST (default 60); ROUNDS of each fault (default 5).
@@ -21,7 +21,7 @@ const stepMs = 20
 
 const [commit] = process.argv.slice(2)
 if (commit === undefined) {
-  console.error('Name the commit to compare with: npm run bench:rest -- COMMIT')
+  console.error('Name the commit to compare with: npm run bench -- rest COMMIT')
   process.exit(2)
 }
 

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:restoring`: what becomes of the copies of a peer with 10,000 pins that dies, that comes back half-way, and that comes and goes. In simulated time
+ * `npm run bench -- restoring`: what becomes of the copies of a peer with 10,000 pins that dies, that comes back half-way, and that comes and goes. In simulated time
  * (`test/support/placement-world.ts`), with the real tracker, placement and return of copies; a Kubo takes two seconds for a pin.
  *
  * Environment: PINS of that peer (default 10000); OUT, a file that gets the plot (default docs/restoring.svg).

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:scrub [versions] [blocks] [pins]`: a daemon scrubs a real Kubo with default settings, at full speed. It shows the bytes
+ * `npm run bench -- scrub [versions] [blocks] [pins]`: a daemon scrubs a real Kubo with default settings, at full speed. It shows the bytes
  * read, the daemon's memory, and the time beside `ipfs repo verify`. The blocks are in the page cache.
  *
  * Environment: KUBO_BIN; MIB (default 1024) and VERSIONS (100) of a tree; BLOCKS of one pin (1000000); PINS of one block (5000).

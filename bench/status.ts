@@ -1,5 +1,5 @@
 /**
- * `npm run bench:status [-- COMMIT]`: latency of statuses, beside Go ipfs-cluster and an earlier commit on the same machine: three peers each, with many pins in
+ * `npm run bench -- status [COMMIT]`: latency of statuses, beside Go ipfs-cluster and an earlier commit on the same machine: three peers each, with many pins in
  * all three Kubos and some that fail. Then one peer of flotilla is frozen, and the list is asked for again.
  *
  * Environment: KUBO_BIN; ANCHORS, a folder with ipfs-cluster-service; SCRIPTS, one with kubos and gocluster, without which Go is left out; PINS (default

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:stored [rest] [commands] [restart] [scrub] [refill]`: what three peers and their running Kubos cost by the number of
+ * `npm run bench -- stored [rest] [commands] [restart] [scrub] [refill]`: what three peers and their running Kubos cost by the number of
  * pins. Each pin is a stored block of 1 KiB, and 1 % are dead. It ends with the table for `docs/measurements.md`. Linux only.
  *
  * Environment: KUBO_BIN; SIZES (default 20000,200000); PREPARED, a folder that keeps the prepared clusters between runs; BASE_PORT

@@ -111,8 +111,3 @@ export function messageOf(error: unknown): string {
 export function reasonOf(error: unknown, reasons: Readonly<Record<string, string>>): string {
   return reasons[String((error as NodeJS.ErrnoException).code)] ?? messageOf(error)
 }
-
-/** For the `default` of a switch over a closed set: it does not compile until every member has a case. */
-export function unreachable(value: never): never {
-  throw new Error(`unreachable: ${JSON.stringify(value)}`)
-}

@@ -90,7 +90,15 @@ spawnSync(process.execPath, ['cli/bundle.js'], { cwd: root, stdio: 'inherit' })
 const kubo = await ensureKubo({ say: line => console.log(line) })
 const checks = parts
   .filter(part => named.length === 0 || named.includes(part))
-  .flatMap(part => checksOf[part]().map(check => ({ ...check, isExclusive: timedParts.includes(part), limitMs: checkMs })))
+  .flatMap(part =>
+    checksOf[part]().map(
+      (check): Check => ({
+        ...check,
+        phase: timedParts.includes(part) ? 'exclusive' : part === 'properties' ? 'spare' : 'busy',
+        limitMs: checkMs
+      })
+    )
+  )
 console.log(`Seed ${seed}, ${checks.length} checks. Each is printed as the command that repeats it.`)
 const hasPassed = await runChecks(checks, { limitMs: 4 * 3_600_000, untested })
 console.log(`The seed was ${seed}`)

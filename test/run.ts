@@ -1,7 +1,7 @@
 /**
  * `npm test`: types, lint, import rules, unit tests, and a smoke test, on real Kubos if there are any. `npm run test:all`: all tests. With
  * glob patterns as arguments: only those files. `--build` first builds the optional programs, whose tests are otherwise skipped unless they
- * are cached. `--coverage` reports which lines the tests have run.
+ * are cached. `--part` runs one part of all tests. `--coverage` reports which lines the tests have run.
  */
 import { spawnSync } from 'node:child_process'
 import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync, statfsSync } from 'node:fs'
@@ -25,6 +25,7 @@ const { values: flags, positionals: patterns } = parseArgs({
   options: {
     all: { type: 'boolean', default: false },
     build: { type: 'boolean', default: false },
+    part: { type: 'string' },
     coverage: { type: 'boolean', default: false }
   },
   allowPositionals: true
@@ -53,6 +54,17 @@ const slow = [
   // Hundreds of steps on whole peers.
   'test/model/**',
   'test/cluster/features/names/names.test.ts'
+]
+/** These run real daemons or a browser. In a run of all tests they come last, and get processor time to spare. */
+const withDaemons = [
+  'test/e2e/**',
+  'test/cli/*.test.ts',
+  'test/cli/{install,state,up}/**',
+  'test/docs/{backup-unit,client,https,import,operations,serving,sites}.test.ts',
+  'test/{docker-entrypoint,package}.test.ts',
+  'test/proxy/dashboard/**',
+  'test/cluster/consensus/{etcd/**,promises.test.ts}',
+  'test/model/etcd.test.ts'
 ]
 /** The order of starts. Long groups, and tests that mostly wait, come first: those that only compute fill the processors at the end. */
 const order = [
@@ -103,6 +115,10 @@ const staticChecks: Check[] = [
     ? { name: 'lint', command: bin('biome'), args: ['check', '.'] }
     : { name: 'lint of changed files', command: process.execPath, args: ['test/support/lint-changed.ts'] }
 ]
+const packageChecks: Check[] = [
+  { name: 'unused code', command: bin('knip'), args: ['--no-progress'] },
+  { name: 'lint of the package', command: bin('publint'), args: ['--strict'] }
+]
 const fewSeeds: Check = {
   name: 'simulation, seeds 1..5',
   command: process.execPath,
@@ -125,7 +141,7 @@ const downloadMs = 180_000
 const kuboAdvice = 'put "ipfs" on PATH, name it by KUBO_BIN, or install Go and run "npm run test:all", which compiles it'
 const kubo = await getKubo().catch(error => exitWith(messageOf(error)))
 const needsKubo = files.find(file => file.startsWith('test/e2e/') && file !== smokeTest)
-if (kubo === undefined && needsKubo !== undefined) exitWith(`${needsKubo} needs Kubo: ${kuboAdvice}`)
+if (kubo === undefined && needsKubo !== undefined && flags.part !== 'static') exitWith(`${needsKubo} needs Kubo: ${kuboAdvice}`)
 const tests = files.map(file => {
   const source = readFileSync(resolve(root, file), 'utf8')
   const after = programs.filter(({ usedBy }) => usedBy.test(source)).map(({ name }) => `build of ${name}`)
@@ -141,6 +157,7 @@ function groupOf(file: string): string | undefined {
 
 /** The Kubo of this machine, or else a download, as for `npm start`. A run of all tests compiles one instead, and fails without one. */
 async function getKubo(): Promise<string | undefined> {
+  if (flags.part === 'static') return undefined
   if (flags.all) return ensureKubo({ say: line => console.log(line) })
   const found = await findKubo()
   if (found !== undefined) return found
@@ -189,15 +206,29 @@ function recordCoverage(): string {
   return folder
 }
 
+const isOnlyTests = patterns.length > 0 || flags.coverage
+
+function checksOfParts(): readonly Check[] {
+  const parts: Readonly<Record<string, readonly Check[]>> = {
+    static: isOnlyTests ? [] : [...staticChecks, ...packageChecks],
+    deterministic: tests.filter(({ name }) => !matches(name, withDaemons)),
+    daemons: tests.filter(({ name }) => matches(name, withDaemons)).map(check => ({ ...check, phase: 'spare' }))
+  }
+  if (flags.part === undefined) return Object.values(parts).flat()
+  return parts[flags.part] ?? exitWith(`--part takes one of ${Object.keys(parts).join(', ')}`)
+}
+
 const recordings = flags.coverage ? recordCoverage() : undefined
 useMemoryForTemporaryFiles()
-const others = patterns.length > 0 || flags.coverage ? [] : flags.all ? staticChecks : [...staticChecks, fewSeeds]
+const checks = flags.all ? checksOfParts() : [...(isOnlyTests ? [] : [...staticChecks, fewSeeds]), ...tests]
 const untested = [
   ...(flags.all ? ['the Docker image is not built, and no container is started: the tests use no container engine'] : []),
-  ...(kubo === undefined && files.includes(smokeTest) ? [`the smoke test ran on the built-in node. To test on Kubo, ${kuboAdvice}`] : [])
+  ...(kubo === undefined && !flags.all && files.includes(smokeTest)
+    ? [`the smoke test ran on the built-in node. To test on Kubo, ${kuboAdvice}`]
+    : [])
 ]
-const hasPassed = await runChecks([...(flags.build ? builds : []), ...(flags.all ? [...tests, ...others] : [...others, ...tests])], {
-  limitMs: 4_200_000,
+const hasPassed = await runChecks([...(flags.build ? builds : []), ...checks], {
+  limitMs: 4_800_000,
   untested
 })
 if (recordings !== undefined) reportCoverage({ root, recordings })

@@ -13,7 +13,32 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  quick:
+    name: ${{ matrix.name }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { name: types and lint, os: ubuntu-24.04, command: npm run test:all -- --part static }
+          - { name: npm test on macOS, os: macos-15, command: npm test }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+          cache: npm
+      - run: npm ci
+      - run: ${{ matrix.command }}
+
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [deterministic, daemons]
     runs-on: ubuntu-24.04
     # Without a cache, the run also compiles Kubo, ipfs-cluster and RocksDB.
     timeout-minutes: 90
@@ -50,9 +75,9 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ~/.cache/flotilla
-          key: ubuntu-24.04-${{ hashFiles('.ci/run', 'package.json', 'cli/up/kubo/*.ts', 'test/support/*-programs.ts', 'test/support/releases.ts') }}
+          key: ubuntu-24.04-${{ matrix.part }}-${{ hashFiles('.ci/run', 'package.json', 'cli/up/kubo/*.ts', 'test/support/*-programs.ts', 'test/support/releases.ts') }}
 
-      - run: .ci/run
+      - run: .ci/run --part ${{ matrix.part }}
         env:
           # The RocksDB binding is no longer maintained, so it gets the compiler of the Docker image.
           CC: gcc-12

@@ -145,11 +145,17 @@ export const publicOrigin: Kind<string> = {
 }
 
 /** Metrics and tags, whose names may have blanks. */
-export const placements: Kind<readonly string[]> = bracketed(
-  list('a list of texts', item => item.trim(), {
-    between: /\s*[,\r\n]\s*|[\s;]+(?=["']?(?:tag:|(?:freespace|reposize|pinqueue|numpin)\b))/
-  })
-)
+export const placements: Kind<readonly string[]> = {
+  ...bracketed(
+    list('a list of texts', item => item.trim(), {
+      between: /\s*[,\r\n]\s*|[\s;]+(?=["']?(?:tag:|(?:freespace|reposize|pinqueue|numpin)\b))/
+    })
+  ),
+  doubt: values => {
+    const wrong = values.find(value => !/^(tag:.+|freespace|reposize|pinqueue|numpin)$/.test(value))
+    return wrong === undefined ? undefined : `${shown(wrong)}, which has no effect: a tag is written like tag:region`
+  }
+}
 
 /**
  * Addresses between peers. Other transports (QUIC, WebSocket) are accepted and ignored, because generated files of ipfs-cluster contain

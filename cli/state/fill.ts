@@ -2,8 +2,8 @@
  * Brings pins into a cluster together with their content, for a restore or a rescue. Batch by batch, the blocks go into one Kubo, and only
  * then is the pin made, with that peer among its holders. So no Kubo searches the network for content that is still to come.
  *
- * Until it is pinned, a garbage collection may take the content. Kubo is the judge: it pins only what is whole. If it does not get on, the
- * content is walked again.
+ * Until it is pinned, a garbage collection may take the content. Kubo pins only complete content, so if its pin stalls, the blocks
+ * are sent again.
  */
 import { hash } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
@@ -16,7 +16,7 @@ import { ClusterError, ignoreNotPinned, isFault, messageOf } from '../../src/err
 import { requestsOf } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { inParallel } from '../../src/runtime/pool.ts'
 import type { Cid, PeerHealth, PeerId, PeerStatus, Pin } from '../../src/types.ts'
 import { copiesOf } from './copies.ts'
@@ -94,7 +94,7 @@ export async function* fillCluster(
   options: FillOptions
 ): AsyncGenerator<Filled> {
   const { clock = ownClock } = options
-  using limit = new Limit([options.signal])
+  using limit = new AbortScope([options.signal])
   const filler = new Filler(cluster, { ...options, clock, signal: limit.signal })
   let size = firstBatchPins
   const sizedBatches = async function* () {

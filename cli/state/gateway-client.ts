@@ -3,7 +3,7 @@ import { setTimeout } from 'node:timers/promises'
 import { emptyCid } from '../../src/blocks/cids.ts'
 import { ClusterError, invalid, messageOf, tryParse } from '../../src/errors.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { Watchdog } from '../../src/runtime/watchdog.ts'
 import { authorizationOf } from '../../src/secret.ts'
 import { requireEscapedLogin } from '../../src/text/address.ts'
@@ -181,7 +181,7 @@ export class GatewayClient implements AsyncDisposable {
   async #request(url: URL, headers: Record<string, string>, signal: AbortSignal | undefined): Promise<GatewayAnswer> {
     const { timeoutMs } = this.#options
     using opened = new DisposableStack()
-    const limit = opened.use(new Limit([signal]))
+    const limit = opened.use(new AbortScope([signal]))
     const silence = () => limit.abort(new ClusterError({ code: 'timeout' }, `no answer for ${timeoutMs / 1_000} s`))
     const watchdog = opened.use(new Watchdog(this.#clock, timeoutMs, silence))
     const path = `${url.pathname}${url.search}`

@@ -168,7 +168,7 @@ function sourceOf({ path, file = path, from }: ImportCall): Promise<ImportSource
 function printWarnings(notes: SourceNotes): void {
   const { pins, indirect, expired, expiredFirst, unusedColumns = [], unknownFields, unpinnedThere, bare = 0, failedThere = 0 } = notes
   if (unknownFields) noteLine(`fields that this version does not know were left out: ${unknownFields.join(', ')}`)
-  if (unpinnedThere) noteLine(`${counted(unpinnedThere, 'pin')} left out, because the service lists them as unpinned`)
+  if (unpinnedThere) noteLine(`${counted(unpinnedThere, 'pin')} left out, because the service lists them as unpinned or pending`)
   if (bare === pins) warnIfIndirect(bare)
   if (failedThere > 0)
     noteLine(`${counted(failedThere, 'pin')} had failed at the service: "flotilla status --filter error" shows whether they are found now`)

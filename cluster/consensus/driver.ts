@@ -460,7 +460,7 @@ export class Driver implements AsyncDisposable {
   #onConnected(peer: PeerId): void {
     // Leave idle mode, so that a peer that is back soon learns who leads.
     this.#ticker?.adjust({ isIdle: false, isTick: false })
-    // It may be back with an older disk and not say so: a machine that was reverted with its memory, or a peer of 0.3.0.
+    // It may be back with an older disk and not say so: a machine that was reverted with its memory.
     this.#core.forgetMatch(peer)
     this.#rollbackGuard.ask(peer)
     this.#campaigns.onConnected(peer)

@@ -6,13 +6,13 @@
  * The peer waits until the voters that have answered overlap every majority, but only for a limited time: with one of three voters down,
  * an ordinary restart must not stop the cluster. The README says what is then not covered.
  */
-import { isFault, messageOf } from '../../src/errors.ts'
+import { messageOf } from '../../src/errors.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
 import { type Decoded, empty, endpoint, tuple, uint } from '../net/endpoint.ts'
 import { majority, voters } from '../raft/quorum.ts'
 import type { Raft } from '../raft/raft.ts'
-import type { Message, NodeId, Position } from '../raft/types.ts'
+import type { Message, NodeId } from '../raft/types.ts'
 import type { DriverParts, DriverSettings } from './settings.ts'
 
 export interface RollbackGuardParts extends Pick<DriverParts, 'rpc' | 'log'> {
@@ -42,10 +42,6 @@ export class RollbackGuard implements AsyncDisposable {
   #waitedTicks = 0
   readonly #asking = new Set<NodeId>()
   readonly #answered = new Set<NodeId>()
-  /** COMPAT(0.3.0): peers that lack the endpoint. */
-  readonly #older = new Set<NodeId>()
-  /** The last heartbeat of an older leader. */
-  #heartbeat = { term: 0, commit: 0 }
 
   constructor(parts: RollbackGuardParts, settings: DriverSettings) {
     this.#parts = parts
@@ -80,8 +76,7 @@ export class RollbackGuard implements AsyncDisposable {
         this.#learn(peer, await restarted.call(rpc, peer, null, { signal }))
       } catch (error) {
         // A peer that is still starting knows no members yet, and so answers `not_a_member`.
-        if (!isFault(error, 'not_ready')) return log.debug({ peer, reason: messageOf(error) }, 'restart not announced yet')
-        this.#older.add(peer)
+        return log.debug({ peer, reason: messageOf(error) }, 'restart not announced yet')
       } finally {
         this.#asking.delete(peer)
       }
@@ -97,7 +92,6 @@ export class RollbackGuard implements AsyncDisposable {
       return
     }
     this.#parts.step(message)
-    if (this.#older.has(message.from)) this.#deposeIfStuck(message)
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -131,31 +125,6 @@ export class RollbackGuard implements AsyncDisposable {
     const held = this.#held ?? []
     this.#held = null
     for (const message of held) this.receive(message)
-  }
-
-  /** COMPAT(0.3.0): such a leader never resends entries that were acknowledged in its term. So this peer ends the term. */
-  #deposeIfStuck(message: Message): void {
-    const core = this.#parts.core()
-    if (message.term !== core.term) return
-    if (message.type === 'heartbeat') this.#heartbeat = message
-    const lost = this.#lostEntry(message)
-    if (lost === undefined) return
-    this.#warn(message.from, lost.index)
-    core.raiseVoteFloor({ term: message.term + 1, committed: lost })
-    this.#parts.wake()
-  }
-
-  /**
-   * A committed entry that this peer has acknowledged and lacks, with a lower bound of its term. The commit index of a heartbeat is the
-   * proof, because it is never beyond what the receiver has acknowledged.
-   */
-  #lostEntry(message: Message): Position | undefined {
-    const core = this.#parts.core()
-    const { term, commit } = this.#heartbeat
-    if (term !== core.term || commit <= core.commit) return undefined
-    if (core.termAt(commit) === undefined) return { index: commit, term: core.termAt(core.commit) ?? 0 }
-    const isReplaced = message.type === 'append' && message.previousIndex === commit && core.termAt(commit) !== message.previousTerm
-    return isReplaced ? { index: commit, term: message.previousTerm } : undefined
   }
 
   #warn(leader: NodeId, acknowledged: number): void {

@@ -16,7 +16,7 @@ import {
 import { flawOf } from '../../src/blocks/verify.ts'
 import { ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import { Watchdog } from '../../src/runtime/watchdog.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
@@ -181,7 +181,7 @@ export class BlockTransfer {
     }
     const members = (await this.#ordersOf(new Set([root]))).get(root) ?? []
     const others = members.filter(member => member.id !== self && this.#absenceOf(member) === undefined).slice(0, probedMax)
-    using race = new Limit([signal])
+    using race = new AbortScope([signal])
     const nearest = await Promise.any(others.map(({ id }) => probe(id, [cid], race))).catch(() => undefined)
     race.abort(new Error('another member has answered'))
     if (nearest === undefined || nearest.ms < farMs) return undefined
@@ -229,7 +229,7 @@ export class BlockTransfer {
   /** A frozen Kubo or peer is reported within seconds, long before the time limit of a call. */
   async *#askUnlessDown(peer: PeerId, request: BlockRequest, { isForClient, signal }: TransferOptions): ReturnType<KuboBlocks['ask']> {
     const { kubos, members, clock } = this.#parts
-    using limit = new Limit([signal])
+    using limit = new AbortScope([signal])
     using watchdog = new Watchdog(clock, downSilenceMs, () => {
       if (members().some(member => member.id === peer && isDown(member)))
         limit.abort(new ClusterError({ code: 'peer_unreachable', peer }, 'it or its Kubo does not answer'))

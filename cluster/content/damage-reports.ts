@@ -54,7 +54,7 @@ export class DamageReports {
     })
   }
 
-  /** Returns at once. `peer` may be this peer, or one of version 0.3.0, which refuses the call. */
+  /** Returns at once. `peer` may be this peer. */
   send(peer: PeerId, blocks: readonly WantedBlock[]): void {
     const { rpc, tasks } = this.#parts
     const onePerPin = [...new Map(blocks.map(block => [block.root, block])).values().take(pinsMax)]

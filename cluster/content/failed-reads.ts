@@ -6,7 +6,7 @@ import { z } from 'zod'
 import type { WantedBlock } from '../../src/blocks/types.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { Limit, type Tasks } from '../../src/runtime/lifetime.ts'
+import { AbortScope, type Tasks } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import { tryCid, versionsOf } from '../../src/text/codec.ts'
 import type { Cid, IpfsPath, PeerId } from '../../src/types.ts'
@@ -122,7 +122,7 @@ export class FailedReads {
     for (const name of names) {
       // Kubo would fetch a folder that it lacks.
       if (!(await isIntact(cid, { signal }))) return { cid, isResolved: false }
-      using limit = new Limit([signal], { ms: resolveMs })
+      using limit = new AbortScope([signal], { ms: resolveMs })
       try {
         cid = await kubo.resolve(`/ipfs/${cid}/${name}` as IpfsPath, limit) // it begins with a CID
       } catch (error) {

@@ -11,7 +11,7 @@ import { decodeBlocks, encodeBlocks } from '../../src/client/block-stream.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
 import { blockBuffer, recycle } from '../../src/runtime/chunks.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, Limit, type Tasks } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, type Tasks } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import { unjoined } from '../../src/runtime/unjoined.ts'
 import { Watchdog } from '../../src/runtime/watchdog.ts'
@@ -42,7 +42,7 @@ export interface BlockRequest {
   /** To read or to find, in version 1. */
   readonly cids: readonly Cid[]
   readonly ahead: number
-  /** With `find`: only the sizes are wanted. It is no action of its own, because version 0.3.0 takes an unknown one for `read`. */
+  /** With `find`: only the sizes are wanted. */
   readonly isSizeOnly?: boolean
   /** With `read`: blocks may come from the peer's memory, which does not show that its Kubo has them. */
   readonly usesCache?: boolean
@@ -105,7 +105,7 @@ export class KuboBlocks {
     if (isBetweenKubos && request.action === 'read') await guard.requireSource(peer, { signal })
     if (isBetweenKubos && request.action === 'write') await guard.requireTarget(peer, { signal })
     const ms = silenceMs[request.action]
-    using limit = new Limit([signal])
+    using limit = new AbortScope([signal])
     using watchdog = new Watchdog(clock, ms, () => limit.abort(new ClusterError({ code: 'timeout' }, `no answer for ${ms / 1_000} s`)))
     try {
       yield* watchdog.watch(
@@ -178,7 +178,7 @@ export class KuboBlocks {
   }
 
   async #serve(stream: Duplex, from: PeerId, stop: AbortSignal): Promise<void> {
-    using limit = new Limit([stop])
+    using limit = new AbortScope([stop])
     const { signal } = limit
     using _closing = closedOnAbort(stream, signal)
     const closed = once(stream, 'close').catch(() => {})

@@ -7,7 +7,7 @@ import type { ContentApi } from '../../src/api/gateway.ts'
 import type { FailoverApi } from '../../src/api/proxy-failover.ts'
 import { ClusterError, refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { Carrier } from '../net/carrier.ts'
 import type { Rpc } from '../net/rpc.ts'
@@ -56,7 +56,7 @@ export class ProxyService implements FailoverApi {
 
   async membersForRead(cid: Cid | undefined, { signal }: Abortable): Promise<readonly PeerId[]> {
     const { locate, others } = this.#parts
-    using limit = new Limit([signal], { ms: locateMs })
+    using limit = new AbortScope([signal], { ms: locateMs })
     const location = cid && (await locate(cid, { isPinnedOnly: false, signal: limit.signal }).catch(() => undefined))
     const holders = location?.kind === 'found' ? location.holders.map(({ peer }) => peer) : []
     const working = others().flatMap(({ id, isKuboUp }) => (isKuboUp ? id : []))

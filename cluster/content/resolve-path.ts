@@ -1,6 +1,6 @@
 /** Finds the CID to which a path leads. */
 import { isFault, refused } from '../../src/errors.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Cid, IpfsPath } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 
@@ -9,7 +9,7 @@ const timeoutMs = 20_000
 
 /** @throws ClusterError `refused` if the path leads nowhere; `kubo_unreachable` */
 export async function resolvePath(kubo: Pick<Kubo, 'resolve'>, path: IpfsPath, { signal }: Abortable = {}): Promise<Cid> {
-  using limit = new Limit([signal], { ms: timeoutMs })
+  using limit = new AbortScope([signal], { ms: timeoutMs })
   try {
     return await kubo.resolve(path, { signal: limit.signal })
   } catch (error) {

@@ -154,12 +154,11 @@ export class Arrivals {
     if (!allocations.includes(rpc.self)) await sleepUnlessWoken(clock, witnessWaitMs, { woken: known.promise })
   }
 
-  /** Whether the leader's next count should make a checkpoint. A member of 0.3.0 cannot say which copies it has kept as a former holder. */
+  /** Whether the leader's next count should make a checkpoint. */
   get isDue(): boolean {
-    const { pinset, others, clock } = this.#parts
+    const { pinset, clock } = this.#parts
     const { index, pending } = this.#checkpoint
     if (clock.monotonicMs() < this.#restUntilMs || this.#peerAhead() !== undefined) return false
-    if (others().some(({ report }) => report !== undefined && report.arrivals === undefined)) return false
     return pinset.index !== index || pending.size > 0
   }
 

@@ -185,7 +185,7 @@ export const measureCopies = endpoint('copies/sizes', { request: pinsToFind, res
 /** The same, but for a large pin the size that it states is enough. 0.4.0 does not serve it. */
 export const estimateCopies = endpoint('copies/stated-sizes', { request: pinsToFind, response: measurements, timeoutMs: 5_000 })
 
-/** Those of the pins of which the peer has an intact copy by its records, holder or not. 0.3.0 does not serve it. */
+/** Those of the pins of which the peer has an intact copy by its records, holder or not. */
 export const listRecorded = endpoint('copies/recorded', {
   request: z.array(tuple({ cid: binaryCid, mode })).max(queryPinsMax),
   response: z.array(binaryCid).max(queryPinsMax),

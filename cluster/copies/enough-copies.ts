@@ -18,7 +18,7 @@ export interface KnownPeer {
   readonly unavailable?: Unavailability | undefined
 }
 
-export interface CopyCount {
+export interface WaitState {
   readonly progress: PinProgress
   /** The holders that cannot get their copies now, each with its {@link faultOf}. */
   readonly faults: ReadonlyMap<PeerId, string>
@@ -36,7 +36,7 @@ export interface CopyCount {
  * @param copies may also have those of former holders, which do not count
  * @throws ClusterError `pin_failed` if too many holders have failed for a reason that lies in the content
  */
-export function countCopies(pin: Pin, holders: readonly KnownPeer[], copies: ReadonlyMap<PeerId, Copy>, waitFor: WaitLevel): CopyCount {
+export function waitStateOf(pin: Pin, holders: readonly KnownPeer[], copies: ReadonlyMap<PeerId, Copy>, waitFor: WaitLevel): WaitState {
   const isEverywhere = pin.allocations.length === 0
   const statusOf = ({ id }: KnownPeer) => copies.get(id)?.status
   const faults = new Map<PeerId, string>()
@@ -106,8 +106,8 @@ function fetchesOf(holders: readonly KnownPeer[], copies: ReadonlyMap<PeerId, Co
   }
 }
 
-/** The error for a pin that is {@link CopyCount.isStuck}. */
-export function holdersAreSick({ cid }: Pin, { progress: { wanted }, faults }: CopyCount): ClusterError {
+/** The error for a pin that is {@link WaitState.isStuck}. */
+export function holdersAreSick({ cid }: Pin, { progress: { wanted }, faults }: WaitState): ClusterError {
   const need = `${cid} needs ${wanted} ${wanted === 1 ? 'copy' : 'copies'}`
   return new ClusterError(
     { code: 'pin_failed', peers: [...faults.keys()] },

@@ -4,7 +4,7 @@ import type { Cid, PinMode } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { type CopyRecord, isLost, type Records } from '../tracker/records.ts'
+import { type CopyRecord, isLostCopy, type Records } from '../tracker/records.ts'
 import type { LocalStatus, Tracker } from '../tracker/tracker-api.ts'
 import { fingerprint, notStarted, plainCopy } from './copy.ts'
 import {
@@ -125,7 +125,7 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
   async function withLack(entry: Exception): Promise<Exception> {
     const [pin, record] = await Promise.all([wanted(entry.cid), parts.records.get(entry.cid)])
     if (pin === null || isIntact(record, pin.mode)) return entry
-    return { ...entry, lack: record && isLost(record) ? 'lost' : 'missing' }
+    return { ...entry, lack: record && isLostCopy(record) ? 'lost' : 'missing' }
   }
 
   async function withSizes(entries: readonly Exception[]): Promise<readonly Exception[]> {

@@ -18,7 +18,7 @@ export interface LostPinsParts {
   readonly pinset: Pick<Pinset, 'get'>
   readonly view: Pick<CopiesView, 'read'>
   /** Whether this peer's Kubo once had the pin, and has no intact copy now. */
-  readonly isLost: (cid: Cid) => Promise<boolean>
+  readonly isLostCopy: (cid: Cid) => Promise<boolean>
   readonly members: () => readonly PeerId[]
   /** Called when the first pin is lost, here or everywhere, and when the last one is back. */
   readonly onChange: () => void
@@ -50,29 +50,29 @@ export class LostPins {
     return { count, ...(unreadable && { unreadable }), ...(named.length > 0 && { nowhere: { count: this.#nowhere.size, share, named } }) }
   }
 
-  readonly worker: Worker<{ state: number }> = {
+  readonly worker: Worker<{ state: string }> = {
     name: 'lost pins',
     intervalMs: 1_000,
     dutyCycle: 0.1,
-    setUp: () => ({ state: 0 }),
+    setUp: () => ({ state: 'nothing lost' }),
     work: (stop, reported) => this.#update(reported, stop)
   }
 
-  async #update(reported: { state: number }, stop: AbortSignal): Promise<void> {
+  async #update(reported: { state: string }, stop: AbortSignal): Promise<void> {
     const { tracker, onChange } = this.#parts
     const { lost } = tracker.counts()
     if (lost === 0) this.#nowhere.clear()
     else await this.#check(stop)
-    const state = (lost > 0 ? 1 : 0) + (this.#nowhere.size > 0 ? 2 : 0)
+    const state = this.#nowhere.size > 0 ? 'lost everywhere' : lost > 0 ? 'lost here' : 'nothing lost'
     if (state !== reported.state) onChange()
     reported.state = state
   }
 
   async #check(signal: AbortSignal): Promise<void> {
-    const { self, isLost, pinset, view, members } = this.#parts
+    const { self, isLostCopy, pinset, view, members } = this.#parts
     const pins: Pin[] = []
     for (const cid of this.#nextBatch()) {
-      const pin = (await isLost(cid)) ? await pinset.get(cid) : undefined
+      const pin = (await isLostCopy(cid)) ? await pinset.get(cid) : undefined
       if (pin === undefined) this.#nowhere.delete(cid)
       else pins.push(pin)
     }

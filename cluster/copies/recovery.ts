@@ -1,6 +1,6 @@
 /** Has the holders of a pin scrub and repair their copies, or stop fetching it. A holder that does not answer shows as such in the status. */
 import { ClusterError } from '../../src/errors.ts'
-import { type Abortable, Limit, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, PinStatus } from '../../src/types.ts'
 import type { Endpoint } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
@@ -35,7 +35,7 @@ export class Recovery {
     const { rpc, tracker } = this.#parts
     recoverCopy.serve(rpc, async (cid, { signal }) => {
       if (cid === null) tracker.scrubAll()
-      using limit = new Limit([signal], { ms: recoverWaitMs })
+      using limit = new AbortScope([signal], { ms: recoverWaitMs })
       try {
         await unlessAborted(tracker.recover(cid === null ? {} : { cid }), limit.signal)
       } catch (error) {

@@ -5,7 +5,7 @@
  * Content is measured on demand, so pins that are neither displayed nor a customer's cost nothing.
  */
 import { ClusterError, isFault } from '../../src/errors.ts'
-import { type Abortable, deadline, Limit, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, deadline, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
@@ -162,7 +162,7 @@ export class Sizes {
       if (running === undefined) this.#add(this.#quick, job)
       return job.done.promise
     })
-    using limit = new Limit([], { ms: waitMs })
+    using limit = new AbortScope([], { ms: waitMs })
     await unlessAborted(Promise.all(ends), limit.signal).catch(() => {})
   }
 
@@ -177,7 +177,7 @@ export class Sizes {
     lane.calls++
     try {
       for (let job = lane.queue.shift(); job !== undefined && !signal.aborted; job = lane.queue.shift()) {
-        using limit = new Limit([signal], { ms: lane.limitMs })
+        using limit = new AbortScope([signal], { ms: lane.limitMs })
         let isSlow = false
         try {
           await this.#measure(job, limit)

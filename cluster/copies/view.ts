@@ -6,7 +6,7 @@
  */
 import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { Caller } from '../net/endpoint.ts'
 import { holds } from '../placement/allocator.ts'
@@ -84,7 +84,7 @@ export class CopiesView {
   /** Like {@link read}, for interactive pages: skips a peer that is not connected, and waits only a second for the others. */
   async readQuickly({ id, name, isAlive }: KnownPeer, query: ExceptionsQuery, { signal }: Abortable = {}): Promise<PeerCopies> {
     if (!isAlive && id !== this.#rpc.self) return new PeerCopies(id, `${name || id} does not answer`, this.#clock)
-    using limit = new Limit([signal], { ms: quickMs })
+    using limit = new AbortScope([signal], { ms: quickMs })
     try {
       return await this.read(id, query, limit)
     } catch {

@@ -3,13 +3,13 @@ import type { FollowOptions } from '../../src/api/core.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { combinedFactors, hasRequests, ownRequests, requestsOf } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { Wakeup } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin, PinProgress } from '../../src/types.ts'
 import { holds, isUnderReplicated } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { type Copy, fingerprint, notStarted, operationStatuses } from './copy.ts'
-import { type CopyCount, countCopies, exceedsCluster, holdersAreSick, type KnownPeer, kubosOf, tooFewHolders } from './enough-copies.ts'
+import { exceedsCluster, holdersAreSick, type KnownPeer, kubosOf, tooFewHolders, type WaitState, waitStateOf } from './enough-copies.ts'
 import type { CopiesView } from './view.ts'
 
 export interface WaitParts {
@@ -54,7 +54,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
   const { pinset, view, clock, members, requireState, failover } = parts
   const { until = 'min', isBlind: ignoresProgress = false, signal } = options
   requireState()
-  using limit = new Limit([signal])
+  using limit = new AbortScope([signal])
   const copies = new Map<PeerId, Copy>()
   /** The holders that were seen without their copies. */
   const unfinished = new Set<PeerId>()
@@ -91,8 +91,8 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
 
   let isRequested = false
   /** The holders that this wait has replaced. The pin does not return to them. */
-  let replaced: CopyCount['faults'] = new Map()
-  const replaceSickHolders = async (pin: Pin, { faults }: CopyCount): Promise<boolean> => {
+  let replaced: WaitState['faults'] = new Map()
+  const replaceSickHolders = async (pin: Pin, { faults }: WaitState): Promise<boolean> => {
     // Merely watching an older pin must not move the copy of a member that is down for a moment.
     const movable = [...faults].filter(([peer]) => isRequested || unfinished.has(peer))
     if (movable.length === 0 || pin.allocations.length === 0 || options.isOneEnough) return false
@@ -135,7 +135,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
       if (staysUnderReplicated(lacksHolders)) throw tooFewHolders(pin, all)
       for (const { id } of holders) if (!polls.has(id)) polls.set(id, startPoll(id, pin))
       isRequested ||= failover.hasJustChanged(cid)
-      const count = countCopies(options.isOneEnough ? { ...pin, replicationMin: 1, replicationMax: 1 } : pin, holders, copies, until)
+      const count = waitStateOf(options.isOneEnough ? { ...pin, replicationMin: 1, replicationMax: 1 } : pin, holders, copies, until)
       if ((count.isStuck || until === 'all') && (await replaceSickHolders(pin, count))) continue
       if (staysStuck(count.isStuck && !count.awaitsCollection)) throw holdersAreSick(pin, count)
       const { progress } = count

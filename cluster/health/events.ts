@@ -5,7 +5,7 @@
 import type { EventsOptions } from '../../src/api/core.ts'
 import { invalid } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { parseTime } from '../../src/text/time.ts'
 import type { Author, ClusterEvent, EventKind, PeerId, ProblemMark } from '../../src/types.ts'
@@ -97,7 +97,7 @@ export class Events {
     const merged = pages.flat().toSorted(byCursor)
     yield* limit === undefined ? merged : merged.slice(Math.max(0, merged.length - limit))
     if (!follow) return
-    using limits = new Limit([signal])
+    using limits = new AbortScope([signal])
     const pending: ClusterEvent[] = []
     let woken = Promise.withResolvers<void>()
     const tail = async (peer: PeerId) => {

@@ -1,7 +1,7 @@
 /** Advice on the versions and settings of the Kubos. The cluster works without it, so it comes as notes, which raise no alert. */
 import { syncChoiceKey } from '../../src/kubo/datastore.ts'
 import { configCommand, recommendedSettings } from '../../src/kubo/recommended-settings.ts'
-import { isAtLeast, recommendedKubo } from '../../src/kubo/versions.ts'
+import { isAtLeast, oldestCompleteKubo, oldestKubo, recommendedKubo } from '../../src/kubo/versions.ts'
 import { adviceNote } from '../../src/status/advice.ts'
 import type { HealthView } from './feature-health.ts'
 import { peerNames } from './name-lists.ts'
@@ -22,6 +22,14 @@ const advice: readonly Advice[] = [
   {
     applies: ({ version }) => isAtLeast(version, recommendedKubo) === false,
     text: `upgrade Kubo to ${recommendedKubo} or later, because older versions can crash on unusual content`
+  },
+  {
+    applies: ({ version }) => isAtLeast(version, oldestKubo) && !isAtLeast(version, oldestCompleteKubo),
+    text: `before ${oldestCompleteKubo}, each unpin also reads the list of all pins, which is slow with many`
+  },
+  {
+    applies: ({ version }) => isAtLeast(version, oldestKubo) === undefined,
+    text: 'it does not tell its version, so each unpin reads the list of all pins. Allow /api/v0/version (API.Authorizations)'
   },
   {
     applies: ({ lacksSync }) => lacksSync,

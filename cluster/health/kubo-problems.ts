@@ -16,8 +16,7 @@ export function unfitKubo({ isAlone }: { readonly isAlone: boolean }): PeerCheck
   return ({ id, name }, { kuboSetup }) => {
     const problems: DetectedProblem[] = []
     const defect = kuboSetup && kuboShortcoming(kuboSetup.version)
-    if (defect)
-      problems.push(detected('kubo-outdated', ofPeer(id, defect.isSupported ? 'later' : 'act'), `${name}: ${defect.text}`, defect.advice))
+    if (defect?.isSupported === false) problems.push(detected('kubo-outdated', ofPeer(id, 'act'), `${name}: ${defect.text}`, defect.advice))
     if (kuboSetup?.disabledBitswap && !isAlone) {
       const what = `${name}: other nodes cannot fetch from its Kubo, because ${kuboSetup.disabledBitswap.join(' and ')} is false there`
       problems.push(detected('kubo-serves-no-blocks', ofPeer(id, 'act'), what, 'Set it to true, and restart that Kubo'))
@@ -108,7 +107,7 @@ export function unconnectedKubos(answering: Peers, reportOf: ReportOf): Detected
         `${name}: its Kubo has no connection to the Kubo of ${listOf(others, present)}, so neither can fetch from the other`,
         ...settingsAtFault([id, ...others], present, reportOf),
         `One must reach the swarm port of the other (4001 unless Addresses.Swarm says otherwise); "kubos not connected" in the log of ${name} has the reason`,
-        ...(mayBePrivate ? ['In a private swarm, check that they have the same swarm.key'] : []),
+        ...(mayBePrivate ? ['In a private swarm, check that they have the same swarm.key'] : [])
       )
     })
 }

@@ -1,7 +1,7 @@
 /** Finds out whether nodes outside the cluster can fetch a pin. A Kubo always finds itself, so only the lookup of another one is evidence. */
 import { z } from 'zod'
 import { settingOf } from '../../src/kubo/recommended-settings.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Cid, HolderReach, PeerId, PinPlacement } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import type { Kubo } from '../kubo/kubo.ts'
@@ -73,7 +73,7 @@ export class NetworkCheck {
 
   async #view(cid: Cid, looksUp: boolean, { signal }: Abortable): Promise<KuboView> {
     const { kubo, hasSwarmKey } = this.#parts
-    using limit = new Limit([signal], { ms: lookupMs })
+    using limit = new AbortScope([signal], { ms: lookupMs })
     const [hasRoot, config, stats, reachability] = await Promise.all([
       kubo.localBlocks.has(cid, limit),
       kubo.config(limit),

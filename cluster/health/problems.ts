@@ -110,7 +110,8 @@ function differingStates(peers: Peers, { self, differs }: Observed): DetectedPro
     return index === undefined ? [] : [{ id, name, index }]
   })
   const own = peers.find(({ id }) => id === self)?.name ?? 'this peer'
-  const remedy = 'stop it, move its data folder aside, and let it join again with a new identity'
+  const remedy =
+    'stop it, move its data folder aside, and let it join again with a new identity. Export its pins first, in case only it has some'
   const code = 'state-differs'
   if (diverged.length > others.length / 2 && others.length > 1) {
     const names = diverged.map(({ name }) => name).join(' and ')

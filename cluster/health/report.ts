@@ -173,7 +173,7 @@ const shape = z.object({
   notices: z
     .object({
       told: sentRows,
-      /** The rows of mass removals. A peer of 0.3.0 leaves the sending of those only to a peer that reports this field. */
+      /** The rows of mass removals. */
       toldRemovals: sentRows.optional(),
       error: z.string().optional(),
       failedAt: z.number().optional()

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { partsOf } from '../../src/blocks/cids.ts'
 import type { Block } from '../../src/blocks/types.ts'
 import { hashNameOf } from '../../src/blocks/verify.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Transport } from './transport.ts'
 
 const wantlist = z.object({ Keys: z.array(z.object({ '/': z.string() })).nullish() })
@@ -38,7 +38,7 @@ export class Bitswap {
     const { codec, hash, digest } = partsOf(cid)
     const format = cid.startsWith('Qm') ? 'format=v0' : `cid-codec=${codec}`
     const path = `block/put?${format}&mhtype=${hashNameOf(hash)}&mhlen=${digest.length}&allow-big-block=true`
-    using limit = new Limit([signal], { ms: putMs })
+    using limit = new AbortScope([signal], { ms: putMs })
     await this.#transport.bytes(path, { file: [bytes], bytesMax: answerBytesMax, signal: limit.signal })
   }
 }

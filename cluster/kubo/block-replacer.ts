@@ -10,7 +10,7 @@ import { flawOf } from '../../src/blocks/verify.ts'
 import { isFault, messageOf } from '../../src/errors.ts'
 import { settingOf } from '../../src/kubo/recommended-settings.ts'
 import { isAtLeast } from '../../src/kubo/versions.ts'
-import { type Abortable, Limit, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, unlessAborted } from '../../src/runtime/lifetime.ts'
 import { inParallel } from '../../src/runtime/pool.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Bitswap } from './bitswap.ts'
@@ -92,7 +92,7 @@ export class BlockReplacer {
   async refetch(cids: readonly Cid[], { signal }: Abortable): Promise<readonly Cid[]> {
     if (cids.length === 0) return []
     try {
-      using limit = new Limit([signal], { ms: refetchMs })
+      using limit = new AbortScope([signal], { ms: refetchMs })
       await this.#kubo.batches.fetch(cids.map(rawCid), limit)
     } catch (error) {
       if (signal?.aborted || isFault(error, 'kubo_unreachable')) throw error
@@ -110,7 +110,7 @@ export class BlockReplacer {
 
   /** Reads and hashes one block. If its file is gone, the read also corrects the key cache. */
   async isIntact(cid: Cid, { signal }: Abortable = {}): Promise<boolean> {
-    using limit = new Limit([signal], { ms: callMs })
+    using limit = new AbortScope([signal], { ms: callMs })
     const block = await this.#kubo.batches.get(cid, limit)
     return 'bytes' in block && flawOf(block) === undefined
   }
@@ -194,7 +194,7 @@ export class BlockReplacer {
     const keys = cacheKeysOf(await this.#kubo.config({})) || defaultCacheKeys
     const length = Math.min(listKeysMax, Math.ceil(keys / 8))
     for (let first = 0; first < keys; first += length) {
-      using limit = new Limit([], { ms: callMs })
+      using limit = new AbortScope([], { ms: callMs })
       await this.#kubo.batches.lookUpUnusedKeys({ first, length }, limit)
     }
   }

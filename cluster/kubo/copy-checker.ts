@@ -7,7 +7,7 @@ import { Frontier, type OpenBlock } from '../../src/blocks/frontier.ts'
 import { examine } from '../../src/blocks/links.ts'
 import type { Block, FoundBlock } from '../../src/blocks/types.ts'
 import { recycle } from '../../src/runtime/chunks.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import type { BlockBatches } from './block-batches.ts'
@@ -120,7 +120,7 @@ export class CopyChecker {
     const { batches } = this.#kubo
     const findings = new Map<Cid, Finding | 'unsupported'>()
     let links = 0
-    using limit = new Limit([signal], { ms: roundLimitMs })
+    using limit = new AbortScope([signal], { ms: roundLimitMs })
     for await (const first of batches.readEach(cids, { signal: limit.signal })) {
       const item = 'fault' in first && first.fault === 'oversized' ? await batches.getOversized(first.cid, limit) : first
       const finding = findingOf(item)

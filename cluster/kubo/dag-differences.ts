@@ -2,7 +2,7 @@
 import { code as dagPbCodec, decode } from '@ipld/dag-pb'
 import { blockCid, blockCidOf, isRaw, partsOf } from '../../src/blocks/cids.ts'
 import { linksOf } from '../../src/blocks/links.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { inParallel } from '../../src/runtime/pool.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, FetchProgress } from '../../src/types.ts'
@@ -74,7 +74,7 @@ export class DagDifferences {
    * @returns `false` if the versions share so little that `pin/add` is faster
    */
   async fetch(from: Cid, to: Cid, { onProgress, signal }: FetchOptions): Promise<boolean> {
-    using limit = new Limit([signal])
+    using limit = new AbortScope([signal])
     const seen = new Recent<Cid, true>(changesMax)
     const replaced: Change[] = [{ from: blockCid(from), to: blockCid(to) }]
     const added: Change[] = []

@@ -4,7 +4,7 @@
  */
 import { z } from 'zod'
 import { settingOf } from '../../src/kubo/recommended-settings.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { isRelayed, type Swarm } from './swarm.ts'
 
 /** `unknown`: Kubo runs offline, refuses the commands, or has these transports disabled in its configuration. */
@@ -22,7 +22,7 @@ const inspectionMs = 5_000
 
 /** @throws ClusterError if Kubo does not answer */
 export async function swarmKindOf(kubo: InspectedKubo, { signal }: Abortable): Promise<SwarmKind> {
-  using limit = new Limit([signal], { ms: inspectionMs })
+  using limit = new AbortScope([signal], { ms: inspectionMs })
   const options = { signal: limit.signal }
   if ((await kubo.swarm.listenAddresses(options)).some(isKeyless)) return 'public'
   const present = await kubo.swarm.udpTransports(Object.values(keylessTransports), options)

@@ -12,7 +12,7 @@ import { z } from 'zod'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
 import { isFromReverseProxy } from '../../src/kubo/reverse-proxy.ts'
 import { Agent } from '../../src/runtime/http-agent.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { unjoined } from '../../src/runtime/unjoined.ts'
 import { kuboAddress } from '../../src/text/address.ts'
 
@@ -109,7 +109,7 @@ export class Transport implements AsyncDisposable {
 
   /** A call with a short JSON response and a time limit. The timer ends with the call, so that it does not wake an idle peer. */
   async json<T>(path: string, schema: z.ZodType<T>, { ms, signal }: { readonly ms?: number } & Abortable): Promise<T> {
-    using limit = new Limit([signal], { ms: ms ?? this.#settings.requestTimeoutMs })
+    using limit = new AbortScope([signal], { ms: ms ?? this.#settings.requestTimeoutMs })
     return this.parse(await this.call({ path, signal: limit.signal }), schema)
   }
 
@@ -150,7 +150,7 @@ export class Transport implements AsyncDisposable {
 
   /** A call with one JSON document on each line, and with backpressure. @param options.idleMs time limit for the next line */
   async *stream<T>(path: string, schema: z.ZodType<T>, { signal, idleMs }: Abortable & { readonly idleMs?: number }): AsyncIterable<T> {
-    using limit = new Limit([signal])
+    using limit = new AbortScope([signal])
     const timer = idleMs === undefined ? undefined : setTimeout(() => limit.abort(this.#timeout(idleMs)), idleMs).unref()
     const lines = new JsonLines()
     try {

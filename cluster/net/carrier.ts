@@ -14,7 +14,7 @@ import { z } from 'zod'
 import { ClusterError, isFault, messageOf, refused } from '../../src/errors.ts'
 import { type OnBytes, readsInto } from '../../src/runtime/chunks.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../src/runtime/mutexes.ts'
 import { socketAddressOf } from '../../src/text/address.ts'
 import type { PeerId } from '../../src/types.ts'
@@ -176,7 +176,7 @@ export class Carrier implements Disposable {
     const { peer } = stream
     const last = this.#successes.get(peer)?.address
     const ordered = addresses.toSorted((a, b) => Number(b === last) - Number(a === last)).slice(0, addressesMax)
-    using limit = new Limit([signal], { ms: dialMs, reason: () => new Error(`no answer within ${dialMs / 1_000} s`) })
+    using limit = new AbortScope([signal], { ms: dialMs, reason: () => new Error(`no answer within ${dialMs / 1_000} s`) })
     let winner: TLSSocket | undefined
     const attempts = ordered.map(address => async (stop: AbortSignal) => {
       const socket = await this.#connect(address, { stream, ticket, signal: stop })

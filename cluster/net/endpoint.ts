@@ -11,7 +11,7 @@
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { invalid, messageOf } from '../../src/errors.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { CallHandler, Rpc } from './rpc.ts'
@@ -108,7 +108,7 @@ export class Endpoint<Request, Response> {
       return handler(request, { from: peer, signal: signal ?? new AbortController().signal })
     }
     const { timeoutMs } = this.#definition
-    using limit = new Limit([signal], { ms: typeof timeoutMs === 'function' ? timeoutMs(request) : timeoutMs })
+    using limit = new AbortScope([signal], { ms: typeof timeoutMs === 'function' ? timeoutMs(request) : timeoutMs })
     return this.response.decode(await rpc.call(peer, this.name, this.request.encode(request), { signal: limit.signal }))
   }
 

@@ -28,7 +28,7 @@ export function buildCopies(
   pins: Pick<Pins, 'setHolders'>
 ) {
   const { consensus, members, requireState, isLeader } = agreed
-  const { kubo, tracker, records, verifier, isLost } = ipfs
+  const { kubo, tracker, records, verifier, isLostCopy } = ipfs
   const view = new CopiesView({ rpc, clock })
   const reader = { self, pinset, view, clock, members: () => roster.peers, requireState }
   const statuses = new PinStatuses(reader)
@@ -51,7 +51,7 @@ export function buildCopies(
     tracker,
     pinset,
     statuses,
-    isLost,
+    isLostCopy,
     isUndecodable: (pin, options) => isUndecodable(kubo, pin, options),
     isOurs: pin => holds(self, pin),
     readBarrier
@@ -67,7 +67,7 @@ export function buildCopies(
     grace,
     wait: (cid: Cid, options?: WaitOptions) => waitForCopies(waitParts, cid, options),
     measure: (some: readonly Pin[], options?: MeasureOptions) => sizesAtHolders({ rpc, members: reader.members }, some, options),
-    lost: new LostPins({ ...reader, tracker, isLost, members, onChange: () => later.parts.reporter.schedule() }),
+    lost: new LostPins({ ...reader, tracker, isLostCopy, members, onChange: () => later.parts.reporter.schedule() }),
     /** Begins to answer calls. */
     start() {
       serveLocalCopies({ rpc, pinset, tracker, records, sizes: ipfs.sizes, applied: () => consensus.status().applied, clock })

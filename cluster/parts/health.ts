@@ -21,8 +21,6 @@ import type { LowerLayers } from './lower-layers.ts'
 import type { Entrance } from './network.ts'
 import { ownReport, type ReportSources } from './own-report.ts'
 
-export type HealthParts = ReturnType<typeof buildHealth>
-
 type CopiesReport = Pick<Report, 'kuboError' | 'recordsAgeMs' | 'counts' | 'lost' | 'applied'>
 
 export function buildHealth(lower: LowerLayers, sources: ReportSources & { entrance: Entrance; notify: NoticeReceiver | undefined }) {

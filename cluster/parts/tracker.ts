@@ -17,7 +17,7 @@ import { swarmKindOf } from '../kubo/swarm-kind.ts'
 import { SwarmTunnels, swarmProtocol } from '../kubo/swarm-tunnels.ts'
 import { holds } from '../placement/allocator.ts'
 import { DesiredPins } from '../tracker/desired.ts'
-import { isLost, Records } from '../tracker/records.ts'
+import { isLostCopy, Records } from '../tracker/records.ts'
 import { KuboTracker } from '../tracker/tracker.ts'
 import type { Foundation } from './foundation.ts'
 
@@ -141,9 +141,9 @@ export function buildTracker(
     verifier,
     missing: new MissingPins({ tracker, pinset, isRecorded, known: peer => monitor.of(peer), clock }),
     /** Whether this Kubo once had the pin, and does not have it whole now. */
-    async isLost(cid: Cid) {
+    async isLostCopy(cid: Cid) {
       const record = await records.get(cid)
-      return record !== undefined && isLost(record)
+      return record !== undefined && isLostCopy(record)
     },
     workers: [informer, kuboSetup, findability, proxyKubo, sizes, originPeerings].flatMap(part => part?.worker ?? [])
   }

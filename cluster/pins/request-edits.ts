@@ -138,7 +138,6 @@ export function unpinned(cid: Cid, before: Pin | undefined, call: UnpinCall): Ed
   const gone = isOne ? (request ? [request] : []) : own
   if (gone.length === 0) throw notPinned(cid)
   requireUnchanged(cid, { before, request, count: present.length }, call)
-  if (before?.type === 'shard-pin') throw refused('cannot unpin a shard directly. Unpin content root CID instead')
   return { requests: gone === present ? [] : present.filter(one => !gone.includes(one)), removed: call.isRollback ? [] : gone }
 }
 

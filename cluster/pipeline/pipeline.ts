@@ -1,7 +1,7 @@
 /** One pipeline, on the member that has the content: runs the hops of its schedule, and drops the receivers that fail or leave. */
 import { isFault, messageOf } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
-import { type Abortable, Limit, type Tasks } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, type Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
@@ -41,12 +41,12 @@ export class Pipeline {
   blockBytes: number | undefined
   readonly #parts: PipelineParts
   readonly #schedule: Schedule
-  readonly #stop: Limit
+  readonly #stop: AbortScope
   readonly #ticker: Disposable
   readonly #receivers = new Map<PeerId, Received & { untilMs: number; roundTripMs?: number }>()
   /** They do not come back, so that a holder goes on with `pin/add`. */
   readonly #failed = new Set<PeerId>()
-  readonly #hops = new Map<Hop, Limit>()
+  readonly #hops = new Map<Hop, AbortScope>()
   #members: ReadonlyMap<PeerId, Candidate> = new Map()
   #changed = Promise.withResolvers<void>()
   #isComplete = false
@@ -55,7 +55,7 @@ export class Pipeline {
   constructor(parts: PipelineParts) {
     this.#parts = parts
     this.#schedule = new Schedule(parts.rpc.self, peer => this.#members.get(peer)?.location?.[0])
-    this.#stop = new Limit([parts.tasks.signal])
+    this.#stop = new AbortScope([parts.tasks.signal])
     this.#ticker = parts.clock.every(tickMs, () => this.#tick())
   }
 
@@ -166,7 +166,7 @@ export class Pipeline {
   async #run(hop: Hop): Promise<void> {
     const { rpc, clock } = this.#parts
     const { batch, from, to } = hop
-    using limit = new Limit([this.signal])
+    using limit = new AbortScope([this.signal])
     this.#hops.set(hop, limit)
     try {
       this.#onCopied(hop, await copyBatch.call(rpc, to, { from, cids: batch.cids }, limit))

@@ -5,7 +5,7 @@
  */
 import { ClusterError, refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Cid, Collected, Pin, PinStatus } from '../../src/types.ts'
 import type { PinStatuses } from '../copies/status.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
@@ -21,7 +21,7 @@ export interface GarbageCollectorParts {
   readonly pinset: Pick<Pinset, 'get' | 'onChange'>
   readonly statuses: Pick<PinStatuses, 'many'>
   /** Whether this peer's Kubo once had the pin, and does not have it whole now. */
-  readonly isLost: (cid: Cid) => Promise<boolean>
+  readonly isLostCopy: (cid: Cid) => Promise<boolean>
   /** See `kubo/decodable.ts`. */
   readonly isUndecodable: (pin: Pin, options: { readonly damage: string } & Abortable) => Promise<boolean>
   /** Whether this peer should hold the pin. */
@@ -56,7 +56,7 @@ export class GarbageCollector {
    */
   async *collect({ signal }: Abortable = {}): AsyncIterable<Omit<Collected, 'peer'>> {
     const { kubo, admission, tracker, clock } = this.#parts
-    using limit = new Limit([signal])
+    using limit = new AbortScope([signal])
     using _watching = clock.every(lockMs, () => {
       if ((tracker.kuboGoneMs ?? 0) >= frozenMs) limit.abort(new ClusterError({ code: 'timeout' }, 'its Kubo does not answer'))
     })
@@ -108,13 +108,13 @@ export class GarbageCollector {
 
   /** Pins the content of a pin that no holder has, if all of it is here. */
   async #keep(cid: Cid, { signal }: Abortable): Promise<void> {
-    const { kubo, tracker, pinset, isOurs, isLost, isUndecodable } = this.#parts
+    const { kubo, tracker, pinset, isOurs, isLostCopy, isUndecodable } = this.#parts
     const pin = await pinset.get(cid)
     if (pin === undefined || pin.type === 'meta-pin' || (await covers(kubo, pin, { signal }))) return
     const damage = await kubo.missing(pin, { signal })
     if (damage?.code === 'unreadable') {
       // Any customer can pin the CID of such a block, which must not stop the collections of all.
-      if (!(await isLost(cid)) && (await isUndecodable(pin, { damage: damage.text, signal }))) return
+      if (!(await isLostCopy(cid)) && (await isUndecodable(pin, { damage: damage.text, signal }))) return
       // All of it may be here, and readable again later.
       throw refused(
         `nothing was collected: ${cid} is whole on no peer, and may be here (${damage.text}). Once it is whole again, or unpinned, garbage can be collected`
@@ -122,13 +122,13 @@ export class GarbageCollector {
     }
     if (damage !== null) {
       // Without its root nothing of it is here.
-      if (!(await isLost(cid)) || (await kubo.missing({ cid, mode: 'direct' }, { signal })) !== null) return
+      if (!(await isLostCopy(cid)) || (await kubo.missing({ cid, mode: 'direct' }, { signal })) !== null) return
       throw refused(
         `nothing was collected: ${cid} is whole on no peer, and parts of it are here. Once it is whole again, or unpinned, garbage can be collected`
       )
     }
     const reason = () => new ClusterError({ code: 'timeout' }, `nothing was collected: Kubo has ${cid}, but did not pin it in time`)
-    using limit = new Limit([signal], { ms: pinMs, reason })
+    using limit = new AbortScope([signal], { ms: pinMs, reason })
     await (isOurs(pin) ? this.#untilPinned(pin, limit) : tracker.keep(pin, limit))
   }
 

@@ -33,7 +33,7 @@ export interface DesiredPinsParts {
   readonly isLost: (peer: PeerId) => boolean
 }
 
-type DrivenTracker = Pick<Tracker, 'start' | 'want' | 'prefetch' | 'release' | 'review' | 'recover' | 'hasPin'> & AsyncDisposable
+type DrivenTracker = Pick<Tracker, 'start' | 'want' | 'lookUpEarly' | 'release' | 'review' | 'recover' | 'hasPin'> & AsyncDisposable
 
 /** Number of recent updates (`pin/update`) that are remembered. */
 const successorsMax = 1_000
@@ -104,7 +104,7 @@ export class DesiredPins {
         for (const { before, after } of changes) if (before?.heldUntil != null && after?.heldUntil == null) tracker.review(cidOfRow(before))
       })
     )
-    subscriptions.use(pinset.onExpected(pin => this.#isStarted && this.#parts.isHolder(pin) && tracker.prefetch(pin.cid)))
+    subscriptions.use(pinset.onExpected(pin => this.#isStarted && this.#parts.isHolder(pin) && tracker.lookUpEarly(pin.cid)))
     subscriptions.use(pinset.onReplaced(() => (this.#removed = new Recent(removalsMax))))
     subscriptions.use(pinset.onReplaced(() => this.#isStarted && void tracker.recover({ hasMissedChanges: true })))
     return subscriptions

@@ -1,5 +1,5 @@
 /**
- * Looks up which pins Kubo has of a CID, right before the cluster pins it. The lookup can be prefetched while the peers still agree on the
+ * Looks up which pins Kubo has of a CID, right before the cluster pins it. The lookup can begin while the peers still agree on the
  * pin, so that consensus and lookup overlap.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -24,13 +24,13 @@ interface LookupResult {
 
 /** A pin that was missing this recently is not looked up again: a manual pin in between is unlikely. */
 export const lookupValidMs = 500
-const prefetchedMax = 16
+const earlyMax = 16
 
 export class Lookups {
   readonly #parts: LookupsParts
   readonly #directPins: DirectPins
   /** The oldest first. A failed lookup is `null`. */
-  readonly #prefetched = new Map<Cid, Promise<LookupResult | null>>()
+  readonly #early = new Map<Cid, Promise<LookupResult | null>>()
 
   constructor(parts: LookupsParts) {
     this.#parts = parts
@@ -38,23 +38,23 @@ export class Lookups {
   }
 
   /** Begins the lookup of a CID that Kubo will probably have to pin. */
-  prefetch(cid: Cid): void {
-    const [oldest] = this.#prefetched.keys()
-    if (oldest !== undefined && this.#prefetched.size >= prefetchedMax) this.invalidate(oldest)
+  lookUpEarly(cid: Cid): void {
+    const [oldest] = this.#early.keys()
+    if (oldest !== undefined && this.#early.size >= earlyMax) this.invalidate(oldest)
     const result = this.#ask(cid, {}).catch(() => null)
-    this.#prefetched.set(cid, result)
+    this.#early.set(cid, result)
   }
 
   /** Call it if this peer has Kubo pin or unpin `cid` without calling {@link find} first. */
   invalidate(cid: Cid): void {
-    this.#prefetched.delete(cid)
+    this.#early.delete(cid)
   }
 
   /** @throws as `Kubo.nameOf`, or the signal's reason */
   async find(cid: Cid, { signal }: Abortable): Promise<LookupResult> {
-    const prefetched = this.#prefetched.get(cid)
+    const early = this.#early.get(cid)
     this.invalidate(cid)
-    const result = prefetched && (await unlessAborted(prefetched, signal))
+    const result = early && (await unlessAborted(early, signal))
     // A pin that was there may be about to be removed, so only a negative result is reused.
     const wasMissing = result && result.recursive === null && result.direct === null
     return wasMissing && this.#parts.clock.monotonicMs() - result.askedMs <= lookupValidMs ? result : this.#ask(cid, { signal })

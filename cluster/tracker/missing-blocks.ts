@@ -1,5 +1,5 @@
 /** Has Kubo search the network for the missing blocks of a copy. */
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { inParallel } from '../../src/runtime/pool.ts'
 import type { Cid, FetchProgress } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
@@ -21,7 +21,7 @@ export async function fetchMissing(
   { cid: root, mode }: KuboPin,
   { signal, onProgress }: { readonly onProgress?: (progress: FetchProgress) => void } & Abortable = {}
 ): Promise<void> {
-  using limit = new Limit([signal])
+  using limit = new AbortScope([signal])
   let roots = [root]
   for (let level = 0; mode === 'recursive' && level < levelsMax && roots.length < subgraphsMax; level++) {
     // Reading the links of a node also fetches it.

@@ -3,7 +3,7 @@
  * from the first member. It runs afterwards, fetches what is left, and alone says that the copy is whole.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Cid, FetchProgress, PeerId } from '../../src/types.ts'
 import { abortGraceMs } from './pin-batches.ts'
 
@@ -86,7 +86,7 @@ async function pinUnlessSlow(
   root: Cid,
   options: FetchOptions
 ): Promise<Found | undefined> {
-  using limit = new Limit([options.signal])
+  using limit = new AbortScope([options.signal])
   const startMs = clock.monotonicMs()
   let sample = { nodes: 0, bytes: 0, atMs: startMs }
   let searchAtMs = startMs

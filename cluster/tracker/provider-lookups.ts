@@ -6,7 +6,7 @@
 import { blockCid } from '../../src/blocks/cids.ts'
 import { settingOf } from '../../src/kubo/recommended-settings.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { Limit, type Tasks } from '../../src/runtime/lifetime.ts'
+import { AbortScope, type Tasks } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { notProvided } from '../kubo/copy-errors.ts'
 import type { Kubo } from '../kubo/kubo.ts'
@@ -159,7 +159,7 @@ export class ProviderLookups {
     const members = this.#parts.members?.()
     const found = new Set<Cid>()
     if (members === undefined || cids.length === 0) return found
-    using limit = new Limit([signal], { ms: locateMs })
+    using limit = new AbortScope([signal], { ms: locateMs })
     const ask = async (peer: PeerId) => {
       for await (const { cid } of members.sizesAt(peer, cids, { signal: limit.signal })) found.add(cid)
     }

@@ -311,7 +311,7 @@ export function hasMode({ isPinned, mode }: CopyRecord, wanted: PinMode): boolea
 }
 
 /** Whether Kubo once had this wanted pin, and does not have it whole now. */
-export function isLost(record: CopyRecord): boolean {
+export function isLostCopy(record: CopyRecord): boolean {
   const { isPinned, isDamaged, version } = record
   // The record of a cancelled pin has a version, too.
   return version > 0 && (!isPinned || isDamaged) && !isCancelled(record)
@@ -348,8 +348,8 @@ class Counts {
     }
     if (!record || record.version === 0) return
     if (record.isPinned && !record.isDamaged) this.pinned += step
-    else if (isLost(record)) this.lost += step
-    if (record.isDamaged && isLost(record) && record.errorCode === 'unreadable') this.unreadable += step
+    else if (isLostCopy(record)) this.lost += step
+    if (record.isDamaged && isLostCopy(record) && record.errorCode === 'unreadable') this.unreadable += step
   }
 }
 

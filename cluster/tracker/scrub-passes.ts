@@ -4,7 +4,7 @@
  */
 import { z } from 'zod'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
-import { Limit } from '../../src/runtime/lifetime.ts'
+import { AbortScope } from '../../src/runtime/lifetime.ts'
 import { type Pause, Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import { cidBytes, parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
@@ -63,7 +63,7 @@ export class ScrubPasses {
   readonly #wakeup = new Wakeup()
   #progress: Progress = { ...nothingRead, pass: 0, isRunning: false, startMs: 0, last: null }
   /** The group that is being checked. */
-  #group: { readonly size: number; readonly open: ReadonlySet<Cid>; readonly limit: Limit } | undefined
+  #group: { readonly size: number; readonly open: ReadonlySet<Cid>; readonly limit: AbortScope } | undefined
   #mayHaveOldMarks = true
   #isRequested = false
   /** Whether this pass was requested, and so runs without rests. */
@@ -149,7 +149,7 @@ export class ScrubPasses {
 
   async #scrubGroup(cids: readonly Cid[], stop: AbortSignal): Promise<void> {
     if (this.#isRequested) return
-    using limit = new Limit([stop])
+    using limit = new AbortScope([stop])
     const { signal } = limit
     const marks = new ScrubMarks(this.#parts.store, { pass: this.#progress.pass, count: this.#progress.marks })
     const open = new Set(cids)

@@ -6,7 +6,7 @@
  * request, and before another peer removes its own. Such a check reads every block, whatever a pass has found.
  */
 import { isFault, messageOf } from '../../src/errors.ts'
-import { type Abortable, Limit, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Mutexes } from '../../src/runtime/mutexes.ts'
 import { Recent } from '../../src/runtime/recent.ts'
@@ -147,7 +147,7 @@ export class Scrubber {
     if (clock.monotonicMs() < (this.#verifiedUntilMs.get(id) ?? Number.NEGATIVE_INFINITY)) return true
     if (!this.#verifications.has(id) && this.#verifications.size >= verificationsMax) return false
     const verification = this.#verifications.get(id) ?? this.#startVerification(id, pin)
-    using waiting = new Limit([signal])
+    using waiting = new AbortScope([signal])
     try {
       const timeout = clock.sleep(Math.max(0, verification.startMs + verificationWaitMs - clock.monotonicMs()), waiting)
       const isWhole = await unlessAborted(Promise.race([verification.isWhole, timeout]), signal)

@@ -4,7 +4,7 @@
  */
 import { isFault } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { Limit } from '../../src/runtime/lifetime.ts'
+import { AbortScope } from '../../src/runtime/lifetime.ts'
 import { inParallel } from '../../src/runtime/pool.ts'
 import { formatSize } from '../../src/text/size.ts'
 import type { Cid } from '../../src/types.ts'
@@ -221,7 +221,7 @@ export class SpaceGuard {
   async #estimate(attempt: Attempt): Promise<void> {
     const { cid, size } = attempt.operation()
     if (!size) return
-    using limit = new Limit([attempt.signal], { ms: estimateMs })
+    using limit = new AbortScope([attempt.signal], { ms: estimateMs })
     const estimate = await this.#parts.kubo.differences.estimateMissing(cid, size, limit).catch(() => undefined)
     limit.abort(new Error('the estimate has ended'))
     this.#learn(attempt, { estimate: estimate ?? this.#bytesOf(attempt), lacksBlocks: (estimate ?? 0) > 0 })

@@ -110,7 +110,7 @@ export interface Tracker extends AsyncDisposable {
   /** Hint: whether Kubo should skip announcing `cid` to the network when it pins it next. */
   skipProvide(cid: Cid, isSkipped: boolean): void
   /** Hint: `cid` will probably be wanted in a moment, so its lookup in Kubo can begin now. */
-  prefetch(cid: Cid): void
+  lookUpEarly(cid: Cid): void
   /**
    * Hint: a client waits for `cid`, so its operation goes before others. Until the result is disposed, `listener` is called after each
    * change of status or progress. With `wantsProgress: false` the pin may join a batch, which reports no progress.

@@ -5,7 +5,7 @@
 
 import { isFault, messageOf } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
-import { type Abortable, Limit, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
@@ -352,9 +352,9 @@ export class KuboTracker implements Tracker {
     this.#scheduler.dispatch(cid, { type: 'cancel', reason })
   }
 
-  prefetch(cid: Cid): void {
+  lookUpEarly(cid: Cid): void {
     if (this.#startGroups.isActive) return
-    if (this.#scheduler.isNearlyIdle && !this.#hasOperation(cid) && this.kuboError === '') this.#executor.lookups.prefetch(cid)
+    if (this.#scheduler.isNearlyIdle && !this.#hasOperation(cid) && this.kuboError === '') this.#executor.lookups.lookUpEarly(cid)
   }
 
   skipProvide(cid: Cid, isSkipped: boolean): void {
@@ -462,7 +462,7 @@ export class KuboTracker implements Tracker {
   async confirmed(pin: Pick<Wanted, 'cid' | 'mode' | 'version'>, { signal }: Abortable = {}): Promise<LocalStatus> {
     const status = await this.status(pin.cid, pin)
     if (status.status !== 'pinned') return status
-    using limit = new Limit([signal], { ms: confirmMs })
+    using limit = new AbortScope([signal], { ms: confirmMs })
     try {
       if (await this.hasPin(pin, limit)) return status
     } catch (error) {

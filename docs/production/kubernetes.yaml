@@ -127,7 +127,7 @@ spec:
             - { name: ipfs, mountPath: /data/ipfs }
             - { name: kubo-config, mountPath: /container-init.d }
         - name: flotilla
-          image: registry.example.com/flotilla:0.4.0
+          image: registry.example.com/flotilla:0.5.0
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

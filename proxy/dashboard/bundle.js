@@ -13,6 +13,12 @@ const staticFiles = ['index.html', 'icon.svg', 'icon-alarm.svg']
 /** The first versions with `light-dark()`, which the colours need. */
 const target = ['chrome123', 'firefox120', 'safari17.5']
 
+/** Does for the sources what `browser` in package.json does for the compiled files. @type {import('esbuild').Plugin} */
+export const withoutDescriptions = {
+  name: 'without descriptions',
+  setup: ({ onResolve }) => onResolve({ filter: /\/descriptions\.ts$/ }, () => ({ path: join(folder, '../../../src/api/no-descriptions.ts') }))
+}
+
 /**
  * @returns {Promise<{ files: ReadonlyMap<string, Uint8Array>, sources: readonly string[] }>} the files by name, and the paths of their sources
  * @throws {Error} if a source does not compile
@@ -30,6 +36,7 @@ export async function bundlePage() {
     format: 'esm',
     platform: 'browser',
     logLevel: 'silent',
+    plugins: [withoutDescriptions],
     target
   })
   // Otherwise esbuild's child process would keep running.

@@ -3,7 +3,7 @@ import { Agent, type AgentOptions } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
 import type { ContentApi } from '../../src/api/gateway.ts'
 import { connectToGateway, findGateway, probeMs, probePath } from '../../src/kubo/gateway.ts'
-import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 import type { PeerId } from '../../src/types.ts'
 import { HolderConnections } from './holder-connections.ts'
@@ -111,7 +111,7 @@ function proxiedConnections(address: string, proxy: KuboProxy): Connections {
 function routeToMember(peer: PeerId, content: Pick<ContentApi, 'connect'>): Route {
   const connections = new HolderConnections(options => content.connect(peer, options))
   const probe = async ({ signal }: Abortable) => {
-    using limit = new Limit([signal], { ms: probeMs })
+    using limit = new AbortScope([signal], { ms: probeMs })
     const response = await connections.send({ method: 'GET', path: probePath, headers: {} }, limit.signal)
     response.destroy()
   }

@@ -3,7 +3,7 @@
  * a rule that is not forced, as on Netlify and in the IPFS specification.
  */
 import { encodePath, type Path } from '../../src/sites/paths.ts'
-import { type Address, matches } from '../../src/sites/patterns.ts'
+import { type Address, matches, matchesFolder } from '../../src/sites/patterns.ts'
 import { type Destination, destinationOf, type RedirectRule } from '../../src/sites/redirects-file.ts'
 import type { Answer } from './answer.ts'
 import { prefixOf } from './client-urls.ts'
@@ -68,7 +68,7 @@ export class PageLookup {
 
   /** The first rule that matches decides, so an earlier one can exempt paths from a forced one. */
   async #byForcedRule(): Promise<Found | Redirect | undefined> {
-    const [first] = this.#destinations(this.#parts.rules.leading)
+    const [first] = this.#destinations(this.#parts.rules.leading.filter(({ from }) => matches(from, this.#address)))
     if (!first?.rule.isForced) return undefined
     const found = await this.#follow(first.destination)
     // A forced error hides the file also if its page is missing.
@@ -88,7 +88,7 @@ export class PageLookup {
   }
 
   async #byRules(): Promise<Found | Redirect | undefined> {
-    const destinations = this.#destinations(this.#parts.rules.redirects).map(({ destination }) => destination)
+    const destinations = this.#destinations(this.#matchingRules()).map(({ destination }) => destination)
     const [first] = destinations
     // A page for all missing paths is of no use to a tab that asks for a script of its version.
     const isCatchAll = first === undefined || (first.kind === 'rewrite' && (first.status !== 200 || isPage(first.path)))
@@ -125,9 +125,14 @@ export class PageLookup {
     return ifFound(await this.#get(question, fileAt(['index.html']), 'page'))
   }
 
+  /** As on Netlify, `/old/*` also covers `/old`, unless a rule names that very path. */
+  #matchingRules(): readonly RedirectRule[] {
+    const rules = this.#parts.rules.redirects.filter(({ from }) => matches(from, this.#address) || matchesFolder(from, this.#address))
+    return rules.some(({ from }) => from.splat === undefined) ? rules.filter(({ from }) => matches(from, this.#address)) : rules
+  }
+
   #destinations(rules: readonly RedirectRule[]): readonly { readonly rule: RedirectRule; readonly destination: Destination }[] {
     return rules
-      .filter(({ from }) => matches(from, this.#address))
       .slice(0, rulesTriedMax)
       .map(rule => ({ rule, destination: destinationOf(rule, this.#address, this.#parts.target.query) }))
       .filter(({ destination }) => destination.kind !== 'redirect' || !this.#isOwnUrl(destination.location))

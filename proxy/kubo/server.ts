@@ -419,7 +419,7 @@ class IpfsProxy implements OpenServer {
 /** Whether Kubo takes the arguments of this command as paths to content that it only reads. */
 function readsByPath(path = ''): boolean {
   const command = path.replace('/api/v0/', '')
-  return Object.hasOwn(readable, command) && command !== 'name/resolve' && command !== 'id'
+  return Object.hasOwn(readable, command) && !['name/resolve', 'id', 'files/stat'].includes(command)
 }
 
 function hasBody({ framing }: RequestHead): boolean {

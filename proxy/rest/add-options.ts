@@ -8,10 +8,10 @@ import { stagingKey } from '../../src/api/names.ts'
 import { invalid } from '../../src/errors.ts'
 import { parseBoolean } from '../../src/text/codec.ts'
 import type { PinOptions } from '../../src/types.ts'
-import { lazy, type OutputOf } from './lazy-schema.ts'
-import { count, option, parsed, text } from './options/kinds.ts'
-import { pinOptions, pinOptionsOf } from './options/pin-options.ts'
-import { readOptions } from './options/read-options.ts'
+import { count, option, parsed, text } from '../options/kinds.ts'
+import { lazy, type OutputOf } from '../options/lazy-schema.ts'
+import { pinOptions, pinOptionsOf } from '../options/pin-options.ts'
+import { readOptions } from '../options/read-options.ts'
 import type { RouteDescription } from './route.ts'
 
 export interface AddOptions {
@@ -84,7 +84,7 @@ export const uploadRoute: RouteDescription = {
   body: {
     type: 'multipart/form-data',
     description: 'the files',
-    schema: () => z.object({ file: z.string().meta({ contentMediaType: 'application/octet-stream' }) })
+    schema: () => z.object({ file: z.string().meta({ format: 'binary', contentMediaType: 'application/octet-stream' }) })
   },
   answers: addedFileJson,
   isStream: true,

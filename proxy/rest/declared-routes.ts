@@ -6,9 +6,9 @@ import type { Json } from '../../src/api/json/fields.ts'
 import { type BinaryBody, consistency, type JsonBody, type Param, type QueryParam } from '../../src/api/params.ts'
 import { invalid } from '../../src/errors.ts'
 import { sendLines } from '../http/reply.ts'
+import { declaredOption } from '../options/kinds.ts'
+import { lazy } from '../options/lazy-schema.ts'
 import { boundedBody, jsonBody } from './json-body.ts'
-import { lazy } from './lazy-schema.ts'
-import { declaredOption } from './options/kinds.ts'
 import type { RequestBody, RestCall, RestRoute } from './route.ts'
 
 type Body = JsonBody<unknown> | BinaryBody<unknown>

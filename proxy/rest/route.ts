@@ -36,7 +36,7 @@ export interface RouteDescription<Query extends z.ZodObject = z.ZodObject> {
   /** Name of the call in generated clients. Default: made from the method and the path. */
   readonly id?: string
   /**
-   * The query parameters: schemas from `options/kinds.ts`, or plain zod schemas that accept a string. Unknown parameters are ignored,
+   * The query parameters: schemas from `proxy/options/kinds.ts`, or plain zod schemas that accept a string. Unknown parameters are ignored,
    * because clients of ipfs-cluster send some that have no effect.
    */
   readonly query?: Schema<Query>

@@ -5,7 +5,7 @@
  */
 import { ClusterError, messageOf } from '../errors.ts'
 import { type Clock, systemClock } from '../runtime/clock.ts'
-import { type Abortable, Limit, unlessAborted } from '../runtime/lifetime.ts'
+import { type Abortable, AbortScope, unlessAborted } from '../runtime/lifetime.ts'
 import { Watchdog } from '../runtime/watchdog.ts'
 import type { Cid } from '../types.ts'
 import { Frontier, type OpenBlock, type Root, type RootOutcome } from './frontier.ts'
@@ -58,7 +58,7 @@ export async function* walk<R extends Root>(
   roots: AsyncIterable<R> | Iterable<R>,
   { concurrency = 2, ...options }: WalkOptions
 ): AsyncGenerator<RootOutcome<R>, void, undefined> {
-  using limit = new Limit([options.signal])
+  using limit = new AbortScope([options.signal])
   const frontier = new Frontier<R>()
   const walker = new Walker(frontier, { ...options, signal: limit.signal })
   const input = (async function* () {
@@ -246,7 +246,7 @@ class Walker {
 class WatchedCall implements Disposable {
   failure: { readonly error: unknown; readonly isSilent: boolean } | undefined
   readonly #signal: AbortSignal
-  readonly #limit: Limit
+  readonly #limit: AbortScope
   readonly #items: AsyncGenerator<Block | MissingBlock, void, undefined>
   readonly #watchdog: Watchdog
 
@@ -260,7 +260,7 @@ class WatchedCall implements Disposable {
     }: Pick<Round, 'ahead' | 'wasDamaged'> & { wanted: readonly WantedBlock[]; clock: Pick<Clock, 'every'>; signal: AbortSignal }
   ) {
     const { name, silenceMs = defaultSilenceMs } = source
-    const limit = new Limit([signal])
+    const limit = new AbortScope([signal])
     this.#signal = signal
     this.#limit = limit
     this.#watchdog = new Watchdog(clock, silenceMs, () =>

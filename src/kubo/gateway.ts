@@ -5,7 +5,7 @@ import { get as getSecurely } from 'node:https'
 import { connect, isIP, type Socket } from 'node:net'
 import { ClusterError, messageOf } from '../errors.ts'
 import { type OnBytes, readsInto } from '../runtime/chunks.ts'
-import { type Abortable, Limit } from '../runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../runtime/lifetime.ts'
 import { socketAddressOf, urlOf } from '../text/address.ts'
 import type { Cid } from '../types.ts'
 
@@ -19,7 +19,7 @@ const connectMs = 5_000
 export async function connectToGateway(address: string, { onBytes, signal }: { readonly onBytes: OnBytes } & Abortable): Promise<Socket> {
   const target = socketAddressOf(address)
   const options = { ...target, onread: readsInto(onBytes), ...('host' in target && !isIP(target.host) && { servername: target.host }) }
-  using limit = new Limit([signal], { ms: connectMs })
+  using limit = new AbortScope([signal], { ms: connectMs })
   const socket = target.tls ? process.getBuiltinModule('node:tls').connect(options) : connect(options)
   socket.on('error', () => {})
   try {
@@ -53,7 +53,7 @@ export async function findGateway(address: string, { signal }: Abortable = {}): 
 
 /** @returns the head of the response to the same request @throws if there is none within 3 s */
 async function probeGateway(where: RequestOptions, { signal }: Abortable = {}): Promise<{ status: number; location: string }> {
-  using limit = new Limit([signal], { ms: probeMs })
+  using limit = new AbortScope([signal], { ms: probeMs })
   return await new Promise((resolve, reject) => {
     limit.signal.addEventListener('abort', () => reject(new Error(`no answer in ${probeMs / 1_000} s`)))
     const ask = where.protocol === 'https:' ? getSecurely : get

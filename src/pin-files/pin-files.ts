@@ -76,7 +76,7 @@ export async function* pinsInFile(bytes: AsyncIterable<Uint8Array>, notes: PinFi
   reader?.end?.(last)
   notes.isExport &&= encoding.isPlain
   if (pins > 0 || notes.takesOnlyPins) return
-  if (notes.unpinnedThere) throw new ClusterError({ code: 'refused' }, 'all pins in it were unpinned at the service')
+  if (notes.unpinnedThere) throw new ClusterError({ code: 'refused' }, 'all pins in it were unpinned at the service, or are pending')
   if (notes.indirect > 0)
     throw new ClusterError({ code: 'refused' }, 'all pins in it are indirect: take what "ipfs pin ls --type=recursive" prints')
   throw new ClusterError({ code: 'refused' }, 'there are no pins in it: an export that has failed leaves such a file')

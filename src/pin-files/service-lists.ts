@@ -12,7 +12,7 @@ export interface ServicePage {
 export interface ServiceUpload {
   readonly cid: unknown
   readonly name: unknown
-  /** Pinata also lists what the user has removed. */
+  /** Pinata also lists what the user has removed, and uploads that have no CID yet. */
   readonly isUnpinned: boolean
   readonly unusedFields: readonly string[]
 }
@@ -38,7 +38,7 @@ export function serviceUploadOf(item: Json): ServiceUpload | undefined {
     // Storacha writes a link of dag-json.
     cid: fieldsOf(cid)['/'] ?? cid,
     name: item.name ?? name ?? '',
-    isUnpinned: Boolean(item.date_unpinned),
+    isUnpinned: Boolean(item.date_unpinned) || cid === 'pending',
     unusedFields: [
       ...Object.keys(item).filter(field => !usedFields.includes(field)),
       ...Object.keys(metadata).map(key => `metadata.${key}`)

@@ -118,7 +118,7 @@ export function deadline(ms: number, signal?: AbortSignal): AbortSignal {
  * A signal that aborts with the first of several signals, or after a time limit, until it is disposed of. For calls that run thousands of
  * times a second: signals of `AbortSignal.any` are left to the garbage collector, which costs more than the call itself.
  */
-export class Limit implements Disposable {
+export class AbortScope implements Disposable {
   readonly #abort = new AbortController()
   readonly #others: readonly AbortSignal[]
   readonly #timer: NodeJS.Timeout | undefined

@@ -51,28 +51,38 @@ const forbiddenValues = new Map<string, readonly [values: RegExp, what: string]>
   ['content-type', [/multipart\//i, 'a multipart content-type']]
 ])
 /** A list of these is invalid, so the last rule wins. */
-const singleValued = /^(content-(type|encoding|disposition)|access-control-allow-origin|strict-transport-security|x-frame-options|expires)$/
+const singleValued =
+  /^(content-(type|encoding|disposition)|access-control-allow-origin|strict-transport-security|x-frame-options|expires|cross-origin-(opener|embedder|resource)-policy)$/
+/** Other hosts ignore `Content-Encoding`, so sites also have it for plain files, which no browser could then decode. */
+const compressedName = /\.(gz|gzip|tgz|svgz|br|zst|zstd|unityweb|pbf|mvt)$/i
 
 export function parseHeaders(file: Uint8Array): RuleFile<HeaderRule> {
   const { lines, excess } = ruleLinesOf(file)
   const rules: HeaderRule[] = []
   const problems = [...passwordsIn(file), ...excess]
   let edits: HeaderEdit[] | undefined
+  let source = ''
   for (const { line, text } of lines.filter(({ text }) => !password.test(text))) {
     const ignore = (message: string) => void problems.push({ line, kind: 'ignored', message })
-    if (isPatternLine(text)) {
+    if (isWrappedValue(text)) ignore('this seems to continue the header above it, which must be on one line')
+    else if (isPatternLine(text)) {
       // The headers below a wrong pattern must not join the rule above it.
       edits = []
-      const source = text.split(/\s#/, 1).join().trim()
+      source = text.split(/\s#/, 1).join().trim()
       const pattern = parsePattern(source === '*' ? '/*' : source)
       if (typeof pattern === 'string') ignore(`the path ${pattern}, so the headers below it are not sent`)
       else rules.push({ line, pattern, edits })
     } else if (edits === undefined) ignore('a header needs a path such as /* on a line above it')
     else {
       const edit = editOf(text, ignore)
+      if (edit?.name === 'content-encoding' && edit.value !== undefined && !compressedName.test(source))
+        ignore('content-encoding is sent only with files that are named like compressed ones, such as *.gz and *.br')
       if (edit !== undefined) edits.push(edit)
     }
   }
+  for (const { line, edits } of rules)
+    if (edits.reduce((sum, { name, value = '' }) => sum + bytesOf(name, value), 0) > headerBytesMax)
+      problems.push({ line, kind: 'ignored', message: `only the first ${headerBytesMax >> 10} KiB of these headers are sent` })
   return { rules, problems: problems.sort((a, b) => a.line - b.line) }
 }
 
@@ -82,10 +92,13 @@ export function headersFor(rules: readonly HeaderRule[], address: Address): Site
   let bytes = 0
   for (const { pattern, edits } of rules) {
     if (!matches(pattern, address)) continue
+    // The lines of one rule are joined, but the lifetimes of two rules would contradict each other.
+    for (const { name } of edits) if (name.endsWith('cache-control')) headers.delete(name)
     for (const { name, value: template } of edits) {
+      if (name === 'content-encoding' && !compressedName.test(address.path.segments.at(-1) ?? '')) continue
       const value =
         template === undefined || forbiddenValues.has(name) ? (template ?? '') : expand(template, pattern, address, encodeSegment)
-      bytes += `${name}: ${value}\r\n`.length
+      bytes += bytesOf(name, value ?? '')
       if (value === undefined || bytes > headerBytesMax) return headers
       const values = template === undefined || singleValued.test(name) ? [] : (headers.get(name) ?? [])
       if (template !== undefined && !values.includes(value)) values.push(value)
@@ -93,6 +106,15 @@ export function headersFor(rules: readonly HeaderRule[], address: Address): Site
     }
   }
   return headers
+}
+
+function bytesOf(name: string, value: string): number {
+  return `${name}: ${value}\r\n`.length
+}
+
+/** The rest of a security policy, such as `https://cdn.example;`, looks like a pattern. */
+function isWrappedValue(text: string): boolean {
+  return /^(https?:\/\/|\*\.)(\S*;|[^\s/]*\s+[^\s#])/i.test(text)
 }
 
 /** Also a path that lacks its slash. Indentation does not count, as on Cloudflare Pages. */

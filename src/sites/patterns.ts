@@ -55,14 +55,24 @@ export function matches({ host, head, splat }: Pattern, address: Address): boole
   return first.startsWith(prefix) && last.endsWith(suffix) && partsMatch(head, segments, 0) && partsMatch(tail, segments, tailAt)
 }
 
+/** Whether the pattern is like `/old/*`, and the address is `/old`. */
+export function matchesFolder({ host, head, splat }: Pattern, address: Address): boolean {
+  return splat?.prefix === '' && splat.suffix === '' && splat.tail.length === 0 && matches({ host, head, splat: undefined }, address)
+}
+
 /**
  * Replaces the placeholders in one pass, so that a value is never taken for one. Of `:page` and `:page2` the longer one counts.
  *
  * @param address matches the pattern
- * @param write escapes a value. That of `:splat` may contain slashes, but lacks the trailing slash of the path
+ * @param write escapes a value, given the text before it. That of `:splat` may contain slashes, but lacks the trailing slash of the path
  * @returns `undefined` if the result is too long
  */
-export function expand(template: string, pattern: Pattern, address: Address, write: (value: string) => string): string | undefined {
+export function expand(
+  template: string,
+  pattern: Pattern,
+  address: Address,
+  write: (value: string, before: string) => string
+): string | undefined {
   if (!template.includes(':')) return template
   const values = valuesOf(pattern, address)
   if (template.includes(':splat') && !values.has(':splat')) values.set(':splat', splatOf(pattern, address.path))
@@ -70,7 +80,7 @@ export function expand(template: string, pattern: Pattern, address: Address, wri
   let text = ''
   for (const piece of template.split(/(?=:)/)) {
     const name = names.find(name => piece.startsWith(name))
-    text += name === undefined ? piece : `${write(values.get(name) ?? '')}${piece.slice(name.length)}`
+    text += name === undefined ? piece : `${write(values.get(name) ?? '', text)}${piece.slice(name.length)}`
     if (text.length > expandedLengthMax) return undefined
   }
   return text

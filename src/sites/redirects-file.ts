@@ -67,7 +67,7 @@ export function parseRedirectsStrictly(file: Uint8Array): readonly RedirectRule[
 
 /** @param address matches the rule @param query empty, or beginning with `?` */
 export function destinationOf({ from, to, status }: RedirectRule, address: Address, query: string): Destination {
-  const expanded = expand(to, from, address, encodeSegment)
+  const expanded = expand(to, from, address, encodeValue)
   if (expanded === undefined) return { kind: 'refusal', status: 414, message: 'a rule in _redirects makes this path too long' }
   if (!redirectStatuses.includes(status)) {
     const path = pathInSite(expanded)
@@ -78,6 +78,10 @@ export function destinationOf({ from, to, status }: RedirectRule, address: Addre
   // A value that is empty, or begins with a slash, must not turn a path into `//host`.
   const url = to.startsWith('//') ? expanded : expanded.replace(/^\/+/, '/')
   return { kind: 'redirect', status, location: withQuery(`${url.replace(/[^ -~]+/g, encodeURI)}${keepsSlash ? '/' : ''}`, query) }
+}
+
+function encodeValue(value: string, before: string): string {
+  return before.includes('?') ? encodeSegment(value).replace(/[&+=;]/g, encodeURIComponent) : encodeSegment(value)
 }
 
 function ruleOf(words: readonly string[], line: number): RedirectRule | string {

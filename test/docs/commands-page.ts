@@ -9,7 +9,7 @@ export async function commandsPage(): Promise<string> {
   const main = await declarationsOf(allCommands)
   return `${[
     '# Commands',
-    'This page is generated from the help. It describes a shared option once; `flotilla COMMAND --help` describes all of them.',
+    'This page is generated from the help. It describes a shared option once; `flotilla COMMAND --help` describes all of them, with examples.',
     rowsOf(
       ['task', 'commands'],
       Object.entries(allCommands.groups).map(([task, members]) => [
@@ -51,7 +51,6 @@ async function* sectionsOf(commands: readonly Command[], above: readonly string[
     yield `${sentence(`${command.describe}`)}.`
     if (parameters.length > 0) yield listOf([...own, ...links])
     yield* help.epilogues.map(sentence)
-    if (help.examples.length > 0) yield* ['Examples:', help.examples.map(exampleOf).join('\n')]
     yield* sectionsOf(help.commands, path, firstUses)
   }
 }
@@ -82,8 +81,4 @@ function code(text: string): string {
 /** A sentence of the help in Markdown, where `<` begins a tag. */
 function sentence(text: string): string {
   return text.replaceAll('<', '\\<').replace(/\[([^[]*)\]$/, '($1)')
-}
-
-function exampleOf([call, does]: readonly [string, string]): string {
-  return `- \`${call.replaceAll('$0', 'flotilla')}\`: ${does}`
 }

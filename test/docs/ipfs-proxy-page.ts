@@ -71,7 +71,7 @@ export function ipfsProxyPage(): string {
       ['calls', 'what happens'],
       [
         [
-          '`cat`, `get`, `ls`, `refs`, `resolve`, `block/get`, `block/stat`, `dag/get`, `dag/export`, `dag/resolve`, `dag/stat`, `version`, `commands`',
+          '`cat`, `get`, `ls`, `refs`, `resolve`, `block/get`, `block/stat`, `dag/get`, `dag/export`, `dag/resolve`, `dag/stat`, `files/stat` of `/ipfs/…`, `version`, `commands`',
           'A member whose Kubo works answers, if possible one that has the content.'
         ],
         [

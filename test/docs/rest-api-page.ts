@@ -3,11 +3,11 @@
  * explanations are written by hand, and stay.
  */
 import type { z } from 'zod'
+import type { OptionNotes } from '../../proxy/options/kinds.ts'
+import { notesOf } from '../../proxy/options/read-options.ts'
 import { bodySchemaOf, type JsonSchema, jsonSchemasOf } from '../../proxy/rest/openapi/json-schemas.ts'
 import { shownPath } from '../../proxy/rest/openapi/operation.ts'
 import { errorStatuses } from '../../proxy/rest/openapi/statuses.ts'
-import type { OptionNotes } from '../../proxy/rest/options/kinds.ts'
-import { notesOf } from '../../proxy/rest/options/read-options.ts'
 import { type RouteDescription, schemaOf } from '../../proxy/rest/route.ts'
 import { described } from '../../proxy/rest/routes.ts'
 import { rowsOf } from './table.ts'

@@ -12,17 +12,22 @@ import { bin } from '../support/command.ts'
 import { withoutEtcd } from '../support/etcd.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { isLongRun } from '../support/long-run.ts'
-import { isKnown, released, releasedProgram } from '../support/releases.ts'
+import { isKnown, released, releasedProgram, releases } from '../support/releases.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
 const reason = (await isKnown(released)) ? false : `the released commit ${released} is not in this clone`
 const content = randomBytes(600_000)
 
-for (const consensus of ['raft', 'etcd'] as const) {
+for (const [consensus, version] of [
+  ['raft', '0.3.0'],
+  ['etcd', '0.3.0'],
+  ['raft', '0.4.0'],
+  ['etcd', '0.4.0']
+] as const) {
   const skip = reason || (consensus === 'etcd' && withoutEtcd)
-  test(`${consensus}: a folder and a backup of the last release open whole`, { skip, timeout: 240_000 }, async () => {
-    const oldProgram = await releasedProgram(released)
+  test(`${consensus}: a folder and a backup of ${version} open whole`, { skip, timeout: 240_000 }, async () => {
+    const oldProgram = await releasedProgram(releases[version])
     await using cluster = await LocalCluster.start({ peers: 1, program: oldProgram, consensus })
     await using client = cluster.client(0)
     const file = await fill(cluster)

@@ -1,6 +1,7 @@
 /** A cluster of the released version becomes one of this version, peer by peer, while clients pin and unpin. */
 
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -102,7 +103,10 @@ async function upgrade(consensus: 'raft' | 'etcd'): Promise<void> {
     if (number < 2) await checkCopiesInMixedCluster(cluster, number)
     if (number < 2) await checkOwnersInMixedCluster(cluster, number, customers)
     if (number < 2) await checkTablesInMixedCluster(cluster, number)
-    if (number < 2) await assert.rejects(client.changeConfig({ set: { pin_wait: 'all' } }), /once every member has a version.*peer-2/)
+    // It is large enough for a pipeline, in which old peers take no part.
+    await upload(0, randomBytes(3 << 20).toString('hex'))
+    const set = { replication_factor_min: '2', replication_factor_max: '-1' }
+    if (number < 2) await assert.rejects(client.changeConfig({ set }), /once every member has a version.*peer-2/)
   }
   await until('removals go into the trash', async () => (await collect(first.trash({ limit: 1 }))).length > 0)
   await ofSite(2, client => client.unpin(owned))

@@ -38,8 +38,6 @@ test('each exported type of the last release is assignable to and from that of t
     const writing = [`type Written${name} = Fits<Old.${type}, New.${type}>`]
     // Only this type may gain required members, as its documentation says.
     if (name === 'TypedClusterApi') return reading
-    // COMPAT(0.3.0): that release required all calls in `Caller.api`. `support/release-programs.ts` has a program that reads it.
-    if (name === 'Caller' || name === 'Access') return writing
     return [...reading, ...writing]
   })
   assert.equal(errorsOf(preamble + checks.join('\n')), '')

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { messageOf } from '../../src/errors.ts'
-import { Limit } from '../../src/runtime/lifetime.ts'
+import { AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Random } from '../sim/random.ts'
 import { type Block, blocksOf, bytesOf } from '../support/kubo-model/blocks.ts'
 import type { ModelKuboParts } from '../support/kubo-model/model-kubo.ts'
@@ -198,7 +198,7 @@ export class Archive {
       const file = this.#content.leaf(1_000)
       kubo.add(file, { mode: 'recursive', name: '' })
       const upload = async () => {
-        using limit = new Limit([], { ms: uploadMs })
+        using limit = new AbortScope([], { ms: uploadMs })
         await peer.pin(file.cid, { isUploaded: true, signal: limit.signal })
         await Array.fromAsync(peer.follow(file.cid, { signal: limit.signal }))
         world.count('small uploads')

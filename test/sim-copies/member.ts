@@ -8,7 +8,7 @@ import { type Peer, startPeer, systemIo } from '../../cluster/peer.ts'
 import type { Store } from '../../cluster/state/store.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { Limit, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { AbortScope, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
 import { clockOf } from '../sim/clock.ts'
@@ -179,7 +179,7 @@ export class Member {
       if (life.aborted) return never
       const connection = this.#connections.get(to)
       if (connection === undefined) throw unreachable(to)
-      using limit = new Limit([signal, connection.signal])
+      using limit = new AbortScope([signal, connection.signal])
       const answer = await unlessAborted(call(to, method, payload, limit), limit.signal)
       const latencyMs = members.find(({ id }) => id === to)?.latencyMs ?? 0
       if (latencyMs > 0) await clock.sleep(random.between(1, latencyMs), limit)

@@ -1,6 +1,6 @@
 /**
  * Bugs that are planted on purpose: the simulation is worth as much as it finds of them. `line` is an expression of the product, and `wrong`
- * takes its place (`load.ts`). A bug that the product guards against twice has two rows. README.md has the seed that finds each.
+ * takes its place (`load.ts`). A bug that the product guards against twice has two rows.
  */
 import type { Mutation } from '../sim/mutations.ts'
 

@@ -1,17 +1,14 @@
-/** The part of the simulation of copies that runs with every change: a few seeds, and planted bugs with the seeds that find them. */
+/** A few seeds of the simulation of copies. The long run also searches for the planted bugs. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PlantedBugs } from '../sim/planted-bugs.ts'
+import { requireFound } from '../sim/planted-bugs.ts'
 import { type Run, runSeeds } from '../sim/runs.ts'
-import { inputCount } from '../support/long-run.ts'
+import { givenSeed } from '../support/long-run.ts'
 import { loadWorld } from './load.ts'
 import { mutationNames } from './mutations.ts'
 import { calls, faults, trashCalls } from './plan.ts'
 
 const cleanSeeds = 30
-/** A bug that only a later seed finds is rare, and takes long to find again after a change of the product. The long run tries those. */
-const seedMax = inputCount({ gate: 4, long: Number.POSITIVE_INFINITY })
-const bugs = new PlantedBugs(new URL('README.md', import.meta.url), loadWorld)
 const correct = await loadWorld()
 // It imports the product, which must not be loaded before the hooks of `load.ts` are in place.
 const { sicknesses } = await import('./sick-members.ts')
@@ -71,10 +68,6 @@ test('the same seed gives the same trace, also in a new thread, and another seed
   assert.notEqual(other.digest, first.digest)
 })
 
-test('the README has a seed for every planted bug', () => {
-  assert.deepEqual([...bugs.seeds.keys()], mutationNames)
-})
-
-for (const [name, seed] of bugs.seeds) {
-  if (seed <= seedMax) test(`the simulation finds a peer that ${name.replaceAll('-', ' ')}`, t => bugs.requireFound(name, t))
-}
+if (givenSeed !== undefined)
+  for (const name of mutationNames)
+    test(`the simulation finds a peer that ${name.replaceAll('-', ' ')}`, t => requireFound(name, loadWorld, t))

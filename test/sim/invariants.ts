@@ -326,7 +326,6 @@ export class Invariants {
     if (message.type === 'vote_reply' && !message.isPreVote && !message.rejected) this.#granted(peer, term, message.to)
     if (message.type === 'vote' && !message.isPreVote) this.#granted(peer, term, peer.id)
     if (message.type === 'heartbeat' && message.commit > 0) {
-      // COMPAT(0.3.0): such a follower commits whatever it has at that index.
       const hasEntry = this.#hasDurably(message.to, message.commit, this.#termAt(peer, message.commit) ?? 0)
       check(hasEntry, 'I5 committed is for ever', `${peer.name} tells ${message.to} to commit ${message.commit}, which it never had`)
     }

@@ -3,10 +3,11 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { resolve } from 'node:path'
 import { test } from 'node:test'
+import { givenSeed } from '../support/long-run.ts'
 import { loadWorld } from './mutated.ts'
 import { mutations } from './mutations.ts'
 import { troubles } from './plan.ts'
-import { PlantedBugs } from './planted-bugs.ts'
+import { requireFound } from './planted-bugs.ts'
 import { digestOf } from './runs.ts'
 import { type Outcome, simulate } from './world.ts'
 
@@ -77,23 +78,9 @@ test('every planted bug has a name of its own', () => {
   assert.equal(new Set(mutations.map(({ name }) => name)).size, mutations.length)
 })
 
-/** One of each kind, quick to find; `npm run sim -- --table` tries them all. */
-const samples = [
-  'forgets-its-vote-at-a-restart',
-  'acknowledges-entries-before-they-are-on-disk',
-  'commits-an-old-term-by-counting',
-  'counts-learners',
-  'sessions-are-not-stored',
-  'installs-a-snapshot-before-it-is-complete',
-  'keeps-a-log-that-contradicts-a-snapshot',
-  'two-configurations-at-once',
-  'reads-without-asking',
-  'votes-as-if-it-had-forgotten-nothing',
-  'trusts-acknowledgements-from-before-a-rollback',
-  'never-asks-for-its-vote'
-]
-const bugs = new PlantedBugs(new URL('README.md', import.meta.url), loadWorld)
-for (const name of samples) test(`the simulation finds a cluster that ${name.replaceAll('-', ' ')}`, t => bugs.requireFound(name, t))
+if (givenSeed !== undefined)
+  for (const { name } of mutations)
+    test(`the simulation finds a cluster that ${name.replaceAll('-', ' ')}`, t => requireFound(name, loadWorld, t))
 
 test('the command prints a line for each seed that fails and one for all, the same every time, and says so by its exit code', async () => {
   const run = (...words: string[]) => {

@@ -112,8 +112,7 @@ export class Run {
    */
   fault(work: (begin: (what: string, faulty?: readonly number[]) => void) => Promise<void>): Promise<void> {
     const begin = (what: string, faulty: readonly number[] = places) => {
-      // COMPAT(0.3.0): such a peer waits for sick members.
-      const isTolerated = faulty.length + Number(this.isDraining) <= 1 && this.counts.has('upgrades')
+      const isTolerated = faulty.length + Number(this.isDraining) <= 1
       for (const place of isTolerated ? faulty : places) this.#calmFromMs[place] = Number.POSITIVE_INFINITY
       this.#isInFault = true
       this.say(what)

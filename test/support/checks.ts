@@ -14,8 +14,8 @@ export interface Check {
   readonly after?: readonly string[]
   /** Test files of the same group run in one process, in their order. */
   readonly group?: string
-  /** It measures time, so nothing runs beside it. It starts after the checks without this mark. */
-  readonly isExclusive?: boolean
+  /** Default: `busy`. */
+  readonly phase?: keyof typeof phases
   /** It is killed after this time. Default: 20 minutes. */
   readonly limitMs?: number
   /** Makes it optional: if it fails, the run still passes, and this sentence is listed with the skipped tests. */
@@ -44,9 +44,25 @@ export const root = resolve(import.meta.dirname, '../..')
 const checkMs = 1_200_000
 /** A test that gets SIGTERM stops the daemons that it has started, which are in groups of their own. */
 const graceMs = 5_000
-/** If this much of a core was idle during a sample, one more check starts. */
-const idleCoresMin = 0.25
-const sampleMs = 500
+
+interface Phase {
+  readonly runningMin: number
+  readonly runningMax: number
+  /** If this many cores were idle during a sample, one more check starts. */
+  readonly idleCoresMin: number
+  readonly sampleMs: number
+}
+
+const cores = availableParallelism()
+/** They run one after the other. */
+const phases = {
+  /** Deterministic tests may fill the processors. */
+  busy: { runningMin: cores, runningMax: 3 * cores, idleCoresMin: 0.25, sampleMs: 500 },
+  /** Real daemons have real timeouts, which a starved process would miss. */
+  spare: { runningMin: Math.ceil(cores / 2), runningMax: 2 * cores, idleCoresMin: 0.4 * cores, sampleMs: 1_500 },
+  /** For checks that measure time. */
+  exclusive: { runningMin: 1, runningMax: 1, idleCoresMin: cores, sampleMs: 1_000 }
+} satisfies Record<string, Phase>
 
 /**
  * The processors are busy with other tests, so helper threads of the garbage collector only add work. A larger heap is collected less often.
@@ -78,8 +94,9 @@ export function groupedTestFile(file: string, group: string): Check {
 export async function runChecks(checks: readonly Check[], options: ChecksOptions): Promise<boolean> {
   const beganMs = performance.now()
   const endMs = beganMs + options.limitMs
-  const { parallel = [], exclusive = [] } = Object.groupBy(checks, ({ isExclusive }) => (isExclusive ? 'exclusive' : 'parallel'))
-  const results = [...(await runAll(parallel, { isSerial: false, endMs })), ...(await runAll(exclusive, { isSerial: true, endMs }))]
+  const results: Result[] = []
+  const byPhase = Map.groupBy(checks, ({ phase = 'busy' }): Phase => phases[phase])
+  for (const phase of Object.values(phases)) results.push(...(await runAll(byPhase.get(phase) ?? [], phase, endMs)))
   const failed = results.filter(isFailure)
   const unstarted = checks.filter(check => !results.some(result => result.check === check))
   const hasPassed = failed.length + unstarted.length === 0
@@ -100,12 +117,8 @@ export async function runChecks(checks: readonly Check[], options: ChecksOptions
   return hasPassed
 }
 
-/**
- * Starts the checks in their order. One runs for each core. Many tests mostly wait for timers of real daemons, so more are started while the
- * processors are idle, up to three for each core.
- */
-function runAll(checks: readonly Check[], { isSerial, endMs }: { readonly isSerial: boolean; readonly endMs: number }): Promise<Result[]> {
-  const [runningMin, runningMax] = isSerial ? [1, 1] : [availableParallelism(), 3 * availableParallelism()]
+/** Starts the checks in their order. Many tests mostly wait for timers, so more are started while the processors are idle. */
+function runAll(checks: readonly Check[], { runningMin, runningMax, idleCoresMin, sampleMs }: Phase, endMs: number): Promise<Result[]> {
   let waiting = [...checks]
   const unfinished = new Set(checks.map(nameOf))
   const results: Result[] = []

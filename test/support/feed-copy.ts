@@ -4,7 +4,7 @@ import type { Change, FeedOptions } from '../../src/api/feed.ts'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
 import type { FeedNews } from '../../src/client/resuming-feed.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
-import { Limit } from '../../src/runtime/lifetime.ts'
+import { AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Cid, Pin, Status } from '../../src/types.ts'
 
 export class FeedCopy implements AsyncDisposable {
@@ -85,7 +85,7 @@ const listMs = 20_000
 
 /** Reads a list once more if its peer fails meanwhile. */
 async function repeated(read: (signal: AbortSignal) => Promise<void>, stop: AbortSignal): Promise<void> {
-  using limit = new Limit([stop], { ms: listMs, reason: () => new ClusterError({ code: 'timeout' }, 'the list takes too long') })
+  using limit = new AbortScope([stop], { ms: listMs, reason: () => new ClusterError({ code: 'timeout' }, 'the list takes too long') })
   try {
     await read(limit.signal)
   } catch (error) {

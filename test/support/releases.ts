@@ -14,10 +14,11 @@ const root = resolve(import.meta.dirname, '../..')
 export const releases = {
   '0.1.0': 'db92149749ccb11aa318128e0c258ac94e8bd38c',
   '0.2.0': '24a1c79ed6874df561853905596d44207e986522',
-  '0.3.0': '0630ecc1780505c1eb5e161df5e7a6de5be982c0'
+  '0.3.0': '0630ecc1780505c1eb5e161df5e7a6de5be982c0',
+  '0.4.0': 'f4de16157e0e1a78a6dfed95f4608b3c5275f16a'
 } as const
 /** The last release: its clusters must be upgradable one peer at a time. */
-export const released = releases['0.3.0']
+export const released = releases['0.4.0']
 
 interface Checkout extends AsyncDisposable {
   readonly folder: string

@@ -8,7 +8,7 @@
 
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { isPlacedByHand } from '../../../src/pin-requests.ts'
-import { Limit } from '../../../src/runtime/lifetime.ts'
+import { AbortScope } from '../../../src/runtime/lifetime.ts'
 import type { Pause, Worker } from '../../../src/runtime/worker.ts'
 import type { BalanceState, Cid, PeerId, Pin } from '../../../src/types.ts'
 import { fingerprint, notStarted } from '../../copies/copy.ts'
@@ -91,7 +91,7 @@ export class Balancer {
   /** Takes steps until this peer no longer leads, or the balance is to end. After that, one step, which takes open moves back. */
   async #lead({ startedAt }: AgreedBalance, signal: AbortSignal): Promise<void> {
     const { record, isLeader, clock, log } = this.#parts
-    using limit = new Limit([signal])
+    using limit = new AbortScope([signal])
     const check = () => {
       const { row } = record
       if (isLeader() && row?.startedAt === startedAt && row.state === 'running' && !this.#hindrance(row).ends) return
@@ -305,7 +305,7 @@ export class Balancer {
     const isHeldBack = () => cancelled.aborted || this.#hindrance(row).reason !== ''
     if (!(await pinset.get(move.cid))?.allocations.includes(move.to)) {
       // Moves that have ended are counted during a pause for the limit of the rate.
-      using limit = new Limit([cancelled], { ms: watchMs })
+      using limit = new AbortScope([cancelled], { ms: watchMs })
       const mayBegin =
         !isHeldBack() &&
         (await repinner.moves.awaitCapacity({ signal: limit.signal }).then(

@@ -5,7 +5,7 @@
 import { rm } from 'node:fs/promises'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { sleepUnlessWoken } from '../../../src/runtime/clock.ts'
-import { type Abortable, Limit, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { type Pause, Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { Cid } from '../../../src/types.ts'
 import { GroupCommitStore } from '../../state/engine.ts'
@@ -42,7 +42,7 @@ export class LocalIndex implements BlockIndex {
   #leasedUntilMs = Number.NEGATIVE_INFINITY
   /** Whether {@link worker} last found it needed. */
   #isActive = false
-  #open: { readonly rows: IndexRows; readonly indexer: Indexer; readonly limit: Limit } | undefined
+  #open: { readonly rows: IndexRows; readonly indexer: Indexer; readonly limit: AbortScope } | undefined
   /** Resolves when the next attempt to open the store has ended. */
   #attempt = Promise.withResolvers<void>()
   /** Why the store is not open. */
@@ -178,7 +178,7 @@ export class LocalIndex implements BlockIndex {
     await rows.start()
     log.info({ pins: rows.counts.indexed, blocks: rows.counts.blocks }, 'block index opened')
     const indexer = new Indexer({ ...this.#parts, rows, onIndexed: (root, cids) => this.#announce(root, cids) }, this.#settings)
-    using limit = new Limit([signal])
+    using limit = new AbortScope([signal])
     const running = indexer.run(limit.signal).catch(error => limit.abort(error))
     this.#open = { rows, indexer, limit }
     this.#error = ''

@@ -7,7 +7,7 @@
 import { isRaw } from '../../../src/blocks/cids.ts'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../../src/runtime/clock.ts'
-import { type Abortable, Limit, Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { Wakeup } from '../../../src/runtime/worker.ts'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
@@ -60,7 +60,7 @@ interface Lane {
 
 interface RunningJob extends Job {
   readonly lane: Lane
-  readonly limit: Limit
+  readonly limit: AbortScope
   /** The lane whose slot it takes. */
   slot: Lane
 }
@@ -162,7 +162,7 @@ export class Indexer {
       for (const [cid, queued] of lane.queue) {
         if (lane.running === lane.slots || this.#tasks.signal.aborted) break
         if (this.#running.has(cid)) continue
-        const job = { ...queued, lane, slot: lane, limit: new Limit([this.#tasks.signal]) }
+        const job = { ...queued, lane, slot: lane, limit: new AbortScope([this.#tasks.signal]) }
         lane.queue.delete(cid)
         lane.running++
         this.#running.set(cid, job)

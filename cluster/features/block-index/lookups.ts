@@ -1,7 +1,7 @@
 /** What a member answers about its own blocks and copies. Its Kubo fetches nothing for that. */
 import { z } from 'zod'
 import { batches } from '../../../src/runtime/batches.ts'
-import { type Abortable, Limit } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../../src/runtime/lifetime.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
 import type { Blocks } from '../../kubo/blocks.ts'
@@ -106,7 +106,7 @@ export function serveLookups({ rpc, index, pinset, records, blocks, isKuboUp, ap
   }
 
   async function withStored(cids: readonly Cid[], indexed: readonly Result[], { signal }: Abortable): Promise<Result[]> {
-    using limit = new Limit([signal], { ms: statsMs })
+    using limit = new AbortScope([signal], { ms: statsMs })
     const results = [...indexed]
     const open = cids.entries().filter(([at]) => indexed[at] === null || indexed[at] === 'unsure')
     for await (const batch of batches(open, statsMax))

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import type { Signed } from '../../../src/api/call-options.ts'
 import type { ClusterConfig, ConfigEdit, ConfigEntry } from '../../../src/api/config.ts'
-import type { PolicyKey, PolicySettings } from '../../../src/policy.ts'
+import { type PolicyKey, type PolicySettings, tagsIn } from '../../../src/policy.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
 import type { EmitEvent } from '../../health/events.ts'
@@ -97,14 +97,15 @@ export class ConfigCalls {
 
   #consequencesOf(changes: readonly KeyChange[]): readonly string[] {
     const { keys } = this.#settings
-    const { replicationMin = -1, isTokenRequired } = this.#parts.current().policy
+    const { replicationMin = -1, allocateBy = keys.allocateBy.own, isTokenRequired } = this.#parts.current().policy
     const isChanged = (key: PolicyKey<unknown>): boolean => changes.some(({ path }) => path === key.path)
     const notes = changes.flatMap(({ doubt }) => doubt ?? [])
     if (isChanged(keys.replicationMin) || isChanged(keys.replicationMax))
       notes.push('The factors apply to new pins. Existing pins keep theirs: "flotilla pin edit" changes them.')
     if (replicationMin > this.#parts.consensus.members.length)
       notes.push(`New pins without factors of their own fail until the cluster has ${replicationMin} members.`)
-    if (isChanged(keys.allocateBy)) notes.push('The tags apply to new copies. Existing copies stay where they are.')
+    if (isChanged(keys.allocateBy) && tagsIn(allocateBy).length > 0)
+      notes.push('The tags apply to new copies. Existing copies stay where they are.')
     if (isChanged(keys.unpinDelayMs)) notes.push('The delay applies to pins that are removed from now on.')
     if (isChanged(keys.isTokenRequired) && isTokenRequired) notes.push('Calls without a login are refused from now on: set FLOTILLA_TOKEN.')
     return notes

@@ -85,7 +85,7 @@ function buildReport({ settings: { policy }, agreed }: Core, current: () => Read
   }
 }
 
-/** Members of 0.3.0 report no settings, and are left out. */
+/** Members that have not reported yet are left out. */
 function reportingMembers({ self, agreed, network, monitor }: Core, own: ConfigReport): readonly MemberConfig[] {
   const members = agreed.consensus.members.flatMap(({ id, name }) => {
     const report = id === self ? own : configSection.of(monitor.of(id)?.report)

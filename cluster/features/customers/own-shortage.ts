@@ -7,7 +7,7 @@
 import { ownRequests, requestsOf } from '../../../src/pin-requests.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../../src/runtime/mutexes.ts'
 import type { Cid, Pin, Shortage, ShortageKind } from '../../../src/types.ts'
 import { pinsOf } from '../../copies/cid-pages.ts'
@@ -80,7 +80,7 @@ export class OwnShortages {
     if (known === undefined || clock.monotonicMs() - known.endMs >= Math.max(restMsMin, 2 * known.tookMs))
       owner.counting ??= tasks.runToEnd('pins of an owner', stop => this.#count(owner, stop)).then(() => (owner.counting = undefined))
     if (owner.counting !== undefined && (known?.tookMs ?? 0) < waitMs) {
-      using limit = new Limit([signal])
+      using limit = new AbortScope([signal])
       await Promise.race([owner.counting, clock.sleep(waitMs, limit)])
       limit.abort(null)
     }

@@ -2,7 +2,7 @@
 import { defaultGatewayConfig, type GatewayConfig } from '../../../src/api/gateway-hosts.ts'
 import { isFault } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { Limit } from '../../../src/runtime/lifetime.ts'
+import { AbortScope } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { Names } from '../../kubo/kubo-names.ts'
 
@@ -43,7 +43,7 @@ export class GatewayConfigCache {
 
   async #read(): Promise<GatewayConfig> {
     const { kubo, log, signal } = this.#parts
-    using limit = new Limit([signal], { ms: readMs })
+    using limit = new AbortScope([signal], { ms: readMs })
     try {
       return await kubo.gatewayConfig({ signal: limit.signal })
     } catch (error) {

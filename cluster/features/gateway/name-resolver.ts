@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { type OwnName, type Resolution, resolutionOf } from '../../../src/api/gateway-hosts.ts'
 import { messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { type Abortable, Limit, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
 import type { PeerId } from '../../../src/types.ts'
@@ -100,7 +100,7 @@ export class NameResolver {
 
   async #lookUp(name: string): Promise<Resolution> {
     const { kubo, ownName, clock, log } = this.#parts
-    using limit = new Limit([this.#parts.signal], { ms: lookupMs })
+    using limit = new AbortScope([this.#parts.signal], { ms: lookupMs })
     const { signal } = limit
     const hasFailed = Promise.withResolvers<void>()
     const own = kubo.resolve(name, { ownName, signal }).catch(error => {

@@ -7,7 +7,7 @@
 import { hash } from 'node:crypto'
 import { messageOf, tryParse } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../../src/runtime/rate-limited-line.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
@@ -58,7 +58,7 @@ interface Entry {
   /** `putAtMs` and `renewAfterMs` are times of the monotonic clock. 0 means that the put or the renewal has not been done yet. */
   putAtMs: number
   renewAfterMs: number
-  putting: Limit | undefined
+  putting: AbortScope | undefined
   /** Puts in a row that have failed, or whose check has. */
   failures: number
   finding: Finding | undefined
@@ -219,7 +219,7 @@ export class RecordKeeper {
     // Without a third Kubo to check it, a first put may reach nobody unnoticed, as right after a start.
     const isRepeated = entry.putAtMs === 0 && peers().length <= puttersMax
     tasks.run('put an ipns record', async signal => {
-      using limit = new Limit([signal])
+      using limit = new AbortScope([signal])
       this.#puts++
       entry.putting = limit
       // If the put ends with an unexpected error, it is not repeated at once.

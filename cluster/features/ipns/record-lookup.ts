@@ -1,7 +1,7 @@
 /** Looks up IPNS records in the network, through the Kubo of this peer or of another member. */
 import { z } from 'zod'
 import { ClusterError, isFault, tryParse } from '../../../src/errors.ts'
-import { type Abortable, Limit } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Blocks } from '../../kubo/blocks.ts'
 import type { Names } from '../../kubo/kubo-names.ts'
@@ -96,7 +96,7 @@ export class RecordLookup {
   async #askKubo(ipns: string, { ms, signal }: { readonly ms: number } & Abortable): Promise<Sighting> {
     if (ms === 0) return unknown
     const { blocks, kubo } = this.#parts
-    using limit = new Limit([signal], { ms })
+    using limit = new AbortScope([signal], { ms })
     try {
       return { kind: 'found', bytes: await blocks.getName(ipns, limit) }
     } catch (error) {

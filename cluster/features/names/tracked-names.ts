@@ -6,7 +6,7 @@ import { hash } from 'node:crypto'
 import type { NameProgress, Tracking } from '../../../src/api/names.ts'
 import { ClusterError, isFault, messageOf, refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import { versionsOf } from '../../../src/text/codec.ts'
 import { formatSize } from '../../../src/text/size.ts'
@@ -37,7 +37,7 @@ interface Entry extends Tracking {
   readonly label: string
   /** The time of the next poll, on the monotonic clock. */
   dueMs: number
-  running?: Limit | undefined
+  running?: AbortScope | undefined
   /** Since when polls have failed, on the monotonic clock, and why the last one did. */
   failure?: { readonly sinceMs: number; readonly reason: string } | undefined
   /** A version above the limit. It is not fetched again. */
@@ -119,7 +119,7 @@ export class TrackedNames {
 
   async #poll(entry: Entry, signal: AbortSignal): Promise<void> {
     const { clock } = this.#parts
-    using limit = new Limit([signal])
+    using limit = new AbortScope([signal])
     entry.running = limit
     let pauseMs = Math.max(pollMs, pollMsPerName * this.#entries.size)
     try {
@@ -173,7 +173,7 @@ export class TrackedNames {
 
   /** The size that the content states; 0 if it states none. */
   async #statedBytes(cid: Cid, { signal }: Abortable): Promise<number> {
-    using limit = new Limit([signal], { ms: rootMs })
+    using limit = new AbortScope([signal], { ms: rootMs })
     return await this.#parts.kubo.sizeOf(cid, limit).catch(() => {
       signal?.throwIfAborted()
       return 0

@@ -1,7 +1,7 @@
 /** Removes blocks in short slices. Each `block/rm` walks all pins under Kubo's pin lock, so pins must not wait behind it, nor it behind them. */
 import { ClusterError, isFault, messageOf, refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { type Abortable, Limit } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../../src/runtime/lifetime.ts'
 import type { Cid } from '../../../src/types.ts'
 import { namesOf } from '../../health/name-lists.ts'
 import { blockFaultOf } from '../../kubo/block-faults.ts'
@@ -112,7 +112,7 @@ export class BlockRemover {
     const minutes = Math.round(limitMs / 60_000)
     const reason = () =>
       new ClusterError({ code: 'timeout' }, `Kubo did not remove a block in ${minutes} minutes: one of its pins may lack blocks`)
-    using limit = new Limit([signal])
+    using limit = new AbortScope([signal])
     using _timer = clock.every(limitMs, () => limit.abort(reason()))
     try {
       const pinnedBy = await blocks.remove(cid, limit)

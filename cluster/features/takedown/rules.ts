@@ -44,7 +44,7 @@ export interface RulesParts {
   /** @throws ClusterError `not_ready` */
   readonly requireState: () => void
   /** See `DenyPreview.holdMs`. */
-  readonly holdMs: () => number | undefined
+  readonly holdMs: () => number
   /** Cluster time, in whole Unix milliseconds. */
   readonly nowMs: () => number
   readonly emit: EmitEvent

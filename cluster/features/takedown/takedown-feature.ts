@@ -27,7 +27,7 @@ interface Needs {
   readonly trash: TrashFeature
 }
 
-/** A member sends this section unless its version keeps no remainders. */
+/** COMPAT(0.4.0): such a peer takes a member without this section for one that keeps no remainders. */
 const remaindersSection = reportSection('remainders', z.boolean())
 
 export function buildTakedown(core: Core, { blockIndex: { index, search }, trash: { trash, delayMs } }: Needs): TakedownFeature {
@@ -69,7 +69,7 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
   })
   const { purger, workers } = takedown
   const members = () => roster.peers
-  const holdMs = () => (delayMs() > 0 && hasOlderMember(core) ? undefined : Math.round(delayMs()))
+  const holdMs = () => Math.round(delayMs())
   const rules = new Rules({ rpc, consensus, pinset, capabilities, members, search, owners, purger, requireState, holdMs, nowMs, emit })
   return {
     rules,
@@ -91,9 +91,4 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
     },
     workers
   }
-}
-
-function hasOlderMember({ agreed, monitor }: Core): boolean {
-  const reports = agreed.members().flatMap(peer => monitor.of(peer)?.report ?? [])
-  return reports.some(report => remaindersSection.of(report) === undefined)
 }

@@ -5,7 +5,7 @@
 
 import type { ContentState } from '../../../src/api/trash.ts'
 import { batches } from '../../../src/runtime/batches.ts'
-import { type Abortable, Limit, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { inParallel } from '../../../src/runtime/pool.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { contentMax, contentMs, type Finding, findContent, settleContent } from '../../copies/endpoints.ts'
@@ -112,11 +112,11 @@ async function inTime<Item, Result>(
   work: (item: Item, options: Abortable) => Promise<Result>,
   { signal }: Abortable
 ): Promise<readonly (Result | undefined)[]> {
-  using all = new Limit([signal], { ms: contentMs })
+  using all = new AbortScope([signal], { ms: contentMs })
   const results = items.map((): Result | undefined => undefined)
   const attempt = async (item: Item, at: number): Promise<void> => {
     if (all.signal.aborted) return
-    using one = new Limit([all.signal], { ms: pinMs })
+    using one = new AbortScope([all.signal], { ms: pinMs })
     results[at] = await work(item, one).catch(() => undefined)
   }
   await inParallel(items, attempt, { concurrency })

@@ -7,7 +7,7 @@ import { blockCid } from '../../../src/blocks/cids.ts'
 import type { Block, SizedBlock } from '../../../src/blocks/types.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import type { Bitswap } from '../../kubo/bitswap.ts'
@@ -71,7 +71,7 @@ export class Supplier {
   readonly #oversized: OversizedBlocks
   readonly #wantlist = new Wantlist()
   /** Aborts all calls when the last fetch ends. */
-  #calls: Limit | undefined
+  #calls: AbortScope | undefined
   /** When each member may be asked next. It gets one call at a time, and no call waits for that of another member. */
   readonly #busyUntilMs = new Map<PeerId, number>()
   #senders = 0
@@ -131,7 +131,7 @@ export class Supplier {
   /** A failure only leaves the blocks to Bitswap until the next try. */
   #run(work: (signal: AbortSignal) => Promise<void>): void {
     const { tasks, log } = this.#parts
-    const { signal } = (this.#calls ??= new Limit([tasks.signal]))
+    const { signal } = (this.#calls ??= new AbortScope([tasks.signal]))
     tasks.run('overdue blocks', () =>
       work(signal).catch(error => {
         if (!signal.aborted) log.debug({ reason: messageOf(error) }, 'overdue blocks were not supplied')

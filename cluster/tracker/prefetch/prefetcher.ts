@@ -6,7 +6,7 @@ import { blockCid, rawCid } from '../../../src/blocks/cids.ts'
 import { messageOf } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { type Abortable, Limit, type Tasks } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { versionsOf } from '../../../src/text/codec.ts'
 import type { Cid, FetchProgress } from '../../../src/types.ts'
@@ -101,14 +101,14 @@ interface RoundOptions extends Abortable {
   readonly nameOf: (cid: Cid) => Cid
   readonly allowance: Allowance
   /** Runs beside the round, and may end it. Must not reject. */
-  readonly watch?: ((round: Limit) => Promise<void>) | undefined
+  readonly watch?: ((round: AbortScope) => Promise<void>) | undefined
 }
 
 /** What is known of a fetch that has been slow. */
 interface SlowFetch {
   readonly pin: Cid
   readonly size: () => number | null | undefined
-  readonly limit: Limit
+  readonly limit: AbortScope
   readonly levels: Levels
   readonly allowance: Allowance
   progress: FetchProgress
@@ -116,7 +116,7 @@ interface SlowFetch {
   /** `fast`: its latest sample was. `slow`: it needs help. */
   pace: 'fast' | 'unsure' | 'slow'
   /** The way that runs now. */
-  running: { readonly way: 'levels' | 'streams'; readonly limit: Limit } | undefined
+  running: { readonly way: 'levels' | 'streams'; readonly limit: AbortScope } | undefined
   hasFailed: boolean
   /** When it was first slow, and when the next retry is due, on the monotonic clock. */
   readonly openedMs: number
@@ -142,7 +142,7 @@ export class Prefetcher {
   /** The fetches whose turn it is. */
   readonly #turns = { levels: new Set<SlowFetch>(), streams: new Set<SlowFetch>() }
   #rounds = 0
-  readonly #backlogs = new Set<Limit>()
+  readonly #backlogs = new Set<AbortScope>()
   /** The latest rounds of the backlog that may have missing roots: only samples were looked up, or their time ran out. */
   #unchecked: (readonly Cid[])[] = []
   /** Rounds that wait for their turn. */
@@ -245,7 +245,7 @@ export class Prefetcher {
       progress,
       allowance,
       levels,
-      limit: new Limit([signal]),
+      limit: new AbortScope([signal]),
       streamed: new Set(),
       pace: 'slow',
       hasLargeBlocks: false,
@@ -266,7 +266,7 @@ export class Prefetcher {
     const way = members ? 'streams' : 'levels'
     const turns = this.#turns[way]
     if ((!turns.has(fetch) && turns.size >= (members ? streamsMax : levelsMax)) || (!members && !this.#suitsLevels(fetch))) return
-    const run = new Limit([limit.signal])
+    const run = new AbortScope([limit.signal])
     fetch.running = { way, limit: run }
     turns.add(fetch)
     this.#parts.tasks.run('prefetch', async () => {
@@ -320,7 +320,7 @@ export class Prefetcher {
 
   async #serveBacklog(pins: readonly Cid[], stop: AbortSignal): Promise<void> {
     const { kubo, localBlocks, isWanted, isRootLate, clock, log } = this.#parts
-    using limit = new Limit([stop])
+    using limit = new AbortScope([stop])
     const { signal } = limit
     this.#backlogs.add(limit)
     try {
@@ -338,7 +338,7 @@ export class Prefetcher {
           if (allowance.bytes <= 0 || !this.#hasSpace() || signal.aborted) return
           const cids = round.flatMap(({ cid, pin }) => (depth === 1 || isWanted(pin) ? cid : []))
           this.#charge(cids.length * assumedBlockBytes, 0)
-          const watch = depth === 1 ? (limit: Limit) => this.#postponeMissing(round, limit) : undefined
+          const watch = depth === 1 ? (limit: AbortScope) => this.#postponeMissing(round, limit) : undefined
           // As raw, so that one block that Kubo cannot decode does not end it for all.
           if (cids.length > 0) await this.#fetch(cids, { nameOf: rawCid, allowance, watch, signal })
         }
@@ -361,7 +361,7 @@ export class Prefetcher {
   }
 
   /** Finds the roots that do not come with the others, postpones their pins, and ends the round, which would wait for them to its limit. */
-  async #postponeMissing(roots: readonly { readonly cid: Cid; readonly pin: Cid }[], round: Limit): Promise<void> {
+  async #postponeMissing(roots: readonly { readonly cid: Cid; readonly pin: Cid }[], round: AbortScope): Promise<void> {
     const { kubo, isRootLate, postpone, clock, log } = this.#parts
     const missing = new Set(roots.map(({ cid }) => cid))
     const missingPins = () => roots.filter(({ cid }) => missing.has(cid)).map(({ pin }) => pin)
@@ -392,7 +392,7 @@ export class Prefetcher {
     const { kubo, clock } = this.#parts
     if (this.#rounds < roundsMax) this.#rounds++
     else await new Promise<void>(resolve => this.#waiting.push(resolve))
-    using limit = new Limit([signal])
+    using limit = new AbortScope([signal])
     using _timer = clock.every(roundMs, () => limit.abort(lateRound))
     const watched = watch?.(limit)
     try {

@@ -6,7 +6,7 @@ import { aheadMax, type Block, type BlockSink, type BlockSource, type MissingBlo
 import { walk } from '../../../src/blocks/walk.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { type Abortable, Limit } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import type { BlockBatches } from '../../kubo/block-batches.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
@@ -67,7 +67,7 @@ export async function stream(roots: readonly Cid[], options: StreamOptions): Pro
 async function walkOnce(roots: readonly Cid[], options: StreamOptions): Promise<{ readonly hasMetKnown: boolean }> {
   const { members, pin, onBlock, mayGoOn, clock, signal } = options
   const isChain = options.shape === 'chain'
-  using limit = new Limit([signal])
+  using limit = new AbortScope([signal])
   const end = new Error('the rest is left to Bitswap')
   let nextAhead = firstAhead
   let holder: Promise<PeerId | undefined> | undefined

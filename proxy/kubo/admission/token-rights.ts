@@ -6,6 +6,7 @@ import type { Caller } from '../../../src/api/cluster-api.ts'
 import { allows } from '../../../src/api/rights.ts'
 import { isAtLeast, recommendedKubo } from '../../../src/kubo/versions.ts'
 import { flagOf } from '../commands/call.ts'
+import { isClusterOption } from '../commands/cluster-options.ts'
 import { commandIn } from '../commands/read-call.ts'
 import { table } from '../commands/table.ts'
 import type { RequestHead } from '../http/head.ts'
@@ -48,6 +49,7 @@ export const readable: Readonly<Record<string, readonly string[]>> = {
   'dag/export': ['progress', 'p', 'local-only'],
   'dag/resolve': [],
   'dag/stat': ['progress', 'p'],
+  'files/stat': ['format', 'hash', 'size'],
   id: ['format', 'f', 'peerid-base'],
   version: ['number', 'n', 'commit', 'repo', 'all'],
   commands: ['flags', 'f']
@@ -74,11 +76,18 @@ export function tokenRefusal(
     const { command } = known
     if (!allows(may, command.right) || (prefix !== '' && !command.isAllowedWithPrefix)) return `${refused} ${known.name}`
     if (command.arguments !== 'files') return undefined
-  } else if (!Object.hasOwn(readable, name)) return `${refused} ${name}`
+  } else if (!Object.hasOwn(readable, name) || readsMfs(name, head.target)) return `${refused} ${name}`
   const option = unlistedOption(known?.name ?? name, head.target)
   if (option !== undefined) return `${refused} the option ${option}`
   const harm = prefix === '' ? undefined : harmToOthers(name, head.target, kuboVersion)
   return harm && `${refused} ${harm}`
+}
+
+/** `files/stat` reads content by its CID only for a path below `/ipfs/`, and Kubo resolves `..` before it checks that. */
+export function readsMfs(name: string, target: string): boolean {
+  if (name !== 'files/stat') return false
+  const [path = '', ...others] = readQuery(splitTarget(target).query).get('arg') ?? []
+  return others.length > 0 || !/^\/ipfs\/\w/.test(path) || path.split('/').includes('..')
 }
 
 /** The part of a customer's request that could harm the other customers, with the reason. */
@@ -100,6 +109,7 @@ export function unlistedOption(name: string, target: string): string | undefined
   const upload = command?.arguments === 'files' ? command : undefined
   const lists = [common, readable[name], upload && Object.keys(upload.options), upload?.kuboOptions, ignored['*'], ignored[name]]
   for (const [option, values] of readQuery(splitTarget(target).query)) {
+    if (name === 'add' && isClusterOption(option)) continue
     const isOff = upload?.offFlags?.includes(option) && values.every(value => flagOf(value) === false)
     if (!isOff && !lists.some(list => list?.includes(option))) return option
   }

@@ -1,12 +1,12 @@
 /** Serves the requests of one class of clients: runs a command of the table, or translates a request that passes to Kubo. */
 
 import type { Caller, ClusterApi, UploadLimit } from '../../../src/api/cluster-api.ts'
-import type { DiskWatch, UploadApi } from '../../../src/api/upload-pipeline.ts'
+import type { DiskWatch, PlannedPin, UploadApi } from '../../../src/api/upload-pipeline.ts'
 import type { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { Limit, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { AbortScope, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
-import type { Author } from '../../../src/types.ts'
+import type { Author, PinOptions } from '../../../src/types.ts'
 import { UploadMeter } from '../../http/upload-meter.ts'
 import { Gate } from '../admission/gate.ts'
 import { HeadTranslator } from '../admission/head-translator.ts'
@@ -23,6 +23,7 @@ import type { Upstream } from '../http/upstream.ts'
 import { UploadTap } from '../pipeline/upload-tap.ts'
 import { allArguments, formOf } from './arguments.ts'
 import { type Call, invalidEncoding } from './call.ts'
+import { clusterOptionsIn } from './cluster-options.ts'
 import { CommandAnswer, sendFailure, sendText } from './command-answer.ts'
 import { type CallContext, KuboForClient, KuboForPrefixToken, type ProxyWaitLevel, waitLevels } from './context.ts'
 import { forwardUpload } from './forward-upload.ts'
@@ -96,7 +97,7 @@ export class CommandRunner {
     // A call ends when its client leaves or its `timeout` is over, with Kubo's messages. Each call has a signal of its own: Node compares a new listener
     // with all earlier ones of the same signal, so a shared one would take quadratic time.
     const limits = { ms: call.timeoutMs, reason: () => new Error('context deadline exceeded') }
-    using limit = new Limit([exchange.signal], limits)
+    using limit = new AbortScope([exchange.signal], limits)
     // The client may leave, or its `timeout` end, before Kubo answers.
     const admission = await unlessAborted(this.gate.check(call.name, head.headers, ports), limit.signal).catch(error => {
       new CommandAnswer(response, { format: call.format, isStream: false, headers: [] }).fail(error)
@@ -175,7 +176,7 @@ export class CommandRunner {
     const isDown = upstream.state === 'unresponsive' || (upstream.state === 'stopped' && !client.isKuboUp)
     let outage = isDown ? upstream.outage : undefined
     if (outage === undefined) {
-      using attempt = new Limit([context.signal])
+      using attempt = new AbortScope([context.signal])
       using _subscription = upstream.onOutage(error => attempt.abort(error))
       const handOver = (error: ClusterError): boolean => {
         if (exchange.rewind()) outage = error
@@ -201,7 +202,9 @@ export class CommandRunner {
     const archives = upload.takesArchives && typeof form !== 'string' ? new ArchiveForm(form.boundary) : undefined
     let meter: UploadMeter | undefined
     let disk: DiskWatch | undefined
+    let pin: PinOptions = {}
     try {
+      if (call.name === 'add') pin = clusterOptionsIn(call.query)
       if (!call.flag('only-hash', false)) disk = await this.#parts.uploads.watchDisk('proxy')
       if (caller?.beginUpload) meter = meterOf(await caller.beginUpload(context), call, head)
     } catch (error) {
@@ -217,8 +220,8 @@ export class CommandRunner {
         ? ['Transfer-Encoding: chunked\r\n', ...given.filter(line => !/^(content-length|transfer-encoding):/i.test(line))]
         : given
     const hasHost = headerOf(head.headers, 'host') !== undefined
-    using tap = upload === command.upload && typeof form !== 'string' ? this.#tapOf(call, form.boundary, caller) : undefined
-    using limit = new Limit([context.signal])
+    using tap = upload === command.upload && typeof form !== 'string' ? this.#tapOf(call, form.boundary, { ...pin, caller }) : undefined
+    using limit = new AbortScope([context.signal])
     const fits = (bytes: number): boolean => {
       const refusal = disk?.(bytes)
       if (refusal) limit.abort(refusal)
@@ -228,6 +231,7 @@ export class CommandRunner {
       ...context,
       signal: limit.signal,
       fits,
+      pin,
       tap,
       meter,
       archives,
@@ -245,10 +249,13 @@ export class CommandRunner {
   }
 
   /** For an upload that pins. */
-  #tapOf({ name: command, query }: Call, boundary: string, caller: Caller | undefined): UploadTap | undefined {
+  #tapOf({ name: command, query }: Call, boundary: string, planned: PlannedPin): UploadTap | undefined {
     const { uploads, upstream, log } = this.#parts
     if (command !== 'add' && command !== 'dag/import') return undefined
-    return new UploadTap({ uploads, log, readLeafFormat: signal => readLeafFormat(upstream, query, signal) }, { command, boundary, caller })
+    return new UploadTap(
+      { uploads, log, readLeafFormat: signal => readLeafFormat(upstream, query, signal) },
+      { command, boundary, ...planned }
+    )
   }
 
   #waitLevelOf(call: Call, head: RequestHead): ProxyWaitLevel | undefined {

@@ -7,7 +7,7 @@
  */
 import type { Socket } from 'node:net'
 import { type ClusterError, isFault, messageOf } from '../../../src/errors.ts'
-import { aborted, Limit } from '../../../src/runtime/lifetime.ts'
+import { AbortScope, aborted } from '../../../src/runtime/lifetime.ts'
 import type { Cid } from '../../../src/types.ts'
 import { FirstPart } from '../../http/first-part.ts'
 import type { UploadMeter } from '../../http/upload-meter.ts'
@@ -24,7 +24,7 @@ import { type CallContext, pinError } from './context.ts'
 import { type AbandonedUploads, UploadAnswer } from './upload-answer.ts'
 import { type Upload, type UploadContext, uploadLine } from './uploads.ts'
 
-interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'> {
+interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry' | 'pin'> {
   readonly exchange: Exchange
   /** A connection to Kubo, for this upload alone. */
   readonly upstream: Socket
@@ -100,7 +100,7 @@ async function endIfIncomplete(parts: ForwardParts, archives: ArchiveForm): Prom
   if (upstream.destroyed) return
   const closed = new AbortController()
   upstream.once('close', () => closed.abort())
-  using wanted = new Limit([parts.signal, parts.exchange.signal, closed.signal])
+  using wanted = new AbortScope([parts.signal, parts.exchange.signal, closed.signal])
   const { signal } = wanted
   // If Kubo cannot tell, it is up to the client how long to wait.
   const block = await findMissingBlock(node, archives.roots, { timeoutMs: pinTimeoutMs, signal }).catch(() => null)

@@ -113,7 +113,7 @@ export const table: Readonly<Record<string, Command>> = {
   add: {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: 'Kubo adds the files. Each root becomes a pin of the cluster, and its line is sent when enough peers have it. With `only-hash` or `pin=false` the call passes to Kubo.',
+    does: 'Kubo adds the files. Each root becomes a pin of the cluster, and its line is sent when enough peers have it. It also takes [options of ipfs-cluster](../coming-from-ipfs-cluster.md#the-ipfs-proxy). With `only-hash` or `pin=false` the call passes to Kubo.',
     options: { 'only-hash': ['flag', 'n'], pin: ['flag'], 'pin-name': ['text'], silent: ['flag'], 'wrap-with-directory': ['flag', 'w'] },
     isForCluster: call => !call.flag('only-hash', false) && call.flag('pin', true),
     arguments: 'files',

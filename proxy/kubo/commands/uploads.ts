@@ -7,7 +7,7 @@ import { messageOf } from '../../../src/errors.ts'
 import { unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import { pinnedButNotCopied, storedButNotPinned } from '../../../src/text/stored-upload.ts'
-import type { Cid } from '../../../src/types.ts'
+import type { Cid, PinOptions } from '../../../src/types.ts'
 import type { FirstPart } from '../../http/first-part.ts'
 import type { Call, Format } from './call.ts'
 import { xmlText } from './command-answer.ts'
@@ -30,6 +30,8 @@ export interface Upload {
 }
 
 export interface UploadContext extends CallContext, Pick<Upload, 'isUnchecked'> {
+  /** For the pin of each root. */
+  readonly pin?: PinOptions
   /** Unix milliseconds. */
   readonly uploadBegan: number
   /** Called when the cluster takes over Kubo's pin of a root. */
@@ -180,6 +182,7 @@ async function pinRoot(context: UploadContext, cid: Cid, name: string): Promise<
   const { api, signal, onRoot, uploadBegan, isUnchecked } = context
   onRoot?.(cid)
   const pinning = api.pin(cid, {
+    ...context.pin,
     existing: 'renew',
     isUploaded: true,
     isUnchecked,

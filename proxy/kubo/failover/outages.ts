@@ -4,7 +4,7 @@
  */
 import type { FailoverApi } from '../../../src/api/proxy-failover.ts'
 import { isFromReverseProxy } from '../../../src/kubo/reverse-proxy.ts'
-import { Limit } from '../../../src/runtime/lifetime.ts'
+import { AbortScope } from '../../../src/runtime/lifetime.ts'
 import type { Worker } from '../../../src/runtime/worker.ts'
 import type { KuboState, Upstream } from '../http/upstream.ts'
 
@@ -37,8 +37,8 @@ async function checkForOutage({ cluster, upstream, isBusy, onBack }: OutageParts
 }
 
 async function probe(upstream: OutageParts['upstream'], signal: AbortSignal): Promise<KuboState> {
-  using limit = new Limit([signal], { ms: probeMs })
-  using promptly = new Limit([], { ms: answerMs })
+  using limit = new AbortScope([signal], { ms: probeMs })
+  using promptly = new AbortScope([], { ms: answerMs })
   promptly.signal.addEventListener('abort', () => upstream.setState('unresponsive'))
   try {
     const { status } = await upstream.post('version', { isProbe: true, signal: limit.signal })

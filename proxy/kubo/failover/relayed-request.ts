@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { z } from 'zod'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
-import { readable, unlistedOption } from '../admission/token-rights.ts'
+import { readable, readsMfs, unlistedOption } from '../admission/token-rights.ts'
 import { readCall } from '../commands/read-call.ts'
 import { table } from '../commands/table.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
@@ -53,7 +53,7 @@ function readOf(path: string, target: string): RelayableCall | undefined {
   // The last part of the path may be the first argument.
   const inPath = tryCid(parts.at(-1) ?? '')
   const command = (inPath === undefined ? parts : parts.slice(0, -1)).join('/')
-  if (!reads.includes(command)) return undefined
+  if (!reads.includes(command) || readsMfs(command, target)) return undefined
   return { command, isUpload: false, cid: inPath ?? rootOf(readQuery(splitTarget(target).query).get('arg')?.[0] ?? '') }
 }
 

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import type { Described } from '../../../src/api/json/fields.ts'
 import { schemaFor } from '../../../src/api/json/schemas.ts'
-import type { OptionNotes } from '../options/kinds.ts'
+import type { OptionNotes } from '../../options/kinds.ts'
 import { type Schema, schemaOf } from '../route.ts'
 
 export type JsonSchema = z.core.JSONSchema.BaseSchema

@@ -1,7 +1,7 @@
 /** One route as an operation of OpenAPI: its parameters, its body, and each status that it can answer. */
 import { trailerLineHeader } from '../../../src/api/json/fault.ts'
-import type { OptionNotes } from '../options/kinds.ts'
-import { notesOf } from '../options/read-options.ts'
+import type { OptionNotes } from '../../options/kinds.ts'
+import { notesOf } from '../../options/read-options.ts'
 import { type RouteDescription, schemaOf } from '../route.ts'
 import type { JsonSchema } from './json-schemas.ts'
 import { errorStatuses, generalErrorsOf } from './statuses.ts'
@@ -78,7 +78,13 @@ function optionsOf({ query, required = [] }: RouteDescription, json: JsonSchema 
 
 /** Options with a common prefix, as an exploded object: each field is a query parameter of its own. */
 function entriesOf(name: string, { description, prefix }: OptionNotes & { readonly prefix: string }): object {
-  const schema = { type: 'object', patternProperties: { [`^${prefix}.+`]: { type: 'string' } }, additionalProperties: false }
+  // Generators ignore `patternProperties`, and would allow no field without `additionalProperties`.
+  const schema = {
+    type: 'object',
+    patternProperties: { [`^${prefix}.+`]: { type: 'string' } },
+    propertyNames: { pattern: `^${prefix}.+` },
+    additionalProperties: { type: 'string' }
+  }
   return { name, in: 'query', description: `\`${prefix}KEY\`: ${description}`, style: 'form', explode: true, schema }
 }
 

@@ -7,13 +7,13 @@ import { aheadMax, type Block, wantedMax, writtenBytesMax } from '../../../src/b
 import { blockStreamType, decodeBlocks, encodeBlocks } from '../../../src/client/block-stream.ts'
 import { invalid } from '../../../src/errors.ts'
 import { recycle } from '../../../src/runtime/chunks.ts'
-import { Limit, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { AbortScope, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { resetConnection } from '../../http/closing.ts'
 import { waitForDrain } from '../../http/reader.ts'
 import { begin } from '../../http/reply.ts'
+import { count, declaredOption, flag } from '../../options/kinds.ts'
+import { lazy } from '../../options/lazy-schema.ts'
 import { jsonBody } from '../json-body.ts'
-import { lazy } from '../lazy-schema.ts'
-import { count, declaredOption, flag } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
 const readOptions = lazy(() =>
@@ -84,7 +84,7 @@ async function sendChunks(reply: FastifyReply, chunks: AsyncIterable<Uint8Array>
       if (!response.headersSent) begin(reply, 200, { 'Content-Type': blockStreamType, 'X-Accel-Buffering': 'no' })
       if (response.destroyed) return
       if (response.write(chunk, error => error || recycle(chunk))) continue
-      using limit = new Limit([], { ms: stalledMs })
+      using limit = new AbortScope([], { ms: stalledMs })
       await unlessAborted(waitForDrain(response), limit.signal)
     }
     response.end()

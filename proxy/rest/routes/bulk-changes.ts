@@ -6,7 +6,7 @@ import { ClusterError, invalid } from '../../../src/errors.ts'
 import { changesInFile } from '../../../src/pin-files/change-files.ts'
 import type { ChangeOutcome, WishedChange } from '../../../src/types.ts'
 import { sendLines } from '../../http/reply.ts'
-import { refuseOwnerOptions } from '../options/read-options.ts'
+import { refuseOwnerOptions } from '../../options/read-options.ts'
 import { ReadAhead } from '../read-ahead.ts'
 import { type RestRoute, route } from '../route.ts'
 

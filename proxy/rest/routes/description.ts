@@ -1,6 +1,6 @@
 /** `GET /openapi.json`, from which programs generate clients and tests. */
 import { z } from 'zod'
-import { lazy } from '../lazy-schema.ts'
+import { lazy } from '../../options/lazy-schema.ts'
 import { type RestRoute, type RouteDescription, route } from '../route.ts'
 
 /** Describes `POST /token`, which `../../http/api-server.ts` serves on every port with users. */

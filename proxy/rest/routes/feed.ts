@@ -6,9 +6,9 @@ import { first } from '../../../src/api/json/options.ts'
 import { invalid } from '../../../src/errors.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import { stoppingName } from '../../http/reply.ts'
+import { list, text } from '../../options/kinds.ts'
+import { lazy } from '../../options/lazy-schema.ts'
 import { sendFeed } from '../feed-response.ts'
-import { lazy } from '../lazy-schema.ts'
-import { list, text } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
 /** Plural aliases of the kinds. */

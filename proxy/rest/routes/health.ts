@@ -5,10 +5,10 @@ import { alertJson, graphJson, metricJson } from '../../../src/api/json/monitori
 import { collectionJson } from '../../../src/api/json/repositories.ts'
 import { list } from '../../../src/api/json/values.ts'
 import { ClusterError } from '../../../src/errors.ts'
+import { localOptions } from '../../options/filters.ts'
 import { collectToDocument } from '../garbage.ts'
 import { graphOf } from '../graph.ts'
 import { alertsOf, metricNames, metricsOf } from '../monitoring.ts'
-import { localOptions } from '../options/filters.ts'
 import { type RestRoute, route } from '../route.ts'
 
 export const readinessPath = '/health/ready'

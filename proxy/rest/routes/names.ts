@@ -6,10 +6,10 @@ import { type Name, nameJson } from '../../../src/api/names.ts'
 import { invalid } from '../../../src/errors.ts'
 import { type VersionFile, versionFileJson } from '../../../src/sites/delta.ts'
 import { sendLines } from '../../http/reply.ts'
+import { consistencyOptions } from '../../options/filters.ts'
+import { count, flag, text } from '../../options/kinds.ts'
+import { lazy } from '../../options/lazy-schema.ts'
 import { BaseVersion } from '../base-version.ts'
-import { lazy } from '../lazy-schema.ts'
-import { consistencyOptions } from '../options/filters.ts'
-import { count, flag, text } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
 const listOptions = lazy(() =>

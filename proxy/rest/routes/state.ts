@@ -6,8 +6,8 @@ import { importProgressJson } from '../../../src/api/json/import.ts'
 import { exportedPinToJson, pinJson } from '../../../src/api/json/pins.ts'
 import { pinsOfExport } from '../../../src/pin-files/pin-files.ts'
 import { sendLines } from '../../http/reply.ts'
-import { consistencyOptions } from '../options/filters.ts'
-import { importOptions, importOptionsOf } from '../options/import-options.ts'
+import { consistencyOptions } from '../../options/filters.ts'
+import { importOptions, importOptionsOf } from '../../options/import-options.ts'
 import { type RestRoute, route } from '../route.ts'
 
 export const stateRoutes: readonly RestRoute[] = [

@@ -19,10 +19,10 @@ import {
 import { invalid } from '../../../src/errors.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import { sendLines } from '../../http/reply.ts'
+import { consistencyOptions, parseTimestamp } from '../../options/filters.ts'
+import { count, list, parsed, text } from '../../options/kinds.ts'
+import { lazy } from '../../options/lazy-schema.ts'
 import { jsonBody } from '../json-body.ts'
-import { lazy } from '../lazy-schema.ts'
-import { consistencyOptions, parseTimestamp } from '../options/filters.ts'
-import { count, list, parsed, text } from '../options/kinds.ts'
 import { type RestRoute, route } from '../route.ts'
 
 /** Room for 200,000 CIDs or entries. */

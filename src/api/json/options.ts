@@ -27,7 +27,7 @@ export function durationText(ms: number | undefined): string | undefined {
 }
 
 /**
- * The options of a pin, as `proxy/rest/options/pin-options.ts` reads them.
+ * The options of a pin, as `proxy/options/pin-options.ts` reads them.
  * @throws ClusterError `invalid` for metadata with an empty key, which the query string cannot express
  */
 export function writePinOptions(options: PinOptions): URLSearchParams {

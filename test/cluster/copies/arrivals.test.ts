@@ -19,7 +19,6 @@ const { signal } = new AbortController()
 /** Three peers, whose workers the test runs step by step. */
 class World extends CopiesWorld {
   readonly silent = new Set<PeerId>()
-  readonly older = new Set<PeerId>()
   readonly #arrivals = new Map<PeerId, Arrivals>()
   readonly #stores = new Map(ids.map(id => [id, new MemoryDisk().open({ isOver: false })]))
   #listeners: Parameters<ArrivalsParts['pinset']['onChange']>[0][] = []
@@ -33,7 +32,7 @@ class World extends CopiesWorld {
     const memberOf = (id: PeerId) => ({
       id,
       isConnected: !this.silent.has(id),
-      report: this.older.has(id) ? {} : { arrivals: this.arrivals(id).sequence }
+      report: { arrivals: this.arrivals(id).sequence }
     })
     for (const [self, store] of this.#stores) {
       const rpc = network.open(self)
@@ -182,13 +181,9 @@ test('a forced removal gives up the pins that only the peer had or may just have
   assert.deepEqual(await world.count(), { lost: [one, three].toSorted(), never: [two] })
 })
 
-test('there is no checkpoint while a member of 0.3.0 runs, and no new one while nothing changes', async () => {
+test('there is no new checkpoint while nothing changes', async () => {
   const world = await new World(ids).start()
   world.failAt(a, one)
-  world.older.add(c)
-  await world.count()
-  assert.equal(world.arrivals(a).sequence, 0)
-  world.older.clear()
   await world.count()
   await world.count()
   assert.equal(world.arrivals(b).sequence, 1)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { plainCopy } from '../../../cluster/copies/copy.ts'
-import { countCopies } from '../../../cluster/copies/enough-copies.ts'
+import { waitStateOf } from '../../../cluster/copies/enough-copies.ts'
 import { reasons } from '../../../cluster/health/availability.ts'
 import type { WaitLevel } from '../../../src/api/core.ts'
 import { requestedFactors } from '../../../src/pin-requests.ts'
@@ -20,7 +20,7 @@ function outcomeOf(level: WaitLevel, [replicationMin, replicationMax]: readonly 
     return { id: peerId(at + 1), name: '', ipfsId: null, ipfsAddresses: [], isAlive: true, unavailable, copy }
   })
   const pin = { ...examplePin, replicationMin, replicationMax, allocations: replicationMax === -1 ? [] : holders.map(({ id }) => id) }
-  const { progress, isStuck, awaitsCollection } = countCopies(pin, holders, new Map(holders.map(({ id, copy }) => [id, copy])), level)
+  const { progress, isStuck, awaitsCollection } = waitStateOf(pin, holders, new Map(holders.map(({ id, copy }) => [id, copy])), level)
   return progress.done ? 'done' : isStuck && !awaitsCollection ? 'fails' : 'waits'
 }
 

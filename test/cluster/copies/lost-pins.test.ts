@@ -34,7 +34,7 @@ test('a pin that is lost everywhere is in the share of one peer, and never of tw
       ...world.peer(self).parts,
       view,
       tracker: { operations: () => operations, counts },
-      isLost: async cid => records.get(cid) !== undefined,
+      isLostCopy: async cid => records.get(cid) !== undefined,
       members: () => ids,
       onChange: () => {}
     })

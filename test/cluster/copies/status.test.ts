@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Copy } from '../../../cluster/copies/copy.ts'
-import { countCopies, type KnownPeer } from '../../../cluster/copies/enough-copies.ts'
+import { type KnownPeer, waitStateOf } from '../../../cluster/copies/enough-copies.ts'
 import { waitForCopies } from '../../../cluster/copies/wait.ts'
 import { unavailabilityOf } from '../../../cluster/health/availability.ts'
 import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
@@ -24,7 +24,7 @@ const known = (id: PeerId, isAlive = true): KnownPeer => ({
   isAlive,
   unavailable: unavailabilityOf({ isAlive, freeBytes: 1 })
 })
-const progressOf = (...args: Parameters<typeof countCopies>) => countCopies(...args).progress
+const progressOf = (...args: Parameters<typeof waitStateOf>) => waitStateOf(...args).progress
 const agreed = (changes: Partial<Pin> = {}): Pin => {
   return {
     ...examplePin,

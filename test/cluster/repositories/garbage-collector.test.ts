@@ -77,7 +77,7 @@ function world({ whole, parts = [], lost = [], refusal, isBusy = false }: WorldO
         change([{ cid: late, before: undefined, after: {} } as unknown as PinChange])
       }
     },
-    isLost: async cid => lost.includes(cid),
+    isLostCopy: async cid => lost.includes(cid),
     isOurs: ({ cid }) => cid === own,
     readBarrier: async () => void calls.push('read')
   })

@@ -65,7 +65,7 @@ class Member {
       isUnchecked: (): boolean => false,
       start: () => void this.trackerCalls.push('start'),
       [Symbol.asyncDispose]: async () => void this.trackerCalls.push('stop'),
-      prefetch: () => {},
+      lookUpEarly: () => {},
       review: () => void this.trackerCalls.push('review'),
       want: ({ version }: { version: number }) => void this.trackerCalls.push(`want ${version}`),
       release: (_cid: Cid, index: number) => void this.trackerCalls.push(`release ${index}`),

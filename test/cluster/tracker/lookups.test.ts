@@ -35,7 +35,7 @@ class World {
 
 test('an early lookup that found nothing is used once', async () => {
   const world = new World()
-  world.lookups.prefetch(cid)
+  world.lookups.lookUpEarly(cid)
   assert.deepEqual(await world.found(cid), [null, null])
   assert.equal(world.asked.length, 1)
   world.recursive.set(cid, 'ours')
@@ -47,7 +47,7 @@ test('a pin that was there at first is looked up again: it may have been removed
   const world = new World()
   for (const pins of [world.recursive, world.direct]) {
     pins.set(cid, 'by hand')
-    world.lookups.prefetch(cid)
+    world.lookups.lookUpEarly(cid)
     await new Promise(resolve => setImmediate(resolve))
     pins.clear()
     assert.deepEqual(await world.found(cid), [null, null])
@@ -60,11 +60,11 @@ test('after half a second, a failure, or a pin of our own, Kubo is asked again',
     () => void (world.nowMs += 501),
     () => void (world.isGone = false),
     () => world.lookups.invalidate(cid),
-    () => Array.from({ length: 16 }, (_, number) => world.lookups.prefetch(inline(`other ${number}`)))
+    () => Array.from({ length: 16 }, (_, number) => world.lookups.lookUpEarly(inline(`other ${number}`)))
   ]
   for (const [number, change] of changes.entries()) {
     world.isGone = number === 1
-    world.lookups.prefetch(cid)
+    world.lookups.lookUpEarly(cid)
     await new Promise(resolve => setImmediate(resolve))
     change()
     world.recursive.set(cid, 'by hand')

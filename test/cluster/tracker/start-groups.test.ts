@@ -26,7 +26,7 @@ test('pins that arrive every 5 ms are each looked up once, and share the other c
   const { mock } = t.mock.method(world.fake, 'dispatch')
   const cids = Array.from({ length: 100 }, (_, number) => inline(`pin ${number}`))
   for (const cid of cids) {
-    world.tracker.prefetch(cid)
+    world.tracker.lookUpEarly(cid)
     await world.clock.sleep(3)
     world.want(cid)
     await world.clock.sleep(2)
@@ -71,7 +71,7 @@ for (const mode of ['recursive', 'direct'] as const)
   test(`a ${mode} pin that is made by hand while its group waits stays manual`, async () => {
     await using world = await openWorld()
     world.want(inline('first'))
-    world.tracker.prefetch(cid)
+    world.tracker.lookUpEarly(cid)
     world.want(cid)
     await world.clock.sleep(30)
     world.fake.pins.set(cid, { mode, name: 'mine' })

@@ -3,7 +3,7 @@ import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { aborted, deadline, Limit, Tasks } from '../../../src/runtime/lifetime.ts'
+import { AbortScope, aborted, deadline, Tasks } from '../../../src/runtime/lifetime.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { until } from '../../support/until.ts'
 
@@ -30,22 +30,22 @@ test('a deadline within another aborts with a timeout, and both are freed after 
 test('a limit aborts with the first of its signals, or when its time is over, and leaves no listener behind', async () => {
   const [one, other] = [new AbortController(), new AbortController()]
   {
-    using limit = new Limit([one.signal, undefined, other.signal])
+    using limit = new AbortScope([one.signal, undefined, other.signal])
     assert.equal(limit.signal.aborted, false)
     other.abort(new Error('enough'))
     assert.equal(limit.signal.reason.message, 'enough')
     assert.equal(getEventListeners(one.signal, 'abort').length, 1)
   }
   assert.equal(getEventListeners(one.signal, 'abort').length, 0)
-  using late = new Limit([other.signal])
+  using late = new AbortScope([other.signal])
   assert.equal(late.signal.reason.message, 'enough')
-  using short = new Limit([one.signal], { ms: 1 })
+  using short = new AbortScope([one.signal], { ms: 1 })
   await aborted(short.signal)
   assert.equal(short.signal.reason.name, 'TimeoutError')
-  using named = new Limit([], { ms: 1, reason: () => new Error('over') })
+  using named = new AbortScope([], { ms: 1, reason: () => new Error('over') })
   await aborted(named.signal)
   assert.equal(named.signal.reason.message, 'over')
-  using endless = new Limit([], { ms: 2 ** 31 })
+  using endless = new AbortScope([], { ms: 2 ** 31 })
   await new Promise(resolve => setImmediate(resolve))
   assert.equal(endless.signal.aborted, false)
 })

@@ -45,3 +45,20 @@ test('a password is reported wherever it stands, and is neither quoted nor sent'
 test('the headers of one response are bounded', () => {
   assert.deepEqual(Object.keys(apply('/*\n A: :splat\n B: :splat\n C: :splat', `/${'a'.repeat(5_000)}`)), ['a', 'b'])
 })
+
+test('a later rule replaces a lifetime and a policy, and the lines of one rule are joined', () => {
+  const file = '/*\n Cache-Control: max-age=0\n Cross-Origin-Opener-Policy: a\n/a/*\n Cache-Control: max-age=9\n Cache-Control: immutable\n Cross-Origin-Opener-Policy: b'
+  assert.deepEqual(apply(file, '/a/b'), { 'cache-control': ['max-age=9', 'immutable'], 'cross-origin-opener-policy': ['b'] })
+})
+
+test('an encoding labels only compressed files', () => {
+  const file = '/*\n Content-Encoding: gzip\n/*.br\n Content-Encoding: br'
+  assert.deepEqual(['/', '/a.js', '/a.gz', '/a.br'].map(path => apply(file, path)['content-encoding']), [undefined, undefined, ['gzip'], ['br']])
+  assert.deepEqual(problemsOf(file), ['2 ignored'])
+})
+
+test('a wrapped value and an oversized rule are named, and the headers below the first stay', () => {
+  const file = "/*\n Content-Security-Policy: script-src 'self'\n  https://cdn.example;\n A: 1"
+  assert.deepEqual([apply(file).a, problemsOf(file)], [['1'], ['3 ignored']])
+  assert.deepEqual(problemsOf(`/*\n A: ${'a'.repeat(7_000)}\n B: ${'b'.repeat(7_000)}`), ['1 ignored'])
+})

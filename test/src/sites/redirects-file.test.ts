@@ -27,6 +27,7 @@ test('the first rule that matches is applied, with its placeholders and the quer
   ] as const)
     assert.equal(apply(file, path, query), expected, path)
   assert.equal(apply('/a /b', '/a/c'), undefined)
+  assert.equal(apply('/q/:id /:id?id=:id', '/q/a&b'), '301 /a&b?id=a%26b')
 })
 
 test('a visitor cannot turn a rule into a redirect to another host, or into a header', () => {

@@ -6,7 +6,7 @@ import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { messageOf } from '../../../../src/errors.ts'
 import type { Clock } from '../../../../src/runtime/clock.ts'
-import { type Abortable, Limit } from '../../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../../src/runtime/log.ts'
 import type { Worker } from '../../../../src/runtime/worker.ts'
 import { parseCid } from '../../../../src/text/codec.ts'
@@ -111,7 +111,7 @@ export class ListPinner {
    */
   async #fetch(cid: Cid, name: string, { signal }: Abortable): Promise<'pinned' | 'outdated'> {
     const { kubo, clock } = this.#parts
-    using limit = new Limit([signal])
+    using limit = new AbortScope([signal])
     let hasProgressed = false
     using _watching = clock.every(stallMs, () => {
       if (!hasProgressed && !this.#retained().has(cid)) limit.abort(new Error('the list is outdated'))

@@ -8,7 +8,7 @@ import type { Pinset } from '../../../state/pinset.ts'
 import { SigningKey } from '../../ipns/keys.ts'
 import { PinList, type ReadBlock } from '../format/pin-list.ts'
 import { type AgreedPublication, publicationTable } from '../publication-table.ts'
-import { type CopyCounts, countCopies } from './counts.ts'
+import { type CopyCounts, countFollowerCopies } from './counts.ts'
 import type { Followers } from './followers.ts'
 
 export interface CatalogueParts {
@@ -105,7 +105,7 @@ export class Catalogue {
       if (list === null) return null
       const [startedMs, change] = [monotonicMs(), followers.change]
       const { key } = entry
-      const of = await countCopies([...followers.of(key.ipnsName)], { list, key, slicer: this.#slicer, nowMs: nowMs() })
+      const of = await countFollowerCopies([...followers.of(key.ipnsName)], { list, key, slicer: this.#slicer, nowMs: nowMs() })
       entry.counts = { of, change, atMs: monotonicMs(), tookMs: monotonicMs() - startedMs }
       return of
     } catch (error) {

@@ -24,7 +24,7 @@ export interface CopyCounts {
 const newcomerBytes = 100e9
 const countMax = 255
 
-export async function countCopies(
+export async function countFollowerCopies(
   followers: Iterable<Follower>,
   { list, key, slicer, nowMs }: { readonly list: PinList; readonly key: SigningKey; readonly slicer: TimeSlicer; readonly nowMs: number }
 ): Promise<CopyCounts> {

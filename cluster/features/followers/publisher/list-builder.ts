@@ -6,7 +6,7 @@
  */
 import { isFault } from '../../../../src/errors.ts'
 import type { Clock } from '../../../../src/runtime/clock.ts'
-import { type Abortable, Limit } from '../../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../../../src/runtime/lifetime.ts'
 import { inParallel } from '../../../../src/runtime/pool.ts'
 import { TimeSlicer } from '../../../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../../../src/text/codec.ts'
@@ -234,7 +234,7 @@ export class ListBuilder {
   }
 
   async #sizeOf(cid: Cid, { signal }: Abortable): Promise<number> {
-    using limit = new Limit([signal], { ms: this.#failures < failuresMax ? sizeTimeoutMs : shortSizeTimeoutMs })
+    using limit = new AbortScope([signal], { ms: this.#failures < failuresMax ? sizeTimeoutMs : shortSizeTimeoutMs })
     return await this.#parts.sizeOf(cid, limit)
   }
 

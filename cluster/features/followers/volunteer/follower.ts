@@ -17,7 +17,7 @@ import { PublisherCalls } from './publisher-call.ts'
 import { Sources } from './sources.ts'
 
 export { exceptedTarget, versionsOf } from './exceptions.ts'
-export type { ExceptionStatus, Follow, FollowStatus, NotHeldReason } from './follow.ts'
+export type { ExceptionStatus, FollowStatus, NotHeldReason } from './follow.ts'
 export type { WantedFollow } from './list-scheduler.ts'
 
 export interface FollowerParts extends FollowerInputs {

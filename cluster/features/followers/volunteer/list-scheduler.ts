@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto'
 import { messageOf } from '../../../../src/errors.ts'
 import type { Clock } from '../../../../src/runtime/clock.ts'
-import { deadline, Limit, type Tasks } from '../../../../src/runtime/lifetime.ts'
+import { AbortScope, deadline, type Tasks } from '../../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../../src/runtime/log.ts'
 import { TimeSlicer } from '../../../../src/runtime/time-slicer.ts'
 import type { Worker } from '../../../../src/runtime/worker.ts'
@@ -48,7 +48,7 @@ interface Entry {
   nextMs: number
   failure: string
   /** The running poll. */
-  poll: { readonly limit: Limit; readonly ended: Promise<void> } | undefined
+  poll: { readonly limit: AbortScope; readonly ended: Promise<void> } | undefined
 }
 
 const refreshMs = 2_000
@@ -104,7 +104,7 @@ export class ListScheduler {
     await this.#applySettings({ mayEnd: true })
     for (const [name, entry] of this.#byName) {
       if (entry.poll !== undefined || clock.monotonicMs() < entry.nextMs) continue
-      const limit = new Limit([signal])
+      const limit = new AbortScope([signal])
       entry.poll = { limit, ended: tasks.runToEnd('list poll', () => this.#poll(name, entry, limit)) }
     }
     await this.#checkSizes()
@@ -182,7 +182,7 @@ export class ListScheduler {
     return true
   }
 
-  async #poll(name: string, entry: Entry, limit: Limit): Promise<void> {
+  async #poll(name: string, entry: Entry, limit: AbortScope): Promise<void> {
     const { clock, log } = this.#parts
     let waitMs = retryMs
     entry.nextMs = Number.POSITIVE_INFINITY

@@ -1,9 +1,9 @@
 /** Query strings as ipfs-cluster 1.1.6 writes and reads them. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { pinFilter, pinFilterOf, statusOptions } from '../../../../proxy/rest/options/filters.ts'
-import { pinQuery } from '../../../../proxy/rest/options/pin-query.ts'
-import { readOptions } from '../../../../proxy/rest/options/read-options.ts'
+import { pinFilter, pinFilterOf, statusOptions } from '../../../../proxy/options/filters.ts'
+import { pinQuery } from '../../../../proxy/options/pin-query.ts'
+import { readOptions } from '../../../../proxy/options/read-options.ts'
 import { pinTypeFilter, type Query, statusFilter, writePinFilter, writePinOptions } from '../../../../src/api/json/options.ts'
 import { isFault } from '../../../../src/errors.ts'
 import type { PinOptions } from '../../../../src/types.ts'

@@ -5,7 +5,7 @@ import { inflateRawSync } from 'node:zlib'
 import { encodeRoot, encodeShard, hashOfCid, keyOf, linkOf } from '../../../../../cluster/features/followers/format/list-format.ts'
 import { bytesOfKeys, readCopies } from '../../../../../cluster/features/followers/format/messages.ts'
 import { PinList } from '../../../../../cluster/features/followers/format/pin-list.ts'
-import { countCopies } from '../../../../../cluster/features/followers/publisher/counts.ts'
+import { countFollowerCopies } from '../../../../../cluster/features/followers/publisher/counts.ts'
 import type { Follower } from '../../../../../cluster/features/followers/publisher/followers.ts'
 import { SigningKey } from '../../../../../cluster/features/ipns/keys.ts'
 import { TimeSlicer } from '../../../../../src/runtime/time-slicer.ts'
@@ -31,7 +31,7 @@ test('copies of a follower that is silent for an hour are not shown, and others 
     ...{ reportedAt, joinedAt: 0, provenAt: reportedAt, failedAt: 0, ...some }
   })
   const copiesOf = async (followers: readonly Follower[]) => {
-    const { proven, least, alone, announced } = await countCopies(followers, { list, key, slicer: new TimeSlicer(), nowMs })
+    const { proven, least, alone, announced } = await countFollowerCopies(followers, { list, key, slicer: new TimeSlicer(), nowMs })
     return { proven: [...proven], least, alone, expected: [...inflateRawSync(readCopies(key.ipnsName, announced).counts)] }
   }
   const present = follower('a', nowMs - 60_000)

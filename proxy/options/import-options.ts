@@ -1,9 +1,9 @@
 /** The options of an import. */
 import { z } from 'zod'
-import { invalid } from '../../../src/errors.ts'
-import type { ImportOptions } from '../../../src/types.ts'
-import { lazy, type OutputOf } from '../lazy-schema.ts'
+import { invalid } from '../../src/errors.ts'
+import type { ImportOptions } from '../../src/types.ts'
 import { flag, oneOf } from './kinds.ts'
+import { lazy, type OutputOf } from './lazy-schema.ts'
 import { copies } from './pin-options.ts'
 
 export const importOptions = lazy(() =>

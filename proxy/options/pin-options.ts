@@ -1,14 +1,14 @@
 /** The options of a pin, with the names of ipfs-cluster. An empty or zero value means the default of the configuration. */
 
 import { z } from 'zod'
-import { commaList } from '../../../src/api/json/options.ts'
-import { withoutBom } from '../../../src/api/json/values.ts'
-import { invalid } from '../../../src/errors.ts'
-import { parseCid, parseDuration, parseMultiaddr, tryPeerId } from '../../../src/text/codec.ts'
-import { parseTime } from '../../../src/text/time.ts'
-import type { Multiaddr, PeerId, PinOptions } from '../../../src/types.ts'
-import { lazy, type OutputOf } from '../lazy-schema.ts'
+import { commaList } from '../../src/api/json/options.ts'
+import { withoutBom } from '../../src/api/json/values.ts'
+import { invalid } from '../../src/errors.ts'
+import { parseCid, parseDuration, parseMultiaddr, tryPeerId } from '../../src/text/codec.ts'
+import { parseTime } from '../../src/text/time.ts'
+import type { Multiaddr, PeerId, PinOptions } from '../../src/types.ts'
 import { list, option, parsed, text } from './kinds.ts'
+import { lazy, type OutputOf } from './lazy-schema.ts'
 
 const configuredDefault = "the configuration's"
 

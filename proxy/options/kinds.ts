@@ -4,8 +4,8 @@
  */
 
 import { z } from 'zod'
-import { countFormat, flagFormat, listFormat, type ParamNotes, type QueryParam, type TextFormat } from '../../../src/api/params.ts'
-import { invalid, messageOf } from '../../../src/errors.ts'
+import { countFormat, flagFormat, listFormat, type ParamNotes, type QueryParam, type TextFormat } from '../../src/api/params.ts'
+import { invalid, messageOf } from '../../src/errors.ts'
 
 /** Fields of an option's `meta`, besides those of JSON Schema. */
 export interface OptionNotes extends ParamNotes {

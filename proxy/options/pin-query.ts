@@ -1,11 +1,11 @@
 /** The options of `GET /pins/page`. */
 import { z } from 'zod'
-import { statusFilter } from '../../../src/api/json/options.ts'
-import { parsePeerId } from '../../../src/text/codec.ts'
-import { pageLimitMax, pinOrders, shortageFilters } from '../../../src/types.ts'
-import { lazy } from '../lazy-schema.ts'
+import { statusFilter } from '../../src/api/json/options.ts'
+import { parsePeerId } from '../../src/text/codec.ts'
+import { pageLimitMax, pinOrders, shortageFilters } from '../../src/types.ts'
 import { parseTimestamp } from './filters.ts'
 import { count, oneOf, option, ownerName, parsed, text } from './kinds.ts'
+import { lazy } from './lazy-schema.ts'
 
 export const pinQuery = lazy(() =>
   z.object({

@@ -1,13 +1,13 @@
 /** Options that filter lists, and choose which peers a call asks. */
 import { z } from 'zod'
-import { pinTypeFilter, statusFilter } from '../../../src/api/json/options.ts'
-import { consistency, local } from '../../../src/api/params.ts'
-import { invalid } from '../../../src/errors.ts'
-import { parseCid } from '../../../src/text/codec.ts'
-import { parseTime } from '../../../src/text/time.ts'
-import type { PinFilter } from '../../../src/types.ts'
-import { lazy, type OutputOf } from '../lazy-schema.ts'
+import { pinTypeFilter, statusFilter } from '../../src/api/json/options.ts'
+import { consistency, local } from '../../src/api/params.ts'
+import { invalid } from '../../src/errors.ts'
+import { parseCid } from '../../src/text/codec.ts'
+import { parseTime } from '../../src/text/time.ts'
+import type { PinFilter } from '../../src/types.ts'
 import { count, declaredOption, list, oneOf, option, ownerName, parsed, text } from './kinds.ts'
+import { lazy, type OutputOf } from './lazy-schema.ts'
 
 /** This schema only describes the option: `../../http/paths.ts` reads it for every `GET`. */
 export const consistencyOptions = lazy(() => z.object({ consistency: declaredOption(consistency) }))

@@ -3,9 +3,9 @@
  * and unknown options are ignored.
  */
 import type { z } from 'zod'
-import { first, type Query } from '../../../src/api/json/options.ts'
-import { withoutBom } from '../../../src/api/json/values.ts'
-import { invalid } from '../../../src/errors.ts'
+import { first, type Query } from '../../src/api/json/options.ts'
+import { withoutBom } from '../../src/api/json/values.ts'
+import { invalid } from '../../src/errors.ts'
 import type { OptionNotes } from './kinds.ts'
 
 /** @throws ClusterError `invalid` with one sentence that names the option, and what was expected */
