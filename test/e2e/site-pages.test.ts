@@ -130,6 +130,8 @@ test('forced rules, host rules and the others work beside a line that cannot be 
     '/en/': '200 en/index.html',
     '/': '302 /en/',
     '/app/a': '200 en/index.html',
+    '/app': '200 en/index.html',
+    '/old': '302 /en/',
     '/data/': '200 listing',
     '/api/b': '404 sorry.html'
   })

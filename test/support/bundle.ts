@@ -1,6 +1,7 @@
 /** The client as a bundler makes it for the web pages of users. */
 import { resolve } from 'node:path'
 import { build } from 'esbuild'
+import { withoutDescriptions } from '../../proxy/dashboard/bundle.js'
 
 const root = resolve(import.meta.dirname, '../..')
 
@@ -17,7 +18,8 @@ export async function bundled(): Promise<Bundle> {
     minify: true,
     write: false,
     format: 'esm',
-    platform: 'browser'
+    platform: 'browser',
+    plugins: [withoutDescriptions]
   })
   return { text: outputFiles[0]?.text ?? '', warnings: warnings.map(({ text }) => text) }
 }
