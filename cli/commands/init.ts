@@ -5,10 +5,11 @@ import { cannotStart, invalid } from '../../src/errors.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import { command } from '../command.ts'
 import { environment, textIn, withoutQuotes } from '../config/environment.ts'
-import { configFileOf, loadConfig, peerFolder, withValuesOfFiles } from '../config/file.ts'
+import { configFileOf, loadConfig, withValuesOfFiles } from '../config/file.ts'
 import { peerAddresses } from '../config/kinds.ts'
 import { hasSecretOf, joinOption, newConfig, profileOption } from '../config/new-config.ts'
 import { unusedVariables } from '../config/parse.ts'
+import { writablePeerFolder } from '../folder/installed-folder.ts'
 import { readInvitation, saveJoinTarget } from '../folder/invitation-file.ts'
 import { exists, identityFileOf, identityOf, initFolder } from '../folder/peer-folder.ts'
 import { printJson, printLine } from '../output.ts'
@@ -47,7 +48,7 @@ export const initCommand = command({
     if (isOpen && !/^(""|'')?$/.test(given.CLUSTER_SECRET ?? ''))
       throw cannotStart('the variable CLUSTER_SECRET has only blanks: set 64 hexadecimal digits, or "" for a cluster that anybody can join')
     const variables = isOpen ? { ...given, CLUSTER_SECRET: 'null' } : given
-    const folder = peerFolder(variables)
+    const folder = writablePeerFolder()
     const hasSecret = textIn(variables, 'CLUSTER_SECRET') !== undefined
     const { changes, doubts } = newConfig(configFileOf(folder), { variables, invitation, profile, addresses: addressesOf(peers) })
     const isMember = !force && invitation !== undefined && (await isFormerMember(invitation, folder))

@@ -20,9 +20,10 @@ export async function localPeer(): Promise<{ readonly folder: string; readonly v
 
 /** For commands that write to a stopped peer. The service could not open the files that root would leave in its folder. */
 export function writablePeerFolder(): string {
-  const folder = peerFolder()
-  if (existsSync(configFileOf(folder)) || !isServiceVisible()) return folder
-  throw cannotStart(`this machine's peer is a service: run the command after "sudo -u flotilla FLOTILLA_PATH=${installedFolder}"`)
+  if (!isServiceVisible()) return peerFolder()
+  throw cannotStart(
+    `this machine's peer is a service: run the command after "sudo -u flotilla FLOTILLA_PATH=${installedFolder}", or name another folder in that variable`
+  )
 }
 
 export async function variablesIn(file: string): Promise<Variables> {

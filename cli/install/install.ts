@@ -72,9 +72,7 @@ async function untilReady(machine: Machine, { api: { restapi } }: Config): Promi
   while (!(await isReady(server))) {
     if ((await unitState(machine, 'flotilla')).hasFailed) throw await failureOf(machine, 'flotilla')
     if (performance.now() - startMs > waitMinutes * 60_000)
-      throw cannotStart(
-        `the peer is not ready after ${waitMinutes} minutes, and keeps trying: see "flotilla health", and check that port 9096 of the members is open`
-      )
+      throw cannotStart(`the peer is not ready after ${waitMinutes} minutes, and keeps trying: ${await reasonForWaiting(server)}`)
     if (performance.now() - explainedMs > reasonIntervalMs) {
       noteWrapped(`Waiting: ${await reasonForWaiting(server)}`)
       explainedMs = performance.now()

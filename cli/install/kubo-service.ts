@@ -44,7 +44,8 @@ export async function kuboSteps(machine: Machine, content: string | undefined): 
     for (const { port, host } of kuboPorts)
       if (!(await machine.isPortFree(port, host)))
         throw cannotStart(`Kubo needs port ${port}, which is in use: stop the program that "ss -ltnp" shows, or, ${useRunningKubo}`)
-  // Only the first installation makes the folder. If it is missing later, its disk may not be mounted.
+  if (installed !== undefined && !existsSync(folder))
+    throw cannotStart(`${folder} is missing: mount its disk, or on a new disk run "install -d -o ipfs -m 700 ${folder}"`)
   const storage = installed === undefined ? [await storageStep(machine, folder)] : []
   return [...(await kuboProgramSteps(machine)), ...(await userSteps(machine, 'ipfs')), ...storage]
 }
@@ -67,6 +68,7 @@ export async function requireRunningKubo({ ipfsConnector, flotilla }: Config): P
 
 async function storageStep(machine: Machine, folder: string): Promise<Step> {
   await requireUsable(machine, folder)
+  await requireMounted(machine, folder)
   const { bavail, bsize } = await statfs(existsSync(folder) ? folder : dirname(folder))
   const freeBytes = bavail * bsize
   if (freeBytes < freeBytesMin) throw cannotStart(`the disk of ${folder} has only ${sizeOf(freeBytes)} free: choose another with --content`)
@@ -90,6 +92,18 @@ async function storageStep(machine: Machine, folder: string): Promise<Step> {
       await writeUnitFile(dropInOf(machine), `${dropIn.join('\n')}\n`)
     }
   }
+}
+
+/** Otherwise the folder would be made on the disk below, and systemd would then mount the right one over it. */
+async function requireMounted(machine: Machine, folder: string): Promise<void> {
+  // findmnt fails for an empty list.
+  const targetsIn = async (table: string) =>
+    (await machine.run(['findmnt', table, '--list', '--output=TARGET']).catch(() => '')).split('\n')
+  const mounted = await targetsIn('--kernel')
+  const missing = (await targetsIn('--fstab')).find(
+    target => target !== '' && `${folder}/`.startsWith(`${target}/`) && !mounted.includes(target)
+  )
+  if (missing !== undefined) throw cannotStart(`the disk for ${folder} is not mounted: run "mount ${missing}"`)
 }
 
 async function requireUsable({ root }: Machine, folder: string): Promise<void> {

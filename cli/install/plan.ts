@@ -60,7 +60,11 @@ export async function planInstallation(machine: Machine, options: InstallOptions
   const handOver: Step = { text: `Give ${folder} to the user flotilla`, apply: () => machine.run(['chown', '-RH', 'flotilla:', folder]) }
   return {
     config: peer.config,
-    notes: [...peer.notes, ...units.flatMap(({ notes }) => notes)],
+    notes: [
+      ...peer.notes,
+      ...(ownsKubo ? [] : ['Kubo stays as it is. "flotilla health" advises on its settings.']),
+      ...units.flatMap(({ notes }) => notes)
+    ],
     steps: [
       ...(ownsKubo ? await kuboSteps(machine, options.content) : []),
       ...(await userSteps(machine, 'flotilla')),

@@ -46,13 +46,16 @@ export async function unitPlan(
 ): Promise<{ steps: Step[]; notes: string[] }> {
   const file = unitFileOf(machine, name)
   const [present, state] = [await readIfExists(file), await unitState(machine, name)]
-  // With the version in its unit, the peer is restarted after each upgrade of the package.
-  const version = name === 'flotilla' ? `# For flotilla ${ownVersion()}.\n` : ''
-  const wanted = withChecksum(version + readPackageFile(`docs/production/${name}.service`))
+  const wanted = withChecksum(readPackageFile(`docs/production/${name}.service`))
   const isEdited = present !== undefined && present !== withChecksum(present.slice(present.indexOf('\n') + 1))
   const isWritten = !isEdited && present !== wanted
   const steps: Step[] = isWritten ? [{ text: `Write ${file}`, apply: () => writeUnitFile(file, wanted) }] : []
-  const needsRestart = state.isRunning && (mustRestart || isWritten || statSync(file).mtimeMs > state.startedAt)
+  // This file changes with each upgrade of the package, also beside an edited unit, and so causes a restart.
+  const [stampFile, stamp] = [`${file}.d/version.conf`, `# Installed for flotilla ${ownVersion()}.\n`]
+  if (name === 'flotilla' && (await readIfExists(stampFile)) !== stamp)
+    steps.push({ text: `Record version ${ownVersion()}`, apply: () => writeUnitFile(stampFile, stamp) })
+  const isOlder = [file, stampFile].some(path => (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0) > state.startedAt)
+  const needsRestart = state.isRunning && (mustRestart || steps.length > 0 || isOlder)
   if (needsRestart || !state.isRunning || !state.isEnabled)
     steps.push({
       text: `${needsRestart ? 'Restart' : 'Enable and start'} ${name}.service`,

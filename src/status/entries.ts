@@ -7,7 +7,7 @@ const outages: readonly ProblemCode[] = ['peer-unreachable', 'kubo-unreachable']
 
 /** The worst comes first. */
 export function entriesOf({ problemDetails: all = [], peers }: Overview): readonly Problem[] {
-  const causes = all.filter(problem => !all.some(other => explains(other, problem)))
+  const causes = all.filter(problem => !all.some(other => explains(other, problem, copiesLike(problem, all, peers))))
   return mergeEqual(withUnreadablePins(causes), peers)
 }
 
@@ -16,16 +16,23 @@ export function needsAction({ urgency, code }: Problem): boolean {
   return urgency !== 'mending' || code === 'peer-unreachable'
 }
 
-function explains(cause: Problem, effect: Problem): boolean {
+/** All failed copies of the problem's peer, or all lost and unreadable ones. If they outnumber those of a cause, there is another cause. */
+function copiesLike({ code, peers: [peer] }: Problem, all: readonly Problem[], peers: Overview['peers']): number {
+  if (code === 'pins-failed') return peers.find(({ id }) => id === peer)?.failed ?? 0
+  const damaged = all.filter(other => other.peers[0] === peer && (other.code === 'pins-lost' || other.code === 'pins-unreadable'))
+  return damaged.reduce((sum, { figures }) => sum + (figures.pins ?? 0), 0)
+}
+
+function explains(cause: Problem, effect: Problem, copies: number): boolean {
   if (effect.peers.length === 0 || !effect.peers.every(peer => cause.peers.includes(peer))) return false
   switch (cause.code) {
     case 'pins-lost-everywhere':
-      return ofCopies.includes(effect.code) && (effect.figures.pins ?? 0) <= (cause.figures.pins ?? 0)
+      return ofCopies.includes(effect.code) && copies <= (cause.figures.pins ?? 0)
     case 'no-leader':
       // It names the missing peers, but not why one of them had to stop.
       return needsAction(cause) && effect.code === 'peer-unreachable' && effect.figures.has_stopped === undefined
     case 'pins-unreadable':
-      return effect.code === 'pins-failed' && (effect.figures.pins ?? 0) <= (cause.figures.pins ?? 0)
+      return effect.code === 'pins-failed' && copies <= (cause.figures.pins ?? 0)
     case 'peer-unreachable':
     case 'kubo-unreachable':
     case 'kubo-cannot-pin':

@@ -21,7 +21,7 @@ export interface ConfigCallsParts {
   readonly consensus: Pick<Consensus, 'readBarrier' | 'members'>
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly rows: Pick<RowWriter, 'change'>
-  readonly capabilities: Pick<Capabilities, 'require'>
+  readonly capabilities: Pick<Capabilities, 'require' | 'has'>
   readonly guard: LockoutGuard
   readonly current: () => ReadConfig
   readonly members: () => readonly MemberConfig[]
@@ -106,6 +106,9 @@ export class ConfigCalls {
       notes.push(`New pins without factors of their own fail until the cluster has ${replicationMin} members.`)
     if (isChanged(keys.allocateBy) && tagsIn(allocateBy).length > 0)
       notes.push('The tags apply to new copies. Existing copies stay where they are.')
+    // COMPAT(0.4.0): it lacks this capability, and ignores the key.
+    if (isChanged(keys.admission) && !this.#parts.capabilities.has('minimum-everywhere'))
+      notes.push('A member may run 0.4.0, where the secret alone can still make invitations: set flotilla.admission in its file too.')
     if (isChanged(keys.unpinDelayMs)) notes.push('The delay applies to pins that are removed from now on.')
     if (isChanged(keys.isTokenRequired) && isTokenRequired) notes.push('Calls without a login are refused from now on: set FLOTILLA_TOKEN.')
     return notes

@@ -80,7 +80,7 @@ function notesOf({ answering, reportOf }: HealthView): readonly string[] {
     ...sentence(
       'keys',
       counted(total('keys'), 'IPNS key'),
-      '"ipfs key export KEY", "ipfs key rm KEY", then "flotilla name import KEY KEY.key"'
+      '"ipfs key export KEY", "ipfs key rm KEY", "flotilla name import KEY KEY.key", then "flotilla name set KEY CID"'
     )
   ]
   return sentences.length === 0

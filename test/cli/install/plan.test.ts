@@ -104,6 +104,17 @@ test('an edited unit stays, and a service that is older than its unit is restart
   assert.match((await machine.plan()).notes.join(), /ipfs.service was written or edited by hand/)
 })
 
+test('an upgrade restarts a peer whose unit was copied by hand, and makes no empty folder in place of a missing one', async () => {
+  const machine = new TestMachine()
+  await machine.install()
+  machine.write('/etc/systemd/system/flotilla.service', '[Unit]\n')
+  rmSync(`${machine.root}/etc/systemd/system/flotilla.service.d`, { recursive: true })
+  await machine.run(['systemctl', 'restart', 'flotilla.service'])
+  assert.deepEqual(await machine.install(), [`Record version ${ownVersion()}`, 'Restart flotilla.service'])
+  rmSync(`${machine.root}/var/lib/ipfs`, { recursive: true })
+  await assert.rejects(machine.plan(), /is missing: mount its disk/)
+})
+
 test('a Kubo that runs gets no user, folder or unit, also in later runs', async () => {
   await using running = await TestKubo.start()
   const machine = new TestMachine()

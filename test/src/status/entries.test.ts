@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { entriesOf } from '../../../src/status/entries.ts'
 
-const peers = ['a', 'b', 'c'].map(name => ({ id: name, name }))
+const peers = ['a', 'b', 'c'].map((name, at) => ({ id: name, name, failed: at + 1 }))
 
 function problem(code: string, at: string, figures = {}) {
   return { code, urgency: 'act', peers: [...at], figures, text: `${at}: ${code}.`, help: [] }
@@ -15,6 +15,7 @@ function shown(...problemDetails: object[]) {
 test('a lost pin hides the failures that it explains, and no others', () => {
   const one = { pins: 1 }
   const explained = [problem('pins-lost', 'a', one), problem('pins-unreadable', 'b', one), problem('pins-failed', 'a', one)]
+  assert.equal(shown(...['pins-lost-everywhere', 'pins-lost', 'pins-unreadable'].map(code => problem(code, 'a', one))).length, 3)
   const others = [problem('pins-failed', 'b', { pins: 2 }), problem('pins-lost', 'c', one)]
   assert.deepEqual(shown(problem('pins-lost-everywhere', 'ab', one), ...explained, ...others), [
     'ab: pins-lost-everywhere.',
