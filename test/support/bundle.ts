@@ -1,6 +1,7 @@
 /** The client as a bundler makes it for the web pages of users. */
 import { resolve } from 'node:path'
 import { build } from 'esbuild'
+// @ts-expect-error: the file is JavaScript.
 import { withoutDescriptions } from '../../proxy/dashboard/bundle.js'
 
 const root = resolve(import.meta.dirname, '../..')
