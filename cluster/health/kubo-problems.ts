@@ -108,7 +108,7 @@ export function unconnectedKubos(answering: Peers, reportOf: ReportOf): Detected
         `${name}: its Kubo has no connection to the Kubo of ${listOf(others, present)}, so neither can fetch from the other`,
         ...settingsAtFault([id, ...others], present, reportOf),
         `One must reach the swarm port of the other (4001 unless Addresses.Swarm says otherwise); "kubos not connected" in the log of ${name} has the reason`,
-        ...(mayBePrivate ? ['In a private swarm, check that they have the same swarm.key'] : []),
+        ...(mayBePrivate ? ['In a private swarm, check that they have the same swarm.key'] : [])
       )
     })
 }

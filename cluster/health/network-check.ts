@@ -3,15 +3,22 @@ import { z } from 'zod'
 import { settingOf } from '../../src/kubo/recommended-settings.ts'
 import { type Abortable, Limit } from '../../src/runtime/lifetime.ts'
 import type { Cid, HolderReach, PeerId, PinPlacement } from '../../src/types.ts'
-import type { KnownPeer } from '../copies/enough-copies.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import { binaryCid, type Decoded, endpoint, tuple } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
+import type { Unavailability } from './availability.ts'
+
+interface Member {
+  readonly id: PeerId
+  readonly ipfsId: string | null
+  readonly isAlive: boolean
+  readonly unavailable?: Unavailability | undefined
+}
 
 export interface NetworkCheckParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly kubo: Pick<Kubo, 'providing' | 'findProviders' | 'localBlocks' | 'config'>
-  readonly members: () => readonly KnownPeer[]
+  readonly members: () => readonly Member[]
   readonly hasSwarmKey: () => boolean
 }
 
@@ -56,7 +63,7 @@ export class NetworkCheck {
     const running = members().filter(({ isAlive }) => isAlive)
     const witnesses = running.filter(({ unavailable }) => !unavailable?.isSick).slice(0, witnessesMax)
     const asked = running.filter(member => witnesses.includes(member) || peers.some(({ peer, isChosen }) => isChosen && peer === member.id))
-    const ask = async (member: KnownPeer) => {
+    const ask = async (member: Member) => {
       const request = { cid, looksUp: witnesses.includes(member) }
       return { ...member, view: await viewOfKubo.callOr(rpc, member.id, request, { signal, fallback: () => undefined }) }
     }

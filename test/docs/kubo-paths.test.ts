@@ -13,8 +13,8 @@ const command = `((?:${commands})(?:/[a-z-]+)*)`
 
 /** Where calls are made, and how their commands are written there. */
 const calls: readonly (readonly [files: string, pattern: RegExp])[] = [
-  // A text with a subcommand or a query can be nothing else.
-  ['cluster/kubo/*.ts', new RegExp(`['\`](?=\\w+[/?])${command}[/?'\`]`, 'g')],
+  // A text with a subcommand or a query can be nothing else, unless it is compared with the commands that Kubo runs.
+  ['cluster/kubo/*.ts', new RegExp(`(?<!=== )['\`](?=\\w+[/?])${command}[/?'\`]`, 'g')],
   ['cluster/kubo/*.ts', new RegExp(`(?:(?:json|stream|bytes)\\(|path[:= ]+)\\s*['\`]${command}['\`]`, 'g')],
   ['proxy/**/*.ts', /(?:kubo|upstream)\.(?:json|text|lines|post|upload)\(\s*['`]([\w/-]+)['`]/g],
   ['proxy/rest/add-options.ts', /command: '([\w/]+)'/g]

@@ -234,8 +234,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'looks-for-votes-though-it-was-removed',
     file: 'consensus/driver',
-    line: 'mayCampaign: this.members.removedAt === null &&',
-    wrong: 'mayCampaign:'
+    line: '|| this.members.removedAt !== null || this.#rollbackGuard.isWaiting',
+    wrong: '|| this.#rollbackGuard.isWaiting'
   },
   // ---- transfer of leadership ----
   {

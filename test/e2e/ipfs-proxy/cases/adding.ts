@@ -144,15 +144,9 @@ export function addingCases({ cars, folder, node, small, blocks }: Content): rea
     },
     upload('block/put', [{ content: 'a block' }]),
     upload('block/put', [{ content: 'a block' }, { content: 'another' }]),
-    ...[
-      'pin=true',
-      'pin=',
-      'pin=1',
-      'pin=T',
-      'pin=0',
-      'pin=maybe',
-      'pin=true&mhtype=sha2-512&cid-base=base36'
-    ].map(options => upload(`block/put?${options}`, [{ content: `block by ${options}` }])),
+    ...['pin=true', 'pin=', 'pin=1', 'pin=T', 'pin=0', 'pin=maybe', 'pin=true&mhtype=sha2-512&cid-base=base36'].map(options =>
+      upload(`block/put?${options}`, [{ content: `block by ${options}` }])
+    ),
     // These are dag-pb nodes with only data. Unlike Kubo, the proxy pins no block that cannot be decoded.
     upload('block/put?pin=true&cid-codec=dag-pb', [{ content: '\n\x03one' }]),
     upload('block/put?pin=true&format=v0', [{ content: '\n\x03two' }]),

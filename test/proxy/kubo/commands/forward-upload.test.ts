@@ -113,7 +113,10 @@ test('an import reports a root that the cluster refuses in its line, and goes on
     return pin(cid, options)
   }
   const { text } = await call(proxy, 'dag/import', { body: form('x') })
-  assert.match(text, new RegExp(`^\\{"Root":\\{"Cid":\\{"/":"${a}"\\},"PinErrorMsg":"nobody leads. [^"]+"\\}\\}\\n.*"${b}"\\},"PinErrorMsg":""`))
+  assert.match(
+    text,
+    new RegExp(`^\\{"Root":\\{"Cid":\\{"/":"${a}"\\},"PinErrorMsg":"nobody leads. [^"]+"\\}\\}\\n.*"${b}"\\},"PinErrorMsg":""`)
+  )
 })
 
 test('if Kubo aborts, the upload fails and its root is not pinned', async () => {
