@@ -144,7 +144,8 @@ function unavailable({ isReady, isAvailable, voters }: ConsensusStatus, { self, 
 function unreachablePeers(peers: Peers, observed: Observed, restoring: Report['restoring']): DetectedProblem[] {
   const own = peers.find(({ id }) => id === observed.self)?.name ?? 'this peer'
   const voters = peers.filter(({ isVoter }) => isVoter)
-  const isBareMajority = voters.filter(({ role }) => role !== 'unreachable').length === Math.floor(voters.length / 2) + 1
+  const hasLeader = voters.some(({ role }) => role === 'leader')
+  const isBareMajority = hasLeader && voters.filter(({ role }) => role !== 'unreachable').length === Math.floor(voters.length / 2) + 1
   return peers.flatMap(({ id, name, role, silentMs, isVoter }) => {
     if (role !== 'unreachable') return []
     const silence = silentMs >= 1_000 ? ` for ${Math.floor(silentMs / 1_000)} s` : ''

@@ -263,7 +263,7 @@ const scenarios: Readonly<Record<string, (session: Session) => Promise<void>>> =
   async 'what a Kubo without connections says of itself'(s) {
     for (const path of ['id', 'version', 'repo/stat?size-only=true', 'diag/sys']) await s.ask(path, types)
     await s.ask('config/show', ({ lines }) => [lines[0]?.Bitswap, typeof lines[0]?.Datastore])
-    await s.ask('swarm/addrs/autonat')
+    for (const path of ['swarm/addrs/autonat', 'key/list', 'files/stat?arg=/&offline=true']) await s.ask(path)
     await s.ask('diag/cmds', ({ lines }) => Array.isArray(lines[0]))
     await s.ask('swarm/addrs/listen', types)
     await s.ask('provide/stat', types)

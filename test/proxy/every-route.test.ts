@@ -259,6 +259,7 @@ async function answersOf(way: Way): Promise<ReadonlyMap<string, { readonly text:
     const text = answer.body
       .toString()
       .replace(/[\da-f]{16,28}-|\d{4}-\d\d-\d\dT[\d:.]+Z|"version":\d+|"(created|timestamp)":\d+|\d{13,19}/g, '…')
+      .replace(/^((process|nodejs|flotilla_(worker|event_loop|commit))_.*) \S+$/gm, '$1 …')
     answers.set(question.name, { text: `${answer.statusLine.split(' ')[1]} ${text}`, isStream: answer.chunks !== null })
   }
   return answers

@@ -312,7 +312,19 @@ suite('the IPFS proxy', () => {
     ]
     for (const name of [...others, 'swarm/peers', 'log/tail', 'new/command', 'filestore/ls', 'name/publish', 'p2p/listen', 'diag/profile'])
       for (const may of ['read', 'pin'] as const) assert.match(refusal(may, 'a/', name) ?? '', /does not allow/, name)
-    for (const name of Object.keys(readable)) assert.equal(refusal('read', 'a/', name, '?arg=x'), undefined)
+    for (const name of Object.keys(readable)) assert.equal(refusal('read', 'a/', name, '?arg=/ipfs/x'), undefined)
+  })
+
+  test('files/stat reads content by its CID, and nothing of MFS', () => {
+    for (const query of [
+      '',
+      '?arg=/',
+      '?arg=/ipfs/',
+      '?arg=/ipfs/x/../../secret',
+      '?arg=/ipfs/x/%2e%2e/%2e%2e',
+      '?arg=/ipfs/x&arg=/secret'
+    ])
+      assert.match(refusal('read', 'a/', 'files/stat', query) ?? '', /does not allow files\/stat/, query)
   })
 
   test('an upload reaches nothing beside itself', () => {

@@ -77,6 +77,8 @@ function membersOf(prototype: object): string[] {
 /** What `current` has lost or changed. It may have more keys in an object, and more items in a list, in any order. */
 export function lossesOf(recorded: unknown, current: unknown, path = ''): string[] {
   if (current === undefined) return [`${path} is gone`]
+  // A schema that starts to allow further keys accepts all that it did.
+  if (recorded === false && path.endsWith('additionalProperties')) return []
   if (Array.isArray(recorded) && Array.isArray(current)) {
     const lost = recorded.filter(item => !current.some(other => lossesOf(item, other).length === 0))
     return lost.map(item => `${path} has lost ${JSON.stringify(item)}`)

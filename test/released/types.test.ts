@@ -23,7 +23,7 @@ type Members<T> = 0 extends 1 & T ? unknown
   : { [Key in keyof T]-?: Members<T[Key]> }
 type Values = Fits<typeof New, Pick<typeof Old, ${values.map(name => `"${name}"`).join(' | ')}>>
 type Client = Fits<Members<New.FlotillaClient>, Members<Old.FlotillaClient>>
-type Codes = Fits<Old.RecordedCode, New.ProblemCode>
+type Codes = Fits<import('./old/problem-codes.ts').RecordedCode, New.ProblemCode>
 `
 
 test('each exported type of the last release is assignable to and from that of today, and has lost no member', () => {

@@ -64,3 +64,9 @@ test('health advises on blocks that are not synced or are in Pebble, but not aft
   await until('all reports', async () => (await notesOf(cluster)).includes('peer-0, peer-1, peer-2'))
   assert.match(await notesOf(cluster), /^.*upgrade.*\n.* of peer-1: it does not sync.*\n.* of peer-2: its blocks are in Pebble.*$/)
 })
+
+test('a supported Kubo that unpins slowly gets advice, and is no problem', async () => {
+  const cluster = await clusterWith([{}, {}, {}], '0.37.0')
+  await until('the advice', async () => /peer-0, peer-1, peer-2: .*list of all pins/.test(await notesOf(cluster)))
+  assert.deepEqual((await cluster.overview()).problems, [])
+})

@@ -9,16 +9,16 @@ const peers = [a, b].map(id => ({ id, name: `peer-${id}`, kuboError: '' }))
 const reports = (of: Record<string, Partial<Report>>) => (peer: PeerId) =>
   ({ ipfsAddresses: ['/ip4/10.0.0.1/tcp/4001'], ...of[peer] }) as Report
 
-test('an old Kubo is named with what it lacks, and one that is not supported is urgent; a peer of 0.2.0 reports no version', () => {
+test('an old Kubo is no problem, and one that is not supported is urgent; a peer of 0.2.0 reports no version', () => {
   const problemsOf = (version?: string | null) => {
     const report = reports({ a: version === undefined ? {} : { kuboSetup: { version } } })(a)
     return [unfitKubo({ isAlone: false })(peers[0] as PeerHealth, report)].flat().map(({ urgency, text }) => `${urgency} ${text}`)
   }
   assert.deepEqual(problemsOf(), [])
   assert.deepEqual(problemsOf('0.38.0'), [])
-  assert.match(problemsOf('0.37.0').join(), /^later peer-a: Kubo 0.37.0 cannot look up the name of a single pin/)
+  assert.deepEqual(problemsOf('0.37.0'), [])
   assert.match(problemsOf('0.25.0').join(), /^act peer-a: Kubo 0.25.0 is not supported/)
-  assert.match(problemsOf(null).join(), /^later peer-a: Kubo does not tell its version/)
+  assert.deepEqual(problemsOf(null), [])
 })
 
 test('Kubos without a connection are told apart by cause: filters, no address, or a closed port', () => {

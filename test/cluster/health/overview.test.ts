@@ -320,15 +320,15 @@ test('the problem of an absent peer says when its pins are copied to others, or 
   const waiting = { delayMs: 600_000, lost: [], moved: 0, running: 0 }
   assert.match(
     sentencesOf(waiting, 60_000) ?? '',
-    /Pins that have too few copies without it, but at least one, are copied to other peers in 9m0s\.$/
+    /Pins that have too few copies without it, but at least one, are copied to other peers in 9m0s\. If one more/
   )
   assert.match(
     sentencesOf({ ...waiting, lost: [c], moved: 7, running: 2 }, 700_000) ?? '',
-    /other peers now: 7 so far, 2 of them are not complete yet\.$/
+    /other peers now: 7 so far, 2 of them are not complete yet\. If one more/
   )
   assert.match(
     sentencesOf({ ...waiting, delayMs: null }, 60_000) ?? '',
-    /Its pins are not copied to other peers, because cluster\.disable_repinning is set\.$/
+    /Its pins are not copied to other peers, because cluster\.disable_repinning is set\. If one more/
   )
 })
 
@@ -343,7 +343,7 @@ test('each problem is data, too: whom it concerns, figures, how bad it is, and w
       [c],
       { silent_seconds: 65 },
       'peer-c does not answer peer-a for 65 s.',
-      [{ text: 'It catches up when it is back.' }]
+      [{ text: 'It catches up when it is back.' }, { text: 'If one more peer fails, pins cannot be changed.' }]
     ]
   )
   assert.deepEqual([failed?.urgency, failed?.figures], ['mending', { pins: 2 }])

@@ -28,6 +28,7 @@ export const commands: Readonly<Record<string, Command>> = {
   version: (kubo, { emit }) => emit({ Version: kubo.version }),
   'config/show': (kubo, { emit }) => emit({ Bitswap: {}, Datastore: { BlockKeyCacheSize: kubo.keyCacheSize } }),
   'repo/stat': (kubo, { emit }) => emit({ RepoSize: kubo.repoBytes, StorageMax: kubo.storageMaxBytes, NumObjects: 0 }),
+  'key/list': (_, { emit }) => emit({ Keys: [{ Name: 'self' }] }),
   // The model has no other clients, and its uploads take no time.
   'diag/cmds': (_, { emit }) => emit([]),
   'diag/sys'(kubo, { emit }) {
@@ -150,6 +151,8 @@ export const commands: Readonly<Record<string, Command>> = {
     request.emit({ UniqueBlocks: read.length, ...stats() })
   },
   async 'files/stat'(kubo, request) {
+    // The model's MFS is always empty.
+    if (request.query.get('arg') === '/') return request.emit({ Hash: 'QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn', CumulativeSize: 4 })
     const root = argumentOf(kubo, request)
     await kubo.read(root, request, optionsOf(request))
     if (root.statedBytes === null) throw new CommandError('not unixfs node (proto or raw)')
