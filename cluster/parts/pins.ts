@@ -14,7 +14,6 @@ import { liveFactors } from './live-settings.ts'
 import type { LowerLayers } from './lower-layers.ts'
 import type { PeersParts } from './peers.ts'
 
-
 /** Rows that one change may write in etcd: a transaction has 128 operations, of which the peer, a quota and an idempotency key take four. */
 const etcdRowsMax = 124
 

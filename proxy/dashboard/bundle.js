@@ -16,7 +16,8 @@ const target = ['chrome123', 'firefox120', 'safari17.5']
 /** Does for the sources what `browser` in package.json does for the compiled files. @type {import('esbuild').Plugin} */
 export const withoutDescriptions = {
   name: 'without descriptions',
-  setup: ({ onResolve }) => onResolve({ filter: /\/descriptions\.ts$/ }, () => ({ path: join(folder, '../../../src/api/no-descriptions.ts') }))
+  setup: ({ onResolve }) =>
+    onResolve({ filter: /\/descriptions\.ts$/ }, () => ({ path: join(folder, '../../../src/api/no-descriptions.ts') }))
 }
 
 /**

@@ -272,11 +272,15 @@ describe('the dashboard', { skip }, () => {
     ] as const
     const basis = { urgency: 'act', since: Date.now(), peers: [peerIds[1]], figures: { pins: 4 } } as const
     const problemDetails = problems.map(([code]) => ({ ...basis, id: code, code, text: `${code}.`, help: [{ text: `Fix ${code}.` }] }))
-    changeOverview(cluster, { problemDetails })
+    changeOverview(cluster, { problemDetails: problemDetails.filter(({ code }) => code !== 'pins-lost-everywhere') })
     await using _failed = await addFailedPin('letters/moved.jpg', 'open /data/moved.jpg: no such file or directory')
     await dashboard.goTo('')
     await page.reload()
     await dashboard.see('The peers have not been able to replace some bad blocks.')
+    // If all unreadable pins were lost, both problems would be one entry.
+    const withOneLost = problemDetails.map(each => (each.code === 'pins-lost-everywhere' ? { ...each, figures: { pins: 1 } } : each))
+    changeOverview(cluster, { problemDetails: withOneLost })
+    await page.reload()
     for (const [code, name, option] of problems) {
       await dashboard.goTo('')
       await dashboard.see(`Fix ${code}.`)

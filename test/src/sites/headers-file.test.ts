@@ -47,13 +47,17 @@ test('the headers of one response are bounded', () => {
 })
 
 test('a later rule replaces a lifetime and a policy, and the lines of one rule are joined', () => {
-  const file = '/*\n Cache-Control: max-age=0\n Cross-Origin-Opener-Policy: a\n/a/*\n Cache-Control: max-age=9\n Cache-Control: immutable\n Cross-Origin-Opener-Policy: b'
+  const file =
+    '/*\n Cache-Control: max-age=0\n Cross-Origin-Opener-Policy: a\n/a/*\n Cache-Control: max-age=9\n Cache-Control: immutable\n Cross-Origin-Opener-Policy: b'
   assert.deepEqual(apply(file, '/a/b'), { 'cache-control': ['max-age=9', 'immutable'], 'cross-origin-opener-policy': ['b'] })
 })
 
 test('an encoding labels only compressed files', () => {
   const file = '/*\n Content-Encoding: gzip\n/*.br\n Content-Encoding: br'
-  assert.deepEqual(['/', '/a.js', '/a.gz', '/a.br'].map(path => apply(file, path)['content-encoding']), [undefined, undefined, ['gzip'], ['br']])
+  assert.deepEqual(
+    ['/', '/a.js', '/a.gz', '/a.br'].map(path => apply(file, path)['content-encoding']),
+    [undefined, undefined, ['gzip'], ['br']]
+  )
   assert.deepEqual(problemsOf(file), ['2 ignored'])
 })
 
