@@ -1,5 +1,6 @@
 /** The first try on a machine without Kubo, kill -9 of everything, and the move to a real Kubo. */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -75,6 +76,11 @@ describe('flotilla up without Kubo', () => {
     await cluster.stop()
     cluster = await LocalCluster.start({ dir, basePort: cluster.basePort, choosesNode: true })
     await allIsThere()
+  })
+
+  test('the ipfs program adds and reads, as in the README', () => {
+    const ipfs = (args: string[], input = '') => execFileSync(kubo, ['--api', cluster.peer(0).door, ...args], { input, encoding: 'utf8' })
+    assert.equal(ipfs(['cat', ipfs(['add', '-Q', '--pin=false'], 'hello\n').trim()]), 'hello\n')
   })
 
   test('what it lacks needs Kubo, in one sentence, also through the cluster', async () => {

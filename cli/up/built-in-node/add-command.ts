@@ -24,7 +24,13 @@ export function addCommand(parts: NodeParts): Command {
       'max-directory-links': ['0'],
       'max-hamt-fanout': ['256'],
       trickle: off,
-      nocopy: off
+      nocopy: off,
+      // The ipfs program always sends these two defaults, and acts on the other three itself.
+      'empty-dirs': ['true'],
+      'inline-limit': ['32'],
+      quiet: 'flag',
+      quieter: 'flag',
+      recursive: 'flag'
     },
     run: call => add(parts, call)
   }
