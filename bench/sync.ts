@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { setSetting } from '../cli/up/local-kubo.ts'
-import { syncChoiceKey } from '../src/kubo/datastore.ts'
+import { applySync, syncChoiceKey } from '../src/kubo/datastore.ts'
 import { TestKubo } from '../test/support/kubo.ts'
 
 const uploads = [
@@ -13,7 +13,12 @@ const uploads = [
 ]
 
 await using unsynced = await TestKubo.start()
-await using synced = await TestKubo.start({ configure: config => setSetting(config, syncChoiceKey, true) })
+await using synced = await TestKubo.start({
+  configure(config) {
+    setSetting(config, syncChoiceKey, true)
+    applySync(config)
+  }
+})
 for (const { files, bytes, runs } of uploads) {
   const ms = { unsynced: [] as number[], synced: [] as number[] }
   for (let run = 0; run < runs; run++) {

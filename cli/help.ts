@@ -54,8 +54,7 @@ async function programBlocks(program: Program, columns: number): Promise<readonl
   return [
     wrapped(`${summary}\nUsage: flotilla <command> [options] (each command has its own --help)`, columns),
     ...Object.entries(groups).map(([task, members]) => list(task, members.map(rowOf), columns)),
-    list('Options', [...options, ...builtInOptions].map(optionRow), columns),
-    wrapped(notes, columns)
+    [...list('Options', [...options, ...builtInOptions].map(optionRow), columns), ...wrapped(notes, columns)]
   ]
 }
 

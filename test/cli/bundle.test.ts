@@ -25,8 +25,10 @@ const help = async () => (await run(process.execPath, [join(folder, 'cli/bin.js'
 const replace = async (file: string, old: string, text: string) => {
   const path = join(folder, file)
   const before = await readFile(path, 'utf8')
-  assert.ok(before.includes(old))
-  await writeFile(path, before.replace(old, text))
+  // The bundler limits the length of lines, and may continue a string on the next one.
+  const pattern = new RegExp([...old].join(String.raw`(?:\\\n)?`))
+  assert.ok(pattern.test(before))
+  await writeFile(path, before.replace(pattern, text))
 }
 
 test('processes that make it at the same time do not disturb each other', async () => {

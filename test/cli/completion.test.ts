@@ -14,7 +14,7 @@ const run = promisify(execFile)
 
 test('a line is completed with commands, options, choices or paths, by the position of the cursor', async () => {
   const offered = {
-    st: 'state status',
+    st: 'status state',
     'pin r': 'rm requests recover',
     '--host 127.0.0.1:9094 --json peers  b': 'balance',
     '--host ': '',

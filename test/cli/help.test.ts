@@ -125,6 +125,7 @@ test('the commands that messages advise exist, with their options', () => {
     const isGroup = command.commands.length > 0 && command.positionals.length === 0
     if (isGroup) assert.doesNotMatch(call.slice(command.path.length), /^ [a-z]/, call)
     const known = [...command.options.flatMap(flagsOf), '--host', '--json', '--help']
-    for (const [flag] of call.matchAll(/--[a-z-]+/g)) assert.ok(known.includes(flag.replace('--no-', '--')), call)
+    const withoutSubshells = call.replace(/\$\(.*?\)/g, '')
+    for (const [flag] of withoutSubshells.matchAll(/--[a-z-]+/g)) assert.ok(known.includes(flag.replace('--no-', '--')), call)
   }
 })

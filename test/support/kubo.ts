@@ -44,8 +44,8 @@ export async function prepareTestKubo(
   const file = join(folder, 'config')
   const config = JSON.parse(await readFile(file, 'utf8')) as KuboConfig
   setSetting(config, syncChoiceKey, false)
-  configure?.(config)
   applySync(config)
+  configure?.(config)
   await writeFile(file, JSON.stringify(config, null, 2))
 }
 
