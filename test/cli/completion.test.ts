@@ -30,7 +30,7 @@ test('a line is completed with commands, options, choices or paths, by the posit
     'pin add - <ci': 'file',
     'pin add - < cids.txt --mo': '--mode',
     'peers balance --no': '--no-wait',
-    'health --a': '--alive',
+    'health --a': '--all --alive',
     'health graph --a': '',
     'up --h': '--help',
     'up --dir ': 'folder',
