@@ -12,7 +12,7 @@ import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 
 export interface MissingPinsParts {
-  readonly tracker: Pick<Tracker, 'operations'>
+  readonly tracker: Pick<Tracker, 'operations' | 'hasOperation'>
   readonly pinset: Pick<Pinset, 'onChange'>
   /** Whether the tracker's record says that Kubo has the pin. */
   readonly isRecorded: (cid: Cid) => Promise<boolean>
@@ -47,7 +47,8 @@ export class MissingPins {
 
   /** Pins that this peer should hold, but that its Kubo has lacked for some seconds. Limited to what fits into a report. */
   get own(): readonly Cid[] {
-    return this.#own
+    // If a finished copy stayed until the next check, a restart in between would make another member fetch it again.
+    return this.#own.filter(cid => this.#parts.tracker.hasOperation(cid))
   }
 
   readonly worker: Worker<Disposable> = {

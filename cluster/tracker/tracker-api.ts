@@ -131,6 +131,7 @@ export interface Tracker extends AsyncDisposable {
   confirmed(pin: Pick<Wanted, 'cid' | 'mode' | 'version'>, options?: Abortable): Promise<LocalStatus>
   /** The operations in memory that wait, run or have failed, in no order. {@link isPartial} says whether there are more. */
   operations(): Iterable<readonly [Cid, LocalStatus]>
+  hasOperation(cid: Cid): boolean
   readonly isPartial: boolean
   /** Within this time every pin was scrubbed or fetched. `null` until the first scrub has ended. Named as in the peers' reports. */
   readonly inspectionAgeMs: number | null

@@ -487,6 +487,10 @@ export class KuboTracker implements Tracker {
       yield [cid, statusFromOperation(operation, nowMs, '', this.#scheduler.rates.get(cid))]
   }
 
+  hasOperation(cid: Cid): boolean {
+    return this.#scheduler.operations.has(cid)
+  }
+
   async recover({ cid, hasMissedChanges = false }: { cid?: Cid; hasMissedChanges?: boolean } = {}): Promise<number> {
     if (cid !== undefined) return !(await this.#isWhole(cid)) && (await this.#retry(cid)) ? 1 : 0
     if (hasMissedChanges) {

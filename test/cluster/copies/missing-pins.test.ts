@@ -21,7 +21,7 @@ test('a peer reports what its Kubo lacks; when it is gone, the others know that 
     [goes, 'unpinning']
   ].map(([cid, status]) => [cid, { status }] as unknown as readonly [Cid, LocalStatus])
   const missing = new MissingPins({
-    tracker: { operations: () => operations },
+    tracker: { operations: () => operations, hasOperation: cid => operations.some(([other]) => other === cid) },
     pinset: {
       onChange: listener => {
         change = listener
@@ -38,6 +38,8 @@ test('a peer reports what its Kubo lacks; when it is gone, the others know that 
   assert.deepEqual(missing.own, [], 'most pins arrive before the next check')
   await clock.advance(3_000)
   assert.deepEqual(missing.own, [waiting])
+  operations.shift()
+  assert.deepEqual(missing.own, [], 'a finished copy leaves the report before the next check')
   const add = (cid: Cid) => change([{ cid, before: undefined, after: {} } as unknown as PinChange])
   clock.jump(1_000)
   add(old)
