@@ -131,7 +131,7 @@ export class KuboTracker implements Tracker {
       records,
       tasks,
       onUnreachable,
-      isOwned: (cid: Cid) => this.#hasOperation(cid) || this.#ownership.isProtected(cid),
+      isOwned: (cid: Cid) => this.hasOperation(cid) || this.#ownership.isProtected(cid),
       isReady: () => this.kuboError === '' && this.#reconciler.hasSwept
     }
     const reconciler = new Reconciler(
@@ -354,7 +354,7 @@ export class KuboTracker implements Tracker {
 
   lookUpEarly(cid: Cid): void {
     if (this.#startGroups.isActive) return
-    if (this.#scheduler.isNearlyIdle && !this.#hasOperation(cid) && this.kuboError === '') this.#executor.lookups.lookUpEarly(cid)
+    if (this.#scheduler.isNearlyIdle && !this.hasOperation(cid) && this.kuboError === '') this.#executor.lookups.lookUpEarly(cid)
   }
 
   skipProvide(cid: Cid, isSkipped: boolean): void {
@@ -366,9 +366,9 @@ export class KuboTracker implements Tracker {
     const subscription = this.#scheduler.addWaiter(cid, wantsProgress ? 'progress' : 'result', listener)
     this.#startGroups.onWaiter()
     this.#executor.batches.prioritize(cid, { wantsProgress })
-    if (this.#hasOperation(cid) && this.#scheduler.isNearlyIdle) this.#records.hurry()
+    if (this.hasOperation(cid) && this.#scheduler.isNearlyIdle) this.#records.hurry()
     // The operation may be one of those that did not fit into memory.
-    if (!this.#hasOperation(cid) && this.#reconciler.isBehind) this.#tasks.run('awaited pin', () => this.reconcile(cid))
+    if (!this.hasOperation(cid) && this.#reconciler.isBehind) this.#tasks.run('awaited pin', () => this.reconcile(cid))
     return subscription
   }
 
@@ -439,8 +439,8 @@ export class KuboTracker implements Tracker {
   }
 
   async hasPin({ cid, mode }: KuboPin, { signal }: Abortable = {}): Promise<boolean> {
-    if (this.#hasOperation(cid) || !(await covers(this.#parts.kubo, { cid, mode }, { signal }))) return false
-    return !this.#hasOperation(cid) && !(await this.#records.get(cid))?.isDamaged
+    if (this.hasOperation(cid) || !(await covers(this.#parts.kubo, { cid, mode }, { signal }))) return false
+    return !this.hasOperation(cid) && !(await this.#records.get(cid))?.isDamaged
   }
 
   async verify(pin: KuboPin, options: Abortable = {}): Promise<boolean> {
@@ -450,7 +450,7 @@ export class KuboTracker implements Tracker {
 
   async status(cid: Cid, wanted: Pick<Wanted, 'version'> | null): Promise<LocalStatus> {
     const { clock } = this.#parts
-    const record = this.#hasOperation(cid) ? undefined : await this.#records.get(cid)
+    const record = this.hasOperation(cid) ? undefined : await this.#records.get(cid)
     // An operation may have started while the record was read.
     const operation = this.#scheduler.operations.get(cid)
     const { kuboError } = this
@@ -531,10 +531,6 @@ export class KuboTracker implements Tracker {
     await Promise.all([this.#tasks[Symbol.asyncDispose](), this.#scheduler.stop()])
   }
 
-  #hasOperation(cid: Cid): boolean {
-    return this.#scheduler.operations.has(cid)
-  }
-
   async #isUnfinished(cid: Cid): Promise<boolean> {
     const [wanted, record] = await Promise.all([this.#parts.wantedPin(cid), this.#records.get(cid)])
     return wanted !== undefined && !record?.isPinned
@@ -555,7 +551,7 @@ export class KuboTracker implements Tracker {
     const operation = this.#scheduler.operations.get(cid)
     if (operation) return this.#scheduler.dispatch(cid, { type: 'recover' }) !== operation
     const wanted = await this.#parts.wantedPin(cid)
-    if (wanted === undefined || this.#hasOperation(cid)) return false
+    if (wanted === undefined || this.hasOperation(cid)) return false
     this.want(wanted)
     return true
   }
@@ -599,7 +595,7 @@ export class KuboTracker implements Tracker {
     const record = await this.#records.get(cid)
     if (!record?.isPinned || record.isDamaged || this.#scheduler.operations.get(cid)?.error !== '') return
     const ended = Promise.withResolvers<void>()
-    using _waiting = this.prioritize(cid, () => this.#hasOperation(cid) || ended.resolve(), { wantsProgress: false })
+    using _waiting = this.prioritize(cid, () => this.hasOperation(cid) || ended.resolve(), { wantsProgress: false })
     await sleepUnlessWoken(this.#parts.clock, renewalMs, { woken: ended.promise, signal: this.#tasks.signal })
   }
 }
