@@ -1,5 +1,6 @@
 /** What cannot be denied in a cluster, or erased from a backup. */
 import { denyReasonMax } from './api/takedown.ts'
+import { emptyFolderCid } from './blocks/cids.ts'
 import { invalid } from './errors.ts'
 import { multihashOf } from './text/codec.ts'
 import type { Cid } from './types.ts'
@@ -9,7 +10,7 @@ const emptyBlocks: ReadonlyMap<string, string> = new Map(
   Object.entries({
     bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku: 'the empty file',
     QmbFMke1KXqnYyBBWxB74N4c5SBnJMVAiMNRcGu6x1AwQH: 'the empty file',
-    QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn: 'the empty folder'
+    [emptyFolderCid]: 'the empty folder'
   }).map(([cid, name]) => [hexOf(cid as Cid), name]) // canonical texts
 )
 

@@ -1,3 +1,4 @@
+/** Hands the leadership of Raft to another voter, and detects a hung disk, which is one reason to. */
 import type { PeerId } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { FollowerProgress, NodeId, RaftStatus, Refusal } from '../raft/types.ts'

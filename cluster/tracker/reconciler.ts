@@ -256,14 +256,14 @@ export class Reconciler {
   /** Call it if Kubo lacks a pin that its record says it has. */
   async markLost(cid: Cid): Promise<void> {
     const { records, isOwned, clock, log } = this.#parts
-    let isLostCopy = false
+    let isMarked = false
     await records.update([cid], (_, now) => {
       // An operation may have started since Kubo was asked.
       if (!now?.isPinned || isOwned(cid)) return undefined
-      isLostCopy = true
+      isMarked = true
       return { ...now, isPinned: false, isDamaged: false, timestamp: clock.wallMs(), error: '' }
     })
-    if (!isLostCopy) return
+    if (!isMarked) return
     log.warn({ cid }, 'pin is gone from kubo')
     this.#parts.emit('pins lost', `${cid} was missing in Kubo, and is pinned again`)
     await this.reconcile(cid)
@@ -485,8 +485,8 @@ export class Reconciler {
     const held = new SortedCids(this.#parts.held({ after }))
     const unwanted = async (entry: readonly [Uint8Array, CopyRecord]) => {
       const [key, record] = entry
-      const isLostCopy = sweep !== undefined && record.generation < sweep
-      return !isLostCopy && isHeldCopy(record) && (await held.has(key)) ? [] : this.#unwanted(entry, sweep)
+      const isGoneFromKubo = sweep !== undefined && record.generation < sweep
+      return !isGoneFromKubo && isHeldCopy(record) && (await held.has(key)) ? [] : this.#unwanted(entry, sweep)
     }
     try {
       let next = await records.next()

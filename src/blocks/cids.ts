@@ -6,6 +6,8 @@ import type { Cid } from '../types.ts'
 export const rawCodec = 0x55
 /** The empty block, which its CID contains. */
 export const emptyCid = 'bafkqaaa' as Cid
+/** The root of an unused MFS. */
+export const emptyFolderCid = 'QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn' as Cid
 
 /** The CID in version 1: the key of a block in a walk. */
 export function blockCid(cid: Cid): Cid {

@@ -2,6 +2,7 @@
 import { statfs } from 'node:fs/promises'
 import { code as dagPbCode, decode } from '@ipld/dag-pb'
 import { CID } from 'multiformats/cid'
+import { emptyFolderCid } from '../../../src/blocks/cids.ts'
 import { kuboVersion } from '../kubo/cache.ts'
 import { addCommand } from './add-command.ts'
 import { contentOf, entryOf, resolve } from './files.ts'
@@ -14,7 +15,7 @@ const name = 'flotilla-built-in-node'
 /** As `flotilla up` sets it for a Kubo. */
 const storageBytesMax = 100e9
 /** This node has no MFS, so its root is the empty folder. */
-const mfsRoot = { Hash: 'QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn', Size: 0, CumulativeSize: 4, Blocks: 0, Type: 'directory' }
+const mfsRoot = { Hash: emptyFolderCid, Size: 0, CumulativeSize: 4, Blocks: 0, Type: 'directory' }
 
 const noKeys: Command = {
   options: { l: 'flag', 'ipns-base': 'text' },

@@ -1,3 +1,4 @@
+/** The ports and folders of each peer that `flotilla up` runs, and whether they can be used. */
 import { join, resolve } from 'node:path'
 import { cannotStart } from '../../../src/errors.ts'
 import { configFileOf, loadConfig } from '../../config/file.ts'

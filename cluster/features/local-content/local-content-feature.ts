@@ -1,9 +1,8 @@
 /** Local content: one note in `health` about what a Kubo has and the cluster does not replicate, which is MFS, manual pins and keys. */
 import { z } from 'zod'
-import { rawCid } from '../../../src/blocks/cids.ts'
+import { emptyFolderCid, rawCid } from '../../../src/blocks/cids.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Worker } from '../../../src/runtime/worker.ts'
-import { parseCid } from '../../../src/text/codec.ts'
 import { counted } from '../../../src/text/counted.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { HealthView } from '../../health/feature-health.ts'
@@ -18,7 +17,7 @@ const section = reportSection('localContent', shape)
 type Kind = 'mfs' | 'pins' | 'keys'
 
 /** `ipfs init` pins it, and it is the root of an empty MFS. */
-const emptyFolder = rawCid(parseCid('QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn'))
+const emptyFolder = rawCid(emptyFolderCid)
 /** Each counted pin costs a call to Kubo. */
 const countedMax = 100
 
