@@ -30,7 +30,7 @@ export interface SwarmGuardParts {
   /** The last reports of the other members. */
   readonly reports: () => ReadonlyMap<PeerId, SwarmReport>
   readonly store: Pick<Store, 'get' | 'write'>
-  readonly onChange: () => void
+  readonly onChange: (seen: LastSeen) => void
 }
 
 const kuboSwarm = z.object({ id: z.string().nullable(), kind: swarmKind })
@@ -179,7 +179,7 @@ export class SwarmGuard {
     if (isDeepStrictEqual(seen, this.#lastSeen)) return undefined
     await store.write([{ type: 'put', key: key(row), value: Buffer.from(JSON.stringify(seen)) }], { sync: true })
     this.#lastSeen = seen
-    onChange()
+    onChange(seen)
     return undefined
   }
 

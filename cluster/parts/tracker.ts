@@ -176,7 +176,10 @@ export function connectKubos(
     hasAddressFilters: () => kuboSetup.reportSection?.addressFilters !== undefined,
     reports: () => new Map(reports()),
     store,
-    onChange: () => later.parts.reporter.schedule()
+    onChange({ kind, partners }) {
+      log.debug({ kind, partners: partners.length }, 'swarm of kubo changed')
+      later.parts.reporter.schedule()
+    }
   })
   swarmGuard.start()
   const neighbours = opened.use(

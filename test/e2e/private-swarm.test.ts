@@ -78,6 +78,8 @@ test('within a private swarm, blocks and relayed uploads pass', async () => {
   await first.client.deploy('site', [{ path: 'index.html', content: new Blob(['internal']) }])
   await until('the copy is there', hasCopy, timeoutMs)
   assert.equal(await baseVersionStatus(), 200)
+  // An upload is relayed only to a Kubo that this peer has seen connected to its own. If the other one has dialled, that takes seconds.
+  await first.process.says('"partners":1,"msg":"swarm of kubo changed"')
   await source.kill()
   assert.equal((await upload('relayed')).status, 200)
   await source.run()
