@@ -38,7 +38,7 @@ export const problemTitles = {
   'name-behind-source': 'A tracked name cannot follow its source',
   'pins-lost': 'A Kubo has lost pins, and is fetching them again',
   'pin-checks-refused': 'The pins in a Kubo cannot be verified',
-  'kubo-outdated': 'A Kubo is too old for some features',
+  'kubo-outdated': 'A Kubo is too old to be supported',
   'kubo-serves-no-blocks': 'A Kubo is configured not to serve blocks',
   'ipfs-proxy-broken': 'Calls through an IPFS proxy fail',
   'gateway-broken': 'A gateway is down',

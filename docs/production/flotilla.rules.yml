@@ -171,7 +171,7 @@ groups:
       - alert: FlotillaKuboOutdated
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-outdated"}) > 120
         annotations:
-          summary: 'A Kubo is too old for some features{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'A Kubo is too old to be supported{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaKuboServesNoBlocks
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-serves-no-blocks"}) > 120
