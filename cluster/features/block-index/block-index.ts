@@ -8,6 +8,7 @@ import { sleepUnlessWoken } from '../../../src/runtime/clock.ts'
 import { type Abortable, AbortScope, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { type Pause, Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { Cid } from '../../../src/types.ts'
+import { damageOf, StoreDamage } from '../../state/damage.ts'
 import { GroupCommitStore } from '../../state/engine.ts'
 import { openLevelDb } from '../../state/leveldb.ts'
 import type { BlockIndex, IndexStatus } from './index-api.ts'
@@ -142,7 +143,7 @@ export class LocalIndex implements BlockIndex {
     } catch (error) {
       signal.throwIfAborted()
       const isDamaged = isDamage(error)
-      this.#error = `its files in ${this.#settings.folder} cannot be used: ${messageOf(rootCause(error))}`
+      this.#error = `its files in ${this.#settings.folder} cannot be used: ${reasonOf(error)}`
       this.#endAttempt()
       log.warn({ reason: this.#error }, isDamaged ? 'block index is built again' : 'block index failed')
       if (isDamaged) await this.#delete()
@@ -215,7 +216,13 @@ function rootCause(error: unknown): unknown {
   return error instanceof Error && error.cause !== undefined ? rootCause(error.cause) : error
 }
 
+/** Without the advice for a damaged store, which is to replace the peer. */
+function reasonOf(error: unknown): string {
+  const cause = rootCause(error)
+  return cause instanceof StoreDamage ? cause.reason : messageOf(cause)
+}
+
 /** A file is corrupt or missing. LevelDB has no code for the second. */
 function isDamage(error: unknown): boolean {
-  return /^Corruption|No such file/.test(messageOf(rootCause(error)))
+  return damageOf(error) !== undefined || /No such file/.test(reasonOf(error))
 }

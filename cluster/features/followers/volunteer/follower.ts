@@ -3,10 +3,13 @@
  * uses the same store and tracker as a peer, so the user's manual pins are safe.
  */
 import { join } from 'node:path'
+import { ClusterError } from '../../../../src/errors.ts'
 import { logFailures, Tasks } from '../../../../src/runtime/lifetime.ts'
 import { Informer } from '../../../health/informer.ts'
 import { Kubo, type KuboSettings } from '../../../kubo/kubo.ts'
+import { damageOf } from '../../../state/damage.ts'
 import { openStore } from '../../../state/open-store.ts'
+import type { Store } from '../../../state/store.ts'
 import { KuboTracker, type TrackerParts } from '../../../tracker/tracker.ts'
 import { ListPinner } from '../format/list-pinner.ts'
 import { ChosenPins } from './chosen-pins.ts'
@@ -65,9 +68,9 @@ const withoutCluster: Pick<TrackerParts, 'holds' | 'sizeOf' | 'onNoSpace' | 'gra
 
 /** @throws ClusterError `cannot_start` */
 export async function startFollower(parts: FollowerParts, settings: FollowerSettings): Promise<Follower> {
-  const { clock, log, onFatal } = parts
+  const { clock, log } = parts
   await using opened = new AsyncDisposableStack()
-  const store = opened.use(await openStore(join(settings.folder, 'data'), { engine: 'auto', log, onFailure: onFatal }))
+  const store = opened.use(await openOwnStore(join(settings.folder, 'data'), parts))
   const chosen = await ChosenPins.open(store)
   const kubo = opened.use(new Kubo({ ...kuboLimits, ...settings.kubo }))
   const tracker: KuboTracker = opened.use(
@@ -118,4 +121,16 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
     hurry: () => lists.pollNow(),
     [Symbol.asyncDispose]: () => owned.disposeAsync()
   }
+}
+
+/** The advice for a damaged store is meant for members of a cluster, so it is replaced. */
+function openOwnStore(folder: string, { log, onFatal }: FollowerParts): Promise<Store> {
+  const withOwnAdvice = (error: unknown): unknown => {
+    const damage = damageOf(error)
+    if (damage === undefined) return error
+    const advice = 'check the disk, move that folder aside, and start again. Kubo keeps the earlier pins as manual ones'
+    return new ClusterError(damage.fault, `the store in ${folder} is damaged (${damage.reason}): ${advice}`)
+  }
+  const onFailure = (error: unknown): void => onFatal(withOwnAdvice(error))
+  return openStore(folder, { engine: 'auto', log, onFailure }).catch(error => Promise.reject(withOwnAdvice(error)))
 }

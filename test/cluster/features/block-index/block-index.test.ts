@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
-import { writeFile } from 'node:fs/promises'
+import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { leaseMs, unusedMs } from '../../../../cluster/features/block-index/block-index.ts'
@@ -198,6 +198,22 @@ test('damaged files are deleted, and the index is built again', async () => {
   await writeFile(join(member.folder, 'CURRENT'), 'rubbish')
   member.start()
   assert.match(await until('an error', () => member.index.status?.error), /cannot be used: Corruption/)
+  await world.run('it is current', () => member.index.status?.isCurrent)
+  assert.deepEqual(await member.copiesWith(leaf), [a])
+})
+
+test('so is a table whose damage shows only in a read, without the advice to replace the peer', async () => {
+  await using world = await IndexWorld.open()
+  const member = world.at(0)
+  await world.pin(a, [leaf])
+  await world.current()
+  await member.stop()
+  // Opening the store turns its log into a table.
+  await (await openLevelDb(member.folder)).close()
+  const table = join(member.folder, (await readdir(member.folder)).find(name => name.endsWith('.ldb')) ?? assert.fail('no table'))
+  await writeFile(table, (await readFile(table)).fill(0xff))
+  member.start()
+  assert.match(await until('an error', () => member.index.status?.error), /cannot be used: the engine cannot read one of its files$/)
   await world.run('it is current', () => member.index.status?.isCurrent)
   assert.deepEqual(await member.copiesWith(leaf), [a])
 })
