@@ -45,6 +45,11 @@ export class StartCheck {
     this.#parts = parts
   }
 
+  /** How often Kubo may have stopped or started. */
+  get starts(): number {
+    return this.#starts
+  }
+
   /** Call it when Kubo may have stopped or started. */
   request(): void {
     this.#starts++

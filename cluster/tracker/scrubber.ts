@@ -37,6 +37,14 @@ interface Verification {
   isLate: boolean
 }
 
+/** Until when the success of a late verification counts, on the monotonic clock. */
+interface LateSuccess {
+  readonly untilMs: number
+  /** Applies instead while `StartCheck.starts` is as before the read, because Kubo may come back without blocks. */
+  readonly extendedUntilMs: number
+  readonly starts: number
+}
+
 /** Time between two polls whether Kubo is ready. */
 const readyPollMs = 1_000
 /** A pin is postponed after this many checks in a row that got no further, because Kubo became unreachable. */
@@ -64,8 +72,7 @@ export class Scrubber {
   readonly #verifications = new Map<string, Verification>()
   readonly #disk = new Mutexes<'large'>()
   #largeVerifications = 0
-  /** Until when the successes of late verifications count, on the monotonic clock. */
-  readonly #verifiedUntilMs = new Recent<string, number>(2_000)
+  readonly #lateSuccesses = new Recent<string, LateSuccess>(2_000)
   /** Checks without a result, in the order of their retries, each with its error. That is empty if an operation was in the way. */
   readonly #postponed = new Map<Cid, string>()
   /** Whether a check of this pass did not fit into `#postponed`. It waits for the next pass. */
@@ -144,7 +151,7 @@ export class Scrubber {
   async verify(pin: KuboPin, { signal }: Abortable = {}): Promise<boolean> {
     const { clock } = this.#parts
     const id = `${pin.mode} ${pin.cid}`
-    if (clock.monotonicMs() < (this.#verifiedUntilMs.get(id) ?? Number.NEGATIVE_INFINITY)) return true
+    if (this.#isVerified(id)) return true
     if (!this.#verifications.has(id) && this.#verifications.size >= verificationsMax) return false
     const verification = this.#verifications.get(id) ?? this.#startVerification(id, pin)
     using waiting = new AbortScope([signal])
@@ -297,6 +304,12 @@ export class Scrubber {
     else this.#hasOverflowed = true
   }
 
+  #isVerified(id: string): boolean {
+    const success = this.#lateSuccesses.get(id)
+    if (success === undefined) return false
+    return this.#parts.clock.monotonicMs() < (success.starts === this.startCheck.starts ? success.extendedUntilMs : success.untilMs)
+  }
+
   async #checkLarge(cid: Cid, options: Abortable): Promise<{ readonly mode: PinMode | null; readonly readMs: number }> {
     const { clock } = this.#parts
     if (this.#largeVerifications >= large.max) return { mode: null, readMs: 0 }
@@ -326,12 +339,14 @@ export class Scrubber {
       }
     })
     const startMs = clock.monotonicMs()
+    const { starts } = this.startCheck
     const finish = () => {
       this.#verifications.delete(id)
       const isWhole = readMode === 'recursive' || readMode === mode
       const nowMs = clock.monotonicMs()
-      const extraMs = validityFactor * (nowMs - startMs) + Math.min(large.validityMsMax, large.validityFactor * largeReadMs)
-      if (isWhole && verification.isLate) this.#verifiedUntilMs.set(id, nowMs + this.#validityMs + extraMs)
+      const untilMs = nowMs + this.#validityMs + validityFactor * (nowMs - startMs)
+      const extendedUntilMs = untilMs + Math.min(large.validityMsMax, large.validityFactor * largeReadMs)
+      if (isWhole && verification.isLate) this.#lateSuccesses.set(id, { untilMs, extendedUntilMs, starts })
       return isWhole
     }
     const verification: Verification = { startMs, isLate: false, isWhole: ended.then(finish) }

@@ -119,7 +119,7 @@ async function slowReads(cids = [one], size = 0) {
     state.reads[read]?.(isWhole ? null : damage)
     await parts.clock.advance(0)
   }
-  return { state, end, verify: (cid = one) => scrubber.verify({ cid, mode: 'recursive' }) }
+  return { state, end, scrubber, verify: (cid = one) => scrubber.verify({ cid, mode: 'recursive' }) }
 }
 
 test('a long verification goes on, is shared, and its success counts until the peer has had time to ask again', async () => {
@@ -158,6 +158,21 @@ test('large copies are verified one after another', async () => {
   // Another holder may have a longer queue.
   state.nowMs = 12 * 3_600_000
   assert.equal(await verify(cids[0]), true)
+})
+
+test('the success of a large copy does not count for days if Kubo has restarted since its read began', async () => {
+  for (const isDuringRead of [true, false]) {
+    const { state, end, scrubber, verify } = await slowReads([one], 18e9)
+    await verify()
+    if (isDuringRead) scrubber.startCheck.request()
+    state.nowMs = 840_000
+    await end(0, true)
+    if (!isDuringRead) scrubber.startCheck.request()
+    // A reverse proxy that closes connections looks like a restart, and must not keep a pin from moving.
+    assert.equal(await verify(), true)
+    state.nowMs = 12 * 3_600_000
+    assert.deepEqual([await verify(), state.reads.length], [false, 2])
+  }
 })
 
 test('at most 16 verifications run at a time', async () => {
