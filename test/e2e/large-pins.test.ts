@@ -124,6 +124,7 @@ test('a small disk ends with whole pins, takes what shares their blocks, and sto
   const whole = (await statuses()).indexOf('pinned')
   for (const cid of cids.toSpliced(whole, 1)) await client.unpin(cid)
   await until('the others are gone', async () => (await collect(world)).length === 0 && (await storedMib(world.kubo(0))) < 25)
+  await until('the peer has seen the free space', async () => ((await client.overview()).peers[0]?.freeBytes ?? 0) > 70 * mib)
 
   const snapshots = await add(source, [...Array(4).fill(files[whole]), randomBytes(8 * mib)])
   await client.pin(snapshots)
@@ -171,7 +172,9 @@ async function endlessUpload(url: string): Promise<string> {
 
 test('an upload that waits long for its copies gets heartbeats, and its failure says that it need not be sent again', async () => {
   await using owned = new AsyncDisposableStack()
-  const world = owned.use(await KuboWorld.open({ peers: 2, variables: { CLUSTER_IPFSHTTP_PINTIMEOUT: '1s' } }))
+  // The interval of the heartbeats follows from this timeout. The second peer needs the usual one for its fetch.
+  const ownVariables = (number: number) => (number === 0 ? { CLUSTER_IPFSHTTP_PINTIMEOUT: '1s' } : {})
+  const world = owned.use(await KuboWorld.open({ peers: 2, ownVariables }))
   // A collection behind an open upload keeps the second Kubo from pinning.
   const open = request(`${world.kubo(1).url}/api/v0/add`, {
     method: 'POST',

@@ -6,6 +6,7 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
+import { isReady } from '../../cli/probe.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import { bin } from '../support/command.ts'
 import { DaemonProcess } from '../support/daemon-process.ts'
@@ -68,10 +69,19 @@ test('uploads go on while a peer is killed or cut off, and reads without a major
     const cid = parseCid(String(await ipfs('add', '-Q', '--progress', file)).trim())
     acknowledged.set(cid, await readFile(file))
   }
+  const servers = { a, b, c }
+  const untilReplaced = async (server: string) => {
+    await untilState(`proxy-ready/${server}`, 'DOWN')
+    // The others may fail their probes too, until they have a new leader.
+    for (const [other, { folder }] of Object.entries(servers).filter(([name]) => name !== server)) {
+      await until(`${other} is ready`, () => isReady({ address: `/unix${folder}.sock` }))
+      await untilState(`proxy-ready/${other}`, 'UP')
+    }
+  }
   const surviveFault = async (server: string, fault: () => Promise<unknown>) => {
     await fault()
     const duringFault = upload().catch(() => {})
-    await timed(`taking ${server} out of the balancer`, 5_000, () => untilState(`proxy-ready/${server}`, 'DOWN'))
+    await timed(`taking ${server} out of the balancer`, 5_000, () => untilReplaced(server))
     await duringFault
     for (let count = 0; count < 6; count++) await upload()
     for (let count = 0; count < 3; count++)

@@ -1,16 +1,13 @@
 /** Pipelines on real Kubos. The tests hold an upload open, and count bytes. `bench/links.ts` measures the time. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { once } from 'node:events'
-import { request } from 'node:http'
-import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Cid } from '../../src/types.ts'
 import { blockOf } from '../support/dags.ts'
 import type { KuboConfig } from '../support/kubo.ts'
 import { kuboClient } from '../support/kubo-client.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
+import { beginUpload } from '../support/open-upload.ts'
 import { freeBase } from '../support/ports.ts'
 import { Relay } from '../support/relay.ts'
 import { collect } from '../support/stream.ts'
@@ -57,33 +54,16 @@ async function meter(way: 'pipeline' | 'bitswap' = 'pipeline') {
   return async () => [(await read(1)) - one, (await read(2)) - two] as const
 }
 
-/** Sends the content, but not the end of its form. */
-async function beginUpload(url: string, content: Buffer, token?: string) {
-  const headers = { 'content-type': 'multipart/form-data; boundary=edge-of-part', ...(token && { authorization: `Bearer ${token}` }) }
-  const call = request(url, { method: 'POST', headers, agent: false })
-  const answer = once(call, 'response')
-    .then(([response]) => text(response))
-    .catch(String)
-  call.write('--edge-of-part\r\nContent-Disposition: form-data; name="file"; filename="file"\r\n\r\n')
-  const earlier = logLines(/large upload arrives/).length
-  call.write(content.subarray(0, 2.1 * mib))
-  // On loopback the upload could be over before the peer has read the settings of its Kubo.
-  if (content.length < 2.1 * mib || /pin=|only-hash/.test(url)) await sleep(1_000)
-  else await until('the peer has decided', () => logLines(/large upload arrives/).length > earlier)
-  call.write(content.subarray(2.1 * mib))
-  const end = async (more: Buffer = Buffer.alloc(0)) => {
-    call.end(Buffer.concat([more, Buffer.from('\r\n--edge-of-part--\r\n')]))
-    return (/"((?:Qm|baf)\w+)"/.exec(await answer)?.[1] ?? assert.fail(await answer)) as Cid
-  }
-  return { end, abort: () => call.destroy() }
+function begin(url: string, content: Buffer, token?: string) {
+  return beginUpload(url, content, { peer: world.daemons.findLast(({ proxy }) => url.startsWith(proxy)) ?? world.peer(0), token })
 }
 
-const upload = async (...call: Parameters<typeof beginUpload>) => (await beginUpload(...call)).end()
+const upload = async (...call: Parameters<typeof begin>) => (await begin(...call)).end()
 
 /** Returns once both other members have blocks of an upload that has not ended. */
 async function beginCopied(url: string, content: Buffer = randomBytes(12 * mib), token?: string) {
   const piped = await meter()
-  const begun = await beginUpload(url, content, token)
+  const begun = await begin(url, content, token)
   await until('both have blocks', async () => Math.min(...(await piped())) >= 3).catch(error => {
     begun.abort()
     assert.fail([error, ...logLines(/pipeline/i).slice(-5)].join('\n'))
@@ -112,7 +92,7 @@ const archive = async () => {
   return Buffer.from(bytes)
 }
 
-for (const [name, begin] of Object.entries({
+for (const [name, beginCase] of Object.entries({
   add: () => beginCopied(proxy('add')),
   'add with CIDv1 and large chunks': () => beginCopied(proxy('add?cid-version=1&chunker=size-1048576')),
   'add with the trickle layout': () => beginCopied(proxy('add?trickle=true')),
@@ -122,7 +102,7 @@ for (const [name, begin] of Object.entries({
 }))
   test(`${name} is copied while it arrives, and Bitswap sends only its beginning`, async () => {
     const fetched = await meter('bitswap')
-    await assertWhole(await (await begin()).end())
+    await assertWhole(await (await beginCase()).end())
     // Bitswap may get each block from both other members.
     assert.ok(Math.max(...(await fetched())) < 8, `${await fetched()} MiB`)
   })
@@ -148,10 +128,12 @@ test("a customer's two copies go to the member that has received the blocks, and
 
 test('small uploads, unusual chunkers and uploads that pin nothing get no pipeline', async () => {
   const piped = await meter()
+  const pipelines = () => logLines(/"hasPipeline":true/).length
+  const earlier = pipelines()
   for (const url of [proxy('add?pin=false'), proxy('add?only-hash=true'), rest('no-pin=true')]) await upload(url, randomBytes(7 * mib))
   await assertWhole(await upload(proxy('add'), randomBytes(mib)))
   await assertWhole(await upload(proxy('add?chunker=buzhash'), randomBytes(5 * mib)))
-  assert.deepEqual(await piped(), [0, 0])
+  assert.deepEqual([pipelines() - earlier, await piped()], [0, [0, 0]])
 })
 
 test('a pin of what one member has is passed along if its link is slow', async () => {
@@ -199,8 +181,8 @@ test('a denied block is not passed on', async () => {
   const { cid } = blockOf(content.subarray(4 * mib, 5 * mib))
   await world.peer(0).client.deny(cid, { reason: 'complaint' })
   const piped = await meter()
-  const begun = await beginUpload(proxy('add?cid-version=1&chunker=size-1048576'), content)
-  await sleep(2_000)
+  const begun = await begin(proxy('add?cid-version=1&chunker=size-1048576'), content)
+  await world.peer(0).process.says('the upload has a denied block')
   begun.abort()
   assert.deepEqual(await piped(), [0, 0])
 })

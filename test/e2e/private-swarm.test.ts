@@ -10,6 +10,7 @@ import type { Cid } from '../../src/types.ts'
 import { type Daemon, Daemons } from '../support/daemons.ts'
 import { type KuboOptions, TestKubo } from '../support/kubo.ts'
 import { kuboClient } from '../support/kubo-client.ts'
+import { beginUpload } from '../support/open-upload.ts'
 import { until } from '../support/until.ts'
 
 const owned = new AsyncDisposableStack()
@@ -57,7 +58,6 @@ function upload(text: string): Promise<Response> {
 const hasCopy = async () => (await other.call(`block/stat?offline=true&arg=${cid}`)).status === 200
 const baseVersionStatus = async () =>
   (await fetch(`http://127.0.0.1:${second.rest.split('/').at(-1)}/names/files?name=site&version=1`)).status
-const hasRefused = () => /swarm\.key.*overdue blocks were not supplied/.test(second.process.output)
 const keyProblem = async () => (await first.client.overview()).problemDetails?.find(({ code }) => code === 'kubo-lacks-swarm-key')
 
 /** Skips the backoffs of the tracker and of the supplier. */
@@ -67,7 +67,9 @@ async function fetchAgain(): Promise<void> {
   await second.client.recover(cid)
 }
 
-async function assertGetsNothing(): Promise<void> {
+/** @param from an offset in the log. Blocks may also have been refused earlier, before the Kubos were first connected */
+async function assertGetsNothing(from = 0): Promise<void> {
+  const hasRefused = () => /swarm\.key.*overdue blocks were not supplied/.test(second.process.output.slice(from))
   await until('the blocks are refused or copied', async () => hasRefused() || (await hasCopy()), timeoutMs)
   assert.equal(await hasCopy(), false)
   assert.equal(await baseVersionStatus(), 409)
@@ -88,10 +90,11 @@ test('within a private swarm, blocks and relayed uploads pass', async () => {
 test('a Kubo that comes back under its id without its key gets no copy, restore or upload, health names it, and a backup still reads', async () => {
   await other.kill()
   await other.empty()
+  const logLength = second.process.output.length
   await other.run()
   await second.client.recover(cid)
 
-  await assertGetsNothing()
+  await assertGetsNothing(logLength)
   await assert.rejects(second.client.writeBlocks([{ cid, bytes }]), /peer-1: its Kubo lacks the swarm.key that the Kubo of peer-0 has/)
   const [read] = await Array.fromAsync(second.client.readBlocks([{ cid, root: cid }]))
   assert.ok(read && 'bytes' in read && bytes.equals(read.bytes))
@@ -107,8 +110,8 @@ test('a Kubo with another key gets nothing either', async () => {
   await fetchAgain()
   await until('the key is noticed', async () => (await keyProblem()) === undefined, timeoutMs)
   await assertGetsNothing()
-  const large = randomBytes(16 << 20)
-  await first.client.upload([{ path: 'large', content: new Blob([large]) }])
+  const large = await beginUpload(`http://127.0.0.1:${first.rest.split('/').at(-1)}/add`, randomBytes(16 << 20), { peer: first })
+  await large.end()
   await until('the pipeline has ended', () => /cannot read from this member.*dropped from a pipeline/.test(first.process.output), timeoutMs)
   assert.ok(JSON.parse((await other.call('repo/stat')).text).RepoSize < 1 << 20)
 })
