@@ -508,7 +508,7 @@ export class Reconciler {
     const hasFailed = this.#parts.records.hasFailed(before)
     if (sweep !== undefined && before.generation < sweep) yield { cid: cidFromBytes(key), change: { before, after: null } }
     else if (before.isOurs && before.isPinned) yield { cid: cidFromBytes(key), difference: hasFailed ? 'failures' : 'unpins' }
-    else if (sweep === undefined && (hasFailed || before.version > 0)) {
+    else if (hasFailed ? sweep === undefined : before.version > 0) {
       const change = { before, after: { ...before, version: 0, error: '' } }
       yield { cid: cidFromBytes(key), change, ...(hasFailed && { difference: 'obsolete' }) }
     }

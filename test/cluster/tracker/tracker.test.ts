@@ -420,6 +420,19 @@ test('pins made by hand stay, with their names, before, while and after the clus
   assert.deepEqual([world.fake.count('pin/add'), world.fake.count('pin/rm'), world.tracker.counts().pinned], [0, 0, 0])
 })
 
+test('a manual pin no longer counts as a copy if the cluster has dropped it while the peer was down', async () => {
+  await using world = await TrackerWorld.open()
+  world.fake.pins.set(cid, { mode: 'recursive', name: 'hand' })
+  world.tracker.start()
+  await world.idle()
+  world.want(cid)
+  await world.untilStatus(cid, 'pinned')
+  await world.idle()
+  await world.restart(() => world.disagree(cid))
+  await world.idle()
+  assert.deepEqual([world.tracker.counts().pinned, world.fake.pins.has(cid)], [0, true])
+})
+
 const [remade, untouched] = ['made anew', 'untouched'].map(inline) as [Cid, Cid]
 
 /** What happens to two pins of the cluster before a manual pin replaces one of them. */
