@@ -128,8 +128,8 @@ export class Faults {
       if (!kubo.isUp || kubo.isFrozen || kubo.isCollecting) return undefined
       const before = kubo.pins.get(content.cid) ?? kubo.suspendedPins.get(content.cid)
       // docs/reference/pins.md: beside a pin of the cluster, and seconds after it, a manual one needs another name.
-      const name =
-        before !== undefined || log.pins.has(content.cid) || random.chance(0.5) || invariants.hasJustLostUnnamedPin(content) ? 'manual' : ''
+      const isJustLost = invariants.hasJustLostUnnamedPin(content) || invariants.hasJustLostHeldCopy(kubo, content)
+      const name = before !== undefined || log.pins.has(content.cid) || random.chance(0.5) || isJustLost ? 'manual' : ''
       kubo.add(content, {
         mode: before?.mode !== 'recursive' && random.chance(log.pins.has(content.cid) ? 0.6 : 0.2) ? 'direct' : 'recursive',
         name

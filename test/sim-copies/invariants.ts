@@ -135,6 +135,11 @@ export class Invariants {
     return before?.pin?.name === '' && last !== undefined && last.atMs >= this.#nowMs - interruptedMs
   }
 
+  /** Until its next sweep, the peer takes a held copy that was removed by hand for present. */
+  hasJustLostHeldCopy(kubo: ModelKubo, { cid }: Block): boolean {
+    return this.#world.log.isHeld(cid) && this.#copy(kubo, cid).listed.direct.seemsTrueSince(this.#nowMs - recordsMs)
+  }
+
   uploaded(kubo: ModelKubo, { cid }: Block): void {
     this.#copy(kubo, cid).uploadedMs = this.#nowMs
   }
