@@ -24,9 +24,8 @@ const nextRandom = seededRandom()
 const names = ['a', 'b', 'c', 'd', 'e'] as const
 
 /** Clients that pin, unpin and read a few CIDs through all peers, until `stop`. */
-async function load(peers: EtcdPeers, stop: AbortSignal): Promise<{ operations: Operation[]; answered: number }> {
+async function load(peers: EtcdPeers, stop: AbortSignal, onAnswer: () => void): Promise<Operation[]> {
   const operations: Operation[] = []
-  let answered = 0
   let serial = 0
   const client = async (number: number) => {
     while (!stop.aborted) {
@@ -65,7 +64,7 @@ async function load(peers: EtcdPeers, stop: AbortSignal): Promise<{ operations: 
           // What was removed is known, because the removal names its version.
           note(kind === 'pin' ? { kind, name } : { kind, found: before?.name ?? null })
         }
-        answered++
+        onAnswer()
       } catch (error) {
         if (!(error instanceof ClusterError)) throw error
         if (error.code === 'outcome_unknown' || error.code === 'not_ready')
@@ -75,15 +74,17 @@ async function load(peers: EtcdPeers, stop: AbortSignal): Promise<{ operations: 
     }
   }
   await Promise.all(Array.from({ length: 12 }, (_, number) => client(number)))
-  return { operations, answered }
+  return operations
 }
 
 /** Runs clients while `injectFaults` runs, and checks what they saw, and that all mirrors are equal in the end. */
-async function survives(peers: EtcdPeers, injectFaults: () => Promise<void>): Promise<void> {
+async function survives(peers: EtcdPeers, injectFaults: (hasEnoughAnswers: () => boolean) => Promise<void>): Promise<void> {
   const stop = new AbortController()
-  const seen = load(peers, stop.signal)
+  let answered = 0
+  const hasEnoughAnswers = () => answered > 30
+  const seen = load(peers, stop.signal, () => answered++)
   try {
-    await injectFaults()
+    await injectFaults(hasEnoughAnswers)
     await until('changes are made again', async () => {
       const { consensus } = peers.get(1)
       return consensus.readBarrier().then(
@@ -95,13 +96,12 @@ async function survives(peers: EtcdPeers, injectFaults: () => Promise<void>): Pr
   } finally {
     stop.abort()
   }
-  const { operations, answered } = await seen
-  const wrong = check(operations)
+  const wrong = check(await seen)
   assert.deepEqual(
     wrong.map(({ verdict, operations }) => [verdict, ...describe(operations)]),
     []
   )
-  assert.ok(answered > 30, `${answered} calls were answered`)
+  assert.ok(hasEnoughAnswers(), `${answered} calls were answered`)
   const all = [...peers.peers.values()]
   for (const { consensus } of all) await consensus.readBarrier()
   await until('one state', () => new Set(all.map(({ pinset }) => pinset.hash)).size === 1)
@@ -132,8 +132,9 @@ test('connections that are cut every 250 ms', { skip: withoutEtcd }, async () =>
   const port = await relay.open(Number(new URL(peers.servers.endpoints[0] as string).port))
   const etcd = { ...peers.servers.settings, endpoints: [`http://127.0.0.1:${port}`] }
   await Promise.all([1, 2, 3].map(number => peers.start(number, { etcd })))
-  await survives(peers, async () => {
-    for (let round = 0; round < 20; round++) {
+  await survives(peers, async hasEnoughAnswers => {
+    // A slow machine needs more rounds for as many answers.
+    for (let round = 0; round < 20 || (!hasEnoughAnswers() && round < 240); round++) {
       await sleep(250)
       relay.cut().heal()
     }
