@@ -6,7 +6,7 @@
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { type DiskFault, diskFaultOf } from '../../src/runtime/disk-fault.ts'
 import { damageOf } from './damage.ts'
-import { allKeys, keyText } from './keys.ts'
+import { keyText } from './keys.ts'
 import type { Engine, Range, Row, RowsOptions, Store, WriteOp, WriteOptions } from './store.ts'
 
 /** An engine. `batch` is called only after the last one has ended, and nothing is called after `close`. */
@@ -194,9 +194,7 @@ export class GroupCommitStore implements Store {
 
   async verifyFiles(): Promise<void> {
     this.#requireOpen()
-    if (this.#binding.verifyFiles) for await (const _ of this.#binding.verifyFiles()) this.#requireOpen()
-    // The binding of RocksDB verifies a block in a point read, but not in a scan.
-    else for await (const page of this.pages(allKeys)) await this.getMany(page.map(([key]) => key))
+    for await (const _ of this.#binding.verifyFiles?.() ?? []) this.#requireOpen()
   }
 
   [Symbol.asyncDispose](): Promise<void> {

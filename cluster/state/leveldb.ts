@@ -1,12 +1,8 @@
 /** LevelDB by `classic-level`. It is prebuilt for every platform, so it runs if RocksDB is not installed. */
 
-import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
-import { readBytesIfExists } from '../../src/runtime/files.ts'
-import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
-import { StoreDamage } from './damage.ts'
 import { type Binding, buffer } from './engine.ts'
-import { isTableIntact } from './leveldb-tables.ts'
+import { verifyTables } from './table-files.ts'
 
 /**
  * Rows fetched in one call, which costs as much as a hundred rows. Pages begin short: the binding reserves 64 bytes for each row that
@@ -56,19 +52,7 @@ export async function openLevelDb(folder: string): Promise<Binding> {
       const iterator = db.iterator(range)
       return { next: () => iterator.nextv(nextRows()), end: () => iterator.close() }
     },
-    verifyFiles: () => verifyTables(folder, db.getProperty('leveldb.sstables')),
+    verifyFiles: () => verifyTables('leveldb', folder, db.getProperty('leveldb.sstables')),
     close: () => db.close()
-  }
-}
-
-/** @param listing has a line ` NUMBER:BYTES[KEYS]` for each table in use. Other files in the folder may be half written */
-async function* verifyTables(folder: string, listing: string): AsyncIterable<void> {
-  const slicer = new TimeSlicer()
-  for (const [, number = ''] of listing.matchAll(/^ (\d+):/gm)) {
-    const name = `${number.padStart(6, '0')}.ldb`
-    // A compaction may have deleted it meanwhile.
-    const file = await readBytesIfExists(join(folder, name))
-    if (file !== undefined && !(await isTableIntact(file, slicer))) throw new StoreDamage(`the file ${name} has a wrong checksum`)
-    yield
   }
 }

@@ -42,6 +42,8 @@ export async function openStore(folder: string, settings: StoreSettings): Promis
     await using opened = new AsyncDisposableStack()
     const binding = choice.engine === 'rocksdb' ? await openRocksDb(within, choice.path) : await openLevelDb(within)
     opened.defer(() => binding.close())
+    // RocksDB ends the process if a scan meets a damaged block, because its binding turns the checksums off and keeps its assertions.
+    if (choice.engine === 'rocksdb' && !settings.isSalvage) await Array.fromAsync(binding.verifyFiles?.() ?? [])
     const beforeClose = settings.isSalvage ? undefined : await checkCloseCount(binding, folder)
     if (existing === undefined) await writeFile(join(folder, 'engine'), `${choice.engine}\n`, { mode: 0o600 })
     settings.log?.debug({ folder, engine: choice.engine }, 'store opened')

@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Binding, buffer, type RowIterator } from './engine.ts'
 import type { Range, WriteOp } from './store.ts'
+import { verifyTables } from './table-files.ts'
 
 type Done<T = void> = (error: Error | null, value: T) => void
 
@@ -19,6 +20,7 @@ interface Down {
   getMany(keys: readonly Buffer[], options: object, done: Done<(Buffer | undefined)[]>): void
   batch(ops: readonly object[], options: object, done: Done): void
   iterator(options: object): DownIterator
+  getProperty(name: string): string
 }
 
 interface DownIterator {
@@ -68,6 +70,7 @@ export async function openRocksDb(folder: string, path: string): Promise<Binding
     getMany: keys => called<(Buffer | undefined)[]>(done => db.getMany(keys.map(buffer), { asBuffer: true }, done)),
     batch: (ops, sync) => called<void>(done => db.batch(batchOf(ops), { sync }, done)),
     iterate: (range, { reverse, limit }) => iterate(db, range, { reverse, limit }),
+    verifyFiles: () => verifyTables('rocksdb', folder, db.getProperty('rocksdb.sstables')),
     close: () => called<void>(done => db.close(done))
   }
 }
