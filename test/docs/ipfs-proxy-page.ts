@@ -98,7 +98,7 @@ export function ipfsProxyPage(): string {
     ].join('\n'),
     '## Differences from Kubo',
     [
-      '- An upload that pins never reports a failure in the trailer `X-Stream-Error`, which many clients do not read. Before its first line it gets an error status.',
+      '- An upload that pins never reports a failure in the trailer `X-Stream-Error`, which many clients do not read. Before its first byte it gets an error status.',
       '  Later the error is the last value, and the connection breaks: `ipfs` prints the message, and libraries report a broken response.',
       '- A call that changes pins gets status 400 if an option cannot be read or is given twice, even if Kubo would ignore the option.',
       '- `pin/add` with progress may show no figures for a CID that is already pinned, because its blocks are not read again.',
