@@ -79,6 +79,7 @@ test('within a private swarm, blocks and relayed uploads pass', async () => {
   cid = ((await (await upload(String(bytes))).json()) as { Hash: Cid }).Hash
   await first.client.deploy('site', [{ path: 'index.html', content: new Blob(['internal']) }])
   await until('the copy is there', hasCopy, timeoutMs)
+  assert.ok(await second.client.name('site', { consistency: 'linearizable' }))
   assert.equal(await baseVersionStatus(), 200)
   // An upload is relayed only to a Kubo that this peer has seen connected to its own. If the other one has dialled, that takes seconds.
   await first.process.says('"partners":1,"msg":"swarm of kubo changed"')
