@@ -143,7 +143,7 @@ export class LocalIndex implements BlockIndex {
     } catch (error) {
       signal.throwIfAborted()
       const isDamaged = isDamage(error)
-      this.#error = `its files in ${this.#settings.folder} cannot be used: ${reasonOf(error)}`
+      this.#error = `its files in ${this.#settings.folder} cannot be used: ${causeText(error)}`
       this.#endAttempt()
       log.warn({ reason: this.#error }, isDamaged ? 'block index is built again' : 'block index failed')
       if (isDamaged) await this.#delete()
@@ -217,12 +217,12 @@ function rootCause(error: unknown): unknown {
 }
 
 /** Without the advice for a damaged store, which is to replace the peer. */
-function reasonOf(error: unknown): string {
+function causeText(error: unknown): string {
   const cause = rootCause(error)
   return cause instanceof StoreDamage ? cause.reason : messageOf(cause)
 }
 
 /** A file is corrupt or missing. LevelDB has no code for the second. */
 function isDamage(error: unknown): boolean {
-  return damageOf(error) !== undefined || /No such file/.test(reasonOf(error))
+  return damageOf(error) !== undefined || /No such file/.test(causeText(error))
 }
