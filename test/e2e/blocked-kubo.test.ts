@@ -6,6 +6,7 @@ import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, IpfsPath, PeerStatus } from '../../src/types.ts'
 import { TestDaemon } from '../support/daemon.ts'
 import { type KuboConfig, TestKubo } from '../support/kubo.ts'
+import { kuboClient } from '../support/kubo-client.ts'
 import { documentedPaths } from '../support/kubo-paths.ts'
 import { until } from '../support/until.ts'
 
@@ -77,8 +78,9 @@ describe('with short timeouts', () => {
     await until('the fetch has begun', async () => JSON.parse((await kubo.call('bitswap/wantlist')).text).Keys?.length > 0)
     const collects = call('repo/gc')
     await until('the collection waits', async () => (await kubo.running()).includes('repo/gc'))
-    // Kubo lists a call just before that call queues for the lock, and reports nothing of the lock.
-    await sleep(500)
+    // Kubo lists a call before that call queues for the lock, so the lock is probed.
+    await using probe = kuboClient(kubo.address, { timeoutMs: 60_000 })
+    await until('pins are blocked', () => probe.isHoldingPins())
     await client.pin(here)
     await client.unpin(old)
     const proxy = fetch(`http://127.0.0.1:${daemon.port}/api/v0/pin/add?arg=${through}`, { method: 'POST' })

@@ -495,7 +495,17 @@ describe('three peers', { skip: chromium === undefined ? 'no Chromium is install
     await cluster.kill(0)
     for (const number of [1, 2]) await show(number, root, 'Its peer is down')
     cluster.restart(0)
-    await until('it is back', async () => (await fetch(`${cluster.peer(0).rest}/health`).catch(() => undefined))?.ok, 60_000)
+    // `/health` answers while a peer is still starting. The next test needs it to take a pin, and peer 1 to know that it is back.
+    for (const number of [0, 1]) {
+      await using client = cluster.client(number)
+      const isWhole = async () => {
+        const { leader, peers } = await client.overview()
+        return (
+          leader !== null && peers.every(({ role, kuboError, freeBytes }) => role !== 'unreachable' && !kuboError && freeBytes !== null)
+        )
+      }
+      await until(`peer ${number} sees all peers`, () => isWhole().catch(() => false), 60_000)
+    }
   })
 
   test('and while the Kubo of the own peer is frozen or gone', { timeout: 120_000 }, async () => {

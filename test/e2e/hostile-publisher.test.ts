@@ -53,7 +53,12 @@ test('two lists share one Kubo, and single pins can be excluded', { timeout: 180
   // The follower gives less.
   assert.equal((await follower.command('other', '--space', '2400B')).code, 0)
   await holds('other', 2)
-  const kept = [...(await follower.pins()).keys()].filter(cid => [b, c, d].some(one => one === cid))
+  // The status counts the chosen pins. The tracker unpins the others afterwards.
+  const kept = await until('one pin has left Kubo', async () => {
+    const pins = await follower.pins()
+    const held = [b, c, d].filter(cid => pins.has(cid))
+    return held.length < 3 ? held : undefined
+  })
   // Ended without --remove, the pins become manual ones, and the program ends.
   assert.equal((await follower.command('rm', 'other')).code, 0)
   await until('the program ends', () => !running.isRunning)

@@ -91,7 +91,8 @@ test('how long a pin waits, and whether it is still tried when nobody waits any 
   const proxy = { url: `http://127.0.0.1:${daemon.port}` }
   const other = 'QmPZ9gcCEpqKTo6aq61g2nXGUhM4iCL3ewB6LDXZCtioEB'
   assert.deepEqual((await call(proxy, `pin/add?arg=${nowhere}`)).text, `{"Pins":["${nowhere}"]}\n`)
-  const late = await call(proxy, `pin/add?arg=${other}&timeout=300ms`, { headers: { 'X-Flotilla-Wait': 'min' } })
+  // The pin has to be agreed before the timeout fires, also on a busy machine.
+  const late = await call(proxy, `pin/add?arg=${other}&timeout=3s`, { headers: { 'X-Flotilla-Wait': 'min' } })
   assert.deepEqual([late.status, JSON.parse(late.text).Message], [500, 'pin: context deadline exceeded'])
   const { Keys } = JSON.parse((await call(proxy, 'pin/ls?type=recursive')).text)
   assert.deepEqual(Object.keys(Keys).toSorted(), [other, nowhere].toSorted())
