@@ -56,6 +56,8 @@ describe('status', () => {
     const cid = parseCid((JSON.parse(text) as { Hash: string }).Hash)
     await asked.client.pin(cid)
     await isPinned(cid)
+    // The tests empty and freeze this Kubo, which is the only source until the other one has its copy.
+    await until('both copies', async () => (await asked.client.status(cid)).peers.values().every(({ status }) => status === 'pinned'))
     return cid
   }
 

@@ -125,6 +125,8 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
   })
 
   test('both versions of the CID, and paths in its pins, get 410 on every peer, without the reason', async () => {
+    // A gateway reads its local state, and the state "unknown" does not show that peer 2 has applied the takedown.
+    for (const { client } of world.daemons) await client.allocation(cids.unrelated, { consistency: 'linearizable' })
     for (const number of numbers)
       for (const path of [cids.file, otherVersionOf(cids.file), `${cids.folder}/file`, `${otherVersionOf(cids.folder)}/other`]) {
         const answer = await fetch(`http://${world.peer(number).gateway}/ipfs/${path}`)
