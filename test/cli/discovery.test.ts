@@ -21,8 +21,11 @@ test('they form one cluster, and one that comes later by "init --peers" joins it
   await Promise.all([first, b.start({ CLUSTER_PEERADDRESSES: await addressOf(a) })])
   assert.equal((await c.run(`flotilla init --peers ${await addressOf(a)}`, { variables })).code, 0)
   await c.start()
-  await using client = a.client()
-  await until('all three vote', async () => (await client.overview()).votersReached === 3, 30_000)
+  // A peer counts a voter as soon as the promotion is in its own log, so each one is asked before two of them are killed.
+  for (const host of [a, b, c]) {
+    await using client = host.client()
+    await until(`${host.name} reaches three voters`, async () => (await client.overview()).votersReached === 3, 30_000)
+  }
   // Members need none of the others to come back.
   await a.kill()
   await b.kill()

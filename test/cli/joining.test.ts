@@ -124,7 +124,8 @@ test('a bootstrap address that stays in the unit file does a member no harm', as
     await b.kill()
     await b.start('--bootstrap', a.address)
     await until('it is back', async () => (await restarted.overview()).leader !== null && (await two()))
-    assert.ok(await restarted.allocation(inline('before')))
+    // A peer that was killed may know its leader before it has applied its log again.
+    assert.ok(await restarted.allocation(inline('before'), { consistency: 'linearizable' }))
   }
   const after = await restarted.overview()
   assert.deepEqual([after.clusterId, after.peers.map(({ id }) => id).sort()], [clusterId, peers.map(({ id }) => id).sort()])

@@ -49,5 +49,6 @@ test('a machine that was off while both others were replaced finds back by itsel
   await until('it knows the others', async () => (await votersAt(c)).join() === 'c,d,e', 30_000)
   t.diagnostic(`${Math.round(performance.now() - beganMs)} ms after its start`)
   await using back = c.client()
-  assert.equal((await back.allocation(cid))?.name, 'kept')
+  // It knows the members as soon as they are in its log, which is before it has applied the pin.
+  assert.equal((await back.allocation(cid, { consistency: 'linearizable' }))?.name, 'kept')
 })

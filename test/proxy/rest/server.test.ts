@@ -592,17 +592,19 @@ suite('opening and closing', () => {
     const cluster = await testCluster()
     await using server = await openTestServer(cluster)
     let reason: unknown
+    let hasArrived = false
     cluster.pin = (_target, { signal } = {}) =>
-      new Promise((_resolve, reject) =>
+      new Promise((_resolve, reject) => {
+        hasArrived = true
         signal?.addEventListener('abort', () => {
           reason = signal.reason
           reject(signal.reason)
         })
-      )
+      })
     const call = request(`${server.url}/pins/${cid}`, { method: 'POST' }).on('error', () => {})
     call.end()
     await once(call, 'finish')
-    await until('the call has arrived', () => server.logged.length > 0)
+    await until('the call has arrived', () => hasArrived)
     call.destroy()
     await until('the call is aborted', () => reason instanceof Error)
     assert.ok(!server.logged.some(line => line.includes('request failed')))
