@@ -22,8 +22,8 @@ async function names({ pinset }: TestPeer): Promise<string[]> {
   return found
 }
 
-async function three(peers: TestPeers): Promise<TestPeer> {
-  await Promise.all([1, 2, 3].map(number => peers.start(number, peers.found(1, 2, 3), { snapshots: shortLog })))
+async function three(peers: TestPeers, snapshots = shortLog): Promise<TestPeer> {
+  await Promise.all([1, 2, 3].map(number => peers.start(number, peers.found(1, 2, 3), { snapshots })))
   return peers.get(await until('a leader', () => peers.leader()))
 }
 
@@ -82,7 +82,8 @@ test('a follower that was away for long gets the state, and what it remembered o
 
 test('a transfer is one at a time, in order, and a chunk whose answer was lost is given again', async () => {
   await using peers = await TestPeers.open()
-  const leader = await three(peers)
+  // The log stays whole, because a follower that lags behind a short one would begin a transfer of its own.
+  const leader = await three(peers, {})
   await pinAll(leader, 0, 100)
   const [one, other] = [1, 2, 3].filter(number => peers.get(number) !== leader).map(number => peers.get(number).id)
   const handler = peers.network.peer(one ?? leader.id, leader.id)?.methods.get(chunkEndpoint.name)?.handler
