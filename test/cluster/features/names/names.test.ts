@@ -118,6 +118,8 @@ for (const engine of ['raft', 'etcd'] as const)
       await set(peer(), 'books', 'A', { replicationMin: 1, replicationMax: 1 })
       const { allocations } = await peer().allocation(cidOf('A'))
       await peer().pin(cidOf('D'), { name: 'mine' })
+      // A peer places a staged upload by its own copy of the name, without a read barrier.
+      await cluster.catchUp()
       const staging = { label: 'books', id: newStagingId() }
       const elsewhere = peerNumbers.map(peer).find(({ peerId }) => !allocations.includes(peerId))
       for (const file of ['B', 'C', 'D'] as const) await elsewhere?.pin(cidOf(file), { staging, isUploaded: true })
