@@ -2,12 +2,12 @@
 import { connect, type Socket } from 'node:net'
 import { type WireAnswer, WireAnswers } from './http-answers.ts'
 
-/** Bytes to send, an event to wait for, or the end of the sending side. */
+/** Bytes to send, an event to wait for, an action of the test, or the end of the sending side. */
 export type Step =
   | string
   | Buffer
   | { readonly until: 'head' | 'body' | 'interim' | 'answer' }
-  | { readonly when: Promise<void> }
+  | { readonly run: () => Promise<unknown> }
   | { readonly finish: true }
 
 export interface Exchange {
@@ -43,7 +43,7 @@ export async function exchange(
     for (const step of steps) {
       if (typeof step === 'string' || Buffer.isBuffer(step)) await line.send(withPort(Buffer.from(step as string), where))
       else if ('finish' in step) line.socket.end()
-      else if ('when' in step) await step.when
+      else if ('run' in step) await step.run()
       else await line.until(() => reached(line, step.until), limitMs)
     }
     if (leaveAfter !== undefined) {

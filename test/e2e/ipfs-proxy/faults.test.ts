@@ -120,7 +120,7 @@ describe('a Kubo that fails', () => {
       const bytes = Buffer.from(steps.toString('latin1').replace('timeout=3s', 'timeout=1m'), 'latin1')
       const rest = upload.subarray(upload.length - 50_000)
       const frozen = Promise.withResolvers<void>()
-      const answer = exchange(daemon.port, { steps: [bytes, { when: frozen.promise }, rest], isLeft: true }, 30_000)
+      const answer = exchange(daemon.port, { steps: [bytes, { run: () => frozen.promise }, rest], isLeft: true }, 30_000)
       await until('Kubo has it', async () => (await kubo.running()).includes(kind.command))
       kubo.freeze()
       try {
@@ -157,13 +157,10 @@ describe('a Kubo that fails', () => {
 
   test('started again between two calls of one connection: the second one works', async () => {
     const call = request('POST /api/v0/pin/ls?type=direct')
-    const again = Promise.withResolvers<void>()
-    const both = exchange(daemon.port, { answers: 2, steps: [call, { until: 'answer' }, { when: again.promise }, call] }, 20_000)
-    await kubo.kill()
-    await kubo.run()
-    again.resolve()
+    const restart = () => kubo.kill().then(() => kubo.run())
+    const both = await exchange(daemon.port, { answers: 2, steps: [call, { until: 'answer' }, { run: restart }, call] }, 20_000)
     assert.deepEqual(
-      (await both).answers.map(({ statusLine }) => statusLine),
+      both.answers.map(({ statusLine }) => statusLine),
       ['HTTP/1.1 200 OK', 'HTTP/1.1 200 OK']
     )
     for (let number = 0; number < 5; number++) assert.ok(isOk(await ask(request('POST /api/v0/version'))))

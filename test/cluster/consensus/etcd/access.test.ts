@@ -131,7 +131,9 @@ test('a missing and an expired certificate are reported; one that is replaced on
   }
   await use('old')
   assert.match(await reasonFor({ ...settings, ...own }), /own\.pem has expired: replace that file, which needs no restart/)
-  const joining = peers.start(1, { etcd: { ...settings, ...own } })
+  const refused = Promise.withResolvers<string>()
+  const joining = peers.start(1, { etcd: { ...settings, ...own }, onWait: refused.resolve })
+  assert.match(await refused.promise, /own\.pem has expired/)
   await use('peer')
   const { consensus } = await joining
   await consensus.readBarrier()
