@@ -79,8 +79,10 @@ export async function soak(run: Run, resources: Resources, { minutes, losesConte
     // A restart would empty the caches again.
     if (spared() && bulk.length > 0) {
       hasBulkPins = true
+      customers.addsLargeFiles = false
       await run.calm()
       await run.check(changeInBulk(run, cluster, bulk))
+      customers.addsLargeFiles = true
       hasBulkPins = false
       bulk = []
     }
