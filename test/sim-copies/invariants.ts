@@ -31,6 +31,7 @@ export type Invariant =
   | 'after the hold ends, the copies go'
   | 'a restore tells the truth about content'
   | 'every pin reaches its copies'
+  | 'the kubos are connected again'
   | 'a pin completes if enough members are healthy'
   | 'copies leave a broken member'
   | 'copies move a bounded number of times'

@@ -266,14 +266,27 @@ export class World {
     if (plan.ending === 'sick members') await runSickMembers(this, steps.fork(), run)
     if (plan.ending === 'corruption') await runCorruption(this, steps.fork(), run)
     if (plan.ending === 'broken disk' || plan.ending === 'broken pinner') await runBrokenMember(this, steps.fork(), plan.ending, run)
-    if (plan.unpinDelayMs === 0) return
-    await runScript(this, steps.fork(), holdScripts)
+    if (plan.unpinDelayMs > 0) await this.#endHolds(steps.fork(), clients, faults)
+    await this.#requireConnectedKubos()
+  }
+
+  async #endHolds(random: Random, clients: Clients, faults: Faults): Promise<void> {
+    const { plan, clock } = this
+    await runScript(this, random, holdScripts)
     await this.#converge(clients, faults)
     await clients.emptyTrash()
     // The record of a damaged copy has an error, and such a copy waits for the next sweep.
     await clock.sleep(faults.hasDamaged ? 2 * plan.tracker.recoverIntervalMs + releaseMs : releaseMs)
     const left = this.invariants.surplus({ isUnpinned: true })
     if (left !== null) this.fail('after the hold ends, the copies go', left)
+  }
+
+  /** Complete copies do not show this, because overdue blocks also come through the peers. */
+  async #requireConnectedKubos(): Promise<void> {
+    const kubos = this.members.filter(({ id }) => this.log.isMember(id)).map(({ kubo }) => kubo)
+    const unconnected = () => kubos.find(kubo => kubos.some(other => other !== kubo && !kubo.connections.has(other.id)))
+    if (await this.until(() => unconnected() === undefined, { limitMs: convergenceMs, everyMs: 2_000 })) return
+    this.fail('the kubos are connected again', `${unconnected()?.id} lacks a connection`)
   }
 
   /** Waits until every pin has its copies, and no others are left. */
