@@ -70,4 +70,4 @@ test('the same seed gives the same trace, also in a new thread, and another seed
 
 if (givenSeed !== undefined)
   for (const name of mutationNames)
-    test(`the simulation finds a peer that ${name.replaceAll('-', ' ')}`, t => requireFound(name, loadWorld, t))
+    test(`the simulation finds a peer that ${name.replaceAll('-', ' ')}`, t => requireFound(name, { loadWorld, seedsMax: 500 }, t))

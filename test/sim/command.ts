@@ -23,7 +23,7 @@ export interface Simulation<Outcome extends Run> {
 class Mistake extends Error {}
 
 /** Within so many seeds every bug on purpose must be found. */
-const budget = 500
+const budget = 2_000
 
 /** @returns the exit code */
 export async function runCommand<Outcome extends Run>(simulation: Simulation<Outcome>): Promise<number> {

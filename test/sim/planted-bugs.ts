@@ -3,9 +3,11 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import type { Loader, Run } from './runs.ts'
 
-const seedsMax = 500
+interface Search extends Pick<Loader<Run>, 'loadWorld'> {
+  readonly seedsMax: number
+}
 
-export async function requireFound(name: string, loadWorld: Loader<Run>['loadWorld'], t: TestContext): Promise<void> {
+export async function requireFound(name: string, { loadWorld, seedsMax }: Search, t: TestContext): Promise<void> {
   const planted = await loadWorld(name)
   for (let seed = 1; seed <= seedsMax; seed++) {
     const { failure } = await planted.simulate(seed)

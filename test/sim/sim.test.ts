@@ -78,9 +78,10 @@ test('every planted bug has a name of its own', () => {
   assert.equal(new Set(mutations.map(({ name }) => name)).size, mutations.length)
 })
 
+// The rarest bugs show in about one of 300 seeds.
 if (givenSeed !== undefined)
   for (const { name } of mutations)
-    test(`the simulation finds a cluster that ${name.replaceAll('-', ' ')}`, t => requireFound(name, loadWorld, t))
+    test(`the simulation finds a cluster that ${name.replaceAll('-', ' ')}`, t => requireFound(name, { loadWorld, seedsMax: 2_000 }, t))
 
 test('the command prints a line for each seed that fails and one for all, the same every time, and says so by its exit code', async () => {
   const run = (...words: string[]) => {
