@@ -47,6 +47,7 @@ test('three peers at 90 % and an empty one even out, with few moves and no pin b
   assert.deepEqual(renamed.metadata, {}, 'the mark stays, but clients do not see it')
   await world.startKubo(3)
   await world.start(3)
+  await world.untilAllHaveReported()
   const plan = await until('the new peer takes part', async () => {
     const found = await client.planBalance().catch(() => undefined)
     return found?.peers.length === 4 && !found.isEstimate ? found : undefined

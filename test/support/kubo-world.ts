@@ -42,12 +42,7 @@ export class KuboWorld implements AsyncDisposable {
     try {
       await Promise.all(Array.from({ length: peers }, (_, number) => world.startKubo(number)))
       for (let number = 0; number < peers; number++) await world.start(number)
-      await until('every peer reports its free space', async () => {
-        const overview = await world.peer(0).client.overview()
-        // With etcd no peer votes.
-        const joined = options.variables?.CLUSTER_ETCD_ENDPOINTS ? overview.peers.length : overview.votersReached
-        return joined === peers && overview.peers.every(({ freeBytes }) => freeBytes !== null)
-      })
+      await world.untilAllHaveReported()
       return world
     } catch (error) {
       await world[Symbol.asyncDispose]()
@@ -84,6 +79,17 @@ export class KuboWorld implements AsyncDisposable {
       gateway
     )
     await this.peer(number).process.logs('ready')
+  }
+
+  /** A peer is ready before it has the reports of the others. Until then it places no pin on them, and refuses what needs a capability. */
+  async untilAllHaveReported(): Promise<void> {
+    for (const { client } of this.daemons)
+      await until('every peer reports its free space', async () => {
+        const { peers, votersReached } = await client.overview()
+        // With etcd no peer votes.
+        const joined = this.#options.variables?.CLUSTER_ETCD_ENDPOINTS ? peers.length : votersReached
+        return joined === this.daemons.length && peers.every(({ freeBytes }) => freeBytes !== null)
+      })
   }
 
   /** Call it before damaging a block that something else than the check after a start is meant to find. */
