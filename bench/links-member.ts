@@ -1,4 +1,4 @@
-/** A Kubo and its peer on a host of `links.ts`. */
+/** A Kubo and its peer on a host of `links-network.ts`. */
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join, resolve } from 'node:path'
@@ -21,6 +21,9 @@ interface MemberSettings {
   readonly replication: number
   /** The Kubo gets a file system of its own, in memory, which can be made full. */
   readonly isInMemory: boolean
+  readonly storageMaxMiB?: number
+  /** Of `flotilla init`. */
+  readonly profile?: 'wan'
 }
 
 export class Member implements AsyncDisposable {
@@ -41,7 +44,7 @@ export class Member implements AsyncDisposable {
   }
 
   async init(): Promise<void> {
-    const { system, isInMemory } = this.#settings
+    const { system, isInMemory, storageMaxMiB, profile } = this.#settings
     await mkdir(this.kuboFolder)
     if (isInMemory) shell('mount -t tmpfs tmpfs "$1"', this.kuboFolder)
     await prepareKubo(ipfs, this.kuboFolder, { rpc: 5001, gateway: 8080, swarm: 4001 })
@@ -49,10 +52,13 @@ export class Member implements AsyncDisposable {
     const config = JSON.parse(await readFile(file, 'utf8'), (_, value) => (value?.type === 'flatfs' ? { ...value, sync: true } : value))
     setSetting(config, 'Addresses.API', '/ip4/0.0.0.0/tcp/5001')
     setSetting(config, 'Addresses.Swarm', [`/ip4/${this.host.address}/tcp/4001`])
+    if (storageMaxMiB) setSetting(config, 'Datastore.StorageMax', `${storageMaxMiB}MiB`)
     await writeFile(file, JSON.stringify(config))
     this.#kuboId = config.Identity.PeerID
     if (system === 'kubo') return
-    await this.host.run([...this.#program, 'init', ...(system === 'ipfs-cluster' ? ['--consensus', 'raft'] : [])], { env: this.#env })
+    const options = system === 'ipfs-cluster' ? ['--consensus', 'raft'] : []
+    if (profile) options.push('--profile', profile)
+    await this.host.run([...this.#program, 'init', ...options], { env: this.#env })
     this.peerId = JSON.parse(await readFile(join(this.#peerFolder, 'identity.json'), 'utf8')).id
   }
 
@@ -75,6 +81,10 @@ export class Member implements AsyncDisposable {
 
   async kill(): Promise<void> {
     await Promise.all(this.daemons.map(daemon => daemon.kill()))
+  }
+
+  async stop(): Promise<void> {
+    for (const daemon of this.daemons.toReversed()) await daemon.stop()
   }
 
   askKubo(path: string): Promise<string> {

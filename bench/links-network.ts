@@ -1,4 +1,4 @@
-/** Hosts with limited links to one switch, for `links.ts`. They are network namespaces with no route out. */
+/** Hosts with limited links to one switch. They are network namespaces with no route out. */
 import { execFile, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'

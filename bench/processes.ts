@@ -24,6 +24,11 @@ export function contextSwitches(pids: readonly number[]): number {
   return files.reduce((sum, file) => sum + Number(/^voluntary_ctxt_switches:\s+(\d+)/m.exec(readFileSync(file, 'utf8'))?.[1]), 0)
 }
 
+/** What the process has read so far, from files and from sockets, even if the page cache had it. */
+export function readBytes(pid: number): number {
+  return Number(/^rchar: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1])
+}
+
 /** Resident memory in MiB, as the kernel counts it: pages of the program itself included. `VmHWM` is the most it was. */
 export function memoryMiB(pid: number, which: MemoryKind = 'VmRSS'): number {
   return Math.round(memoryKiB(pid, which) / 1_024)
