@@ -6,7 +6,6 @@ import { kuboAddress, kuboHostAndPort } from '../../src/text/address.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import { command } from '../command.ts'
-import type { Config } from '../config/config.ts'
 import { environment } from '../config/environment.ts'
 import { withValuesOfFiles } from '../config/file.ts'
 import { joinOption, profileOption } from '../config/new-config.ts'
@@ -14,7 +13,7 @@ import { readInvitation } from '../folder/invitation-file.ts'
 import { noteWrapped, printJson, printLines } from '../output.ts'
 import { isReady, type ProbedServer, probe } from '../probe.ts'
 import { type Machine, type Step, thisMachine } from './machine.ts'
-import { type InstallOptions, planInstallation } from './plan.ts'
+import { type InstallOptions, type Plan, planInstallation } from './plan.ts'
 import { failureOf, unitState } from './units.ts'
 
 export const installCommand = command({
@@ -35,11 +34,12 @@ export const installCommand = command({
     const machine = thisMachine()
     const variables = await withValuesOfFiles(environment())
     const options = { invitation: await readInvitation(join, variables), kubo: address, content, profile, variables }
-    const { steps, notes, config } = await planInstallation(machine, options)
+    const plan = await planInstallation(machine, options)
+    const { steps, notes, config } = plan
     notes.forEach(noteWrapped)
     if (!isDryRun) {
       for (const step of steps) await apply(step)
-      await untilReady(machine, config)
+      await untilReady(machine, plan)
     }
     const texts = steps.map(({ text }) => text)
     if (json) printJson({ dry_run: isDryRun, steps: texts, notes: [...notes] })
@@ -61,7 +61,8 @@ async function apply(step: Step): Promise<void> {
   })
 }
 
-async function untilReady(machine: Machine, { api: { restapi } }: Config): Promise<void> {
+async function untilReady(machine: Machine, { config, services }: Plan): Promise<void> {
+  const { restapi } = config.api
   const [address] = restapi?.httpListenMultiaddress ?? []
   if (address === undefined)
     throw cannotStart('the peer is installed, but has no REST API at which to check it: see "journalctl -eu flotilla"')
@@ -70,7 +71,7 @@ async function untilReady(machine: Machine, { api: { restapi } }: Config): Promi
   let explainedMs = startMs
   noteWrapped('- Wait until the peer can take pins')
   while (!(await isReady(server))) {
-    if ((await unitState(machine, 'flotilla')).hasFailed) throw await failureOf(machine, 'flotilla')
+    for (const name of services) if ((await unitState(machine, name)).hasFailed) throw await failureOf(machine, name)
     if (performance.now() - startMs > waitMinutes * 60_000)
       throw cannotStart(`the peer is not ready after ${waitMinutes} minutes, and keeps trying: ${await reasonForWaiting(server)}`)
     if (performance.now() - explainedMs > reasonIntervalMs) {

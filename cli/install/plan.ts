@@ -16,7 +16,7 @@ import { initFolder } from '../folder/peer-folder.ts'
 import { installedContent, kuboSteps, requireRunningKubo } from './kubo-service.ts'
 import { type Machine, type Step, userSteps } from './machine.ts'
 import { requireFlotilla } from './programs.ts'
-import { unitPlan, unitState } from './units.ts'
+import { type UnitName, unitPlan, unitState } from './units.ts'
 
 export interface InstallOptions {
   readonly invitation?: Invitation | undefined
@@ -28,11 +28,16 @@ export interface InstallOptions {
   readonly variables: Variables
 }
 
-export interface Plan {
+interface PeerPlan {
   readonly steps: readonly Step[]
   readonly notes: readonly string[]
   /** What the service will run with. */
   readonly config: Config
+}
+
+export interface Plan extends PeerPlan {
+  /** The services that must run in the end. Kubo's is not among them if the operator has set it up. */
+  readonly services: readonly UnitName[]
 }
 
 /** @throws ClusterError `cannot_start`, `invalid` */
@@ -60,6 +65,7 @@ export async function planInstallation(machine: Machine, options: InstallOptions
   const handOver: Step = { text: `Give ${folder} to the user flotilla`, apply: () => machine.run(['chown', '-RH', 'flotilla:', folder]) }
   return {
     config: peer.config,
+    services: ownsKubo ? ['ipfs', 'flotilla'] : ['flotilla'],
     notes: [
       ...peer.notes,
       ...(ownsKubo ? [] : ['Kubo stays as it is. "flotilla health" advises on its settings.']),
@@ -75,7 +81,7 @@ export async function planInstallation(machine: Machine, options: InstallOptions
   }
 }
 
-async function planNewPeer(folder: string, options: InstallOptions, ofService: Variables): Promise<Plan> {
+async function planNewPeer(folder: string, options: InstallOptions, ofService: Variables): Promise<PeerPlan> {
   const { invitation, kubo, profile = 'lan', variables } = options
   const file = configFileOf(folder)
   if (existsSync(join(folder, 'data')))
@@ -102,7 +108,7 @@ async function planNewPeer(folder: string, options: InstallOptions, ofService: V
   return { steps: [create], notes: doubts, config: parseConfig(formatConfig(changes), { file, variables: ofService }).config }
 }
 
-async function planExistingPeer(folder: string, options: InstallOptions, ofService: Variables): Promise<Plan> {
+async function planExistingPeer(folder: string, options: InstallOptions, ofService: Variables): Promise<PeerPlan> {
   const { invitation, kubo, profile, variables } = options
   const file = configFileOf(folder)
   const { config } = await loadConfig(file, ofService)

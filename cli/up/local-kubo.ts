@@ -1,12 +1,13 @@
 /** A private Kubo for `flotilla up`, without bootstrap nodes and public routing, and with its own ports. */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { mkdir, open, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { KuboRPCClient } from 'kubo-rpc-client'
 import { applySync } from '../../src/kubo/datastore.ts'
 import { missingSettings } from '../../src/kubo/recommended-settings.ts'
+import { writeAtomically } from '../../src/runtime/files.ts'
 import { variablesFor } from './program-variables.ts'
 
 const run = promisify(execFile)
@@ -22,7 +23,7 @@ export async function prepareKubo(binary: string, folder: string, { rpc, gateway
   await mkdir(folder, { recursive: true, mode: 0o700 })
   const file = join(folder, 'config')
   const isNew = !existsSync(file)
-  if (isNew) await run(binary, ['init', '--profile', 'test'], { env: { ...variablesFor('kubo'), IPFS_PATH: folder } as NodeJS.ProcessEnv })
+  if (isNew) await createRepository(binary, folder)
   const config = JSON.parse(await readFile(file, 'utf8')) as Record<string, Record<string, unknown>>
   config.Addresses = {
     ...config.Addresses,
@@ -39,7 +40,16 @@ export async function prepareKubo(binary: string, folder: string, { rpc, gateway
   for (const { key, value } of missingSettings(config)) setSetting(config, key, value)
   applySync(config)
   if (isNew) config.Datastore = { ...config.Datastore, StorageMax: '100GB' }
-  await writeFile(file, `${JSON.stringify(config, null, 2)}\n`, { mode: 0o600 })
+  await writeAtomically(file, `${JSON.stringify(config, null, 2)}\n`)
+}
+
+/** Kubo does not sync a new repository, and never starts again if a power cut has emptied a file such as `version`. */
+async function createRepository(binary: string, folder: string): Promise<void> {
+  await run(binary, ['init', '--profile', 'test'], { env: { ...variablesFor('kubo'), IPFS_PATH: folder } as NodeJS.ProcessEnv })
+  for (const name of [...(await readdir(folder, { recursive: true })), '.']) {
+    await using entry = await open(join(folder, name))
+    await entry.sync()
+  }
 }
 
 /** Sets a key such as `Datastore.HashOnRead` in a configuration of Kubo, and adds the sections that are missing. */

@@ -80,6 +80,8 @@ data:
     ipfs config --json Swarm.AddrFilters '[]'
     ipfs config --json Addresses.NoAnnounce '[]'
     ipfs config Addresses.API /ip4/127.0.0.1/tcp/5001
+    # Kubo syncs neither a new repository nor its configuration, so a power cut could leave them empty.
+    sync -f "$IPFS_PATH"
 ---
 apiVersion: apps/v1
 kind: StatefulSet

@@ -11,3 +11,5 @@ ipfs config --json Internal.Bitswap.MaxOutstandingBytesPerPeer 8388608
 ipfs config --json Discovery.MDNS.Enabled false
 ipfs config --json Swarm.DisableNatPortMap true
 [ "$(ipfs config Datastore.Spec.flotillaSync 2>/dev/null)" = false ] && value=false || value=true; sed -i -E "/^  .Datastore.:/,/^  [}]/ { /^ *.sync.:/ s/true|false/$value/; }" "$IPFS_PATH/config"
+# Kubo syncs neither a new repository nor its configuration, so a power cut could leave them empty.
+sync -f "$IPFS_PATH"

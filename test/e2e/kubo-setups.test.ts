@@ -87,6 +87,13 @@ function manifestScript(profile?: string) {
   return [`ipfs init ${chosen ? `--profile=${chosen}` : ''}`, ...scripts, 'exec ipfs daemon --migrate=true'].join('\n')
 }
 
+test('each shipped set-up syncs the repository after its last change, before Kubo starts', () => {
+  for (const script of [unitScript(), manifestScript(), production('kubo-settings.sh')]) {
+    const commands = script.split('\n').filter(line => /^(?!#|exec )./.test(line))
+    assert.match(commands.at(-1) ?? '', /\bsync -f \S*IPFS_PATH/)
+  }
+})
+
 // Health reports Kubos that are not connected only after a minute, so the tests wait side by side.
 describe('Kubos on machines of their own', { concurrency: true }, () => {
   test(
