@@ -234,7 +234,9 @@ function byName(one: PeerHealth, other: PeerHealth): number {
 }
 
 function peerRow(peer: PeerHealth): readonly (string | number)[] {
-  const state = peer.role === 'unreachable' ? `silent ${roughly(peer.silentMs)}` : roleOf(peer)
+  // The time is unknown for a peer that has not answered since the contacted one started.
+  const silence = peer.silentMs > 0 ? `silent ${roughly(peer.silentMs)}` : 'silent'
+  const state = peer.role === 'unreachable' ? silence : roleOf(peer)
   const role = [state, dutyLabel(peer)].filter(Boolean).join(', ')
   const { queued, pinning, pinned, failed } = peer
   // The last known counts of a silent peer would look like current ones.
