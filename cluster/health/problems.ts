@@ -175,13 +175,18 @@ function unreachableKubos(peers: Peers, observed: Observed, restoring: Report['r
   return peers.flatMap(({ id, name, kuboError }) => {
     if (kuboError === '') return []
     const { urgency, figures, advice } = repinningOf(id, observed, restoring)
-    const remedy = isReported(reasons.loginRefused, observed.known(id)?.report)
-      ? 'Set flotilla.kubo_authorization in service.json to a secret from API.Authorizations of that Kubo'
-      : 'Start it, or correct ipfs_connector.ipfshttp.node_multiaddress in service.json'
+    const remedy = outageRemedy(observed.known(id)?.report)
     // A Kubo does not start by itself, and there may be no other peer that can take its pins.
     const attributes = ofPeer(id, urgency === 'mending' ? 'act' : urgency, figures)
     return [detected('kubo-unreachable', attributes, `${name}: pins wait, because ${lowerFirst(kuboError)}`, remedy, ...advice)]
   })
+}
+
+function outageRemedy(report: Report | undefined): string {
+  if (report?.isKuboDiskHung) return 'Its disk hangs: check that disk, and the log of the kernel'
+  if (isReported(reasons.loginRefused, report))
+    return 'Set flotilla.kubo_authorization in service.json to a secret from API.Authorizations of that Kubo'
+  return 'Start it, or correct ipfs_connector.ipfshttp.node_multiaddress in service.json'
 }
 
 interface Repinning extends Pick<DetectedProblem, 'urgency' | 'figures'> {

@@ -126,6 +126,8 @@ const shape = z.object({
   tags: z.record(z.string(), z.string()).optional(),
   /** Milliseconds since its Kubo stopped answering. Absent if it answers. */
   kuboGoneMs: z.number().optional(),
+  /** See `Tracker.isKuboDiskHung`. */
+  isKuboDiskHung: z.boolean().optional(),
   /** Its Kubo answers, but has been unable to begin a pin for seconds. */
   isKuboBlocked: z.boolean().optional(),
   /** See `Tracker.kuboPinError`. */

@@ -1,6 +1,6 @@
 /**
  * The failure detector for this peer's Kubo: notices if it stops answering, answers again, or was replaced by another one. Kubo is probed
- * every few seconds, and more often while it is down or a pin makes no progress.
+ * every few seconds, and more often while it is down or a pin makes no progress. One whose disk hangs counts as down.
  */
 
 import { messageOf } from '../../src/errors.ts'
@@ -8,10 +8,12 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import type { Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
+import { type HungDiskDetector, hungMs } from './hung-disk.ts'
 import type { Kubo } from './kubo.ts'
 
 export interface PresenceParts {
   readonly kubo: Pick<Kubo, 'id'>
+  readonly disk: Pick<HungDiskDetector, 'isHung'>
   readonly clock: Clock
   readonly log: Log
   readonly tasks: Pick<Tasks, 'run'>
@@ -24,6 +26,7 @@ export interface PresenceParts {
 const probeMs = 1_000
 /** Time between two checks while it answers. */
 const heartbeatMs = 5_000
+const diskHangs = `Kubo has not finished a small write in ${hungMs / 1_000} s`
 
 export class Presence {
   readonly #parts: PresenceParts
@@ -41,6 +44,11 @@ export class Presence {
   /** Why Kubo does not answer. Empty if it does. */
   get error(): string {
     return this.#error
+  }
+
+  /** Whether Kubo is down only because its disk hangs. */
+  get isDiskHung(): boolean {
+    return this.#error === diskHangs
   }
 
   /** Milliseconds since Kubo stopped answering. `null` if it answers. */
@@ -98,11 +106,12 @@ export class Presence {
 
   /**
    * @returns whether the peer id has changed
-   * @throws Error if Kubo does not answer
+   * @throws Error if Kubo does not answer, or its disk hangs
    */
   async #hasIdChanged(stop: AbortSignal): Promise<boolean> {
     const before = this.#id
     const { id } = await this.#parts.kubo.id({ signal: stop })
+    if (this.#parts.disk.isHung) throw new Error(diskHangs)
     this.#id = id
     return before !== null && before !== id
   }

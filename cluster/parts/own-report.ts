@@ -47,7 +47,7 @@ export function ownReport(
   const etcdMembers = agreed.consensus.etcdMembers?.()
   const problems = episodes.reportSection
   const stray = strayError()
-  const { fetching, kuboFailure } = tracker
+  const { fetching, kuboFailure, isKuboDiskHung } = tracker
   const longFetches = tracker.partial.reportSection
   const counted = agreed.isLeader() ? shortPins.own : undefined
   const restoring = repinner.reportSection
@@ -77,6 +77,7 @@ export function ownReport(
     ...(fetching && { fetching }),
     ...(longFetches && { longFetches }),
     ...(kuboFailure && { kuboFailure: { code: kuboFailure.code, text: kuboFailure.text } }),
+    ...(isKuboDiskHung && { isKuboDiskHung }),
     ...(held && { held }),
     ...(lost.reportSection && { lost: lost.reportSection }),
     ...(tracker.inspectionError && { inspectionError: tracker.inspectionError }),

@@ -17,6 +17,8 @@ export interface FetchMonitorParts {
   readonly onTick: () => void
   /** Called at each tick for each pin that has made no progress for a second. */
   readonly onSilence: () => void
+  /** Called at each tick for each first attempt that has stalled, with the time of its last progress. Dead content is retried for good. */
+  readonly onStall: (sinceMs: number) => void
   /** Called if Kubo has become unable to pin, or able again. */
   readonly onKuboChange: () => void
   /** Called when the last of the running pins has ended. */
@@ -166,6 +168,7 @@ export class FetchMonitor {
     const idleMs = isBlocked ? 0 : nowMs - state.progressMs
     const ageMs = nowMs - state.startedMs
     if (idleMs >= silenceMs) this.#parts.onSilence()
+    if (idleMs >= pauseMs && operation.attempts === 0) this.#parts.onStall(state.progressMs)
     if (idleMs >= pauseMs && nowMs - this.#probedMs >= pauseMs) void this.#probeForCollection()
     this.#yieldIfBlocking(attempt, state, idleMs)
     const lane = this.#queue.laneOf(cid)

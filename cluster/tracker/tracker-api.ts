@@ -150,6 +150,8 @@ export interface Tracker extends AsyncDisposable {
   readonly kuboError: string
   /** Milliseconds since Kubo stopped answering. `null` if it answers. */
   readonly kuboGoneMs: number | null
+  /** Whether {@link kuboError} is due to a disk that hangs. */
+  readonly isKuboDiskHung: boolean
   /** Whether Kubo answers, but has been unable to begin a pin for seconds, because a garbage collection has its pin lock or waits for it. */
   readonly isKuboBlocked: boolean
   /** Set until Kubo is seen to work again (`kubo-failures.ts`). */

@@ -9,6 +9,7 @@ import { type Abortable, AbortScope, logFailures, Tasks } from '../../src/runtim
 import type { Log } from '../../src/runtime/log.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
+import { HungDiskDetector } from '../kubo/hung-disk.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import { PinNames } from '../kubo/pin-names.ts'
@@ -115,8 +116,10 @@ export class KuboTracker implements Tracker {
     this.#tasks = tasks
     this.#queue = queue
     this.#records = records
+    const disk = new HungDiskDetector({ ...parts, tasks })
     this.#presence = new Presence({
       ...parts,
+      disk,
       tasks,
       onGone: () => {
         queue.pause()
@@ -182,7 +185,7 @@ export class KuboTracker implements Tracker {
       supplier.check()
     }
     const monitor = new FetchMonitor(
-      { ...parts, partial, onTick, onSilence: () => this.checkKubo(), onDrained: () => supplier.reset() },
+      { ...parts, partial, onTick, onSilence: () => this.checkKubo(), onStall: ms => disk.suspect(ms), onDrained: () => supplier.reset() },
       queue
     )
     const prefetcher = new Prefetcher({
@@ -248,6 +251,10 @@ export class KuboTracker implements Tracker {
 
   get kuboFailure(): KuboFailure | undefined {
     return this.#failures.current
+  }
+
+  get isKuboDiskHung(): boolean {
+    return this.#presence.isDiskHung
   }
 
   get kuboGoneMs(): number | null {

@@ -143,6 +143,7 @@ for (const [what, movingMs, slots] of [
         ...idleTrackerParts,
         onTick() {},
         onSilence() {},
+        onStall() {},
         onDrained() {},
         kubo: { providers: never, isHoldingPins: never },
         partial: { isWorthWaiting: () => false, forget() {} },

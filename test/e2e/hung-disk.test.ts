@@ -1,0 +1,36 @@
+/** A real Kubo on a file system that is frozen. It answers its heartbeats, and reports no error. */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { test } from 'node:test'
+import { KuboWorld } from '../support/kubo-world.ts'
+import { untilHealthy } from '../support/sicknesses.ts'
+import { smallDisk } from '../support/small-disk.ts'
+import { until } from '../support/until.ts'
+
+test('a Kubo whose disk hangs is named, its peer is not ready, and waiting pins go to other members', async t => {
+  const disk = await smallDisk(t, { mebibytes: 2_000, canFreeze: true })
+  if (disk === undefined) return
+  await using world = await KuboWorld.open({
+    peers: 3,
+    within: number => (number === 2 ? disk : undefined),
+    configure: config => Object.assign(config.Datastore ?? {}, { StorageMax: '1GB' })
+  })
+  const { client } = world.peer(0)
+  // Two of three such pins go to that member.
+  const cids = await world.content(20)
+  const readiness = async () => (await fetch(`http://127.0.0.1:${world.peer(2).rest.split('/').at(-1)}/health/ready`)).status
+  await untilHealthy(world)
+
+  execFileSync('fsfreeze', ['--freeze', disk])
+  try {
+    for (const cid of cids) await client.pin(cid, { replicationMin: 2, replicationMax: 2 })
+    await Promise.all(cids.map(cid => Array.fromAsync(client.follow(cid, { signal: AbortSignal.timeout(90_000) }))))
+    for (const cid of cids) assert.deepEqual(await world.holders(cid), [0, 1])
+    assert.match((await client.overview()).problems.join('\n'), /peer-2: pins wait, because Kubo has not finished .* Its disk hangs/)
+    assert.equal(await readiness(), 503)
+  } finally {
+    execFileSync('fsfreeze', ['--unfreeze', disk])
+  }
+  await untilHealthy(world)
+  await until('it is ready again', async () => (await readiness()) < 300)
+})
