@@ -3,8 +3,9 @@
  * `pin add` (ten at a time, as both do). All three use the same Kubos, which are emptied in between. Far means 80 ms between the Kubos,
  * and between the peers. Kubos have their default Bitswap settings, except in the case `tuned-file`.
  *
- * Environment: KUBO_BIN; ANCHORS, the folder with ipfs-cluster; SCALE of the content (default 1); SYSTEMS, separated by commas; RECEIVERS of
- * an upload, 1 or 2 (default); LIMIT, the seconds after which the others are ended in a slow case, and their time is projected (default 12).
+ * Environment: KUBO_BIN; ANCHORS, the folder with ipfs-cluster; SCALE of the content (default 1); SYSTEMS, separated by commas, in which
+ * the path of another checkout is one too; RECEIVERS of an upload, 1 or 2 (default);
+ * LIMIT, the seconds after which the others are ended in a slow case, and their time is projected (default 12).
  */
 import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -14,14 +15,14 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import Table from 'cli-table3'
-import { initFolder } from '../cli/folder/peer-folder.ts'
-import { DaemonProcess, ownDaemon } from '../test/support/daemon-process.ts'
+import { type Command, DaemonProcess } from '../test/support/daemon-process.ts'
 import { Dags } from '../test/support/dags.ts'
 import { TestKubo } from '../test/support/kubo.ts'
 import { kuboClient } from '../test/support/kubo-client.ts'
 import { ipfsClusterFolder, withoutIpfsCluster } from '../test/support/optional-programs.ts'
 import { freeBase } from '../test/support/ports.ts'
 import { until } from '../test/support/until.ts'
+import { flotillaOf } from './links-member.ts'
 import { cpuMs, settled } from './processes.ts'
 
 const scale = Number(process.env.SCALE ?? 1)
@@ -248,12 +249,13 @@ async function startPeer(system: string, machine: { at: number; kubos: readonly 
     CLUSTER_IPFSPROXY_NODEMULTIADDRESS: kubos[at]?.address
   }
   const service = join(ipfsClusterFolder, 'ipfs-cluster-service')
-  if (system === 'flotilla') await initFolder(own, {}, { force: true, variables: {} })
-  else await promisify(execFile)(service, ['init', '--consensus', 'raft'], { env })
+  const isGo = system === 'ipfs-cluster'
+  const [file, ...program]: Command = isGo ? [service] : [process.execPath, flotillaOf(system)]
+  await promisify(execFile)(file, [...program, 'init', ...(isGo ? ['--consensus', 'raft'] : [])], { env })
   const { id } = JSON.parse(await readFile(join(folder, '0', 'identity.json'), 'utf8'))
   const words = at === 0 ? [] : ['--bootstrap', `${announced(0)}/p2p/${id}`]
-  const daemon = new DaemonProcess(system === 'flotilla' ? [...ownDaemon, ...words] : [service, 'daemon', ...words], { env })
-  await (system === 'flotilla' ? daemon.logs('ready') : daemon.says('** IPFS Cluster is READY **'))
+  const daemon = new DaemonProcess([file, ...program, 'daemon', ...words], { env })
+  await (isGo ? daemon.says('** IPFS Cluster is READY **') : daemon.logs('ready'))
   return { pid: daemon.pid, [Symbol.asyncDispose]: () => daemon.kill() }
 }
 
