@@ -14,7 +14,7 @@ import { Daemons } from '../support/daemons.ts'
 import { EtcdServers, withoutEtcd } from '../support/etcd.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
 import { examplePin } from '../support/pins.ts'
-import { untilCopiesAreReported } from '../support/reported.ts'
+import { untilAllHaveReported, untilCopiesAreReported } from '../support/reported.ts'
 import { collect, streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -98,14 +98,8 @@ test('a peer that is frozen for several lease times loses no pin and does nothin
   }
   const all = [await start(0), await start(1), await start(2)]
   const one = all[0] as (typeof all)[number]
-  const overview = await until(
-    'all are there',
-    async () => {
-      const found = await one.client.overview().catch(() => undefined)
-      return found?.leader && found.peers.length === 3 && found.peers.every(({ freeBytes }) => freeBytes !== null) ? found : undefined
-    },
-    30_000
-  )
+  await untilAllHaveReported(all.map(({ client }) => client))
+  const overview = await one.client.overview()
   // Also with an etcd that is as old as that of Debian.
   assert.deepEqual(
     overview.problemDetails?.filter(({ code }) => code.startsWith('etcd')),

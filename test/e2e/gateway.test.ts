@@ -26,6 +26,7 @@ import { addFolder, type Files } from '../support/kubo-folders.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { MemoryContent } from '../support/memory-content.ts'
 import { unlimitedGateway } from '../support/public-gateway.ts'
+import { untilAllHaveReported } from '../support/reported.ts'
 import { partsOf, startCluster, type TestCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
@@ -498,13 +499,7 @@ describe('three peers', { skip: chromium === undefined ? 'no Chromium is install
     // `/health` answers while a peer is still starting. The next test needs it to take a pin, and peer 1 to know that it is back.
     for (const number of [0, 1]) {
       await using client = cluster.client(number)
-      const isWhole = async () => {
-        const { leader, peers } = await client.overview()
-        return (
-          leader !== null && peers.every(({ role, kuboError, freeBytes }) => role !== 'unreachable' && !kuboError && freeBytes !== null)
-        )
-      }
-      await until(`peer ${number} sees all peers`, () => isWhole().catch(() => false), 60_000)
+      await untilAllHaveReported([client], cluster.peers.length)
     }
   })
 

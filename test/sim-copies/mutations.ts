@@ -4,6 +4,9 @@
  */
 import type { Mutation } from '../sim/mutations.ts'
 
+/** The simulation must find each of these bugs within so many seeds. */
+export const seedsMax = 500
+
 export const mutations: readonly Mutation[] = [
   // ---- bugs that flotilla once had ----
   {

@@ -5,7 +5,7 @@ import { requireFound } from '../sim/planted-bugs.ts'
 import { type Run, runSeeds } from '../sim/runs.ts'
 import { givenSeed } from '../support/long-run.ts'
 import { loadWorld } from './load.ts'
-import { mutationNames } from './mutations.ts'
+import { mutationNames, seedsMax } from './mutations.ts'
 import { calls, faults, trashCalls } from './plan.ts'
 
 const cleanSeeds = 30
@@ -70,4 +70,4 @@ test('the same seed gives the same trace, also in a new thread, and another seed
 
 if (givenSeed !== undefined)
   for (const name of mutationNames)
-    test(`the simulation finds a peer that ${name.replaceAll('-', ' ')}`, t => requireFound(name, { loadWorld, seedsMax: 500 }, t))
+    test(`the simulation finds a peer that ${name.replaceAll('-', ' ')}`, t => requireFound(name, { loadWorld, seedsMax }, t))

@@ -14,6 +14,8 @@ export interface Simulation<Outcome extends Run> {
   readonly loader: string
   readonly profiles: readonly string[]
   readonly mutations: readonly string[]
+  /** Within so many seeds each of them must be found. */
+  readonly seedsMax: number
   /** The help for `--ticks` and `--trace`. */
   readonly help: { readonly ticks: string; readonly trace: string }
   /** Numbers that the last line sums up over all seeds. */
@@ -21,9 +23,6 @@ export interface Simulation<Outcome extends Run> {
 }
 
 class Mistake extends Error {}
-
-/** Within so many seeds every bug on purpose must be found. */
-const budget = 2_000
 
 /** @returns the exit code */
 export async function runCommand<Outcome extends Run>(simulation: Simulation<Outcome>): Promise<number> {
@@ -47,7 +46,7 @@ npm run ${script} -- --table [--profile NAME] [--mutation M]   how many seeds it
 }
 
 async function main<Outcome extends Run>(simulation: Simulation<Outcome>): Promise<number> {
-  const { loader, profiles, mutations } = simulation
+  const { loader, profiles, mutations, seedsMax } = simulation
   const { values } = parseArgs({
     options: {
       seed: { type: 'string' },
@@ -66,7 +65,7 @@ async function main<Outcome extends Run>(simulation: Simulation<Outcome>): Promi
   if (values['list-mutations']) return say(mutations.join('\n'))
   if (!profiles.includes(profile)) throw new Mistake(`there is no profile ${profile}`)
   if (mutation !== undefined && !mutations.includes(mutation)) throw new Mistake(`there is no mutation ${mutation}`)
-  if (values.table) return table(mutation === undefined ? mutations : [mutation], { loader, profile })
+  if (values.table) return table(mutation === undefined ? mutations : [mutation], { loader, profile, last: seedsMax })
   const ticks = values.ticks === undefined ? undefined : wholeNumber('--ticks', values.ticks)
   const [first, last] = range(values)
   if (values.trace !== undefined) {
@@ -113,16 +112,16 @@ async function traced<Outcome extends Run>(
 }
 
 /** As Markdown: for the docs. */
-async function table(mutations: readonly string[], order: Pick<Order, 'loader' | 'profile'>): Promise<number> {
+async function table(mutations: readonly string[], order: Pick<Order, 'loader' | 'profile' | 'last'>): Promise<number> {
   say('| bug on purpose | found in seed | by |\n|---|---|---|')
   let missed = 0
   for (const name of mutations) {
     let found: Run | undefined
-    for await (const outcome of runSeeds({ ...order, first: 1, last: budget, ticks: undefined, mutation: name, isOneEnough: true })) {
+    for await (const outcome of runSeeds({ ...order, first: 1, ticks: undefined, mutation: name, isOneEnough: true })) {
       if (outcome.failure) found = outcome
     }
     if (found === undefined) missed++
-    say(`| ${name} | ${found?.seed ?? `not in ${budget}`} | ${found?.failure?.invariant ?? ''} |`)
+    say(`| ${name} | ${found?.seed ?? `not in ${order.last}`} | ${found?.failure?.invariant ?? ''} |`)
   }
   return missed === 0 ? 0 : 1
 }

@@ -10,6 +10,9 @@ export interface Mutation {
   readonly wrong: string
 }
 
+/** The simulation must find each of these bugs within so many seeds. */
+export const seedsMax = 2_000
+
 export const mutations: readonly Mutation[] = [
   // ---- votes ----
   {

@@ -5,7 +5,7 @@ import { resolve } from 'node:path'
 import { test } from 'node:test'
 import { givenSeed } from '../support/long-run.ts'
 import { loadWorld } from './mutated.ts'
-import { mutations } from './mutations.ts'
+import { mutations, seedsMax } from './mutations.ts'
 import { troubles } from './plan.ts'
 import { requireFound } from './planted-bugs.ts'
 import { digestOf } from './runs.ts'
@@ -81,7 +81,7 @@ test('every planted bug has a name of its own', () => {
 // The rarest bugs show in about one of 300 seeds.
 if (givenSeed !== undefined)
   for (const { name } of mutations)
-    test(`the simulation finds a cluster that ${name.replaceAll('-', ' ')}`, t => requireFound(name, { loadWorld, seedsMax: 2_000 }, t))
+    test(`the simulation finds a cluster that ${name.replaceAll('-', ' ')}`, t => requireFound(name, { loadWorld, seedsMax }, t))
 
 test('the command prints a line for each seed that fails and one for all, the same every time, and says so by its exit code', async () => {
   const run = (...words: string[]) => {

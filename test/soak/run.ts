@@ -31,6 +31,8 @@ export class Run {
   readonly counts = new Map<string, number>()
   /** What no log may contain. */
   readonly secrets = new Set<string>()
+  /** Whether thousands of pins are being imported or removed. */
+  hasBulkPins = false
   readonly #ending = new AbortController()
   readonly #activities: Promise<void>[] = []
   readonly #writes = new Set<Promise<void>>()

@@ -67,8 +67,7 @@ export async function soak(run: Run, resources: Resources, { minutes, losesConte
   const pauseMs = Math.min(lengthMs / 8, 120_000)
   run.every(pauseMs, random => sicken(run, cluster, random))
   // A scrub of the bulk pins takes longer than the soak waits for a repair.
-  let hasBulkPins = false
-  run.every(pauseMs, async random => hasBulkPins || flipByte(run, { cluster, customers }, random))
+  run.every(pauseMs, async random => run.hasBulkPins || flipByte(run, { cluster, customers }, random))
   // Both would otherwise keep what was removed for days.
   run.every(60_000, () => cluster.insist('trash', 'empty', '--until', '1m', '--yes'))
   run.every(60_000, () => flotilla(run, ['follow', 'tidy', 'library'], { variables: follower.variables }))
@@ -78,12 +77,10 @@ export async function soak(run: Run, resources: Resources, { minutes, losesConte
   do {
     // A restart would empty the caches again.
     if (spared() && bulk.length > 0) {
-      hasBulkPins = true
-      customers.addsLargeFiles = false
+      run.hasBulkPins = true
       await run.calm()
       await run.check(changeInBulk(run, cluster, bulk))
-      customers.addsLargeFiles = true
-      hasBulkPins = false
+      run.hasBulkPins = false
       bulk = []
     }
     const nextMs = performance.now() + Math.min(lengthMs / 3, 600_000)

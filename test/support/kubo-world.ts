@@ -5,6 +5,7 @@ import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, PeerId, PinStatus } from '../../src/types.ts'
 import { type Daemon, Daemons } from './daemons.ts'
 import { type KuboConfig, TestKubo } from './kubo.ts'
+import { untilAllHaveReported } from './reported.ts'
 import { until } from './until.ts'
 
 export interface KuboWorldOptions {
@@ -81,15 +82,12 @@ export class KuboWorld implements AsyncDisposable {
     await this.peer(number).process.logs('ready')
   }
 
-  /** A peer is ready before it has the reports of the others. Until then it places no pin on them, and refuses what needs a capability. */
   async untilAllHaveReported(): Promise<void> {
-    for (const { client } of this.daemons)
-      await until('every peer reports its free space', async () => {
-        const { peers, votersReached } = await client.overview()
-        // With etcd no peer votes.
-        const joined = this.#options.variables?.CLUSTER_ETCD_ENDPOINTS ? peers.length : votersReached
-        return joined === this.daemons.length && peers.every(({ freeBytes }) => freeBytes !== null)
-      })
+    const clients = this.daemons.map(({ client }) => client)
+    await untilAllHaveReported(clients)
+    // With etcd no peer votes.
+    if (this.#options.variables?.CLUSTER_ETCD_ENDPOINTS) return
+    for (const client of clients) await until('all are voters', async () => (await client.overview()).votersReached === clients.length)
   }
 
   /** Call it before damaging a block that something else than the check after a start is meant to find. */

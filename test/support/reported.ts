@@ -8,3 +8,19 @@ export async function untilCopiesAreReported(peers: readonly { readonly client: 
     return overviews.flatMap(({ peers }) => peers).every(({ lagEntries, queued, pinning }) => lagEntries === 0 && queued + pinning === 0)
   })
 }
+
+/**
+ * Waits until each of these peers sees a leader, and has the reports of `count` members whose Kubos work. A peer is ready sooner. Until then
+ * it places no pin on the others, and refuses what needs a capability.
+ */
+export async function untilAllHaveReported(clients: readonly FlotillaClient[], count = clients.length): Promise<void> {
+  for (const client of clients) {
+    const hasAllReports = async () => {
+      const { leader, peers } = await client.overview()
+      const working = peers.filter(({ role, kuboError, freeBytes }) => role !== 'unreachable' && kuboError === '' && freeBytes !== null)
+      return leader !== null && working.length === count
+    }
+    // A peer that is starting refuses the call.
+    await until('every member has reported', () => hasAllReports().catch(() => false), 60_000)
+  }
+}
