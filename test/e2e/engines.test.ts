@@ -98,7 +98,8 @@ test('a peer that is frozen for several lease times loses no pin and does nothin
   }
   const all = [await start(0), await start(1), await start(2)]
   const one = all[0] as (typeof all)[number]
-  await untilAllHaveReported(all.map(({ client }) => client))
+  const clients = all.map(({ client }) => client)
+  await untilAllHaveReported(clients, { mayBeStarting: true })
   const overview = await one.client.overview()
   // Also with an etcd that is as old as that of Debian.
   assert.deepEqual(

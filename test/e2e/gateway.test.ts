@@ -499,7 +499,7 @@ describe('three peers', { skip: chromium === undefined ? 'no Chromium is install
     // `/health` answers while a peer is still starting. The next test needs it to take a pin, and peer 1 to know that it is back.
     for (const number of [0, 1]) {
       await using client = cluster.client(number)
-      await untilAllHaveReported([client], cluster.peers.length)
+      await untilAllHaveReported([client], { count: cluster.peers.length, mayBeStarting: true, timeoutMs: 60_000 })
     }
   })
 

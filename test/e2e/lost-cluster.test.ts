@@ -49,7 +49,7 @@ async function startCluster(variables: Readonly<Record<string, string>>) {
   const [first] = peers as [Daemon]
   const clientOf = (token?: string, peer = first) => new FlotillaClient({ address: peer.rest, basicAuth: login, token })
   const admin = opened.use(clientOf())
-  await untilAllHaveReported([admin], 2)
+  await untilAllHaveReported([admin], { count: 2 })
   const owned = opened.move()
   return { kubos, peers, first, admin, as: (...caller: Parameters<typeof clientOf>) => owned.use(clientOf(...caller)), owned }
 }

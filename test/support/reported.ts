@@ -12,15 +12,19 @@ export async function untilCopiesAreReported(peers: readonly { readonly client: 
 /**
  * Waits until each of these peers sees a leader, and has the reports of `count` members whose Kubos work. A peer is ready sooner. Until then
  * it places no pin on the others, and refuses what needs a capability.
+ *
+ * @param options.mayBeStarting tolerates the errors of a peer that does not answer yet
  */
-export async function untilAllHaveReported(clients: readonly FlotillaClient[], count = clients.length): Promise<void> {
+export async function untilAllHaveReported(
+  clients: readonly FlotillaClient[],
+  { count = clients.length, mayBeStarting = false, timeoutMs = 30_000 } = {}
+): Promise<void> {
   for (const client of clients) {
     const hasAllReports = async () => {
       const { leader, peers } = await client.overview()
-      const working = peers.filter(({ role, kuboError, freeBytes }) => role !== 'unreachable' && kuboError === '' && freeBytes !== null)
-      return leader !== null && working.length === count
+      const allWork = peers.every(({ role, kuboError, freeBytes }) => role !== 'unreachable' && kuboError === '' && freeBytes !== null)
+      return leader !== null && peers.length === count && allWork
     }
-    // A peer that is starting refuses the call.
-    await until('every member has reported', () => hasAllReports().catch(() => false), 60_000)
+    await until('every member has reported', mayBeStarting ? () => hasAllReports().catch(() => false) : hasAllReports, timeoutMs)
   }
 }
