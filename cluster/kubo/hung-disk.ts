@@ -16,7 +16,7 @@ export interface HungDiskParts {
 export const hungMs = 20_000
 /** Each probe leaves a small block until the next garbage collection. */
 const probeIntervalMs = 10_000
-/** A connection can be lost without a notice. Repeating the write sooner would pile up blocked threads in Kubo. */
+/** An unanswered write is repeated after this time, in case its connection was lost. Each one blocks a thread in a Kubo whose disk hangs. */
 const repeatMs = 600_000
 
 export class HungDiskDetector {

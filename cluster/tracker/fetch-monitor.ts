@@ -17,7 +17,10 @@ export interface FetchMonitorParts {
   readonly onTick: () => void
   /** Called at each tick for each pin that has made no progress for a second. */
   readonly onSilence: () => void
-  /** Called at each tick for each first attempt that has stalled, with the time of its last progress. Dead content is retried for good. */
+  /**
+   * Called at each tick for each first attempt that has stalled, with the time of its last progress. Retries are left out, because those of
+   * dead content never end, and would cause write probes for ever.
+   */
   readonly onStall: (sinceMs: number) => void
   /** Called if Kubo has become unable to pin, or able again. */
   readonly onKuboChange: () => void
