@@ -34,8 +34,10 @@ interface Watch {
 
 /** The slots grow while lookups succeed. More than eight keep Kubo's busy, because each call spends its first second without one. */
 export const lookupSlots = { min: 4, first: 6, max: 12 } as const
-/** Beyond the slots, so that a single new pin does not wait for those of a list. */
+/** Beyond the slots, so that a new pin does not wait for those of an earlier list. */
 const extraSlots = { new: 2, awaited: 8 } as const
+/** Pins that were scheduled within this time count as one list. */
+const listMs = 5_000
 const retrySlots = 3
 /** The time without a block after which a pin needs a slot. An origin has to be dialled, and an inner block may come from a member. */
 const probeMs = { root: 1_100, origins: 5_000, inner: 4_000 } as const
@@ -105,12 +107,23 @@ export class ProviderLookups {
   }
 
   #takeSlot(attempt: Attempt): boolean {
-    const { queue } = this.#parts
-    const isAwaited = attempt.waiter() !== null
-    const slots = isAwaited ? this.#slots + extraSlots.awaited : isRetry(attempt) ? retrySlots : this.#slots + extraSlots.new
-    if (queue.count('lookup') >= slots) return false
-    queue.move(attempt.operation().cid, 'lookup')
+    if (!this.#isSlotFree(attempt)) return false
+    this.#parts.queue.move(attempt.operation().cid, 'lookup')
     return true
+  }
+
+  #isSlotFree(attempt: Attempt): boolean {
+    const used = this.#parts.queue.count('lookup')
+    if (attempt.waiter() !== null) return used < this.#slots + extraSlots.awaited
+    if (isRetry(attempt)) return used < retrySlots
+    return used < this.#slots || (used < this.#slots + extraSlots.new && !this.#isInList(attempt))
+  }
+
+  /** Whether several pins that are about as new, or newer, have slots already. */
+  #isInList({ operation }: Attempt): boolean {
+    const listStartMs = operation().sinceMs - listMs
+    const notOlder = [...this.#watches.keys()].filter(other => this.#hasSlot(other) && other.operation().sinceMs > listStartMs)
+    return notOlder.length >= extraSlots.new
   }
 
   #checkTurn(attempt: Attempt, watch: Watch): void {

@@ -18,6 +18,8 @@ export interface Job {
   readonly isPriority: boolean
   /** A client waits for it. */
   readonly isAwaited: boolean
+  /** When its operation was first scheduled. */
+  readonly sinceMs: number
   /** Resolves once the job has ended, also if it failed. Never rejects. */
   readonly run: () => Promise<void>
 }
@@ -233,7 +235,8 @@ export class Queue {
   #take(lane: Lane): Job | undefined {
     // The newest gets the next lookup, or a new pin would wait for all the dead ones of a list.
     for (const jobs of lane === 'main' ? this.#mainOrder() : [this.#waiting[lane]])
-      for (const [cid, job] of lane === 'lookup' ? [...jobs].reverse() : jobs) {
+      for (const job of lane === 'lookup' ? [...jobs.values()].sort((a, b) => b.sinceMs - a.sinceMs) : jobs.values()) {
+        const { cid } = job
         if (this.#running.has(cid)) continue
         jobs.delete(cid)
         if (jobs === this.#waiting.postponed) this.#startedLate.add(cid)

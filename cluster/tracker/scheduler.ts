@@ -296,7 +296,7 @@ export class Scheduler {
     for (const listener of this.listeners) listener(cid)
   }
 
-  #enqueue({ cid, pin, state, isLarge, isPriority, attempts }: Operation): void {
+  #enqueue({ cid, pin, state, isLarge, isPriority, attempts, sinceMs }: Operation): void {
     const { queue, tasks } = this.#parts
     // A pin that is wanted again right after its removal starts at once, before a garbage collection takes its blocks.
     const isQuick = pin === null || this.#justUnpinned.get(cid)
@@ -304,7 +304,7 @@ export class Scheduler {
     const isAwaited = this.waiterOf(cid) !== null
     const fetchLane = isLarge ? 'long' : attempts > 0 && !isAwaited ? 'stalled' : 'main'
     const lane = isQuick ? 'quick' : 'awaitsLookup' in state ? 'lookup' : fetchLane
-    queue.add({ cid, lane, isPriority, isAwaited, run: () => tasks.runToEnd('pin', () => this.#attempt(cid)) })
+    queue.add({ cid, lane, isPriority, isAwaited, sinceMs, run: () => tasks.runToEnd('pin', () => this.#attempt(cid)) })
   }
 
   async #attempt(cid: Cid): Promise<void> {

@@ -181,7 +181,7 @@ for (const [what, movingMs, slots] of [
         monitor.watch(attempt)
         return never()
       }
-      queue.add({ cid, lane: 'stalled', isPriority: false, isAwaited: false, run })
+      queue.add({ cid, lane: 'stalled', isPriority: false, isAwaited: false, sinceMs: 0, run })
     }
     while (clock.monotonicMs() < 14_750) {
       clock.jump(250)

@@ -62,3 +62,12 @@ test('beside dead pins and their retries, reads and new pins get lookups, and ne
   }
   assert.equal(world.tracker.counts().failed, 100)
 })
+
+test('dead pins that are still starting take neither the extra slots nor the next turn from newer pins', async t => {
+  await using world = await network(t)
+  for (let count = 0; count < 500; count++) world.pinOne('dead')
+  await world.clock.sleep(20_000)
+  // Two get the extra slots, and the third waits for a turn.
+  for (let count = 0; count < 3; count++) world.pinOne('available')
+  await until('all three are pinned', () => world.fake.pins.size === 3, 15_000)
+})

@@ -21,14 +21,15 @@ class Bench {
       lane = 'main',
       isPriority = false,
       isAwaited = false,
+      sinceMs = 0,
       cid = inline(name)
-    }: { lane?: Lane; isPriority?: boolean; isAwaited?: boolean; cid?: Cid } = {}
+    }: { lane?: Lane; isPriority?: boolean; isAwaited?: boolean; sinceMs?: number; cid?: Cid } = {}
   ): void {
     const run = () => {
       this.started.push(name)
       return new Promise<void>(resolve => this.#ends.set(name, resolve))
     }
-    this.queue.add({ cid, lane, isPriority, isAwaited, run })
+    this.queue.add({ cid, lane, isPriority, isAwaited, sinceMs, run })
   }
 
   async end(name: string): Promise<void> {
@@ -191,4 +192,12 @@ test('postponed jobs start last and leave a slot free, but do not starve, and go
   assert.ok(queue.wasPostponed(inline('dead 2')))
   queue.prioritize(inline('dead 9'))
   assert.equal(started.at(-1), 'dead 9')
+})
+
+test('the next lookup goes to the pin that was scheduled last, not to the one that came to wait last', async () => {
+  const bench = new Bench()
+  for (const [name, sinceMs] of Object.entries({ running: 0, early: 1, newest: 3, late: 2 })) bench.add(name, { lane: 'lookup', sinceMs })
+  await bench.end('running')
+  assert.deepEqual(bench.started, ['running', 'newest'])
+  bench.endAll()
 })

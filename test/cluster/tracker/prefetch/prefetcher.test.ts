@@ -469,7 +469,7 @@ test('the queue names each of the next 1,000 waiting pins once, and none while i
   const dags = new Dags()
   const queue = new Queue({ main: 0, long: 0, stalled: 0, lookup: 1, quick: 0 })
   const cids = Array.from({ length: 1_500 }, () => dags.leaf())
-  for (const cid of cids) queue.add({ cid, lane: 'main', isPriority: false, isAwaited: false, run: async () => {} })
+  for (const cid of cids) queue.add({ cid, lane: 'main', isPriority: false, isAwaited: false, sinceMs: 0, run: async () => {} })
   const next = () => queue.upcoming({ least: 32, count: 600 })
   {
     using _suspension = queue.suspend()
