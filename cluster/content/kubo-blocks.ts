@@ -7,7 +7,7 @@ import { type Codec, field, type Json, object, objectOf, optional } from '../../
 import { choice, cid, count, flag, list } from '../../src/api/json/values.ts'
 import { examine } from '../../src/blocks/links.ts'
 import type { Block, FoundBlock, MissingBlock, SizedBlock } from '../../src/blocks/types.ts'
-import { decodeBlocks, encodeBlocks } from '../../src/client/block-stream.ts'
+import { decodeBlocks, decodeSeries, EndOfBlocks, encodeBlocks } from '../../src/client/block-stream.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
 import { blockBuffer, recycle } from '../../src/runtime/chunks.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -22,6 +22,7 @@ import type { BlockReplacer } from '../kubo/block-replacer.ts'
 import type { Carrier } from '../net/carrier.ts'
 import type { BlockCache } from './block-cache.ts'
 import type { DiskReserve } from './disk-reserve.ts'
+import { SharedStreams } from './shared-streams.ts'
 import type { SwarmGuard } from './swarm-guard.ts'
 
 export interface KuboBlocksParts {
@@ -34,7 +35,7 @@ export interface KuboBlocksParts {
   readonly guard: Pick<SwarmGuard, 'requireSource' | 'requireTarget' | 'requireReader' | 'requireInside'>
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   readonly tasks: Pick<Tasks, 'run'>
-  readonly clock: Pick<Clock, 'every'>
+  readonly clock: Pick<Clock, 'every' | 'sleep'>
 }
 
 export interface BlockRequest {
@@ -51,6 +52,12 @@ export interface BlockRequest {
 export interface TransferOptions extends Abortable {
   /** The blocks go to a client, or come from one. Otherwise this peer's Kubo is at this end, and they must stay in their private swarm. */
   readonly isForClient?: boolean | undefined
+}
+
+interface AskOptions extends TransferOptions {
+  readonly blocks?: readonly Block[]
+  /** Reads from another member that have the same key share a stream, and fail together. 0.4.0 does not serve that. */
+  readonly streamKey?: string
 }
 
 type Note = FoundBlock | MissingBlock | SizedBlock
@@ -77,9 +84,13 @@ export class KuboBlocks {
   readonly #parts: KuboBlocksParts
   /** Bad blocks that `find` has called replaceable. An import would leave them as they are. */
   readonly #toReplace = new Recent<Cid, true>(100_000)
+  readonly #shared: SharedStreams<Item>
 
   constructor(parts: KuboBlocksParts) {
+    const { carrier, tasks, clock } = parts
     this.#parts = parts
+    const decode = (stream: Duplex) => decodeSeries(recycled(stream), noteJson, blockBuffer)
+    this.#shared = new SharedStreams({ open: peer => carrier.open(peer, service), decode, tasks, clock })
   }
 
   /** Serves the other members until the result is disposed of. What may be read is decided by the member that has the client. */
@@ -95,22 +106,20 @@ export class KuboBlocks {
    * @throws ClusterError if the member or its Kubo fails; `timeout` if they are silent. The time that the caller takes does not count.
    *   `refused` if blocks would leave their private swarm
    */
-  async *ask(
-    peer: PeerId,
-    request: BlockRequest,
-    { blocks = [], isForClient = false, signal }: { blocks?: readonly Block[] } & TransferOptions
-  ): AsyncGenerator<Item> {
+  async *ask(peer: PeerId, request: BlockRequest, options: AskOptions): AsyncGenerator<Item> {
+    const { blocks = [], isForClient = false, streamKey: key, signal } = options
     const { self, guard, clock } = this.#parts
     const isBetweenKubos = peer !== self && !isForClient
     if (isBetweenKubos && request.action === 'read') await guard.requireSource(peer, { signal })
     if (isBetweenKubos && request.action === 'write') await guard.requireTarget(peer, { signal })
+    // The time in which earlier answers arrive is not silence.
+    using answer = key === undefined ? undefined : await this.#shared.send(peer, await encoded(request), { key, signal })
     const ms = silenceMs[request.action]
     using limit = new AbortScope([signal])
     using watchdog = new Watchdog(clock, ms, () => limit.abort(new ClusterError({ code: 'timeout' }, `no answer for ${ms / 1_000} s`)))
     try {
-      yield* watchdog.watch(
-        peer === self ? this.#local(request, blocks, limit.signal) : this.#remote(peer, [request, ...blocks], limit.signal)
-      )
+      if (peer === self) yield* watchdog.watch(this.#local(request, blocks, limit.signal))
+      else yield* watchdog.watch(answer?.read(limit.signal) ?? this.#remote(peer, [request, ...blocks], limit.signal))
     } catch (error) {
       throw limit.signal.aborted ? limit.signal.reason : error
     }
@@ -183,20 +192,30 @@ export class KuboBlocks {
     using _closing = closedOnAbort(stream, signal)
     const closed = once(stream, 'close').catch(() => {})
     stream.once('close', () => limit.abort(new Error('the member has left')))
-    const { guard } = this.#parts
-    const local = this.#local.bind(this)
-    async function* answer() {
-      const [request, ...blocks] = await Array.fromAsync(decodeBlocks(stream.iterator({ destroyOnReturn: false }), requestJson))
-      if (request === undefined || 'bytes' in request) throw invalid('the stream of blocks begins without a request')
-      if (request.action === 'read') await guard.requireReader(from, { signal })
-      yield* local(request, blocks as Block[], signal) // a member sends one request
-    }
     // If the stream breaks, the member that has asked reports it.
-    await send(stream, encodeBlocks(answer(), noteJson, { isErrorNoted: true }), signal, { isRecycled: true }).then(
+    await send(stream, this.#answerEach(stream, from, signal), signal, { isRecycled: true }).then(
       () => closed,
       () => {}
     )
   }
+
+  async *#answerEach(stream: Duplex, from: PeerId, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    const received: (BlockRequest | Block)[] = []
+    for await (const item of decodeSeries(stream.iterator({ destroyOnReturn: false }), requestJson)) {
+      if (item instanceof EndOfBlocks) yield* encodeBlocks(this.#answer(received.splice(0), from, signal), noteJson, { isErrorNoted: true })
+      else received.push(item)
+    }
+  }
+
+  async *#answer([request, ...blocks]: readonly (BlockRequest | Block)[], from: PeerId, signal: AbortSignal): AsyncGenerator<Item> {
+    if (request === undefined || 'bytes' in request) throw invalid('the stream of blocks begins without a request')
+    if (request.action === 'read') await this.#parts.guard.requireReader(from, { signal })
+    yield* this.#local(request, blocks as Block[], signal) // only blocks follow a request
+  }
+}
+
+async function encoded(request: BlockRequest): Promise<Uint8Array> {
+  return Buffer.concat(await Array.fromAsync(encodeBlocks([request], requestJson)))
 }
 
 function noteOf({ cid, fault, message }: FaultyBlock): MissingBlock {

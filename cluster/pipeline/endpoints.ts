@@ -18,12 +18,12 @@ const copied = z.object({
 
 export type Copied = Decoded<typeof copied>
 
+const batch = z.object({ pipeline: z.string().max(100), from: typed<PeerId>(z.string()), cids: z.array(binaryCid).max(batchBlocksMax) })
+
+export type BatchRequest = Decoded<typeof batch>
+
 /** The receiver fetches those of the blocks that it lacks from the member `from`. The reads and writes have their own time limits. */
-export const copyBatch = endpoint('pipeline/copy', {
-  request: z.object({ from: typed<PeerId>(z.string()), cids: z.array(binaryCid).max(batchBlocksMax) }),
-  response: copied,
-  timeoutMs: null
-})
+export const copyBatch = endpoint('pipeline/copy', { request: batch, response: copied, timeoutMs: null })
 
 /** See `LinkProbe.hasSpareRate`, for the link from the caller. */
 export const measureLink = endpoint('pipeline/link', { request: empty, response: z.boolean(), timeoutMs: 10_000 })

@@ -1,4 +1,5 @@
 /** One pipeline, on the member that has the content: runs the hops of its schedule, and drops the receivers that fail or leave. */
+import { randomUUID } from 'node:crypto'
 import { isFault, messageOf } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope, type Tasks } from '../../src/runtime/lifetime.ts'
@@ -25,7 +26,7 @@ export interface Received {
   bytes: number
 }
 
-/** Each hop adds the time of one batch to the end of a transfer, and each batch costs a connection. */
+/** Each hop adds the time of one batch to the end of a transfer, and each batch costs several calls. */
 export const batchBytes = 3 << 20
 /** A sender runs one more hop at a time for each such part of the round trip to the farthest receiver. */
 const roundTripMsPerHop = 25
@@ -39,6 +40,7 @@ export class Pipeline {
   readonly roots = new Recent<Cid, number>(1_000)
   /** The mean size of the blocks in the latest batch. */
   blockBytes: number | undefined
+  readonly #id = randomUUID()
   readonly #parts: PipelineParts
   readonly #schedule: Schedule
   readonly #stop: AbortScope
@@ -169,7 +171,7 @@ export class Pipeline {
     using limit = new AbortScope([this.signal])
     this.#hops.set(hop, limit)
     try {
-      this.#onCopied(hop, await copyBatch.call(rpc, to, { from, cids: batch.cids }, limit))
+      this.#onCopied(hop, await copyBatch.call(rpc, to, { pipeline: this.#id, from, cids: batch.cids }, limit))
     } catch (error) {
       if (this.signal.aborted || !this.#hops.has(hop)) return
       if (limit.signal.aborted) this.#onSenderFailed(hop)

@@ -5,12 +5,12 @@ import { recycle } from '../../src/runtime/chunks.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import type { Cid, PeerId } from '../../src/types.ts'
+import type { Cid } from '../../src/types.ts'
 import type { BlockCache } from '../content/block-cache.ts'
 import type { KuboBlocks } from '../content/kubo-blocks.ts'
 import type { BlockBatches } from '../kubo/block-batches.ts'
 import type { Rpc } from '../net/rpc.ts'
-import { type Copied, copyBatch } from './endpoints.ts'
+import { type BatchRequest, type Copied, copyBatch } from './endpoints.ts'
 import { batchBytes } from './pipeline.ts'
 import { hopsMax } from './schedule.ts'
 
@@ -51,12 +51,12 @@ export class PipelineReceiver {
   }
 
   start(): void {
-    copyBatch.serve(this.#parts.rpc, async ({ from, cids }, { signal }) => {
+    copyBatch.serve(this.#parts.rpc, async (batch, { signal }) => {
       this.#parts.requireState()
       if (this.#running >= runningMax) throw new ClusterError({ code: 'overloaded', retryAfterMs: 250 }, 'it is receiving too many batches')
       this.#running++
       try {
-        return await this.#copy(from, cids, { signal })
+        return await this.#copy(batch, { signal })
       } finally {
         this.#running--
         this.#endedMs = this.#parts.clock.monotonicMs()
@@ -65,8 +65,9 @@ export class PipelineReceiver {
   }
 
   /** @throws ClusterError if this peer's Kubo fails, or has no space */
-  async #copy(from: PeerId, cids: readonly Cid[], options: Abortable): Promise<Copied> {
+  async #copy(batch: BatchRequest, options: Abortable): Promise<Copied> {
     const { isDenied, clock } = this.#parts
+    const { cids } = batch
     const startMs = clock.monotonicMs()
     const lacking = new Set(cids.filter(cid => !isDenied(cid)))
     let knownBytes = 0
@@ -75,7 +76,7 @@ export class PipelineReceiver {
     let fetchedBytes = 0
     let writtenBytes = 0
     let hasSenderFailed = false
-    for await (const block of this.#read(from, [...lacking], options)) {
+    for await (const block of this.#read({ ...batch, cids: [...lacking] }, options)) {
       if (block === 'failed') hasSenderFailed = true
       if (block === 'failed' || !lacking.delete(block.cid)) continue
       held.push(block)
@@ -105,11 +106,11 @@ export class PipelineReceiver {
     return stored
   }
 
-  async *#read(from: PeerId, cids: readonly Cid[], { signal }: Abortable): AsyncIterable<Block | 'failed'> {
+  async *#read({ pipeline, from, cids }: BatchRequest, { signal }: Abortable): AsyncIterable<Block | 'failed'> {
     const { kubos, log } = this.#parts
     if (cids.length === 0) return
     try {
-      for await (const item of kubos.ask(from, { action: 'read', cids, ahead: 0, usesCache: true }, { signal }))
+      for await (const item of kubos.ask(from, { action: 'read', cids, ahead: 0, usesCache: true }, { streamKey: pipeline, signal }))
         if ('bytes' in item) yield item
     } catch (error) {
       signal?.throwIfAborted()

@@ -31,7 +31,7 @@ interface Receiver {
   readonly failedSenders: Set<PeerId>
 }
 
-/** A hop takes several round trips before its bytes flow, so a sender runs several at a time. Each further one delays the members behind it. */
+/** A hop also takes round trips and a write, so a sender runs several at a time. Each further one delays the members behind it. */
 export const hopsMax = { near: 4, far: 7, receiver: 8 } as const
 /** Nobody waits for a hop that takes this long, and longer than a full window would on the fastest link. */
 const lateMs = 2_000

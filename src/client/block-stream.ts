@@ -55,20 +55,46 @@ export async function* decodeBlocks<Note>(
   notes: Pick<Codec<Note>, 'read'>,
   allocate?: Allocate
 ): AsyncGenerator<Block | Note, void, undefined> {
-  const reader = new SectionReader(allocate)
-  let end: Json | undefined
+  let end: EndOfBlocks | undefined
   // Read beyond the last note, so that the connection can be used again.
-  for await (const chunk of chunks) {
-    for (const section of reader.push(chunk)) {
-      if (end !== undefined) throw invalid('the stream of blocks goes on after its end')
-      const block = blockOfSection(section)
-      const note = block.cid === emptyCid ? noteOf(block) : undefined
-      if (note?.end === true) end = note
-      else yield note === undefined ? block : notes.read(note, 'note')
-    }
+  for await (const item of decodeSeries(chunks, notes, allocate)) {
+    if (end !== undefined) throw invalid('the stream of blocks goes on after its end')
+    if (item instanceof EndOfBlocks) end = item
+    else yield item
   }
   if (end === undefined) throw invalid('the stream of blocks is cut off')
-  if (end.error !== undefined) throw new ClusterError(faultFromHeader(String(end.fault)) ?? { code: 'refused' }, String(end.error))
+  end.throwIfFailed()
+}
+
+/** Like {@link decodeBlocks}, for streams of blocks that follow each other on one connection. The caller checks their ends. */
+export async function* decodeSeries<Note>(
+  chunks: Chunks,
+  notes: Pick<Codec<Note>, 'read'>,
+  allocate?: Allocate
+): AsyncGenerator<Block | Note | EndOfBlocks, void, undefined> {
+  const reader = new SectionReader(allocate)
+  for await (const chunk of chunks) {
+    for (const section of reader.push(chunk)) {
+      const block = blockOfSection(section)
+      const note = block.cid === emptyCid ? noteOf(block) : undefined
+      if (note === undefined) yield block
+      else yield note.end === true ? new EndOfBlocks(note) : notes.read(note, 'note')
+    }
+  }
+}
+
+/** The last note of a stream. */
+export class EndOfBlocks {
+  readonly #note: Json
+
+  constructor(note: Json) {
+    this.#note = note
+  }
+
+  throwIfFailed(): void {
+    const { error, fault } = this.#note
+    if (error !== undefined) throw new ClusterError(faultFromHeader(String(fault)) ?? { code: 'refused' }, String(error))
+  }
 }
 
 function noteBlock(note: Json): Block {

@@ -12,7 +12,7 @@ import type { CarrierStream } from '../../../cluster/net/carrier-stream.ts'
 import { ClusterSink, clusterSource } from '../../../src/blocks/cluster-ends.ts'
 import type { Block } from '../../../src/blocks/types.ts'
 import { walk } from '../../../src/blocks/walk.ts'
-import { ClusterError, isFault } from '../../../src/errors.ts'
+import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import { aborted, Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { blockOf, Dags, MemorySink } from '../../support/dags.ts'
@@ -25,6 +25,7 @@ function open(holders: readonly PeerId[]) {
   const tasks = new Tasks((_name, error) => assert.fail(String(error)))
   const state = {
     asked: [] as PeerId[],
+    streams: [] as Duplex[],
     diskBytes: null as number | null,
     /** Of the Kubo of b. */
     faults: new Map<Cid, BlockFault>(),
@@ -61,6 +62,7 @@ function open(holders: readonly PeerId[]) {
       },
       async open(peer: PeerId): Promise<Duplex> {
         const [near, far] = duplexPair()
+        state.streams.push(near)
         near.once('close', () => far.destroy())
         await services.get(peer)?.(far as CarrierStream, { from: self, signal: tasks.signal })
         return near
@@ -99,7 +101,12 @@ function open(holders: readonly PeerId[]) {
     const items = await clock.settle(Array.fromAsync(transfer.read(wanted, { ahead })))
     return items.map(item => ('bytes' in item ? item.cid : `${item.kind}: ${item.reason}`))
   }
-  return { clock, dags, state, transfer, read, [Symbol.asyncDispose]: () => tasks[Symbol.asyncDispose]() }
+  /** Reads from b as a pipeline does. @returns the CIDs, or the error */
+  const readShared = (streamKey: string, cids: readonly Cid[], signal = tasks.signal) => {
+    const items = (kubos as KuboBlocks).ask(b, { action: 'read', cids, ahead: 0 }, { streamKey, signal })
+    return Array.fromAsync(items, ({ cid }) => cid).catch(messageOf)
+  }
+  return { clock, dags, state, transfer, read, readShared, [Symbol.asyncDispose]: () => tasks[Symbol.asyncDispose]() }
 }
 
 test('only a holder is asked, and if its Kubo dies half-way, the next one sends the rest', async () => {
@@ -298,4 +305,49 @@ test('a sink takes a replaceable block for missing, and for damaged once a write
   for (const block of dags.below(cid)) await sink.put({ ...block, links: [] })
   await sink.flush()
   assert.deepEqual([sink.hasUnreplaced, await sink.look([{ cid, root: cid }])], [true, [damaged]])
+})
+
+test('reads with one key share a stream, take a further one if that falls behind, and close both when idle', async () => {
+  await using world = open([b])
+  const { clock, dags, state, readShared } = world
+  const readAll = async (count: number) => {
+    const batches = Array.from({ length: count }, () => [dags.leaf(), dags.leaf()])
+    assert.deepEqual(await clock.settle(Promise.all(batches.map(cids => readShared('one', cids)))), batches)
+  }
+  for (const count of [2, 1, 2]) await readAll(count)
+  assert.equal(state.streams.length, 1)
+  await readAll(4)
+  const closed = () => state.streams.map(({ destroyed }) => destroyed)
+  assert.deepEqual(closed(), [false, false])
+  await clock.settle(clock.sleep(4_000))
+  assert.deepEqual(closed(), [true, true])
+  await readAll(1)
+})
+
+test("on a shared stream, Kubo's error fails one read, and the wait for an earlier answer is not silence", async () => {
+  await using world = open([b])
+  const { clock, dags, state, readShared } = world
+  // Small blocks would be sent together.
+  const [slow, last] = [[dags.leaf(1 << 16), dags.leaf(1 << 16), dags.leaf()], [dags.leaf()]]
+  state.before = async (_peer, sent, signal) => {
+    if (state.asked.length > 1) return
+    await clock.sleep(15_000, { signal })
+    if (sent === 2) throw new ClusterError({ code: 'kubo_unreachable' }, 'Kubo has died')
+  }
+  assert.deepEqual(await clock.settle(Promise.all([readShared('one', slow), readShared('one', last)])), ['Kubo has died', last])
+  assert.equal(state.streams.length, 1)
+})
+
+test('an aborted read fails those behind it instead of leaving them its blocks, and spares other keys and later reads', async () => {
+  await using world = open([b])
+  const { clock, dags, state, readShared } = world
+  const [first, behind, other, later] = [[dags.leaf(), dags.leaf()], [dags.leaf()], [dags.leaf()], [dags.leaf()]]
+  const abort = new AbortController()
+  state.before = (_peer, _sent, signal) => clock.sleep(1_000, { signal })
+  void clock.sleep(1_500).then(() => abort.abort(new Error('aborted')))
+  const answers = await clock.settle(
+    Promise.all([readShared('one', first, abort.signal), readShared('one', behind), readShared('two', other)])
+  )
+  assert.deepEqual(answers, ['aborted', 'peer b does not answer: the stream broke off', other])
+  assert.deepEqual(await clock.settle(readShared('one', later)), later)
 })

@@ -174,7 +174,7 @@ test('postponed jobs start last and leave a slot free, but do not starve, and go
       started.push(name)
       return end
     }
-    queue.add({ cid: inline(name), lane: 'main', isPriority: true, isAwaited: false, run })
+    queue.add({ cid: inline(name), lane: 'main', isPriority: true, isAwaited: false, sinceMs: 0, run })
   }
   queue.pause()
   for (let number = 0; number < 10; number++) {
