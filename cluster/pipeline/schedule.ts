@@ -1,7 +1,7 @@
 /**
  * Decides which member sends which batch of blocks to which other. It is pure: time comes in as a parameter.
  *
- * A batch goes to one receiver at a time, from the member that got it last, so each member sends it once. Receivers take the oldest batches
+ * A batch goes to one receiver at a time, from its predecessor, so each member sends it once. Receivers take the oldest batches
  * that they can get, in a stable order, because two senders to one receiver would lose packets at its link. A slow receiver goes to the end.
  */
 import type { Cid, PeerId } from '../../src/types.ts'
@@ -28,7 +28,19 @@ interface Receiver {
   readonly hops: Set<Hop>
   /** For each sender, how long its last hop with content took. */
   readonly tookMs: Map<PeerId, number>
+  /** The senders whose time is from after the last change of the order, which gives each link another load. */
+  readonly measured: Set<PeerId>
   readonly failedSenders: Set<PeerId>
+  wasDemoted: boolean
+}
+
+/** A receiver that is being served. */
+interface Turn {
+  readonly to: PeerId
+  readonly receiver: Receiver
+  /** Those before it in the order, the nearest first. */
+  readonly predecessors: readonly PeerId[]
+  readonly lateSinceMs: number
 }
 
 /** A hop also takes round trips and a write, so a sender runs several at a time. Each further one delays the members behind it. */
@@ -45,7 +57,7 @@ const cidsMax = 100_000
 export class Schedule {
   readonly #source: PeerId
   readonly #regionOf: (peer: PeerId) => string | null | undefined
-  /** In the order in which they are served. */
+  /** In the order in which they have joined, or were demoted. */
   readonly #receivers = new Map<PeerId, Receiver>()
   readonly #batches = new Map<number, Batch>()
   #cids = 0
@@ -75,7 +87,14 @@ export class Schedule {
   }
 
   join(peer: PeerId): void {
-    this.#receivers.set(peer, { cursor: 0, hops: new Set(), tookMs: new Map(), failedSenders: new Set() })
+    this.#receivers.set(peer, {
+      cursor: 0,
+      hops: new Set(),
+      tookMs: new Map(),
+      measured: new Set(),
+      failedSenders: new Set(),
+      wasDemoted: false
+    })
   }
 
   /** The member gets no more batches. It still passes on those that it has, until that fails. */
@@ -92,15 +111,16 @@ export class Schedule {
   next(nowMs: number): readonly Hop[] {
     this.#demoteSlowReceivers(nowMs)
     const fastestMs = Math.min(...this.#receivers.values().flatMap(({ tookMs }) => tookMs.values()))
-    const lateSinceMs = nowMs - Math.max(lateMs, (this.window + 2) * fastestMs)
+    const lateSinceMs = nowMs - Math.max(lateMs, this.#windowFactor * fastestMs)
     const running = this.#receivers.values().flatMap(({ hops }) => hops)
     const awaited = [...running].filter(({ startMs }) => startMs > lateSinceMs)
     const begun: Hop[] = []
-    for (const [to, receiver] of this.#receivers) {
+    const predecessors: PeerId[] = []
+    for (const [to, receiver] of this.#order()) {
       for (const batch of this.#lackedBy(to, receiver)) {
         if (receiver.hops.size >= hopsMax.receiver) break
         if (awaited.some(hop => hop.batch === batch)) continue
-        const from = this.#senderOf(batch, { to, receiver, lateSinceMs })
+        const from = this.#senderOf(batch, { to, receiver, predecessors, lateSinceMs })
         if (from === undefined) continue
         const hop = { batch, from, to, startMs: nowMs }
         if (!this.#hasRoom(hop, awaited)) continue
@@ -108,6 +128,7 @@ export class Schedule {
         awaited.push(hop)
         begun.push(hop)
       }
+      predecessors.unshift(to)
     }
     return begun
   }
@@ -116,8 +137,10 @@ export class Schedule {
   complete(hop: Hop, tookMs: number | undefined): void {
     const receiver = this.#receivers.get(hop.to)
     receiver?.hops.delete(hop)
-    if (tookMs !== undefined) receiver?.tookMs.set(hop.from, tookMs)
     hop.batch.holders.unshift(hop.to)
+    if (tookMs === undefined) return
+    receiver?.tookMs.set(hop.from, tookMs)
+    receiver?.measured.add(hop.from)
   }
 
   /** The receiver takes the batch again. */
@@ -128,23 +151,45 @@ export class Schedule {
     if (cause === 'sender lacks blocks') hop.batch.isOnlyFromSource = true
   }
 
+  /** Region by region from the source's, or a member would send both to its own region and to the next. The demoted follow all others. */
+  #order(): readonly (readonly [PeerId, Receiver])[] {
+    const regions = [this.#source, ...this.#receivers.keys()].map(this.#regionOf)
+    const rankOf = ([peer, { wasDemoted }]: [PeerId, Receiver]) => (wasDemoted ? regions.length : 0) + regions.indexOf(this.#regionOf(peer))
+    return [...this.#receivers].sort((a, b) => rankOf(a) - rankOf(b))
+  }
+
   /** Whether its sender can run the hop beside the others. A link whose speed is unknown gets one hop, which measures it. */
   #hasRoom({ from, to }: Hop, awaited: readonly Hop[]): boolean {
     const sending = awaited.filter(hop => hop.from === from)
     if (sending.length < this.window) return true
-    const isMeasured = this.#receivers.get(to)?.tookMs.has(from)
+    const isMeasured = this.#receivers.get(to)?.measured.has(from)
     return !isMeasured && sending.length === this.window && sending.every(hop => hop.to !== to)
   }
 
   #demoteSlowReceivers(nowMs: number): void {
-    const order = [...this.#receivers]
+    const order = this.#order()
     for (const [at, [peer, receiver]] of order.entries()) {
-      const isOutpaced = ({ from, startMs }: Hop) =>
-        order.slice(at + 1).some(([, { tookMs }]) => fasterFactor * (tookMs.get(from) ?? Number.POSITIVE_INFINITY) < nowMs - startMs)
+      const isOutpaced = (hop: Hop) => order.slice(at + 1).some(([, other]) => this.#limitMsBy(other, hop.from) < nowMs - hop.startMs)
       if (!receiver.hops.values().some(isOutpaced)) continue
+      receiver.wasDemoted = true
       this.#receivers.delete(peer)
       this.#receivers.set(peer, receiver)
+      for (const { measured } of this.#receivers.values()) measured.clear()
     }
+  }
+
+  /**
+   * The age beyond which a hop from `sender` shows that this receiver would be faster. A healthy receiver with a full window can exceed
+   * {@link fasterFactor} too, so one that was demoted itself must beat a whole window. Otherwise they would overtake each other for ever.
+   */
+  #limitMsBy({ tookMs, measured, wasDemoted }: Receiver, sender: PeerId): number {
+    const ownMs = measured.has(sender) ? tookMs.get(sender) : undefined
+    return (wasDemoted ? this.#windowFactor : fasterFactor) * (ownMs ?? Number.POSITIVE_INFINITY)
+  }
+
+  /** The hops of a full window take at most this many times as long as a single one. */
+  get #windowFactor(): number {
+    return this.window + 2
   }
 
   /** Advances the cursor, and yields the batches that the receiver neither has nor is getting. */
@@ -158,12 +203,16 @@ export class Schedule {
     }
   }
 
-  /** The latest holder whose link is not late, and one in the receiver's region if there is any. `undefined` while that link is full. */
-  #senderOf(batch: Batch, { to, receiver, lateSinceMs }: { to: PeerId; receiver: Receiver; lateSinceMs: number }): PeerId | undefined {
+  /**
+   * The nearest holder before the receiver in the order, or else the latest. An earlier one may be busy for good with its own successor.
+   * Late links are left out, and the receiver's region is preferred. `undefined` while the link is full.
+   */
+  #senderOf(batch: Batch, { to, receiver, predecessors, lateSinceMs }: Turn): PeerId | undefined {
     const hopsFrom = (peer: PeerId) => [...receiver.hops].filter(({ from }) => from === peer)
     const able = batch.isOnlyFromSource ? [this.#source] : batch.holders.filter(peer => !receiver.failedSenders.has(peer))
     const prompt = able.filter(peer => hopsFrom(peer).every(({ startMs }) => startMs > lateSinceMs))
-    const sender = prompt.find(peer => this.#regionOf(peer) === this.#regionOf(to)) ?? prompt[0]
+    const ranked = [...predecessors.filter(peer => prompt.includes(peer)), ...prompt]
+    const sender = ranked.find(peer => this.#regionOf(peer) === this.#regionOf(to)) ?? ranked[0]
     return sender !== undefined && hopsFrom(sender).length < this.window ? sender : undefined
   }
 }

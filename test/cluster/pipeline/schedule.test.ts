@@ -12,10 +12,12 @@ interface Network {
   readonly regions?: readonly string[]
   /** From this time on, the link of member 1 carries nothing, which is reported 4 s later. */
   readonly frozenAtMs?: number
+  /** The link of member 1 carries nothing for 1.5 s from this time. */
+  readonly pausedAtMs?: number
 }
 
 /** Hops share the links at both of their ends equally. Results are in multiples of one transfer by the source. */
-function simulate({ batchMs, regions, frozenAtMs = Number.POSITIVE_INFINITY }: Network) {
+function simulate({ batchMs, regions, frozenAtMs = Number.POSITIVE_INFINITY, pausedAtMs }: Network) {
   const members = batchMs.map((ms, number) => ({ id: String(number) as PeerId, ms, sent: 0, time: Number.POSITIVE_INFINITY }))
   const memberOf = (id: string) => members[Number(id)] ?? assert.fail()
   const regionOf = (id: string) => regions?.[Number(id)]
@@ -26,7 +28,11 @@ function simulate({ batchMs, regions, frozenAtMs = Number.POSITIVE_INFINITY }: N
   for (let number = 0; number < batches; number++) schedule.add([testCid(number)])
   const rests = new Map<Hop, number>()
   let betweenRegions = 0
+  /** Who gets each batch from the source. */
+  const firsts: PeerId[] = []
   for (let nowMs = 0; nowMs < 1.5 * transferMs; nowMs += stepMs) {
+    if (pausedAtMs !== undefined && nowMs >= pausedAtMs)
+      memberOf('1').ms = nowMs < pausedAtMs + 1_500 ? Number.POSITIVE_INFINITY : memberOf('0').ms
     if (nowMs >= frozenAtMs) memberOf('1').ms = Number.POSITIVE_INFINITY
     if (nowMs >= frozenAtMs + 4_000) {
       schedule.leave(memberOf('1').id)
@@ -45,11 +51,12 @@ function simulate({ batchMs, regions, frozenAtMs = Number.POSITIVE_INFINITY }: N
       rests.delete(hop)
       schedule.complete(hop, nowMs + stepMs - hop.startMs)
       memberOf(hop.from).sent += 1 / batches
+      if (hop.from === '0') firsts.push(hop.to)
       if (regionOf(hop.from) !== regionOf(hop.to)) betweenRegions += 1 / batches
     }
     for (const member of members) if (schedule.hasReceived(member.id, batches)) member.time = Math.min(member.time, nowMs / transferMs)
   }
-  return { times: members.slice(1).map(({ time }) => time), sent: members.map(({ sent }) => sent), betweenRegions }
+  return { times: members.slice(1).map(({ time }) => time), sent: members.map(({ sent }) => sent), betweenRegions, firsts }
 }
 
 function assertAtMost(values: readonly number[], limit: number) {
@@ -68,7 +75,7 @@ test('a slow member does not set the pace, wherever it has joined', () => {
   for (const ms of [340, 1_700])
     for (const slow of [1, 2, 3]) {
       const { times } = simulate({ batchMs: [170, 170, 170, 170].with(slow, ms) })
-      assertAtMost(times.toSpliced(slow - 1, 1), 1.3)
+      assertAtMost(times.toSpliced(slow - 1, 1), 1.2)
     }
 })
 
@@ -76,8 +83,18 @@ test('the others go around a member that stands still', () => {
   assertAtMost(simulate({ batchMs: [170, 170, 170, 170], frozenAtMs: 10_000 }).times.slice(1), 1.35)
 })
 
-test('content enters each region once', () => {
-  assertAtMost([simulate({ batchMs: [170, 170, 170, 170], regions: ['east', 'west', 'east', 'west'] }).betweenRegions], 1.05)
+test('after one member has paused, the order settles again, and no member waits for a batch that was passed out of order', () => {
+  for (const pausedAtMs of [300, 1_000, 2_000, 3_000, 4_100, 5_500]) {
+    const { firsts, times } = simulate({ batchMs: Array(5).fill(260), pausedAtMs })
+    assert.equal(new Set(firsts.slice(batches / 2)).size, 1, firsts.join(''))
+    assertAtMost(times, 1.25)
+  }
+})
+
+test('content enters each region once, and no member sends it twice for that', () => {
+  const { betweenRegions, sent, times } = simulate({ batchMs: [170, 170, 170, 170], regions: ['east', 'west', 'east', 'west'] })
+  assertAtMost([betweenRegions, ...sent], 1.05)
+  assertAtMost(times, 1.25)
 })
 
 test('a batch comes from the source if its last receiver has lost it, or cannot be reached', () => {
