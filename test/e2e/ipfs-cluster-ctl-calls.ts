@@ -208,6 +208,10 @@ export async function playCtl(cluster: RunningCluster, { folder, site }: { folde
   await ask('add not-there')
   await ask('pin ls')
 
+  // A metric is as old as its report, which may be from the moment in which an upload was queued.
+  const outputOf = async (line: string) => (await ctl.run(line.split(' '))).stdout
+  await until('no pin is left to do', async () => (await outputOf('status --filter pin_queued,pinning')) === '', 30_000)
+  await until('the reports show empty queues', async () => !/pinqueue: [^0]/.test(await outputOf('health metrics pinqueue')), 60_000)
   await ask('health metrics')
   for (const metric of ['ping', 'freespace', 'pinqueue', 'tag:group', 'nothing']) await ask('health metrics', metric)
   await ask('--enc=json health metrics freespace')
