@@ -32,7 +32,7 @@ interface Shared<Item> {
   pending: number
 }
 
-/** Two keep a stream busy. More mean that it falls behind, as when TCP's window is its limit, so the others get a further stream. */
+/** Two pending requests keep a stream busy. A third shows that it falls behind, as when TCP's window limits it, and gets another stream. */
 const pendingMax = 2
 /** A stream is closed after this time without a request. */
 const idleMs = 3_000

@@ -28,7 +28,7 @@ interface Receiver {
   readonly hops: Set<Hop>
   /** For each sender, how long its last hop with content took. */
   readonly tookMs: Map<PeerId, number>
-  /** The senders whose time is from after the last change of the order, which gives each link another load. */
+  /** The senders whose `tookMs` was measured since the last demotion. A demotion changes the load of the links, so older times mislead. */
   readonly measured: Set<PeerId>
   readonly failedSenders: Set<PeerId>
   wasDemoted: boolean
@@ -43,7 +43,7 @@ interface Turn {
   readonly lateSinceMs: number
 }
 
-/** A hop also takes round trips and a write, so a sender runs several at a time. Each further one delays the members behind it. */
+/** A link is idle during a hop's round trips and write, so a sender runs several at a time. Each further one delays the members behind it. */
 export const hopsMax = { near: 4, far: 7, receiver: 8 } as const
 /** Nobody waits for a hop that takes this long, and longer than a full window would on the fastest link. */
 const lateMs = 2_000
@@ -151,7 +151,10 @@ export class Schedule {
     if (cause === 'sender lacks blocks') hop.batch.isOnlyFromSource = true
   }
 
-  /** Region by region from the source's, or a member would send both to its own region and to the next. The demoted follow all others. */
+  /**
+   * The order in which receivers are served: by region, the source's first, and demoted receivers last. If regions alternated, a member
+   * would send each batch twice, to its own region and to the next.
+   */
   #order(): readonly (readonly [PeerId, Receiver])[] {
     const regions = [this.#source, ...this.#receivers.keys()].map(this.#regionOf)
     const rankOf = ([peer, { wasDemoted }]: [PeerId, Receiver]) => (wasDemoted ? regions.length : 0) + regions.indexOf(this.#regionOf(peer))
