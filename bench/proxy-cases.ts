@@ -149,7 +149,7 @@ class Turns {
     this.#rounds = rounds
   }
 
-  /** Everybody's turn, round after round; who comes first changes with the round. */
+  /** Everybody's turn, round after round. */
   async take(
     what: string,
     act: Measure,
@@ -157,8 +157,7 @@ class Turns {
   ): Promise<Figure> {
     const values: Record<string, number[]> = {}
     for (let round = 0; round < turns; round++) {
-      const first = round % this.#proxies.length
-      for (const proxy of [...this.#proxies.slice(first), ...this.#proxies.slice(0, first)]) {
+      for (const proxy of orderIn(round, this.#proxies)) {
         const value = await act(proxy)
         if (value !== null) (values[proxy.name] ??= []).push(value)
       }
@@ -167,6 +166,12 @@ class Turns {
     console.log(`${what}: ${said.join(', ')}`)
     return { what, values, digits, bars }
   }
+}
+
+/** The order of turns in a round. Each round starts with another one, because the first or last may have an advantage. */
+export function orderIn<T>(round: number, all: readonly T[]): readonly T[] {
+  const first = round % all.length
+  return [...all.slice(first), ...all.slice(0, first)]
 }
 
 /** Processor time of the proxy for `act`, in milliseconds, times `factor`. */

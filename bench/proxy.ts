@@ -27,7 +27,7 @@ if (wanted.some(name => name !== 'pins')) {
   const isWanted = (name: CaseName) => wanted.includes(name)
   figures.push(...(await proxyFigures({ isWanted, rounds, scale: Number(process.env.SCALE ?? 1), goFolder, commit })))
 }
-if (wanted.includes('pins')) figures.push(...(await pinFigures({ rounds: Math.min(rounds, 3), seconds: Number(process.env.SECONDS ?? 5) })))
+if (wanted.includes('pins')) figures.push(...(await pinFigures({ rounds, seconds: Number(process.env.SECONDS ?? 5), commit })))
 
 const proxies = ['flotilla', ...(commit === undefined ? [] : ['earlier']), 'nginx', 'Go', 'direct']
 const table = new Table({ head: ['', ...proxies, 'ratio', 'bar', ''], style: { head: [], border: [] } })
