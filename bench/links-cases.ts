@@ -69,8 +69,13 @@ export const faults: Readonly<Record<string, Fault>> = {
   },
   frozen: { begin: ({ victim }) => signal(victim, 'SIGSTOP'), end: ({ victim }) => signal(victim, 'SIGCONT') },
   full: { begin: ({ victim }) => fillDisk(victim), end: ({ victim }) => shell('mount -o remount,size=50% "$1"', victim.kuboFolder) },
-  slow: { begin: ({ victim, mbit }) => victim.host.limit(mbit / 10), end: ({ victim, mbit }) => victim.host.limit(mbit) },
+  slow: slowerBy(10),
+  half: slowerBy(2),
   gc: { begin: ({ victim }) => victim.askKubo('repo/gc?silent=true'), end: () => {} }
+}
+
+function slowerBy(factor: number): Fault {
+  return { begin: ({ victim, mbit }) => victim.host.limit(mbit / factor), end: ({ victim, mbit }) => victim.host.limit(mbit) }
 }
 
 function signal({ daemons }: Member, name: NodeJS.Signals): void {

@@ -5,9 +5,9 @@
  * Cases (default: all): `file`; `folder` of files of 200 KiB; `cidv1`; `car`; `local`, with the client on member 1; `changed`, likewise,
  * the folder again with 1 % of its files changed; `pin` of what member 1 has; `rest`, by `flotilla add`.
  *
- * Faults: `killed` or `frozen`, peer and Kubo; `full`, the disk of Kubo; `slow`, a tenth of the rate; `gc`. One begins when any member has
- * received half of the content, and ends when the call has returned and the others have their copies. Rows with `full` come last, on a
- * second cluster, in which each possible victim has its Kubo in memory.
+ * Faults: `killed` or `frozen`, peer and Kubo; `full`, the disk of Kubo; `slow` and `half`, a tenth and half of the rate; `gc`. One begins
+ * when any member has received half of the content, and ends when the call has returned and the others have their copies. Rows with `full`
+ * come last, on a second cluster, in which each possible victim has its Kubo in memory.
  *
  * Environment: MEMBERS (default 3); MBIT of each link (100; 0 is unlimited); MIB of content (240); ROUND_TRIP_MS (0); REPLICATION (-1);
  * SYSTEMS, separated by commas: kubo, ipfs-cluster, flotilla, or the path of another checkout; VICTIM, a member from 2 on (default: the one
@@ -266,7 +266,7 @@ function parseRow(word: string, at: number, words: readonly string[]): Row {
   if (!(name in baselines)) throw new Error(`the cases are: ${Object.keys(baselines).join(', ')}`)
   if (fault !== undefined && !(fault in faults)) throw new Error(`the faults are: ${Object.keys(faults).join(', ')}`)
   if (name === 'changed' && (fault || words[at - 1] !== 'folder')) throw new Error('"changed" must follow "folder", and takes no fault')
-  if (fault === 'slow' && mbit === 0) throw new Error('"slow" needs limited links: set MBIT')
+  if ((fault === 'slow' || fault === 'half') && mbit === 0) throw new Error(`"${fault}" needs limited links: set MBIT`)
   return { name: name as Case, fault } // checked above
 }
 

@@ -5,6 +5,7 @@
  * that they can get, in a stable order, because two senders to one receiver would lose packets at its link. A slow receiver goes to the end.
  */
 import type { Cid, PeerId } from '../../src/types.ts'
+import { SlowdownDetector } from './slowdown.ts'
 
 /** One batch on its way from one member to another. */
 export interface Hop {
@@ -31,6 +32,9 @@ interface Receiver {
   /** The senders whose `tookMs` was measured since the last demotion. A demotion changes the load of the links, so older times mislead. */
   readonly measured: Set<PeerId>
   readonly failedSenders: Set<PeerId>
+  readonly slowdown: SlowdownDetector
+  /** The sender that it has been asked to measure again since the last demotion, beside a receiver that has slowed down. */
+  remeasured: PeerId | undefined
   wasDemoted: boolean
 }
 
@@ -93,6 +97,8 @@ export class Schedule {
       tookMs: new Map(),
       measured: new Set(),
       failedSenders: new Set(),
+      slowdown: new SlowdownDetector(),
+      remeasured: undefined,
       wasDemoted: false
     })
   }
@@ -138,9 +144,10 @@ export class Schedule {
     const receiver = this.#receivers.get(hop.to)
     receiver?.hops.delete(hop)
     hop.batch.holders.unshift(hop.to)
-    if (tookMs === undefined) return
-    receiver?.tookMs.set(hop.from, tookMs)
-    receiver?.measured.add(hop.from)
+    if (receiver === undefined || tookMs === undefined) return
+    receiver.tookMs.set(hop.from, tookMs)
+    receiver.measured.add(hop.from)
+    if (receiver.slowdown.add(tookMs)) this.#remeasure(hop)
   }
 
   /** The receiver takes the batch again. */
@@ -157,7 +164,7 @@ export class Schedule {
    */
   #order(): readonly (readonly [PeerId, Receiver])[] {
     const regions = [this.#source, ...this.#receivers.keys()].map(this.#regionOf)
-    const rankOf = ([peer, { wasDemoted }]: [PeerId, Receiver]) => (wasDemoted ? regions.length : 0) + regions.indexOf(this.#regionOf(peer))
+    const rankOf = ([peer, { wasDemoted }]: [PeerId, Receiver]) => (wasDemoted ? regions.length : regions.indexOf(this.#regionOf(peer)))
     return [...this.#receivers].sort((a, b) => rankOf(a) - rankOf(b))
   }
 
@@ -177,17 +184,30 @@ export class Schedule {
       receiver.wasDemoted = true
       this.#receivers.delete(peer)
       this.#receivers.set(peer, receiver)
-      for (const { measured } of this.#receivers.values()) measured.clear()
+      for (const each of this.#receivers.values()) {
+        each.measured.clear()
+        each.remeasured = undefined
+      }
     }
+  }
+
+  /** The next receiver may have measured the sender while its link was full. A new time shows whether it has capacity to spare now. */
+  #remeasure({ from, to }: Hop): void {
+    const order = this.#order()
+    const [, successor] = order[order.findIndex(([peer]) => peer === to) + 1] ?? []
+    if (successor === undefined) return
+    successor.measured.delete(from)
+    successor.remeasured = from
   }
 
   /**
    * The age beyond which a hop from `sender` shows that this receiver would be faster. A healthy receiver with a full window can exceed
-   * {@link fasterFactor} too, so one that was demoted itself must beat a whole window. Otherwise they would overtake each other for ever.
+   * {@link fasterFactor} too, so one that was demoted itself must beat a whole window, unless it has measured beside that window.
+   * Otherwise they would overtake each other for ever.
    */
-  #limitMsBy({ tookMs, measured, wasDemoted }: Receiver, sender: PeerId): number {
+  #limitMsBy({ tookMs, measured, remeasured, wasDemoted }: Receiver, sender: PeerId): number {
     const ownMs = measured.has(sender) ? tookMs.get(sender) : undefined
-    return (wasDemoted ? this.#windowFactor : fasterFactor) * (ownMs ?? Number.POSITIVE_INFINITY)
+    return (wasDemoted && remeasured !== sender ? this.#windowFactor : fasterFactor) * (ownMs ?? Number.POSITIVE_INFINITY)
   }
 
   /** The hops of a full window take at most this many times as long as a single one. */
@@ -208,14 +228,15 @@ export class Schedule {
 
   /**
    * The nearest holder before the receiver in the order, or else the latest. An earlier one may be busy for good with its own successor.
-   * Late links are left out, and the receiver's region is preferred. `undefined` while the link is full.
+   * Late links are left out. The receiver's region is preferred, unless it was demoted: the last member there may send to the next region.
+   * `undefined` while the link is full.
    */
   #senderOf(batch: Batch, { to, receiver, predecessors, lateSinceMs }: Turn): PeerId | undefined {
     const hopsFrom = (peer: PeerId) => [...receiver.hops].filter(({ from }) => from === peer)
     const able = batch.isOnlyFromSource ? [this.#source] : batch.holders.filter(peer => !receiver.failedSenders.has(peer))
     const prompt = able.filter(peer => hopsFrom(peer).every(({ startMs }) => startMs > lateSinceMs))
     const ranked = [...predecessors.filter(peer => prompt.includes(peer)), ...prompt]
-    const sender = ranked.find(peer => this.#regionOf(peer) === this.#regionOf(to)) ?? ranked[0]
+    const sender = ranked.find(peer => receiver.wasDemoted || this.#regionOf(peer) === this.#regionOf(to)) ?? ranked[0]
     return sender !== undefined && hopsFrom(sender).length < this.window ? sender : undefined
   }
 }

@@ -4,20 +4,22 @@ import { type Hop, Schedule } from '../../../cluster/pipeline/schedule.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 
-const batches = 120
-
 interface Network {
+  readonly batches?: number
   /** For each member, the time that its link takes for one batch. The first is the source. */
   readonly batchMs: readonly number[]
   readonly regions?: readonly string[]
   /** From this time on, the link of member 1 carries nothing, which is reported 4 s later. */
   readonly frozenAtMs?: number
-  /** The link of member 1 carries nothing for 1.5 s from this time. */
-  readonly pausedAtMs?: number
+  /** Takes the place of a member's `batchMs` while it returns a time. */
+  readonly changedMs?: (member: number, nowMs: number) => number | undefined
 }
 
+/** For `changedMs`: the link carries nothing for 1.5 s. */
+const pause = (atMs: number, nowMs: number) => (nowMs >= atMs && nowMs < atMs + 1_500 ? Number.POSITIVE_INFINITY : undefined)
+
 /** Hops share the links at both of their ends equally. Results are in multiples of one transfer by the source. */
-function simulate({ batchMs, regions, frozenAtMs = Number.POSITIVE_INFINITY, pausedAtMs }: Network) {
+function simulate({ batches = 120, batchMs, regions, frozenAtMs = Number.POSITIVE_INFINITY, changedMs }: Network) {
   const members = batchMs.map((ms, number) => ({ id: String(number) as PeerId, ms, sent: 0, time: Number.POSITIVE_INFINITY }))
   const memberOf = (id: string) => members[Number(id)] ?? assert.fail()
   const regionOf = (id: string) => regions?.[Number(id)]
@@ -31,8 +33,7 @@ function simulate({ batchMs, regions, frozenAtMs = Number.POSITIVE_INFINITY, pau
   /** Who gets each batch from the source. */
   const firsts: PeerId[] = []
   for (let nowMs = 0; nowMs < 1.5 * transferMs; nowMs += stepMs) {
-    if (pausedAtMs !== undefined && nowMs >= pausedAtMs)
-      memberOf('1').ms = nowMs < pausedAtMs + 1_500 ? Number.POSITIVE_INFINITY : memberOf('0').ms
+    for (const [number, ms] of batchMs.entries()) memberOf(String(number)).ms = changedMs?.(number, nowMs) ?? ms
     if (nowMs >= frozenAtMs) memberOf('1').ms = Number.POSITIVE_INFINITY
     if (nowMs >= frozenAtMs + 4_000) {
       schedule.leave(memberOf('1').id)
@@ -55,6 +56,7 @@ function simulate({ batchMs, regions, frozenAtMs = Number.POSITIVE_INFINITY, pau
       if (regionOf(hop.from) !== regionOf(hop.to)) betweenRegions += 1 / batches
     }
     for (const member of members) if (schedule.hasReceived(member.id, batches)) member.time = Math.min(member.time, nowMs / transferMs)
+    if (members.slice(1).every(({ time }) => Number.isFinite(time))) break
   }
   return { times: members.slice(1).map(({ time }) => time), sent: members.map(({ sent }) => sent), betweenRegions, firsts }
 }
@@ -79,14 +81,33 @@ test('a slow member does not set the pace, wherever it has joined', () => {
     }
 })
 
+test('a member that slows down later does not set the pace', () => {
+  const changedMs = (member: number, nowMs: number) => (member === 1 && nowMs >= 10_000 ? 520 : undefined)
+  assertAtMost(simulate({ batchMs: [260, 260, 260], changedMs }).times.slice(1), 1.2)
+})
+
+test('a member that slows down after all were demoted once gives up the first place, in any region', () => {
+  const changedMs = (member: number, nowMs: number) => {
+    if (nowMs >= 45_000) return member === 1 ? 520 : undefined
+    const isCongested = member === 1 ? nowMs >= 3_000 && nowMs < 8_000 : member === 2 && nowMs >= 15_000 && nowMs < 27_000
+    return isCongested ? 5_000 : undefined
+  }
+  for (const regions of [[], ['east', 'east', 'west']]) {
+    const { firsts } = simulate({ batches: 240, batchMs: [260, 260, 260], regions, changedMs })
+    // The first place goes to member 2, back to member 1, and to member 2 again.
+    assert.match(firsts.join(''), /2{8}.*1{20}.*2{20}/)
+  }
+})
+
 test('the others go around a member that stands still', () => {
   assertAtMost(simulate({ batchMs: [170, 170, 170, 170], frozenAtMs: 10_000 }).times.slice(1), 1.35)
 })
 
 test('after one member has paused, the order settles again, and no member waits for a batch that was passed out of order', () => {
   for (const pausedAtMs of [300, 1_000, 2_000, 3_000, 4_100, 5_500]) {
-    const { firsts, times } = simulate({ batchMs: Array(5).fill(260), pausedAtMs })
-    assert.equal(new Set(firsts.slice(batches / 2)).size, 1, firsts.join(''))
+    const changedMs = (member: number, nowMs: number) => (member === 1 ? pause(pausedAtMs, nowMs) : undefined)
+    const { firsts, times } = simulate({ batchMs: Array(5).fill(260), changedMs })
+    assert.equal(new Set(firsts.slice(firsts.length / 2)).size, 1, firsts.join(''))
     assertAtMost(times, 1.25)
   }
 })
@@ -94,6 +115,13 @@ test('after one member has paused, the order settles again, and no member waits 
 test('content enters each region once, and no member sends it twice for that', () => {
   const { betweenRegions, sent, times } = simulate({ batchMs: [170, 170, 170, 170], regions: ['east', 'west', 'east', 'west'] })
   assertAtMost([betweenRegions, ...sent], 1.05)
+  assertAtMost(times, 1.25)
+})
+
+test('a member that has paused makes no member of its region send twice', () => {
+  const changedMs = (member: number, nowMs: number) => (member === 2 ? pause(5_000, nowMs) : undefined)
+  const { sent, times } = simulate({ batchMs: [260, 260, 260, 260], regions: ['east', 'east', 'east', 'west'], changedMs })
+  assertAtMost(sent, 1.05)
   assertAtMost(times, 1.25)
 })
 
