@@ -20,8 +20,8 @@ export interface PipelineSourceParts extends PipelineParts, Omit<UploadFeedParts
   readonly isRecorded: (cid: Cid) => Promise<boolean>
 }
 
-/** Further uploads and pins are copied by Bitswap. */
-const pipelinesMax = 8
+/** Further uploads and pins are copied by Bitswap. The receivers bound the batches in flight, so each pipeline adds only its CIDs. */
+const pipelinesMax = 32
 /** The batches that a walk lists ahead of the receivers. */
 const backlogMax = 32
 /** A walk does not know the sizes of its blocks, and large ones may follow small ones. */
