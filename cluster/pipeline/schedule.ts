@@ -33,7 +33,7 @@ interface Receiver {
   readonly measured: Set<PeerId>
   readonly failedSenders: Set<PeerId>
   readonly slowdown: SlowdownDetector
-  /** The sender that it has been asked to measure again since the last demotion, beside a receiver that has slowed down. */
+  /** The sender that it measures again because the receiver before it has slowed down. Any demotion resets it. */
   remeasured: PeerId | undefined
   wasDemoted: boolean
 }
@@ -191,7 +191,10 @@ export class Schedule {
     }
   }
 
-  /** The next receiver may have measured the sender while its link was full. A new time shows whether it has capacity to spare now. */
+  /**
+   * Called when the receiver of this hop has slowed down. The next receiver measures the same sender again, because its earlier time may
+   * be from when the sender's link was saturated, and would then hide that it is faster now.
+   */
   #remeasure({ from, to }: Hop): void {
     const order = this.#order()
     const [, successor] = order[order.findIndex(([peer]) => peer === to) + 1] ?? []
@@ -202,7 +205,7 @@ export class Schedule {
 
   /**
    * The age beyond which a hop from `sender` shows that this receiver would be faster. A healthy receiver with a full window can exceed
-   * {@link fasterFactor} too, so one that was demoted itself must beat a whole window, unless it has measured beside that window.
+   * {@link fasterFactor} too, so one that was demoted itself must beat a whole window, unless its time is from {@link #remeasure}.
    * Otherwise they would overtake each other for ever.
    */
   #limitMsBy({ tookMs, measured, remeasured, wasDemoted }: Receiver, sender: PeerId): number {
@@ -228,8 +231,8 @@ export class Schedule {
 
   /**
    * The nearest holder before the receiver in the order, or else the latest. An earlier one may be busy for good with its own successor.
-   * Late links are left out. The receiver's region is preferred, unless it was demoted: the last member there may send to the next region.
-   * `undefined` while the link is full.
+   * Late links are left out. A sender in the receiver's region is preferred, except for a demoted receiver: that sender may already serve
+   * the next region, and would send each batch twice. `undefined` while the link is full.
    */
   #senderOf(batch: Batch, { to, receiver, predecessors, lateSinceMs }: Turn): PeerId | undefined {
     const hopsFrom = (peer: PeerId) => [...receiver.hops].filter(({ from }) => from === peer)

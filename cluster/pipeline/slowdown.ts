@@ -9,7 +9,7 @@ export class SlowdownDetector {
   /** The lowest sum since the last slowdown. */
   #usualMs = Number.POSITIVE_INFINITY
 
-  /** @returns whether this hop completes the evidence of a slowdown, which is reported once */
+  /** @returns whether the latest hops were slower than usual. Their time then counts as usual, so each slowdown is reported once */
   add(tookMs: number): boolean {
     this.#sumMs += tookMs
     if (++this.#hops % hopsPerSum !== 0) return false

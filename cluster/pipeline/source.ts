@@ -20,7 +20,10 @@ export interface PipelineSourceParts extends PipelineParts, Omit<UploadFeedParts
   readonly isRecorded: (cid: Cid) => Promise<boolean>
 }
 
-/** Further uploads and pins are copied by Bitswap. The receivers bound the batches in flight, so each pipeline adds only its CIDs. */
+/**
+ * Further uploads and pins are copied by Bitswap. Each pipeline holds its CIDs, its streams and one chunk of its upload. The batches in
+ * flight are bounded by the receivers, for all pipelines together.
+ */
 const pipelinesMax = 32
 /** The batches that a walk lists ahead of the receivers. */
 const backlogMax = 32
