@@ -1,10 +1,11 @@
 /** Finds the peer that runs as a service, for commands that read its configuration. */
 import { existsSync } from 'node:fs'
-import { parseEnv } from 'node:util'
 import { cannotStart } from '../../src/errors.ts'
 import { readIfExists } from '../../src/runtime/files.ts'
 import { environment, type Variables } from '../config/environment.ts'
 import { configFileOf, folderVariable, peerFolder } from '../config/file.ts'
+import { noteLine } from '../output.ts'
+import { parseEnvironmentFile } from './environment-file.ts'
 import { lockOwnerOf } from './lock.ts'
 
 /** Both paths are those of `flotilla.service`. */
@@ -26,8 +27,11 @@ export function writablePeerFolder(): string {
   )
 }
 
+/** The variables that systemd gives to the service. Doubtful lines are named on standard error. */
 export async function variablesIn(file: string): Promise<Variables> {
-  return parseEnv((await readIfExists(file)) ?? '')
+  const { variables, warnings } = parseEnvironmentFile((await readIfExists(file)) ?? '')
+  for (const { line, message } of warnings) noteLine(`${file}, line ${line}: ${message}`)
+  return variables
 }
 
 /** Only root and the user of the service can look into its folder. */
