@@ -9,7 +9,7 @@ export interface Policy {
   readonly allocateBy: readonly string[]
   readonly isTokenRequired: boolean
   readonly admission: 'secret' | 'invitation'
-  readonly pinWait: 'committed' | 'min' | 'all'
+  readonly pinWait: 'committed' | 'min' | 'available' | 'all'
   readonly repinDelayMs: number
   readonly unpinDelayMs: number
   readonly scrubIntervalMs: number

@@ -176,7 +176,7 @@ export interface PinProgress {
   readonly bytes: number | null
   /** Peers that have a complete copy now. */
   readonly pinned: number
-  /** Copies that the requested wait level needs. */
+  /** Copies that are waited for. With {@link hasMajority}, a wait can be `done` with fewer. */
   readonly wanted: number
   readonly done: boolean
   /** A majority has a pin that is on every peer, which is enough. The others are awaited only for a few seconds. */

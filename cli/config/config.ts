@@ -409,9 +409,9 @@ export const rows = {
     ),
     pinWait: row(
       'pin_wait',
-      choice('committed', 'min', 'all'),
+      choice('committed', 'min', 'available', 'all'),
       'min',
-      'When a pin through the IPFS proxy returns: when the change is agreed, when the minimum number of copies is complete, or when all copies are.'
+      'When a pin through the IPFS proxy returns: when the change is agreed, when the minimum number of copies is complete, when every available holder has its copy, or when all have. "available" also applies to deploys, and to "--wait" and the REST API without a level.'
     ),
     keepTrying: row(
       'keep_trying',

@@ -29,8 +29,8 @@ export interface WaitState {
 }
 
 /**
- * Counts the copies of a pin. `all` wants one on every holder, whatever its state. `min` wants the minimum and, if every peer was asked for,
- * the copies of the available members: the others catch up later.
+ * Counts the copies of a pin. `all` wants one on every holder, whatever its state. `available` wants the minimum, and the copies of
+ * the available holders: the others catch up later. `min` wants these too if every peer was asked for, but settles for a majority.
  *
  * @param pin with the factors of the caller's request
  * @param copies may also have those of former holders, which do not count
@@ -49,7 +49,7 @@ export function waitStateOf(pin: Pin, holders: readonly KnownPeer[], copies: Rea
   const awaited = working.filter(peer => statusOf(peer) === 'pinned' || (isAwaited(peer) && !isSilent(peer)))
   const asksForEveryPeer = isEverywhere && (pin.replicationMin < 1 || pin.replicationMax === -1)
   const minimum = Math.max(1, isEverywhere && !asksForEveryPeer ? Math.min(pin.replicationMin, countKubos(holders)) : pin.replicationMin)
-  const beyondMinimum = waitFor === 'all' ? holders : asksForEveryPeer ? awaited : []
+  const beyondMinimum = waitFor === 'all' ? holders : waitFor === 'available' || asksForEveryPeer ? awaited : []
   const wanted = Math.max(minimum, countKubos(beyondMinimum))
   const pinned = countKubos(holders.filter(peer => statusOf(peer) === 'pinned'))
   const done = pinned >= wanted

@@ -139,7 +139,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
       if ((count.isStuck || until === 'all') && (await replaceSickHolders(pin, count))) continue
       if (staysStuck(count.isStuck && !count.awaitsCollection)) throw holdersAreSick(pin, count)
       const { progress } = count
-      if (keepsMajority(progress.hasMajority ?? false)) return yield { ...progress, wanted: progress.pinned, done: true }
+      if (keepsMajority(progress.hasMajority ?? false)) return yield { ...progress, done: true }
       yield progress
       if (progress.done) return
       consumed.resolve()

@@ -1,4 +1,5 @@
 /** Builds the view of the copies on all peers, the calls that serve it, and its readers, including garbage collection. */
+import type { WaitLevel } from '../../src/api/core.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { type MeasureOptions, sizesAtHolders } from '../copies/holder-sizes.ts'
@@ -23,7 +24,7 @@ import type { PeersParts } from './peers.ts'
 export type CopiesParts = ReturnType<typeof buildCopies>
 
 export function buildCopies(
-  { self, clock, network: rpc, pinset, agreed, ipfs, tasks, later, features, monitor, emit, log }: LowerLayers,
+  { self, clock, settings, network: rpc, pinset, agreed, ipfs, tasks, later, features, monitor, emit, log }: LowerLayers,
   { roster, candidates, duties }: PeersParts,
   pins: Pick<Pins, 'setHolders'>
 ) {
@@ -43,6 +44,9 @@ export function buildCopies(
   const failover = new Failover({ ...reader, grace, pins, candidates, lastReport: peer => monitor.of(peer), isLeader, emit, log })
   const takedownOf = (cid: Cid) => features.parts.hooks.denials.takedownOf({ cid, mode: 'recursive' })
   const waitParts = { ...reader, readBarrier, failover, grace, takedownOf }
+  // The other values of this setting apply only to the IPFS proxy, and programs that use the REST API rely on that.
+  const defaultLevel = (): WaitLevel =>
+    (features.parts.hooks.policy().pinWait ?? settings.policy.keys.pinWait.own) === 'available' ? 'available' : 'min'
   const isReceiving = () => later.parts.pipelines.receiver.isBusy
   const collection = new GarbageCollector({
     admission: new GcAdmission({ pinLock: kubo.pinLock, tracker, isReceiving, clock }),
@@ -65,7 +69,7 @@ export function buildCopies(
     recovery,
     failover,
     grace,
-    wait: (cid: Cid, options?: WaitOptions) => waitForCopies(waitParts, cid, options),
+    wait: (cid: Cid, options?: WaitOptions) => waitForCopies(waitParts, cid, { ...options, until: options?.until ?? defaultLevel() }),
     measure: (some: readonly Pin[], options?: MeasureOptions) => sizesAtHolders({ rpc, members: reader.members }, some, options),
     lost: new LostPins({ ...reader, tracker, isLostCopy, members, onChange: () => later.parts.reporter.schedule() }),
     /** Begins to answer calls. */

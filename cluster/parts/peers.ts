@@ -66,7 +66,8 @@ export function buildPeers(
       tokens: () => pinset.tokens.byName.size > 0,
       changes: () => pinset.hasCalls,
       trash: () => pinset.hasTrashMarker || pinset.trashCounts.rows > 0,
-      'minimum-everywhere': () => false
+      'minimum-everywhere': () => false,
+ 'wait-available': () => false
     }
   })
   const duties = new MachineDuties({ consensus, pinset, capabilities, time, emit, requireState })

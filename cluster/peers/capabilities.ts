@@ -11,7 +11,7 @@ import type { Pinset } from '../state/pinset.ts'
 import type { Table } from '../state/table.ts'
 
 /** Add a name only once this version applies all operations of the capability. */
-const coreCapabilities = ['invitations', 'machines', 'tokens', 'changes', 'trash', 'minimum-everywhere'] as const
+const coreCapabilities = ['invitations', 'machines', 'tokens', 'changes', 'trash', 'minimum-everywhere', 'wait-available'] as const
 type CoreCapability = (typeof coreCapabilities)[number]
 
 /** Each agreed table is a capability too, and is reported by its name. */

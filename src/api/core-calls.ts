@@ -1,5 +1,6 @@
 /** The declarations of the calls in `core.ts`. Their codecs are in `json/`. */
 
+import { waitLevels } from './core.ts'
 import { wantedMax } from '../blocks/types.ts'
 import { parseCid, parsePeerId } from '../text/codec.ts'
 import type { CoreApi } from './core.ts'
@@ -96,10 +97,13 @@ export const coreCalls: Declarations<CoreApi> = {
     isEndless: true,
     args: [cid],
     options: {
-      until: {
-        ...param.oneOf('until', ['min', 'all'], doc('`min` waits for the minimum of copies, `all` for every holder', { absent: '`min`' })),
-        fallback: 'min'
-      }
+      until: param.oneOf(
+        'until',
+        waitLevels,
+        doc('`min` waits for the minimum of copies, `available` also for every holder that can take one now, `all` for every holder', {
+          absent: '`available` if `flotilla.pin_wait` says so, otherwise `min`'
+        })
+      )
     },
     yields: pinProgressJson,
     client: { needsPin: true, endsWithDone: true }

@@ -1,5 +1,5 @@
 /** What commands print about a new pin, immediately or after waiting for its copies. */
-import type { WaitLevel } from '../../../src/api/core.ts'
+import { type WaitLevel, waitLevels } from '../../../src/api/core.ts'
 import { pinToJson } from '../../../src/api/json/pins.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError } from '../../../src/errors.ts'
@@ -11,11 +11,15 @@ import { changedCopies, copyLines, fetchingCopies } from './progress.ts'
 /** Time between two lines about a fetch, if there is no terminal. */
 const logMs = 30_000
 
+/** `default` stands for `--wait` without a value, which leaves the level to the peer. */
+type WaitChoice = WaitLevel | 'default'
+
 export const waitOption = {
-  choices: ['min', 'all'] as const,
+  choices: ['default', ...waitLevels] as const,
   // yargs checks the choices afterwards.
-  coerce: (text: string) => (text === 'true' ? 'min' : text) as WaitLevel,
-  describe: 'Wait for the minimum number of copies (--wait), or for all copies (--wait=all)'
+  coerce: (text: string) => (text === 'true' ? 'default' : text) as WaitChoice,
+  describe:
+    'Wait for the minimum number of copies, for every available holder, or for all. --wait alone means min, or available if pin_wait says so'
 }
 
 export function printAgreed(pin: Pin, { json }: { readonly json: boolean }): void {
@@ -34,7 +38,7 @@ export function warnIfNotAllocated({ cid, allocations }: Pin, { userAllocations 
 export async function waitAndPrint(
   client: FlotillaClient,
   pin: Pin,
-  { waitFor, json }: { readonly waitFor: WaitLevel; readonly json: boolean }
+  { waitFor, json }: { readonly waitFor: WaitChoice; readonly json: boolean }
 ): Promise<void> {
   const { pinned } = await waitForCopies(client, pin, { waitFor, isQuiet: json })
   if (json) printJson(pinToJson(pin))
@@ -48,11 +52,11 @@ export async function waitAndPrint(
 export async function waitForCopies(
   client: FlotillaClient,
   { cid }: Pick<Pin, 'cid'>,
-  { waitFor, isQuiet }: { waitFor: WaitLevel; isQuiet: boolean }
+  { waitFor, isQuiet }: { waitFor: WaitChoice; isQuiet: boolean }
 ): Promise<PinProgress> {
   using display = new CopiesDisplay()
   let last: PinProgress | undefined
-  for await (const progress of client.follow(cid, { until: waitFor })) {
+  for await (const progress of client.follow(cid, { until: waitFor === 'default' ? undefined : waitFor })) {
     last = progress
     if (!isQuiet) display.show(progress)
   }

@@ -91,6 +91,9 @@ export class ConfigCalls {
       row[keys.replicationMax.path] === '-1' && row[keys.replicationMin.path] !== '-1'
     if (hasMinimumEverywhere(after) && !hasMinimumEverywhere(before))
       this.#parts.capabilities.require('minimum-everywhere', 'a minimum can be set for pins on every peer')
+    // COMPAT(0.5.0): it ignores this value, and its calls would return with fewer copies than the operator has asked for.
+    if (changes.some(({ path, text }) => path === keys.pinWait.path && text === 'available'))
+      this.#parts.capabilities.require('wait-available', 'pin_wait can be set to available')
     if (changes.some(({ path }) => path === keys.isTokenRequired.path)) this.#parts.guard.checkPolicy(readConfig(after, keys).policy)
     return Object.keys(after).length === 0 ? undefined : after
   }

@@ -512,7 +512,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const { wait, clock } = this.#parts
     const startMs = clock.monotonicMs()
     try {
-      for await (const { done } of wait(cid, { request: versionKey(label, number), isOneEnough: true, signal })) {
+      for await (const { done } of wait(cid, { request: versionKey(label, number), until: 'min', isOneEnough: true, signal })) {
         if (done) return
         if (clock.monotonicMs() - startMs >= copyMs) break
       }

@@ -11,9 +11,9 @@ import type { Call } from './call.ts'
 import type { CommandAnswer } from './command-answer.ts'
 import type { OwnNames } from './own-names.ts'
 
-/** When a pinning call returns: once the pin is agreed, once its minimum of copies exists, or once all holders have it. */
+/** When a pinning call returns: once the pin is agreed, or once it has the copies of a {@link WaitLevel}. */
 export type ProxyWaitLevel = 'committed' | WaitLevel
-export const waitLevels = ['committed', 'min', 'all'] as const satisfies readonly ProxyWaitLevel[]
+export const waitLevels = ['committed', 'min', 'available', 'all'] as const satisfies readonly ProxyWaitLevel[]
 
 /** The context of every command. */
 export interface CallContext {
