@@ -63,6 +63,7 @@ export function serverSettings(config: Config, folder: string): DoorSettings {
       waitFor: flotilla.pinWait,
       keepsTrying: flotilla.keepTrying,
       pinTimeoutMs: ipfshttp.pinTimeoutMs,
+      restHeaderBytes: restapi?.maxHeaderBytes ?? rows.api.restapi.maxHeaderBytes.default,
       profileFile: resolve(folder, 'data', 'kubo-profile.json'),
       isStrict: flotilla.strictPinning,
       sums: flotilla.repositorySums,

@@ -18,6 +18,7 @@ import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
 import { type AccessRule, authorizationOf } from '../../src/secret.ts'
+import { graceBytes } from '../http/api-server.ts'
 import { HostNames } from '../http/host-names.ts'
 import { RefusedSecrets, type SecretMetrics } from '../http/refused-secrets.ts'
 import { drain, listen, type OpenServer, opened } from '../http/server.ts'
@@ -60,6 +61,8 @@ export interface IpfsProxySettings {
   readonly keepsTrying: boolean
   /** How long an archive may wait for a block that it lacks; the setting `ipfs_connector.ipfshttp.pin_timeout`. */
   readonly pinTimeoutMs: number
+  /** Bounds the options of a pin as it does at the REST API; the setting `api.restapi.max_header_bytes`. */
+  readonly restHeaderBytes: number
   /** Where the settings of Kubo are kept for its outages. `undefined` keeps them only in memory. */
   readonly profileFile: string | undefined
   /** Whether `repo/stat`, `stats/repo` and `repo/gc` cover the Kubos of all peers, or only the Kubo behind the proxy. */
@@ -159,8 +162,9 @@ class IpfsProxy implements OpenServer {
     this.#content = content
     this.#names = new OwnNames(content)
     const parts = { api, uploads, log, clock, names: this.#names, tasks: this.#tasks, upstream: this.#upstream }
-    this.#runner = new CommandRunner(parts, { waitFor, keepsTrying, pinTimeoutMs, hasOwnSecrets: this.#secrets.isOn })
-    this.#tokenRunner = new CommandRunner(parts, { waitFor, keepsTrying, pinTimeoutMs, hasOwnSecrets: true })
+    const shared = { waitFor, keepsTrying, pinTimeoutMs, optionBytesMax: settings.restHeaderBytes + graceBytes }
+    this.#runner = new CommandRunner(parts, { ...shared, hasOwnSecrets: this.#secrets.isOn })
+    this.#tokenRunner = new CommandRunner(parts, { ...shared, hasOwnSecrets: true })
     this.#cluster = cluster
     this.#profile = new KuboProfile({ ...parts, gate: this.#runner.gate }, { node: settings.node, file: settings.profileFile })
     this.#failover = new MemberRelay({ cluster, profile: this.#profile, log }, { waitFor })

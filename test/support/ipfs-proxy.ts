@@ -97,6 +97,7 @@ export const proxySettings: Omit<IpfsProxySettings, 'node'> = {
   closeTimeoutMs: 200,
   nodeAuthorization: null,
   keepsTrying: false,
+  restHeaderBytes: 4_096,
   pinTimeoutMs: 120_000,
   profileFile: undefined,
   sums: 'all',

@@ -19,11 +19,17 @@ const refused: readonly (readonly [name: string, hasEffect: (value: string) => b
   ['shard', flagOf, 'leave it out, because content is not split over peers']
 ]
 
-/** @throws ClusterError `invalid` */
-export function clusterOptionsIn(query: string): PinOptions {
+/**
+ * @param bytesMax of these options together. Every peer stores them, and the head of a request to the proxy may have 1 MiB
+ * @throws ClusterError `invalid`
+ */
+export function clusterOptionsIn(query: string, bytesMax: number): PinOptions {
   const values = readQuery(query)
   for (const [name, hasEffect, advice] of refused)
     if (values.get(name)?.some(hasEffect)) throw invalid(`the IPFS proxy does not support ipfs-cluster's option ${name}: ${advice}`)
   const given = [...values].flatMap(([name, [first = '']]) => (isClusterOption(name) ? [[name, first]] : []))
+  const bytes = Buffer.byteLength(given.map(pair => pair.join('=')).join('&'))
+  if (bytes > bytesMax)
+    throw invalid(`the name, metadata and other options of the pin have ${bytes} bytes: shorten them to ${bytesMax}, or use an import`)
   return given.length === 0 ? {} : pinOptionsOf(readOptions(pinOptions(), Object.fromEntries(given)))
 }

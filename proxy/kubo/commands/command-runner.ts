@@ -55,6 +55,7 @@ interface CommandRunnerSettings {
   readonly waitFor: () => ProxyWaitLevel
   readonly keepsTrying: boolean
   readonly pinTimeoutMs: number
+  readonly optionBytesMax: number
   /** Clients authenticate to the proxy, so their secrets are not for Kubo. */
   readonly hasOwnSecrets: boolean
 }
@@ -204,7 +205,7 @@ export class CommandRunner {
     let disk: DiskWatch | undefined
     let pin: PinOptions = {}
     try {
-      if (call.name === 'add') pin = clusterOptionsIn(call.query)
+      if (call.name === 'add') pin = clusterOptionsIn(call.query, this.#settings.optionBytesMax)
       if (!call.flag('only-hash', false)) disk = await this.#parts.uploads.watchDisk('proxy')
       if (caller?.beginUpload) meter = meterOf(await caller.beginUpload(context), call, head)
     } catch (error) {
