@@ -59,11 +59,10 @@ export function withImportOptions(command: string, query: string, settings: Impo
   const hash = text(hashOption) ?? settings.HashFunction ?? 'sha2-256'
   if (command !== 'add') return changedQuery(query, [hashOption], [[hashOption, hash]])
   const version = text('cid-version') ?? settings.CidVersion ?? (hash.toLowerCase() === 'sha2-256' ? 0 : 1)
-  const hasMetadata = ['mode', 'mtime'].some(name => flag(`preserve-${name}`) || Number(text(name) ?? 0) !== 0)
   const options = {
     hash,
     'cid-version': version,
-    'raw-leaves': text('raw-leaves') ?? flag('raw-leaves') ?? settings.UnixFSRawLeaves ?? (Number(version) > 0 && !hasMetadata),
+    'raw-leaves': text('raw-leaves') ?? flag('raw-leaves') ?? settings.UnixFSRawLeaves ?? (Number(version) > 0 && !storesMetadata(values)),
     chunker: text('chunker') ?? text('s') ?? settings.UnixFSChunker ?? 'size-262144',
     trickle: text('trickle') ?? text('t') ?? flag('trickle') ?? flag('t') ?? settings.UnixFSDAGLayout === 'trickle',
     'max-file-links': text('max-file-links') ?? settings.UnixFSFileMaxLinks ?? 174,
@@ -85,7 +84,13 @@ export async function readLeafFormat(kubo: Pick<Upstream, 'json'>, query: string
   const isUsualSize = chunkBytes >= 16 << 10 && chunkBytes <= 2 << 20
   if (!isUsualSize || text('hash')?.toLowerCase() !== 'sha2-256' || flagOf(text('nocopy'))) return undefined
   if (flagOf(text('raw-leaves'))) return { chunkBytes, kind: 'raw' }
-  return { chunkBytes, kind: flagOf(text('trickle')) ? 'trickle' : 'balanced' }
+  if (flagOf(text('trickle'))) return { chunkBytes, kind: 'trickle' }
+  return { chunkBytes, kind: 'balanced', ...(storesMetadata(options) && { hasMetadata: true }) }
+}
+
+/** Whether an `add` stores the mode or the time of its files. */
+function storesMetadata(options: ReturnType<typeof readQuery>): boolean {
+  return ['mode', 'mtime'].some(name => flagOf(options.get(`preserve-${name}`)?.[0]) || Number(options.get(name)?.[0] ?? 0) !== 0)
 }
 
 export function layoutOf(settings: ImportSettings): Layout {

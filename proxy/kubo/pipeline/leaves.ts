@@ -8,6 +8,8 @@ export interface LeafFormat {
   readonly chunkBytes: number
   /** `raw` leaves are the bare chunks. The others are UnixFS nodes, whose type depends on the layout. */
   readonly kind: 'raw' | 'balanced' | 'trickle'
+  /** The root of each file has its mode or time. A file of one chunk is its own root, so that block is not predicted. */
+  readonly hasMetadata?: boolean
 }
 
 const dagPbCodec = 0x70
@@ -20,6 +22,8 @@ export class LeafCutter {
   readonly #onLeaf: (leaf: Block) => void
   readonly #buffer: Buffer
   #length = 0
+  /** Whether the buffer holds all of its file so far, and would get the metadata if the file ended here. */
+  #mayBeRoot = false
 
   /** @param onLeaf gets bytes that are valid only during the call */
   constructor(format: LeafFormat, onLeaf: (leaf: Block) => void) {
@@ -30,18 +34,20 @@ export class LeafCutter {
 
   /** @param offset of the bytes in their file. A chunk whose beginning was not read is left out */
   read(bytes: Buffer, offset: number): void {
-    const { chunkBytes } = this.#format
+    const { chunkBytes, hasMetadata = false } = this.#format
+    this.#mayBeRoot = hasMetadata && offset + bytes.length <= chunkBytes
     const missed = (offset - this.#length) % chunkBytes
     for (let at = missed === 0 ? 0 : chunkBytes - missed; at < bytes.length; ) {
       const copied = bytes.copy(this.#buffer, marginBytes + this.#length, at, at + chunkBytes - this.#length)
       at += copied
       this.#length += copied
-      if (this.#length === chunkBytes) this.endChunk()
+      if (this.#length === chunkBytes && !this.#mayBeRoot) this.endChunk()
     }
   }
 
   /** Call it at the end of each file. */
   endChunk(): void {
+    if (this.#mayBeRoot) this.#length = 0
     if (this.#length === 0) return
     const { kind } = this.#format
     const bytes = kind === 'raw' ? this.#buffer.subarray(marginBytes, marginBytes + this.#length) : this.#wrap(unixFsTypes[kind])
