@@ -17,6 +17,7 @@
  * | `p/generation` | number of the last reconciliation with Kubo | tracker/records.ts |
  * | `p/partial` | the work that has gone into unfinished copies | tracker/partial-copies.ts |
  * | `p/scrub` | progress of the scrub; `p/inspection` is that of 0.3.0, which hashed nothing | tracker/scrub-passes.ts |
+ * | `p/updated/` cid bytes | the same bytes: a new version whose shared blocks were not read yet | tracker/scrub-after-update.ts |
  * | `p/failure/` kind | why this peer's Kubo fails to store pins; empty if it does not | tracker/kubo-failures.ts |
  * | `p/checkpoint` | which pins have never been complete | copies/arrivals.ts |
  * | `p/lists` | roots of published lists that this peer's Kubo has for the cluster | features/followers/format/list-pinner.ts |

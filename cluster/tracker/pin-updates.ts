@@ -12,6 +12,7 @@ import type { PinNames } from '../kubo/pin-names.ts'
 import { abortGraceMs } from './pin-batches.ts'
 import type { FetchOptions } from './pipelined-fetch.ts'
 import type { Records } from './records.ts'
+import type { UpdateCheck } from './scrub-after-update.ts'
 import type { Wanted } from './tracker-api.ts'
 
 export interface PinUpdatesParts {
@@ -20,6 +21,7 @@ export interface PinUpdatesParts {
   readonly names: Pick<PinNames, 'nameOf'>
   /** See `Scrubber.isUnchecked`. */
   readonly isUnchecked: (cid: Cid) => boolean
+  readonly updateCheck: Pick<UpdateCheck, 'request'>
   readonly clock: Clock
   readonly log: Log
 }
@@ -34,10 +36,10 @@ export class PinUpdates {
     this.#parts = parts
   }
 
-  /** The intact copy from which `pin` can be made, with its name in Kubo, which the new pin inherits. */
+  /** The copy without known damage from which `pin` can be made, with its name in Kubo, which the new pin inherits. */
   async predecessorOf({ pinUpdate: cid, mode }: Wanted, { signal }: Abortable): Promise<Pick<NamedPin, 'cid' | 'name'> | undefined> {
     const { kubo, names } = this.#parts
-    if (!cid || isRaw(cid) || mode !== 'recursive' || !(await this.#isIntact(cid))) return undefined
+    if (!cid || isRaw(cid) || mode !== 'recursive' || !(await this.#seemsIntact(cid))) return undefined
     // Only files and folders state a size.
     const size = await kubo.sizeOf(cid, { isOffline: true, signal }).catch(() => Number.POSITIVE_INFINITY)
     const name = size < predecessorBytesMin ? null : await names.nameOf({ cid, mode }, { signal })
@@ -49,13 +51,14 @@ export class PinUpdates {
    * @throws ClusterError if Kubo is gone or a block does not arrive. `pin/add` would read the whole content, and then fail too
    */
   async make(from: Cid, pin: NamedPin, options: FetchOptions): Promise<boolean> {
-    const { kubo, clock, log } = this.#parts
+    const { kubo, updateCheck, clock, log } = this.#parts
     const { signal } = options
     const startMs = clock.monotonicMs()
     let isFetched = false
     try {
       isFetched = await kubo.differences.fetch(from, pin.cid, options)
-      if (!isFetched || !(await this.#isIntact(from))) return false
+      if (!isFetched || !(await this.#seemsIntact(from))) return false
+      await updateCheck.request(pin.cid)
       await kubo.update(from, pin, { readMs: 2 * (clock.monotonicMs() - startMs), signal })
       return true
     } catch (error) {
@@ -69,7 +72,7 @@ export class PinUpdates {
     return kubo.hasPin(pin, { signal })
   }
 
-  async #isIntact(cid: Cid): Promise<boolean> {
+  async #seemsIntact(cid: Cid): Promise<boolean> {
     const record = await this.#parts.records.get(cid)
     return record?.isPinned === true && !record.isDamaged && record.mode === 'recursive' && !this.#parts.isUnchecked(cid)
   }

@@ -2,8 +2,12 @@
  * Finds damaged copies by hashing all their blocks, and records the damage. That Kubo lists a pin proves nothing: a disk may have lost or
  * changed blocks, and a file that was added with `--nocopy` may have been moved.
  *
- * All copies are checked in passes (`scrub-passes.ts`), and a few after a start (`scrub-after-start.ts`). A single copy is also checked on
- * request, and before another peer removes its own. Such a check reads every block, whatever a pass has found.
+ * All copies are checked in passes (`scrub-passes.ts`), a few after a start (`scrub-after-start.ts`), and each new version soon after it
+ * was made (`scrub-after-update.ts`). A single copy is also checked on request, and verified before another peer removes its own. Such a
+ * check reads every block, whatever a pass has found.
+ *
+ * A verification counts only for the version of the pin at which its read began. Each move changes the version, so the evidence for one
+ * removal never justifies the next.
  */
 import { isFault, messageOf } from '../../src/errors.ts'
 import { type Abortable, AbortScope, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
@@ -18,6 +22,7 @@ import type { KuboPin } from '../kubo/kubo-pin.ts'
 import type { ReconcilerParts } from './reconciler.ts'
 import type { CopyRecord } from './records.ts'
 import { StartCheck } from './scrub-after-start.ts'
+import { UpdateCheck } from './scrub-after-update.ts'
 import { restMsAfter, type ScrubOptions, ScrubPasses, type ScrubPassesParts } from './scrub-passes.ts'
 
 export interface ScrubberParts
@@ -26,11 +31,13 @@ export interface ScrubberParts
   readonly kubo: Pick<Kubo, 'sizeOf'> & { readonly checker: Pick<CopyChecker, 'verdicts'> }
   /** Called once the record of `cid` says that the copy is damaged. */
   readonly onDamaged: (cid: Cid, damage: string) => Promise<void>
-  readonly tasks: Pick<Tasks, 'runToEnd'>
+  readonly tasks: Pick<Tasks, 'run' | 'runToEnd'>
   readonly log: Log
 }
 
 interface Verification {
+  readonly version: number
+  readonly superseded: AbortController
   readonly startMs: number
   readonly isWhole: Promise<boolean>
   /** A caller has stopped waiting for the result. */
@@ -39,6 +46,7 @@ interface Verification {
 
 /** Until when the success of a late verification counts, on the monotonic clock. */
 interface LateSuccess {
+  readonly version: number
   readonly untilMs: number
   /** Applies instead while `StartCheck.starts` is as before the read, because Kubo may come back without blocks. */
   readonly extendedUntilMs: number
@@ -65,6 +73,7 @@ const large = { bytes: 64 << 20, max: verificationsMax / 2, validityFactor: 100,
 
 export class Scrubber {
   readonly startCheck: StartCheck
+  readonly updateCheck: UpdateCheck
   readonly #parts: ScrubberParts
   readonly #validityMs: number
   readonly #passes: ScrubPasses
@@ -88,6 +97,7 @@ export class Scrubber {
       this.#hasOverflowed = false
     }
     this.#passes = new ScrubPasses({ ...parts, onStart, scrub: (open, options) => this.#scrub(open, options) })
+    this.updateCheck = new UpdateCheck({ ...parts, scrub: (open, options) => this.#scrub(open, options) })
     this.startCheck = new StartCheck({
       ...parts,
       requestPass: () => this.requestPass(),
@@ -149,11 +159,16 @@ export class Scrubber {
    * answer. The read then goes on, and its result is cached for the next request.
    */
   async verify(pin: KuboPin, { signal }: Abortable = {}): Promise<boolean> {
-    const { clock } = this.#parts
+    const { clock, wantedPin } = this.#parts
     const id = `${pin.mode} ${pin.cid}`
-    if (this.#isVerified(id)) return true
+    const version = (await wantedPin(pin.cid))?.version ?? 0
+    if (this.#isVerified(id, version)) return true
     if (!this.#verifications.has(id) && this.#verifications.size >= verificationsMax) return false
-    const verification = this.#verifications.get(id) ?? this.#startVerification(id, pin)
+    let verification = this.#verifications.get(id)
+    if (verification?.version !== version) {
+      verification?.superseded.abort(new Error('the pin has changed'))
+      verification = this.#startVerification(id, pin, version)
+    }
     using waiting = new AbortScope([signal])
     try {
       const timeout = clock.sleep(Math.max(0, verification.startMs + verificationWaitMs - clock.monotonicMs()), waiting)
@@ -304,10 +319,15 @@ export class Scrubber {
     else this.#hasOverflowed = true
   }
 
-  #isVerified(id: string): boolean {
+  #isVerified(id: string, version: number): boolean {
     const success = this.#lateSuccesses.get(id)
-    if (success === undefined) return false
+    if (success?.version !== version) return false
     return this.#parts.clock.monotonicMs() < (success.starts === this.startCheck.starts ? success.extendedUntilMs : success.untilMs)
+  }
+
+  /** Unlike {@link check}, it joins no running read, which may have begun before the pin changed. */
+  async #checkAnew(cid: Cid, options: Abortable): Promise<PinMode | null> {
+    return this.#parts.isOwned(cid) ? null : this.#check(cid, options)
   }
 
   async #checkLarge(cid: Cid, options: Abortable): Promise<{ readonly mode: PinMode | null; readonly readMs: number }> {
@@ -317,23 +337,27 @@ export class Scrubber {
     try {
       using _turn = await this.#disk.lock('large', options)
       const startMs = clock.monotonicMs()
-      return { mode: await this.check(cid, options), readMs: clock.monotonicMs() - startMs }
+      return { mode: await this.#checkAnew(cid, options), readMs: clock.monotonicMs() - startMs }
     } finally {
       this.#largeVerifications--
     }
   }
 
-  #startVerification(id: string, { cid, mode }: KuboPin): Verification {
+  #startVerification(id: string, { cid, mode }: KuboPin, version: number): Verification {
     const { kubo, tasks, clock, onUnreachable } = this.#parts
     let readMode: PinMode | null = null
     let largeReadMs = 0
-    const ended = tasks.runToEnd('verification', async signal => {
+    const superseded = new AbortController()
+    const ended = tasks.runToEnd('verification', async stop => {
+      using limit = new AbortScope([stop, superseded.signal])
+      const { signal } = limit
       try {
         // Only files and folders state a size.
         const size = mode === 'direct' ? 0 : await kubo.sizeOf(cid, { isOffline: true, signal }).catch(() => 0)
-        if (size <= large.bytes) readMode = await this.check(cid, { signal })
+        if (size <= large.bytes) readMode = await this.#checkAnew(cid, { signal })
         else ({ mode: readMode, readMs: largeReadMs } = await this.#checkLarge(cid, { signal }))
       } catch (error) {
+        if (superseded.signal.aborted) return
         if (!isFault(error, 'kubo_unreachable')) throw error
         onUnreachable(error.message)
       }
@@ -341,15 +365,16 @@ export class Scrubber {
     const startMs = clock.monotonicMs()
     const { starts } = this.startCheck
     const finish = () => {
+      if (superseded.signal.aborted) return false
       this.#verifications.delete(id)
       const isWhole = readMode === 'recursive' || readMode === mode
       const nowMs = clock.monotonicMs()
       const untilMs = nowMs + this.#validityMs + validityFactor * (nowMs - startMs)
       const extendedUntilMs = untilMs + Math.min(large.validityMsMax, large.validityFactor * largeReadMs)
-      if (isWhole && verification.isLate) this.#lateSuccesses.set(id, { untilMs, extendedUntilMs, starts })
+      if (isWhole && verification.isLate) this.#lateSuccesses.set(id, { version, untilMs, extendedUntilMs, starts })
       return isWhole
     }
-    const verification: Verification = { startMs, isLate: false, isWhole: ended.then(finish) }
+    const verification: Verification = { version, superseded, startMs, isLate: false, isWhole: ended.then(finish) }
     this.#verifications.set(id, verification)
     return verification
   }

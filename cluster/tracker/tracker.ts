@@ -209,7 +209,7 @@ export class KuboTracker implements Tracker {
         ...parts,
         onBatchBytes,
         partial,
-        updates: new PinUpdates({ ...parts, records, names, isUnchecked: cid => this.isUnchecked(cid) }),
+        updates: new PinUpdates({ ...parts, records, names, updateCheck: this.#scrubber.updateCheck, isUnchecked: cid => this.isUnchecked(cid) }),
         records,
         repairer,
         prefetcher,
@@ -315,6 +315,7 @@ export class KuboTracker implements Tracker {
       this.#failures.worker,
       this.#scrubber.worker,
       this.#scrubber.startCheck.worker,
+      this.#scrubber.updateCheck.worker,
       this.#scrubber.retryWorker
     )
   }
