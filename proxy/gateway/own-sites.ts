@@ -5,6 +5,7 @@ import type { OwnName, SiteVersion } from '../../src/api/gateway-hosts.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { headersFor } from '../../src/sites/headers-file.ts'
 import { type AssetKind, assetKindOf } from './asset-names.ts'
+import { hasCompressedName } from './content-encoding.ts'
 import type { ContentReader, Question } from './content-reader.ts'
 import { wantsFile } from './format.ts'
 import { type Found, noSuchFile, PageLookup } from './page-lookup.ts'
@@ -55,7 +56,7 @@ export class OwnSites {
     const isForFile = target.format === 'web' || wantsFile(target.kuboQuery, headers)
     const asset = isForFile ? assetKindOf(target.path) : 'other'
     const hashed = asset === 'hashed' ? await this.#hashedFile(name, visit) : undefined
-    if (hashed !== undefined) return hashed
+    if (hashed !== undefined) return this.#checkEncoding(hashed, visit)
     const choice = await chooseVersion(name, { target, headers, signal: question.signal }, this.#parts)
     const site = await this.#siteOf(choice.version, visit)
     const hasFiles = isForFile && unixfsCid.test(site.cid)
@@ -64,7 +65,22 @@ export class OwnSites {
     const result = await (hasFiles ? this.#lookup(site, rules, choice, visit).page({ acceptsHtml }) : this.#asIs(site, visit))
     const isCurrent = choice.version === name.current && (result.kind === 'redirect' || result.site === site)
     const cookie = result.kind === 'found' ? cookieFor(choice, headers, result.answer.headers['content-type']) : undefined
-    return { result, policy: policyOf(result, { target, rules, asset, isCurrent, cookie }) }
+    return this.#checkEncoding({ result, policy: policyOf(result, { target, rules, asset, isCurrent, cookie }) }, visit)
+  }
+
+  /** Takes the site's `Content-Encoding` from a file that is not stored in it. */
+  async #checkEncoding(outcome: Outcome, { target, question }: Visit): Promise<Outcome> {
+    const { result, policy } = outcome
+    const [encoding] = policy.site?.headers.get('content-encoding') ?? []
+    if (encoding === undefined || result.kind !== 'found' || !policy.site?.describesBody || hasCompressedName(target.path)) return outcome
+    try {
+      if (await this.#parts.files.hasEncoding({ ...question, site: result.site, path: result.path }, encoding)) return outcome
+    } catch (error) {
+      result.answer.destroy()
+      throw error
+    }
+    const headers = new Map(policy.site.headers).set('content-encoding', [])
+    return { result, policy: { ...policy, site: { ...policy.site, headers } } }
   }
 
   /** Without regard to the cookie. If no version has the file, this peer may be behind, which only the cookie tells. */
@@ -81,7 +97,7 @@ export class OwnSites {
   async #asIs(site: Site, { question }: Visit): Promise<Found> {
     if (isHeadersFile(question.path)) throw noSuchFile()
     const answer = await this.#parts.reader.askChecked({ ...question, site })
-    if (answer.statusCode !== 404) return { kind: 'found', answer, site, role: 'page' }
+    if (answer.statusCode !== 404) return { kind: 'found', answer, site, path: question.path, role: 'page' }
     // Kubo's message would name the whole path.
     answer.destroy()
     throw noSuchFile()

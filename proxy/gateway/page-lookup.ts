@@ -17,6 +17,8 @@ export interface Found {
   readonly kind: 'found'
   readonly answer: Answer
   readonly site: Site
+  /** Where the file is, after rewrites. */
+  readonly path: Path
   /** Of an error page, which Kubo has sent as a plain file. */
   readonly statusCode?: number | undefined
   /** `file`: it has the requested name. `page`: it is meant for this path. `fallback`: it only stands in for something missing. */
@@ -191,7 +193,7 @@ export class PageLookup {
 
   async #get(question: Question, path: Path, role: Found['role']): Promise<Found | NoFile> {
     const answer = await this.#parts.files.get(question, path)
-    return typeof answer === 'string' ? answer : { kind: 'found', answer, site: question.site, role }
+    return typeof answer === 'string' ? answer : { kind: 'found', answer, site: question.site, path, role }
   }
 }
 

@@ -127,7 +127,7 @@ export class Responder {
   /** For CIDs and for the names of others: the path itself, or else what `_redirects` says, if the site has a host of its own. */
   async #bySpecification(target: Target, question: Question): Promise<Found | Redirect> {
     const find = async (asked: Question): Promise<Found> => {
-      return { kind: 'found', answer: await this.#reader.askChecked(asked), site: asked.site, role: 'page' }
+      return { kind: 'found', answer: await this.#reader.askChecked(asked), site: asked.site, path: asked.path, role: 'page' }
     }
     const found = await find(question)
     if (found.answer.statusCode !== 404 || target.format !== 'web' || target.hostKind === 'path') return found

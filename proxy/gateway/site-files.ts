@@ -9,6 +9,7 @@ import { parseRedirects, parseRedirectsStrictly, type RedirectRule } from '../..
 import { ruleFileBytesMax } from '../../src/sites/rule-files.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Answer } from './answer.ts'
+import { isEncoded, sniffedBytes } from './content-encoding.ts'
 import { type ContentReader, type Question, unconditional } from './content-reader.ts'
 import { Refusal } from './refusal.ts'
 import type { Site } from './sites.ts'
@@ -46,12 +47,14 @@ export class SiteFiles {
   readonly #strictRules: Facts<readonly RedirectRule[] | string>
   readonly #folders: Facts<{ readonly roots: readonly Cid[]; readonly isFolder: boolean }>
   readonly #paths: Facts<NoFile>
+  readonly #encodings: Facts<boolean>
 
   constructor(parts: SiteFilesParts) {
     this.#parts = parts
     this.#rules = new Facts(parts.clock, 2 << 20)
     this.#strictRules = new Facts(parts.clock, 512 << 10)
     this.#folders = new Facts(parts.clock, 512 << 10)
+    this.#encodings = new Facts(parts.clock, 1 << 20)
     this.#paths = new Facts(parts.clock, 2 << 20)
   }
 
@@ -77,6 +80,20 @@ export class SiteFiles {
       const leading = redirects.slice(0, redirects.findLastIndex(({ isForced }) => isForced) + 1)
       const value = { redirects, leading, headers: parseHeaders(other.value).rules }
       return { value, bytes: one.bytes + other.bytes, isCertain: one.isCertain && other.isCertain }
+    })
+  }
+
+  /** Whether a file is stored in this `Content-Encoding`. @throws Refusal */
+  hasEncoding(question: Question, encoding: string): Promise<boolean> {
+    const { site, path, signal } = question
+    return this.#encodings.learn(`${encoding} ${keyOf(site)}/${path.segments.join('/')}`, signal, async () => {
+      const headers = { ...unconditional(question.headers), range: `bytes=0-${sniffedBytes - 1}` }
+      const answer = await this.#parts.reader.ask({ ...question, method: 'GET', query: '', headers })
+      const start = await startOf(answer).catch(() => undefined)
+      // An empty file has no range to give.
+      if (start === undefined || (answer.statusCode >= 400 && answer.statusCode !== 416))
+        throw new Refusal(502, 'this file cannot be read at the moment')
+      return { value: isEncoded(start.subarray(0, sniffedBytes), encoding), bytes: 0, isCertain: true }
     })
   }
 

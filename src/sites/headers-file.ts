@@ -53,8 +53,6 @@ const forbiddenValues = new Map<string, readonly [values: RegExp, what: string]>
 /** A list of these is invalid, so the last rule wins. */
 const singleValued =
   /^(content-(type|encoding|disposition)|access-control-allow-origin|strict-transport-security|x-frame-options|expires|cross-origin-(opener|embedder|resource)-policy)$/
-/** Other hosts ignore `Content-Encoding`, so sites also have it for plain files, which no browser could then decode. */
-const compressedName = /\.(gz|gzip|tgz|svgz|br|zst|zstd|unityweb|pbf|mvt)$/i
 
 export function parseHeaders(file: Uint8Array): RuleFile<HeaderRule> {
   const { lines, excess } = ruleLinesOf(file)
@@ -75,8 +73,8 @@ export function parseHeaders(file: Uint8Array): RuleFile<HeaderRule> {
     } else if (edits === undefined) ignore('a header needs a path such as /* on a line above it')
     else {
       const edit = editOf(text, ignore)
-      if (edit?.name === 'content-encoding' && edit.value !== undefined && !compressedName.test(source))
-        ignore('content-encoding is sent only with files that are named like compressed ones, such as *.gz and *.br')
+      if (edit?.name === 'content-encoding' && edit.value !== undefined && source.endsWith('*'))
+        ignore('content-encoding is sent only with those of these files that are stored compressed')
       if (edit !== undefined) edits.push(edit)
     }
   }
@@ -95,7 +93,6 @@ export function headersFor(rules: readonly HeaderRule[], address: Address): Site
     // The lines of one rule are joined, but the lifetimes of two rules would contradict each other.
     for (const { name } of edits) if (name.endsWith('cache-control')) headers.delete(name)
     for (const { name, value: template } of edits) {
-      if (name === 'content-encoding' && !compressedName.test(address.path.segments.at(-1) ?? '')) continue
       const value =
         template === undefined || forbiddenValues.has(name) ? (template ?? '') : expand(template, pattern, address, encodeSegment)
       bytes += bytesOf(name, value ?? '')

@@ -52,11 +52,11 @@ test('a later rule replaces a lifetime and a policy, and the lines of one rule a
   assert.deepEqual(apply(file, '/a/b'), { 'cache-control': ['max-age=9', 'immutable'], 'cross-origin-opener-policy': ['b'] })
 })
 
-test('an encoding labels only compressed files', () => {
+test('the last encoding counts, and one for all files gets a warning', () => {
   const file = '/*\n Content-Encoding: gzip\n/*.br\n Content-Encoding: br'
   assert.deepEqual(
     ['/', '/a.js', '/a.gz', '/a.br'].map(path => apply(file, path)['content-encoding']),
-    [undefined, undefined, ['gzip'], ['br']]
+    [['gzip'], ['gzip'], ['gzip'], ['br']]
   )
   assert.deepEqual(problemsOf(file), ['2 ignored'])
 })
