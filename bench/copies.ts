@@ -103,7 +103,7 @@ const contents = {
     const dags = new Dags()
     const head = dags.chain(scaled(2_000))
     await using kubo = kuboClient(source.address, { timeoutMs: 60_000 })
-    await kubo.batches.write([...dags.below(head)], {})
+    await kubo.batches.write([...dags.below(head)], { purpose: 'restore' })
     await call(source, `pin/add?arg=${head}`)
     return { title: `chain of ${scaled(2_000)} nodes`, roots: [head], blocks: dags.blocks.size }
   }

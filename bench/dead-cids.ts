@@ -5,9 +5,11 @@
  * Environment: KUBO_BIN; PINS of the mixed list (default 2000); DEAD, their share (default 0.1); NAMED=1 gives the pins names, so that Kubo
  * cannot pin several in one call; ROUNDS (default 1); PROGRAM, the `flotilla` of another checkout.
  */
+
 import { randomBytes } from 'node:crypto'
 import { Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { openGate } from '../cluster/kubo/block-gate.ts'
 import { Kubo } from '../cluster/kubo/kubo.ts'
 import { bin } from '../test/support/command.ts'
 import { blockOf } from '../test/support/dags.ts'
@@ -35,10 +37,12 @@ async function secondsWith(dead: number): Promise<number> {
   await using cluster = await LocalCluster.start({ program: process.env.PROGRAM ?? bin })
   await using opened = new AsyncDisposableStack()
   const limits = { requestTimeoutMs: limitMs, pinTimeoutMs: limitMs, unpinTimeoutMs: limitMs }
-  const kubos = cluster.peers.map(({ kubo: api }) => opened.use(new Kubo({ api, authorization: null, checksDisk: true, ...limits })))
+  const kubos = cluster.peers.map(({ kubo: api }) =>
+    opened.use(new Kubo({ api, authorization: null, checksDisk: true, ...limits }, openGate))
+  )
   const blocks = Array.from({ length: goodPins + dead }, () => blockOf(randomBytes(1_024)))
   const good = blocks.slice(dead)
-  await kubos[0]?.batches.write(good, {})
+  await kubos[0]?.batches.write(good, { purpose: 'restore' })
   // The order of random CIDs mixes the dead ones in.
   const cids = blocks.map(({ cid }) => cid).sort()
   const list = cids.map((cid, at) => ({ ...examplePin, cid, name: process.env.NAMED ? `pin ${at}` : '' }))

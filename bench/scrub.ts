@@ -79,7 +79,7 @@ async function filledKubo(name: string, opened: AsyncDisposableStack) {
     dags.blocks.clear()
     stored.blocks += blocks.length
     for (const { bytes } of blocks) stored.bytes += bytes.length
-    await rpc.batches.write(blocks, {})
+    await rpc.batches.write(blocks, { purpose: 'restore' })
   }
   const roots = await fill(dags, flush)
   await flush()

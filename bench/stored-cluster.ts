@@ -214,7 +214,7 @@ async function fillRepository(folder: string, pins: number): Promise<void> {
   for await (const blocks of batches(good.map(blockAt), 1_000)) {
     if (stored % 20_000 === 0) say(pins, `filling a Kubo, ${stored} so far`)
     const cids = blocks.map(({ cid }) => cid)
-    await rpc.batches.write(blocks, {})
+    await rpc.batches.write(blocks, { purpose: 'restore' })
     await rpc.pinTogether(cids, { isQuiet: true })
     stored += blocks.length
   }

@@ -69,6 +69,32 @@ test('each top-level folder imports only those below it, and only their entry po
   assert.deepEqual(wrong, [])
 })
 
+/** Code that has Kubo store something without asking `cluster/admission`, and why it may. */
+const withoutAdmission = {
+  'cluster/kubo/block-batches.ts #putCbor': 'lists of CIDs and probes are no content',
+  'cluster/kubo/pin-lock.ts isCollecting': 'the file is empty',
+  'cluster/kubo/blocks.ts import': 'its callers follow',
+  'cluster/features/followers/publisher/publisher.ts #import': 'a published list is meant to be public',
+  'cluster/features/takedown/local-remainder.ts store': 'it links to blocks that this Kubo has',
+  'cluster/features/takedown/saved-block.ts putBack': 'it undoes a removal'
+}
+
+test('every function of a peer that has Kubo store blocks asks for admission first', () => {
+  const stores = /(\(|path[:= ]+)['`](add\?|block\/put|dag\/(put|import)|files\/write)|\bblocks\.import\(|\.upload\(|await forwardUpload\(/
+  const unasked = modules
+    .filter(({ path }) => /^(cluster|proxy)\//.test(path))
+    .flatMap(({ path, text }) =>
+      text
+        .split(/^(?=(?:export )?(?:async )?function| {2}(?:async )?\*?#?\w+[(<])/m)
+        .filter(body => stores.test(body) && !/\b(gate|uploads)\.admit\(/.test(body))
+        .map(body => `${path} ${/(#?\w+)[(<]/.exec(body)?.[1]}`)
+    )
+  assert.deepEqual(unasked.sort(), Object.keys(withoutAdmission).sort())
+  // The second is the separate Kubo of an IPFS proxy, which the peer only probes.
+  const withOpenGate = modules.filter(({ text }) => /import .*\bopenGate\b/.test(text)).map(({ path }) => path)
+  assert.deepEqual(withOpenGate.sort(), ['cluster/features/followers/volunteer/follower.ts', 'cluster/parts/tracker.ts'])
+})
+
 const impure = /\b(Date|Math\.random|setTimeout|setInterval|setImmediate|queueMicrotask|process|async|await|Promise|performance|console)\b/
 const code = (text: string) => text.replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '').replace(/'[^'\n]*'|`[^`]*`/g, "''")
 

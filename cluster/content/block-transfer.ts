@@ -22,6 +22,7 @@ import { Watchdog } from '../../src/runtime/watchdog.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import { reasons } from '../health/availability.ts'
+import type { GateOptions } from '../kubo/block-gate.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { BlockRequest, KuboBlocks, TransferOptions } from './kubo-blocks.ts'
@@ -124,7 +125,7 @@ export class BlockTransfer {
     yield* refusals
   }
 
-  async write(given: readonly Block[], { peer, ...options }: KuboOfPeer & TransferOptions = {}): Promise<readonly MissingBlock[]> {
+  async write(given: readonly Block[], { peer, ...options }: KuboOfPeer & GateOptions): Promise<readonly MissingBlock[]> {
     using _permit = this.#admit(0)
     const member = this.#member(peer)
     const refusals = given.map(({ cid }) => this.#refusalOf(blockCid(cid)))

@@ -16,23 +16,21 @@ import { Recent } from '../../src/runtime/recent.ts'
 import { unjoined } from '../../src/runtime/unjoined.ts'
 import { Watchdog } from '../../src/runtime/watchdog.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
+import type { SwarmGuard } from '../admission/swarm-guard.ts'
 import type { BlockBatches } from '../kubo/block-batches.ts'
 import type { FaultyBlock } from '../kubo/block-faults.ts'
+import type { GateOptions, Purpose } from '../kubo/block-gate.ts'
 import type { BlockReplacer } from '../kubo/block-replacer.ts'
 import type { Carrier } from '../net/carrier.ts'
 import type { BlockCache } from './block-cache.ts'
-import type { DiskReserve } from './disk-reserve.ts'
 import { SharedStreams } from './shared-streams.ts'
-import type { SwarmGuard } from './swarm-guard.ts'
 
 export interface KuboBlocksParts {
   readonly self: PeerId
-  readonly reserve: Pick<DiskReserve, 'admit'>
   readonly kubo: Pick<BlockBatches, 'readEach' | 'statEach' | 'write'>
   readonly replacer: Pick<BlockReplacer, 'replace' | 'obstacle'>
   readonly cache: Pick<BlockCache, 'get'>
-  readonly isDenied: (cid: Cid) => boolean
-  readonly guard: Pick<SwarmGuard, 'requireSource' | 'requireTarget' | 'requireReader' | 'requireInside'>
+  readonly guard: Pick<SwarmGuard, 'requireSource' | 'requireReader'>
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   readonly tasks: Pick<Tasks, 'run'>
   readonly clock: Pick<Clock, 'every' | 'sleep'>
@@ -50,12 +48,14 @@ export interface BlockRequest {
 }
 
 export interface TransferOptions extends Abortable {
-  /** The blocks go to a client, or come from one. Otherwise this peer's Kubo is at this end, and they must stay in their private swarm. */
+  /** The blocks that are read go to a client. Otherwise they are for this peer's Kubo, and must stay in their private swarm. */
   readonly isForClient?: boolean | undefined
 }
 
 interface AskOptions extends TransferOptions {
   readonly blocks?: readonly Block[]
+  /** Of a write into this peer's Kubo. Only restores write into another, so a member applies their rules to all that it is sent. */
+  readonly purpose?: Purpose
   /** Reads from another member that have the same key share a stream, and fail together. 0.4.0 does not serve that. */
   readonly streamKey?: string
 }
@@ -107,18 +107,16 @@ export class KuboBlocks {
    *   `refused` if blocks would leave their private swarm
    */
   async *ask(peer: PeerId, request: BlockRequest, options: AskOptions): AsyncGenerator<Item> {
-    const { blocks = [], isForClient = false, streamKey: key, signal } = options
+    const { blocks = [], purpose = 'restore', isForClient = false, streamKey: key, signal } = options
     const { self, guard, clock } = this.#parts
-    const isBetweenKubos = peer !== self && !isForClient
-    if (isBetweenKubos && request.action === 'read') await guard.requireSource(peer, { signal })
-    if (isBetweenKubos && request.action === 'write') await guard.requireTarget(peer, { signal })
+    if (peer !== self && !isForClient && request.action === 'read') await guard.requireSource(peer, { signal })
     // The time in which earlier answers arrive is not silence.
     using answer = key === undefined ? undefined : await this.#shared.send(peer, await encoded(request), { key, signal })
     const ms = silenceMs[request.action]
     using limit = new AbortScope([signal])
     using watchdog = new Watchdog(clock, ms, () => limit.abort(new ClusterError({ code: 'timeout' }, `no answer for ${ms / 1_000} s`)))
     try {
-      if (peer === self) yield* watchdog.watch(this.#local(request, blocks, limit.signal))
+      if (peer === self) yield* watchdog.watch(this.#local(request, blocks, { purpose, signal: limit.signal }))
       else yield* watchdog.watch(answer?.read(limit.signal) ?? this.#remote(peer, [request, ...blocks], limit.signal))
     } catch (error) {
       throw limit.signal.aborted ? limit.signal.reason : error
@@ -128,10 +126,10 @@ export class KuboBlocks {
   async *#local(
     { action, cids, ahead, isSizeOnly, usesCache }: BlockRequest,
     blocks: readonly Block[],
-    signal: AbortSignal
+    { purpose, signal }: { readonly purpose: Purpose; readonly signal: AbortSignal }
   ): AsyncGenerator<Item> {
     const { kubo, cache } = this.#parts
-    if (action === 'write') return yield* this.#write(blocks, signal)
+    if (action === 'write') return yield* this.#write(blocks, { purpose, signal })
     if (isSizeOnly) return yield* this.#sizes(cids, signal)
     if (action === 'find') return yield* this.#find(cids, signal)
     const uncached: Cid[] = []
@@ -170,13 +168,12 @@ export class KuboBlocks {
     }
   }
 
-  async *#write(blocks: readonly Block[], signal: AbortSignal): AsyncGenerator<Note> {
-    const { kubo, reserve, replacer, isDenied, guard } = this.#parts
-    await guard.requireInside({ signal })
-    using _space = await reserve.admit(blocks, { signal })
+  async *#write(blocks: readonly Block[], { purpose, signal }: GateOptions): AsyncGenerator<Note> {
+    const { kubo, replacer } = this.#parts
     const { bad = [], fresh = [] } = Object.groupBy(blocks, ({ cid }) => (this.#toReplace.get(cid) ? 'bad' : 'fresh'))
-    if (fresh.length > 0) await kubo.write(fresh, { signal })
-    for (const [cid, reason] of await replacer.replace(bad, { isDenied, signal })) yield { cid, kind: 'damaged', reason }
+    // Even without fresh blocks this applies the rules of the purpose, which are stricter than those of a repair.
+    await kubo.write(fresh, { purpose, signal })
+    for (const [cid, reason] of await replacer.replace(bad, { signal })) yield { cid, kind: 'damaged', reason }
   }
 
   async *#remote(peer: PeerId, sent: readonly (BlockRequest | Block)[], signal: AbortSignal): AsyncGenerator<Item> {
@@ -210,7 +207,7 @@ export class KuboBlocks {
   async *#answer([request, ...blocks]: readonly (BlockRequest | Block)[], from: PeerId, signal: AbortSignal): AsyncGenerator<Item> {
     if (request === undefined || 'bytes' in request) throw invalid('the stream of blocks begins without a request')
     if (request.action === 'read') await this.#parts.guard.requireReader(from, { signal })
-    yield* this.#local(request, blocks as Block[], signal) // only blocks follow a request
+    yield* this.#local(request, blocks as Block[], { purpose: 'restore', signal }) // only blocks follow a request
   }
 }
 

@@ -5,13 +5,13 @@
 import type { Duplex } from 'node:stream'
 import type { ContentApi } from '../../src/api/gateway.ts'
 import type { FailoverApi } from '../../src/api/proxy-failover.ts'
-import { ClusterError, refused } from '../../src/errors.ts'
+import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
+import type { SwarmGuard } from '../admission/swarm-guard.ts'
 import type { Carrier } from '../net/carrier.ts'
 import type { Rpc } from '../net/rpc.ts'
-import type { SwarmGuard } from './swarm-guard.ts'
 
 const service = 'ipfs-proxy'
 /** A read does not wait longer for its holders: any other Kubo fetches the content from them. */
@@ -26,12 +26,14 @@ export interface OtherMember {
   readonly freeBytes: number
 }
 
-export interface ProxyServiceParts extends Pick<FailoverApi, 'isKuboSuspected' | 'checkKubo' | 'readBarrier'>, Pick<ContentApi, 'locate'> {
+export interface ProxyServiceParts
+  extends Pick<FailoverApi, 'isKuboSuspected' | 'checkKubo' | 'isDiskHung' | 'checkDisk' | 'readBarrier'>,
+    Pick<ContentApi, 'locate'> {
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   readonly rpc: Pick<Rpc, 'isConnected' | 'onConnection'>
   /** The other members that are alive. */
   readonly others: () => readonly OtherMember[]
-  readonly guard: Pick<SwarmGuard, 'requireSubstitute' | 'isOutside'>
+  readonly guard: Pick<SwarmGuard, 'requireSubstitute' | 'refusal'>
   readonly clock: Pick<Clock, 'sleep'>
 }
 
@@ -48,6 +50,14 @@ export class ProxyService implements FailoverApi {
 
   checkKubo(): void {
     this.#parts.checkKubo()
+  }
+
+  isDiskHung(): boolean {
+    return this.#parts.isDiskHung()
+  }
+
+  checkDisk(): void {
+    this.#parts.checkDisk()
   }
 
   readBarrier(options: Abortable): Promise<unknown> {
@@ -77,7 +87,7 @@ export class ProxyService implements FailoverApi {
     const { carrier, guard } = this.#parts
     return carrier.serve(service, (stream, { from }) => {
       // Even a read would ask the public network for a private CID, and wait in vain.
-      if (guard.isOutside) throw refused('its Kubo lacks the swarm.key that another member has')
+      if (guard.refusal) throw guard.refusal
       accept(this.#endedWith(from, stream))
     })
   }

@@ -15,7 +15,7 @@ export interface MemberState {
   readonly isKuboBlocked?: boolean | undefined
   /** See `Tracker.kuboPinError`. */
   readonly kuboPinError?: string | undefined
-  /** See `SwarmGuard.isInMinority`. */
+  /** See `SwarmGuard.isOutside`. */
   readonly isInOtherSwarm?: boolean | undefined
   /** It is being removed from the cluster: its pins go to other peers, and it gets no new ones. */
   readonly isLeaving?: boolean

@@ -1,6 +1,6 @@
 /** Finds pairs of members that cannot reach each other. Each member reports which others it reaches only through a relay, or not at all. */
 import type { PeerHealth, PeerId, ProblemCode, Urgency } from '../../src/types.ts'
-import { settingsAtFault } from './kubo-problems.ts'
+import { lacksKeyOf, settingsAtFault } from './kubo-problems.ts'
 import { namedPeersMax, peerNames } from './name-lists.ts'
 import { type DetectedProblem, detected, type ReportOf } from './problem.ts'
 
@@ -36,13 +36,14 @@ export function connectivityProblems(peers: readonly PeerHealth[], reportOf: Rep
 
 /** Kubos without a `swarm.key` beside Kubos with one. The last report of an absent member counts, because its content is still private. */
 function keylessKubos(peers: readonly PeerHealth[], reportOf: ReportOf): DetectedProblem[] {
-  const { public: keyless, private: keyed } = Object.groupBy(peers, ({ id }) => reportOf(id)?.kuboSwarm ?? 'unknown')
-  if (keyless === undefined || keyed === undefined) return []
+  const keyless = peers.filter(one => peers.some(other => lacksKeyOf(one.id, other.id, reportOf)))
+  const keyed = peers.filter(other => keyless.some(one => lacksKeyOf(one.id, other.id, reportOf)))
+  if (keyless.length === 0) return []
   return [
     detected(
       'kubo-lacks-swarm-key',
       { urgency: 'act', peers: keyless.map(({ id }) => id) },
-      `The Kubo of ${peerNames(keyless)} has no swarm.key, so it gets no copies from the private swarm of ${peerNames(keyed)}, and what is uploaded to it is public`,
+      `The Kubo of ${peerNames(keyless)} has no swarm.key, so it gets no copies from the private swarm of ${peerNames(keyed)}, and its peer refuses uploads`,
       'Copy swarm.key into its repository, and restart it',
       'If no private swarm is intended, remove that file from the other Kubos instead'
     )

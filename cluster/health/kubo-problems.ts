@@ -92,7 +92,7 @@ export function unconnectedKubos(answering: Peers, reportOf: ReportOf): Detected
   const named = new Set<string>()
   const swarmsOf = (...peers: PeerId[]) => new Set(peers.map(peer => reportOf(peer)?.kuboSwarm))
   // A missing swarm.key has its own problem too.
-  const lacksKey = (one: PeerId, other: PeerId) => swarmsOf(one, other).isSupersetOf(new Set(['public', 'private']))
+  const lacksKey = (one: PeerId, other: PeerId) => lacksKeyOf(one, other, reportOf) || lacksKeyOf(other, one, reportOf)
   return [...present]
     .map(([id, name]) => ({ id, name, missed: (reportOf(id)?.kubosMissed ?? []).filter(other => other !== id && present.has(other)) }))
     .sort((a, b) => b.missed.length - a.missed.length)
@@ -110,6 +110,13 @@ export function unconnectedKubos(answering: Peers, reportOf: ReportOf): Detected
         ...(mayBePrivate ? ['In a private swarm, check that they have the same swarm.key'] : [])
       )
     })
+}
+
+/** Whether the Kubo of `peer` is outside the private swarm of `other`, by the verdict of `peer`. */
+export function lacksKeyOf(peer: PeerId, other: PeerId, reportOf: ReportOf): boolean {
+  const { keyedMembers, kuboSwarm } = reportOf(peer) ?? {}
+  // COMPAT(0.5.0): such a peer reports only the kind of its Kubo.
+  return keyedMembers?.includes(other) ?? (kuboSwarm === 'public' && reportOf(other)?.kuboSwarm === 'private')
 }
 
 /** Sentences about settings that can keep the Kubos of `peers` from connecting directly. */

@@ -2,7 +2,7 @@
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
-import { type MemberState, unavailabilityOf } from './availability.ts'
+import { type MemberState, reasons, unavailabilityOf } from './availability.ts'
 
 export interface ReadinessProbeParts {
   readonly self: PeerId
@@ -31,11 +31,12 @@ export class ReadinessProbe {
   #isKuboFit(): boolean {
     const { self, members } = this.#parts
     // A cordoned or drained member still takes uploads, and passes them on.
-    const reasons = new Map(members().map(one => [one.id, unavailabilityOf({ ...one, isCordoned: false, isDraining: false })]))
-    const own = reasons.get(self)
+    const obstacles = new Map(members().map(one => [one.id, unavailabilityOf({ ...one, isCordoned: false, isDraining: false })]))
+    const own = obstacles.get(self)
     if (own === undefined) return true
+    if (own.isSick || own === reasons.otherSwarm) return false
     // If all Kubos are full, no other peer is a better choice, and clients must still be able to unpin.
-    return !own.isSick && reasons.values().every(reason => reason !== undefined)
+    return obstacles.values().every(reason => reason !== undefined)
   }
 
   /** A peer that is cut off believes in its leader until a timeout ends, so only an answer of the majority counts. */

@@ -102,8 +102,10 @@ const shape = z.object({
   held: z.object({ copies: z.number(), bytes: z.number(), unsized: z.number() }).optional(),
   /** Whether its Kubo had a `swarm.key` when it last answered. */
   kuboSwarm: swarmKind.optional(),
-  /** See `SwarmGuard.isInMinority`. */
+  /** See `SwarmGuard.isOutside`. */
   isInOtherSwarm: z.boolean().optional(),
+  /** See `SwarmGuard.keyedMembers`. */
+  keyedMembers: z.array(z.string()).optional(),
   /** Members whose Kubos have had no connection to its own Kubo for a while. */
   kubosMissed: z.array(z.custom<PeerId>(id => typeof id === 'string')).optional(),
   /** Members whose Kubos reach its own Kubo only through a tunnel between the peers. */

@@ -3,7 +3,9 @@ import { z } from 'zod'
 import { partsOf } from '../../src/blocks/cids.ts'
 import type { Block } from '../../src/blocks/types.ts'
 import { hashNameOf } from '../../src/blocks/verify.ts'
+import { refused } from '../../src/errors.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
+import type { BlockGate, GateOptions } from './block-gate.ts'
 import type { Transport } from './transport.ts'
 
 const wantlist = z.object({ Keys: z.array(z.object({ '/': z.string() })).nullish() })
@@ -14,8 +16,10 @@ const answerBytesMax = 1 << 20
 
 export class Bitswap {
   readonly #transport: Pick<Transport, 'bytes' | 'json'>
+  readonly #gate: BlockGate
 
-  constructor(transport: Pick<Transport, 'bytes' | 'json'>) {
+  constructor(transport: Pick<Transport, 'bytes' | 'json'>, gate: BlockGate) {
+    this.#gate = gate
     this.#transport = transport
   }
 
@@ -33,8 +37,11 @@ export class Bitswap {
   /**
    * Stores a block, and wakes the commands that wait for it. Those wait for exactly this version and codec, and `dag/import`, which works
    * offline, would not wake them (boxo, `NotifyNewBlocks`).
+   * @throws ClusterError `refused` unless the gate admits it
    */
-  async supply({ cid, bytes }: Block, { signal }: Abortable): Promise<void> {
+  async supply({ cid, bytes }: Block, { purpose, signal }: GateOptions): Promise<void> {
+    using admitted = await this.#gate.admit([{ cid, bytes }], { purpose, signal })
+    if (admitted.blocks.length === 0) throw refused('it was taken down')
     const { codec, hash, digest } = partsOf(cid)
     const format = cid.startsWith('Qm') ? 'format=v0' : `cid-codec=${codec}`
     const path = `block/put?${format}&mhtype=${hashNameOf(hash)}&mhlen=${digest.length}&allow-big-block=true`

@@ -18,6 +18,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { cidBytes, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { blockFaultOf, type FaultyBlock, faultyBlock } from './block-faults.ts'
+import type { BlockGate, GateOptions } from './block-gate.ts'
 import { badResponse, type Transport } from './transport.ts'
 
 /** Calls of `block/get` at a time. So few blocks are not worth a list. */
@@ -41,11 +42,17 @@ interface ReadEachOptions extends ReadOptions {
 
 export class BlockBatches {
   readonly #transport: Pick<Transport, 'bytes' | 'chunks' | 'stream'>
+  readonly #gate: BlockGate
   readonly #mayCrash: (options: Abortable) => Promise<boolean>
 
   /** @param mayCrash whether a panic in `dag/export` would end this Kubo */
-  constructor(transport: Pick<Transport, 'bytes' | 'chunks' | 'stream'>, mayCrash: (options: Abortable) => Promise<boolean>) {
+  constructor(
+    transport: Pick<Transport, 'bytes' | 'chunks' | 'stream'>,
+    gate: BlockGate,
+    mayCrash: (options: Abortable) => Promise<boolean>
+  ) {
     this.#transport = transport
+    this.#gate = gate
     this.#mayCrash = mayCrash
   }
 
@@ -89,21 +96,26 @@ export class BlockBatches {
     for await (const some of batches(cids, getsMax)) yield* await Promise.all(some.map(cid => this.#stat(cid, signal)))
   }
 
-  /** Kubo verifies the blocks. It keeps a damaged block that it has already, and pins nothing. */
-  async write(blocks: readonly Block[], { signal }: Abortable): Promise<void> {
+  /** Stores those of the blocks that the gate admits. Kubo verifies them. It keeps a damaged block that it has already, and pins nothing. */
+  async write(blocks: readonly Block[], { purpose, signal }: GateOptions): Promise<void> {
+    using admitted = await this.#gate.admit(blocks, { purpose, signal })
+    if (admitted.blocks.length === 0) return
     // As raw, because Kubo refuses codecs that it does not know. It stores by the hash alone.
-    const file = [carHeader(), ...blocks.flatMap(({ cid, bytes }) => [sectionHead({ cid: rawCid(cid), bytes }), bytes])]
+    const file = [carHeader(), ...admitted.blocks.flatMap(({ cid, bytes }) => [sectionHead({ cid: rawCid(cid), bytes }), bytes])]
     const path = 'dag/import?pin-roots=false&fast-provide-root=false&allow-big-block=true&silent=true'
     await this.#transport.bytes(path, { file, bytesMax: answerBytesMax, signal })
   }
 
   /**
-   * Has Bitswap ask for all these blocks at once, without their children, and returns when Kubo has them. The caller sets the time limit.
+   * Has Bitswap ask for all admitted blocks at once, without their children, and returns when Kubo has them. The caller sets the time limit.
    * Bitswap tells blocks apart by CID, so one that a running pin wants under another version or codec is sent twice.
    * @throws ClusterError, also if a block is not valid in the codec of its CID
    */
-  async fetch(cids: readonly Cid[], { signal }: Abortable): Promise<void> {
-    const list = await this.#putList(cids, signal)
+  async fetch(cids: readonly Cid[], { purpose, signal }: GateOptions): Promise<void> {
+    const offered = cids.map(cid => ({ cid }))
+    using admitted = await this.#gate.admit(offered, { purpose, signal })
+    const wanted = admitted.blocks.map(({ cid }) => cid)
+    const list = await this.#putList(wanted, signal)
     const answer = await this.#transport.bytes(`refs?arg=${list}`, { bytesMax: answerBytesMax, signal })
     // Kubo reports a failure as one of the lines.
     const [, error] = /"Err":"((?:[^"\\]|\\.)+)"/.exec(Buffer.from(answer).toString()) ?? []

@@ -24,12 +24,7 @@ interface ReplacerKubo {
   version(options: Abortable): Promise<string | null>
 }
 
-interface ReplaceOptions extends Abortable {
-  /** Asked right before each write, because a rule may come while a block waits for its round. */
-  readonly isDenied: (cid: Cid) => boolean
-}
-
-interface Job extends ReplaceOptions {
+interface Job extends Abortable {
   readonly block: Block
   /** Why the block is still bad. `null` once it was read intact. */
   failure: string | null
@@ -76,7 +71,7 @@ export class BlockReplacer {
    * @returns the blocks that are still bad, each with the reason
    * @throws ClusterError if Kubo as a whole fails
    */
-  async replace(blocks: readonly Block[], options: ReplaceOptions): Promise<ReadonlyMap<Cid, string>> {
+  async replace(blocks: readonly Block[], options: Abortable): Promise<ReadonlyMap<Cid, string>> {
     if (blocks.length === 0) return new Map()
     const jobs = blocks.map((block): Job => ({ ...options, block, failure: 'the new bytes do not match its hash either' }))
     const round = (this.#next ??= this.#planRound())
@@ -93,7 +88,7 @@ export class BlockReplacer {
     if (cids.length === 0) return []
     try {
       using limit = new AbortScope([signal], { ms: refetchMs })
-      await this.#kubo.batches.fetch(cids.map(rawCid), limit)
+      await this.#kubo.batches.fetch(cids.map(rawCid), { purpose: 'repair', signal: limit.signal })
     } catch (error) {
       if (signal?.aborted || isFault(error, 'kubo_unreachable')) throw error
     }
@@ -160,7 +155,14 @@ export class BlockReplacer {
       await this.#evictKeys()
       skipped = await filter(skipped, isSkipped)
     }
-    for (const job of skipped) job.failure = obstacle ?? `it is still bad after it was written: check the disk, ${cacheAdvice}`
+    if (skipped.length === 0) return
+    const failure = obstacle ?? (await this.#whyStillBad())
+    for (const job of skipped) job.failure = failure
+  }
+
+  async #whyStillBad(): Promise<string> {
+    if (cacheKeysOf(await this.#kubo.config({})) > 0) return `Kubo overwrites no block that reads keep in its key cache: ${cacheAdvice}`
+    return 'it is still bad after it was written: restart Kubo if its settings have changed, and otherwise check the disk'
   }
 
   async #isStillBad(job: Job): Promise<boolean> {
@@ -170,17 +172,18 @@ export class BlockReplacer {
 
   /** @returns whether Kubo has accepted the block */
   async #put(job: Job): Promise<boolean> {
-    const { block, isDenied, signal } = job
-    if (signal?.aborted || isDenied(block.cid)) {
+    const { block, signal } = job
+    if (signal?.aborted) {
       job.failure = 'it is no longer wanted'
       return false
     }
     try {
-      await this.#kubo.bitswap.supply({ cid: rawCid(block.cid), bytes: block.bytes }, {})
+      await this.#kubo.bitswap.supply({ cid: rawCid(block.cid), bytes: block.bytes }, { purpose: 'repair' })
       return true
     } catch (error) {
-      if (blockFaultOf(error) === undefined) throw error
-      job.failure = `Kubo cannot write it: ${messageOf(error)}`
+      if (isFault(error, 'refused')) job.failure = error.message
+      else if (blockFaultOf(error) !== undefined) job.failure = `Kubo cannot write it: ${messageOf(error)}`
+      else throw error
       return false
     }
   }

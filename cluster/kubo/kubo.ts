@@ -16,6 +16,7 @@ import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, Collected, FetchProgress, IpfsPath, KuboIdentity, Multiaddr, PinMode, RepositorySize } from '../../src/types.ts'
 import { Bitswap } from './bitswap.ts'
 import { BlockBatches } from './block-batches.ts'
+import type { BlockGate } from './block-gate.ts'
 import { BlockReplacer } from './block-replacer.ts'
 import { Blocks } from './blocks.ts'
 import { CopyChecker } from './copy-checker.ts'
@@ -122,12 +123,12 @@ export class Kubo implements AsyncDisposable {
   readonly #pinRequests = { asked: 0, failed: 0 }
   #version: { readonly value: string | null; readonly readMs: number } | undefined
 
-  constructor(settings: KuboSettings) {
+  constructor(settings: KuboSettings, gate: BlockGate) {
     this.#settings = settings
     this.#transport = new Transport(settings)
-    this.bitswap = new Bitswap(this.#transport)
+    this.bitswap = new Bitswap(this.#transport, gate)
     this.blocks = new Blocks(this.#transport)
-    this.batches = new BlockBatches(this.#transport, options => this.#mayCrash(options))
+    this.batches = new BlockBatches(this.#transport, gate, options => this.#mayCrash(options))
     this.localBlocks = new LocalBlocks(this.#transport)
     this.differences = new DagDifferences(this, settings.pinTimeoutMs)
     this.pinLock = new PinLock(this.#transport, () => this.id())
@@ -273,6 +274,11 @@ export class Kubo implements AsyncDisposable {
   /** See {@link PinLock.isBlocked}. */
   isHoldingPins(): Promise<boolean> {
     return this.pinLock.isBlocked()
+  }
+
+  /** See {@link PinLock.isCollecting}. */
+  isCollecting(): Promise<boolean> {
+    return this.pinLock.isCollecting()
   }
 
   /**

@@ -1,7 +1,8 @@
 /** Finds, walks and removes the blocks in Kubo's own store, and reads MFS. Nothing here makes Kubo fetch a block. */
 
+import { randomBytes } from 'node:crypto'
 import { z } from 'zod'
-import { isRaw } from '../../src/blocks/cids.ts'
+import { blockCidOf, isRaw, rawCodec, withCodec } from '../../src/blocks/cids.ts'
 import { isFault } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
@@ -124,6 +125,18 @@ export class LocalBlocks {
     const root = /^pinned: (recursive|direct)/.test(refusal) ? cid : tryCid(/^pinned via (\w+)/.exec(refusal)?.[1] ?? '')
     if (root === undefined) throw new KuboError(200, refusal)
     return root
+  }
+
+  /** Whether the walk of all pins that {@link remove} needs ends in this time. It searches them for a block that does not exist. */
+  async walksPinsWithin(ms: number, { signal }: Abortable): Promise<boolean> {
+    const unknown = blockCidOf(withCodec(rawCodec, Uint8Array.of(0x12, 32, ...randomBytes(32))))
+    try {
+      await this.#transport.json(`pin/ls?arg=${unknown}&type=indirect`, z.unknown(), { ms, signal })
+      return true
+    } catch (error) {
+      if (isFault(error, 'timeout') || isFault(error, 'kubo_error')) return error.message.endsWith('is not pinned')
+      throw error
+    }
   }
 
   /** The first recursive pin whose links Kubo cannot follow. Kubo walks all pins up to that one. */

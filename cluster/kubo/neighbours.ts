@@ -35,7 +35,7 @@ export interface NeighboursParts {
   /** This peer's Kubo. */
   readonly own: () => KuboIdentity
   readonly others: () => readonly MemberKubo[]
-  /** Called when a connection is made or lost, and when this peer's Kubo answers again. */
+  /** Called when a connection is made or lost, when a handshake fails, and when this peer's Kubo answers again. */
   readonly onChange: () => void
 }
 
@@ -51,6 +51,7 @@ interface Neighbour {
   isThroughPeers: boolean
   /** The address of the tunnel, once Kubo was given it. */
   tunnel?: string
+  hasHandshakeFailed?: boolean
   /** Dials since a connection last stayed up for `steadyMs`. */
   dials: number
   /** When the connection was made or lost, or when the member reported a change of its Kubo. */
@@ -128,6 +129,11 @@ export class Neighbours implements AsyncDisposable {
       ({ isConnected, member, changedMs }) => !isConnected && member.kuboError === '' && nowMs - changedMs >= reportAfterMs
     )
     return missed.slice(0, namedMax).map(({ member }) => member.peer)
+  }
+
+  /** Members whose Kubos accepted the last dial, but did not agree on encryption. That is how another `swarm.key` shows. */
+  get failedHandshakes(): PeerId[] {
+    return [...this.#known.values()].filter(({ hasHandshakeFailed }) => hasHandshakeFailed).map(({ member }) => member.peer)
   }
 
   /** Peer ids of the other members' Kubos that were connected to this one at the last check. */
@@ -260,6 +266,7 @@ export class Neighbours implements AsyncDisposable {
       if (!isConnected && this.#dialsSecond(neighbour.id)) neighbour.retryAtMs = Math.max(neighbour.retryAtMs, nowMs + headStartMs)
     }
     neighbour.isConnected = isConnected
+    if (isConnected) neighbour.hasHandshakeFailed = false
     if (!isConnected) neighbour.isProtected = false
     else if (nowMs - neighbour.changedMs >= steadyMs) Object.assign(neighbour, { dials: 0, retryAtMs: 0 })
   }
@@ -286,6 +293,9 @@ export class Neighbours implements AsyncDisposable {
       const connections = await swarm.connectDirectly(id, addresses, options)
       return connections.filter(address => !isRelayed(address)).every(address => address === neighbour.tunnel)
     } catch (error) {
+      // Kubo's errors differ only in their text. A tunnel says nothing, because it accepts a dial even if no Kubo is behind it.
+      neighbour.hasHandshakeFailed = messageOf(error).includes('failed to negotiate security protocol')
+      if (neighbour.hasHandshakeFailed) this.#parts.onChange()
       // The first dial may only have come too early, or the other side is dialling.
       if (dials < directDials || signal.aborted) throw error
       try {

@@ -1,10 +1,14 @@
 /**
  * Kubo's lock between pins and garbage collection. Pins and uploads share it until they end. A collection waits for them, and all later
  * ones wait for the collection, even if its client has left.
+ *
+ * Kubo's set of pins has a mutex of its own, which each pin holds while it syncs the disk (boxo, `dspinner`). A call that needs both cannot
+ * tell a collection from a slow disk, so there is a probe for each.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { emptyCid } from '../../src/blocks/cids.ts'
+import { isFault } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Transport } from './transport.ts'
 
@@ -25,50 +29,91 @@ const loggedCommand = z.object({
 
 /** While the lock is free, Kubo answers the probe within milliseconds. */
 const probeMs = 1_000
+const answerBytesMax = 1 << 16
 const listMs = 10_000
 
-export class PinLock {
-  readonly #transport: Pick<Transport, 'call' | 'jsonIfAllowed'>
-  readonly #heartbeat: () => Promise<unknown>
-  /** The call that waits for the lock. It has no time limit, because an aborted call would stay in Kubo's queue. */
-  #probe: Promise<boolean> | null = null
+type Calls = Pick<Transport, 'call' | 'bytes' | 'jsonIfAllowed'>
+type LoggedCommand = z.infer<typeof loggedCommand>
+type Outcome = 'waits' | 'passed' | 'refused'
 
-  constructor(transport: Pick<Transport, 'call' | 'jsonIfAllowed'>, heartbeat: () => Promise<unknown>) {
+export class PinLock {
+  readonly #transport: Calls
+  readonly #heartbeat: () => Promise<unknown>
+  /** The probes that wait. They have no time limit, because an aborted call would stay in Kubo's queue. */
+  readonly #probes = new Map<string, Promise<Outcome>>()
+
+  constructor(transport: Calls, heartbeat: () => Promise<unknown>) {
     this.#transport = transport
     this.#heartbeat = heartbeat
   }
 
-  /**
-   * Whether Kubo answers, but a collection has the lock or waits for it. Kubo's API does not report every collection, so the lock is probed
-   * by updating a pin to itself, which changes nothing. Never rejects.
-   */
+  /** Whether Kubo answers, but pins have to wait, for either reason. It updates a pin to itself, which changes nothing. Never rejects. */
   async isBlocked(): Promise<boolean> {
-    const probe = (this.#probe ??= this.#transport
-      .call({ path: `pin/update?arg=${emptyCid}&arg=${emptyCid}&fast-provide-root=false` })
-      // Usually Kubo says that there is no such pin.
-      .catch(() => {})
-      .then(() => {
-        this.#probe = null
-        return false
-      }))
-    if (!(await Promise.race([probe, sleep(probeMs, true, { ref: false })]))) return false
-    return this.#heartbeat().then(
-      () => this.#probe === probe,
-      () => false
+    const path = `pin/update?arg=${emptyCid}&arg=${emptyCid}&fast-provide-root=false`
+    return (await this.#probe('both', () => this.#transport.call({ path }))) === 'waits'
+  }
+
+  /**
+   * Whether Kubo answers, but a collection has the lock or waits for it. Kubo's API does not report every collection, so this imports an
+   * empty file, which fails as soon as it has the lock, and writes nothing. Never rejects.
+   */
+  async isCollecting(): Promise<boolean> {
+    const outcome = await this.#probe('lock', () =>
+      this.#transport.bytes('dag/import?pin-roots=true', { file: [], bytesMax: answerBytesMax })
     )
+    return outcome === 'refused' ? this.isBlocked() : outcome === 'waits'
+  }
+
+  /** Returns once a pin can be looked up. A lookup waits for one write of the set of pins, however many are queued. Never rejects. */
+  async probeLookup({ signal }: Abortable): Promise<void> {
+    await this.#transport.call({ path: `pin/ls?arg=${emptyCid}&type=recursive`, signal }).catch(() => {})
+  }
+
+  /** Whether a command may be reading all pins. That keeps their mutex for long, however sound the disk is. */
+  async mayBeListing(options: Abortable): Promise<boolean> {
+    return (await this.#running(options))?.some(readsAllPins) ?? true
   }
 
   /** The commands of all clients that can keep the lock for long. None if Kubo does not reveal them. */
-  async users({ signal }: Abortable): Promise<readonly LockUser[]> {
+  async users(options: Abortable): Promise<readonly LockUser[]> {
+    const running = (await this.#running(options)) ?? []
+    return running.filter(usesLock).map(({ ID, Command, Args }) => ({ id: ID, command: Command, args: Args ?? [] }))
+  }
+
+  async #running({ signal }: Abortable): Promise<readonly LoggedCommand[] | undefined> {
     const logged = await this.#transport.jsonIfAllowed('diag/cmds', z.array(loggedCommand), { ms: listMs, signal })
-    return (logged ?? []).filter(usesLock).map(({ ID, Command, Args }) => ({ id: ID, command: Command, args: Args ?? [] }))
+    return logged?.filter(({ Active }) => Active)
+  }
+
+  async #probe(name: string, call: () => Promise<unknown>): Promise<Outcome> {
+    const probe = this.#probes.get(name) ?? outcomeOf(call()).finally(() => this.#probes.delete(name))
+    this.#probes.set(name, probe)
+    const outcome = await Promise.race([probe, sleep<Outcome>(probeMs, 'waits', { ref: false })])
+    if (outcome !== 'waits') return outcome
+    return this.#heartbeat().then(
+      () => (this.#probes.get(name) === probe ? 'waits' : 'passed'),
+      () => 'passed'
+    )
   }
 }
 
-function usesLock({ Active, Command, Args, Options }: z.infer<typeof loggedCommand>): boolean {
-  if (!Active) return false
-  if (Command === 'add') return Options?.pin !== false && Options?.['only-hash'] !== true
+/** A probe is expected to fail, but only after it has had the lock. */
+function outcomeOf(call: Promise<unknown>): Promise<Outcome> {
+  return call.then(
+    () => 'passed',
+    error => (isFault(error, 'kubo_error') && [403, 404].includes(error.fault.status) ? 'refused' : 'passed')
+  )
+}
+
+/** Every command that changes MFS takes the lock, `files/cp` even before it fetches its source (Kubo, `mfsPinLock`). */
+function usesLock({ Command, Args, Options }: LoggedCommand): boolean {
+  if (Command === 'add') return (Options?.pin !== false || Options['to-files'] !== undefined) && Options?.['only-hash'] !== true
   if (Command === 'dag/import') return Options?.['pin-roots'] !== false
   if (Command === 'pin/update') return Args?.[0] !== emptyCid
-  return Command === 'pin/add' || Command === 'files/write'
+  return Command === 'pin/add' || /^files\/(?!(ls|read|stat)$)/.test(Command)
+}
+
+function readsAllPins({ Command, Args, Options }: LoggedCommand): boolean {
+  if (Command === 'pin/ls') return !Args?.length || (Options?.type !== 'recursive' && Options?.type !== 'direct')
+  return ['pin/verify', 'block/rm', 'repo/gc'].includes(Command)
 }

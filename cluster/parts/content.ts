@@ -2,26 +2,25 @@
 
 import { recycle } from '../../src/runtime/chunks.ts'
 import type { Cid } from '../../src/types.ts'
+import type { SwarmGuard } from '../admission/swarm-guard.ts'
 import { BlockCache } from '../content/block-cache.ts'
 import { BlockTransfer } from '../content/block-transfer.ts'
 import { DamageReports } from '../content/damage-reports.ts'
-import { DiskReserve } from '../content/disk-reserve.ts'
 import { FailedReads } from '../content/failed-reads.ts'
 import { KuboBlocks } from '../content/kubo-blocks.ts'
 import { type OtherMember, ProxyService } from '../content/proxy-service.ts'
-import type { SwarmGuard } from '../content/swarm-guard.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
 import { Repairer } from '../tracker/repairer.ts'
+import type { AdmissionParts } from './admission.ts'
 import type { LowerLayers } from './lower-layers.ts'
 import type { PeersParts } from './peers.ts'
 
 export type ContentParts = ReturnType<typeof buildContent>
 
-export function buildContent(lower: LowerLayers, { roster }: PeersParts, guard: SwarmGuard) {
-  const { self, pinset, network, agreed, ipfs, clock, opened, tasks, features } = lower
-  const reserve = new DiskReserve({ kubo: ipfs.kubo, reserveBytes: () => ipfs.informer.watchSpace()?.reserveBytes ?? 0 })
+export function buildContent(lower: LowerLayers, { roster }: PeersParts, { gate, swarm: guard }: AdmissionParts) {
+  const { self, pinset, network, agreed, ipfs, clock, opened, tasks } = lower
   const { batches, replacer } = ipfs.kubo
-  const isDenied = (cid: Cid) => features.parts.hooks.denials.isDenied(cid)
+  const { isDenied } = gate
   const seemsWhole = async (root: Cid): Promise<boolean> => {
     const record = await ipfs.records.get(root)
     return record?.isPinned === true && !record.isDamaged && record.version > 0
@@ -36,7 +35,7 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts, guard: 
   })
   reports.start()
   const cache = opened.use(new BlockCache(clock))
-  const kubos = new KuboBlocks({ self, cache, kubo: batches, reserve, replacer, isDenied, guard, carrier: network.carrier, tasks, clock })
+  const kubos = new KuboBlocks({ self, cache, kubo: batches, replacer, guard, carrier: network.carrier, tasks, clock })
   opened.use(kubos.start())
   const blocks = new BlockTransfer({
     self,
@@ -52,7 +51,7 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts, guard: 
     readBlocks: (wanted, options) => blocks.read(wanted, { ...options, onlyOthers: true }),
     findBlocks: (cids, options) => blocks.find(cids, options),
     async writeBlocks(written, options) {
-      const refusals = await blocks.write(written, options)
+      const refusals = await blocks.write(written, { ...options, purpose: 'stream' })
       for (const { bytes } of written) {
         blocks.fetchedBytes.stream += bytes.length
         recycle(bytes)
@@ -94,6 +93,8 @@ function buildProxyService(
     guard,
     locate: (cid, options) => features.parts.hooks.locate(cid, options),
     isKuboSuspected: () => (ipfs.proxyKubo?.error ?? ipfs.tracker.kuboError) !== '',
+    isDiskHung: () => ipfs.proxyKubo === undefined && ipfs.tracker.isKuboDiskHung,
+    checkDisk: () => ipfs.tracker.checkDisk(clock.monotonicMs()),
     checkKubo: () => ipfs.tracker.checkKubo(),
     readBarrier: options => agreed.consensus.readBarrier(options),
     clock

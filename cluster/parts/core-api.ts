@@ -152,7 +152,7 @@ export function coreApi(core: Core): CoreApi {
     },
     readBlocks: (wanted, options) => content.blocks.read(wanted, { ...options, isForClient: !options?.isForKubo }),
     findBlocks: (cids, options) => content.blocks.find(cids, options),
-    writeBlocks: (blocks, options) => content.blocks.write(blocks, { ...options, isForClient: true }),
+    writeBlocks: (blocks, options) => content.blocks.write(blocks, { ...options, purpose: 'restore' }),
     secretStatus: options => secrets.status(options),
     replaceSecret: options => audited(secrets.replace(options), 'secret replaced', 'the secret of the cluster was replaced', options),
     endOldSecret: options => audited(secrets.endOld(options), 'old secret ended', 'the old secret of the cluster was ended', options),

@@ -15,6 +15,7 @@ import { Pinset } from '../state/pinset.ts'
 import { Spaces } from '../state/spaces.ts'
 import { StoreCheck } from '../state/store-check.ts'
 import type { Table } from '../state/table.ts'
+import { buildAdmission } from './admission.ts'
 import { buildConsensus } from './consensus.ts'
 import { buildContent } from './content.ts'
 import { buildCopies } from './copies.ts'
@@ -43,7 +44,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
   const knownCluster = await clusterIdOf(store, self, settings.etcd === null ? 'raft' : 'etcd')
   const entrance = await openNetwork(basis, { io, knownCluster, later, onWait })
   const { network } = entrance
-  const kubo = opened.use(new Kubo(settings.kubo))
+  const kubo = opened.use(new Kubo(settings.kubo, { admit: (blocks, options) => later.parts.admission.gate.admit(blocks, options) }))
   const state = await Spaces.open(store)
   const storeCheck = opened.use(new StoreCheck({ store, state, folder: settings.dataFolder, clock, log, onDamage: onFatal }))
   const pinset = new Pinset({ state, tables, onDamage: damage => storeCheck.noteError(damage) })
@@ -62,11 +63,12 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
 
   const kubos = connectKubos(foundation, { ipfs, members: agreed.members })
   const { neighbours, swarmGuard } = kubos
+  const admission = buildAdmission(lower, swarmGuard)
   const peers = buildPeers(lower, { neighbours, swarmGuard, onLeft })
   const { pins, owners, changes, transfer } = buildPins(lower, peers)
   const copies = buildCopies(lower, peers, pins)
-  const content = buildContent(lower, peers, swarmGuard)
-  const pipelines = buildPipelines(lower, { peers, pins, content })
+  const content = buildContent(lower, peers, admission)
+  const pipelines = buildPipelines(lower, { peers, pins, content, admission })
   const upkeep = buildUpkeep(lower, { peers, pins, copies })
   const health = buildHealth(lower, { entrance, neighbours, swarmGuard, peers, copies, upkeep, strayError, notify })
   const hasSwarmKey = () => swarmGuard.kind === 'private'
@@ -77,6 +79,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
   const rows = new RowWriter({ consensus: agreed.consensus, requireState: agreed.requireState, capabilities: peers.capabilities, pinset })
   const lists = new ListLimiter({ clock, log })
   later.set({
+    admission,
     consensus: agreed.consensus,
     invitations: peers.invitations,
     pins,
@@ -92,6 +95,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
     ...lower,
     entrance,
     kubos,
+    admission,
     peers,
     pins,
     owners,

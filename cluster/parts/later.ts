@@ -3,6 +3,8 @@
  * while the peer runs, never in constructors or build functions.
  */
 import assert from 'node:assert/strict'
+import type { Admission } from '../admission/admission.ts'
+import type { Fragments } from '../admission/fragments.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { Arrivals } from '../copies/arrivals.ts'
 import type { FeatureHealth } from '../health/feature-health.ts'
@@ -19,6 +21,8 @@ import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
 import type { Hooks } from './hooks.ts'
 
 export interface LaterParts {
+  /** The client of Kubo asks the gate, which needs that client and the tracker to know the free space. */
+  readonly admission: { readonly gate: Admission; readonly fragments: Pick<Fragments, 'onSpaceNeeded'> }
   /** The network and the tracker are built before consensus. */
   readonly consensus: Pick<Consensus, 'members' | 'removedAt' | 'readBarrier'>
   /** Consensus asks `Invitations` whether a peer may join, and `Invitations` proposes its changes to consensus. */

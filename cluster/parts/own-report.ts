@@ -1,6 +1,6 @@
 /** Builds the core's fields of the report that this peer sends to the others. Fields that do not apply are left out. */
 
-import type { SwarmGuard } from '../content/swarm-guard.ts'
+import type { SwarmGuard } from '../admission/swarm-guard.ts'
 import type { Arrivals } from '../copies/arrivals.ts'
 import type { ShortageCounter } from '../copies/shortage.ts'
 import type { DiskSpace } from '../health/disk-space.ts'
@@ -88,6 +88,7 @@ export function ownReport(
     applied: agreed.consensus.status().applied,
     stateHash: pinset.hash,
     kuboSwarm: swarmGuard.kind,
+    ...(swarmGuard.isOutside && { keyedMembers: [...swarmGuard.keyedMembers] }),
     kubosMissed: neighbours.missed,
     ...(neighbours.throughPeers.length > 0 && { kubosThroughPeers: neighbours.throughPeers }),
     ...(missing.own.length > 0 && { missing: [...missing.own] }),

@@ -1,6 +1,6 @@
 /** Builds what this peer knows of the members, and what changes them: invitations, removals, duties and the secret. */
 import type { PeerId, PeerServices } from '../../src/types.ts'
-import type { SwarmGuard } from '../content/swarm-guard.ts'
+import type { SwarmGuard } from '../admission/swarm-guard.ts'
 import { lastCopiesOf } from '../copies/last-copies.ts'
 import { Absences } from '../health/absences.ts'
 import { ClusterTime } from '../health/cluster-time.ts'
@@ -37,7 +37,7 @@ export function buildPeers(
       monitor,
       informer,
       tracker,
-      isInOtherSwarm: () => swarmGuard.isInMinority,
+      isInOtherSwarm: () => swarmGuard.isOutside,
       leavingHere: () => removal.leaving,
       absences,
       lag,
@@ -67,7 +67,7 @@ export function buildPeers(
       changes: () => pinset.hasCalls,
       trash: () => pinset.hasTrashMarker || pinset.trashCounts.rows > 0,
       'minimum-everywhere': () => false,
- 'wait-available': () => false
+      'wait-available': () => false
     }
   })
   const duties = new MachineDuties({ consensus, pinset, capabilities, time, emit, requireState })

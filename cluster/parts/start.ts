@@ -21,6 +21,8 @@ export function attachFeatures(core: Core, features: readonly Feature[], hooks: 
 export async function listen(core: Core, features: readonly Feature[]): Promise<void> {
   const { clock, tasks, agreed, ipfs, peers, copies, health, events, activity } = core
   await agreed.removalTime.start()
+  await core.admission.fragments.load()
+  core.pipelines.start()
   for (const feature of features) await feature.start?.(ipfs.subscriptions)
   peers.start()
   copies.start()
@@ -55,7 +57,7 @@ export function startWorkers(core: Core, features: readonly Feature[]): void {
   const addRequests = () => tasks.spawn(clock, backfillWorker({ store, state, pinset }))
   ipfs.subscriptions.use(pinset.onReplaced(addRequests))
   addRequests()
-  tasks.spawn(clock, core.storeCheck.worker)
+  tasks.spawn(clock, core.storeCheck.worker, core.admission.fragments.worker)
   tasks.spawn(clock, ipfs.missing.worker, copies.lost.worker, activity.worker, health.shortPins.worker)
   tasks.spawn(clock, health.arrivals.copyWorker, health.arrivals.storeWorker)
   tasks.spawn(clock, upkeep.repinner.worker, upkeep.expiry, copies.failover.worker)

@@ -2,7 +2,7 @@
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { kuboHostAndPort } from '../../src/text/address.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
-import { SwarmGuard } from '../content/swarm-guard.ts'
+import { SwarmGuard } from '../admission/swarm-guard.ts'
 import { MissingPins } from '../copies/missing-pins.ts'
 import { Sizes } from '../copies/sizes.ts'
 import { CopyVerifier } from '../copies/verify.ts'
@@ -10,6 +10,7 @@ import { Findability } from '../health/findability.ts'
 import { Informer, reserveOf } from '../health/informer.ts'
 import { KuboSetup } from '../health/kubo-setup.ts'
 import { UpstreamCheck } from '../health/upstream-check.ts'
+import { openGate } from '../kubo/block-gate.ts'
 import { Kubo } from '../kubo/kubo.ts'
 import { Neighbours } from '../kubo/neighbours.ts'
 import { OriginPeerings } from '../kubo/origin-peerings.ts'
@@ -29,7 +30,7 @@ export function buildTracker(
 ) {
   const onChange = () => later.parts.reporter.schedule()
   const readBarrier = (options: Abortable) => later.parts.consensus.readBarrier(options)
-  const isDenied = (cid: Cid) => features.parts.hooks.denials.isDenied(cid)
+  const isDenied = (cid: Cid) => later.parts.admission.gate.isDenied(cid)
   const graceMsMax = () => settings.restoring.delayMs ?? Number.POSITIVE_INFINITY
   const desired = new DesiredPins({
     isHolder: pin => holds(self, pin),
@@ -78,6 +79,7 @@ export function buildTracker(
           isDenied
         },
         async onNoSpace(cid, bytes) {
+          later.parts.admission.fragments.onSpaceNeeded()
           // A peer that could take the pin only into its reserve would give it back.
           const reserveAt = (peer: PeerId) => reserveOf(monitor.of(peer)?.report.maxBytes ?? 0)
           const isTaken = await later.parts.pins.giveAway(cid, { bytes, reserveAt })
@@ -110,7 +112,7 @@ export function buildTracker(
   const kuboSetup = new KuboSetup({ kubo, onChange }, { ...settings.kubo, intervalMs })
   const pinned = () => tracker.counts().pinned
   const findability = new Findability({ kubo, pinned, clock, onChange }, { hasGateway: settings.gateway !== null })
-  const otherKubo = settings.proxyKubo === null ? undefined : opened.use(new Kubo({ ...settings.kubo, api: settings.proxyKubo }))
+  const otherKubo = settings.proxyKubo === null ? undefined : opened.use(new Kubo({ ...settings.kubo, api: settings.proxyKubo }, openGate))
   const proxyKubo =
     otherKubo &&
     new UpstreamCheck({
@@ -173,6 +175,8 @@ export function connectKubos(
     inspect: async options => ({ id: (await kubo.id(options)).id, kind: await swarmKindOf(kubo, options) }),
     connected: options => kubo.swarm.connected(options),
     missed: () => neighbours.missed,
+    failedHandshakes: () => neighbours.failedHandshakes,
+    members,
     hasAddressFilters: () => kuboSetup.reportSection?.addressFilters !== undefined,
     reports: () => new Map(reports()),
     store,

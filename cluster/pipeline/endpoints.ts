@@ -4,6 +4,8 @@ import type { PeerId } from '../../src/types.ts'
 import { binaryCid, type Decoded, empty, endpoint, typed } from '../net/endpoint.ts'
 
 export const batchBlocksMax = 256
+/** The roots of one upload that a pipeline remembers. */
+export const rootsMax = 1_000
 
 const copied = z.object({
   /** The blocks of the batch that the receiver has now, and their bytes. */
@@ -18,7 +20,15 @@ const copied = z.object({
 
 export type Copied = Decoded<typeof copied>
 
-const batch = z.object({ pipeline: z.string().max(100), from: typed<PeerId>(z.string()), cids: z.array(binaryCid).max(batchBlocksMax) })
+const pipeline = z.string().max(100)
+
+const batch = z.object({
+  pipeline,
+  from: typed<PeerId>(z.string()),
+  cids: z.array(binaryCid).max(batchBlocksMax),
+  /** The pin for which the receiver follows the pipeline. 0.5.0 neither sends nor reads it. */
+  root: binaryCid.optional()
+})
 
 export type BatchRequest = Decoded<typeof batch>
 
@@ -30,6 +40,16 @@ export const measureLink = endpoint('pipeline/link', { request: empty, response:
 
 /** Tells a receiver that the caller's pipeline brings the blocks of this root. */
 export const announceRoot = endpoint('pipeline/root', { request: binaryCid, response: empty, timeoutMs: 5_000 })
+
+/**
+ * The heartbeat of an upload, and its end. A receiver learns from it that its blocks still await their pins, and which pins those are. It
+ * goes on after the pipeline has ended, because the blocks stay. 0.5.0 does not serve it.
+ */
+export const reportUpload = endpoint('pipeline/upload', {
+  request: z.object({ pipeline, roots: z.array(binaryCid).max(rootsMax), isOpen: z.boolean() }),
+  response: empty,
+  timeoutMs: 5_000
+})
 
 /** How sure a member is that it has all of a pin, in ascending order. `sending`: it runs a pipeline for it. */
 export const supplies = ['none', 'likely', 'pinned', 'sending'] as const

@@ -9,7 +9,7 @@ import type { Cid, PeerId } from '../../src/types.ts'
 import { unavailabilityOf } from '../health/availability.ts'
 import type { Caller } from '../net/endpoint.ts'
 import type { Candidate } from '../placement/allocator.ts'
-import { type Copied, copyBatch } from './endpoints.ts'
+import { type Copied, copyBatch, rootsMax } from './endpoints.ts'
 import { type Hop, hopsMax, Schedule } from './schedule.ts'
 
 export interface PipelineParts {
@@ -37,23 +37,25 @@ const leaseMs = 3_000
 
 export class Pipeline {
   /** For each root, the number of batches that its holders wait for. */
-  readonly roots = new Recent<Cid, number>(1_000)
+  readonly roots = new Recent<Cid, number>(rootsMax)
   /** The mean size of the blocks in the latest batch. */
   blockBytes: number | undefined
-  readonly #id = randomUUID()
+  readonly id = randomUUID()
   readonly #parts: PipelineParts
   readonly #schedule: Schedule
   readonly #stop: AbortScope
   readonly #ticker: Disposable
-  readonly #receivers = new Map<PeerId, Received & { untilMs: number; roundTripMs?: number }>()
+  readonly #receivers = new Map<PeerId, Received & { untilMs: number; roundTripMs?: number; root?: Cid }>()
   /** They do not come back, so that a holder goes on with `pin/add`. */
   readonly #failed = new Set<PeerId>()
   readonly #hops = new Map<Hop, AbortScope>()
   #members: ReadonlyMap<PeerId, Candidate> = new Map()
   #changed = Promise.withResolvers<void>()
   #isComplete = false
+  /** Until then it stays open without receivers, on the monotonic clock. */
+  #heldUntilMs = Number.NEGATIVE_INFINITY
 
-  /** It ends when it has no receiver, so one must join at once. */
+  /** It ends when it has no receiver, so one must join at once, unless it is held open. */
   constructor(parts: PipelineParts) {
     this.#parts = parts
     this.#schedule = new Schedule(parts.rpc.self, peer => this.#members.get(peer)?.location?.[0])
@@ -75,8 +77,15 @@ export class Pipeline {
     return this.#schedule.backlog
   }
 
+  /** It stays open without receivers until one is invited, or until holders have had time to join after {@link complete}. */
+  holdOpen(): void {
+    this.#heldUntilMs = Number.POSITIVE_INFINITY
+  }
+
   /** The member stays a receiver without polling, until {@link complete}. */
   invite(peer: PeerId): void {
+    if (this.#isComplete) return
+    this.#heldUntilMs = Number.NEGATIVE_INFINITY
     this.#renew(peer, Number.POSITIVE_INFINITY)
   }
 
@@ -94,7 +103,9 @@ export class Pipeline {
   /** No more blocks will be added. */
   complete(): void {
     this.#isComplete = true
-    for (const receiver of this.#receivers.values()) receiver.untilMs = this.#parts.clock.monotonicMs() + leaseMs
+    const untilMs = this.#parts.clock.monotonicMs() + leaseMs
+    this.#heldUntilMs = Math.min(this.#heldUntilMs, untilMs)
+    for (const receiver of this.#receivers.values()) receiver.untilMs = untilMs
     this.#advance()
   }
 
@@ -115,7 +126,7 @@ export class Pipeline {
   async follow(peer: PeerId, root: Cid, { signal }: Abortable): Promise<Received | null> {
     const { clock } = this.#parts
     const endMs = clock.monotonicMs() + pollMs
-    this.#renew(peer, endMs + leaseMs)
+    this.#renew(peer, endMs + leaseMs, { root })
     for (;;) {
       const receiver = this.#receivers.get(peer)
       const batches = Math.min(this.roots.get(root) ?? 0, this.#isComplete ? this.#schedule.length : Number.POSITIVE_INFINITY)
@@ -126,11 +137,11 @@ export class Pipeline {
     }
   }
 
-  #renew(peer: PeerId, untilMs: number): void {
+  #renew(peer: PeerId, untilMs: number, followed?: { readonly root: Cid }): void {
     const receiver = this.#receivers.get(peer)
-    if (receiver) receiver.untilMs = Math.max(receiver.untilMs, untilMs)
+    if (receiver) Object.assign(receiver, followed, { untilMs: Math.max(receiver.untilMs, untilMs) })
     if (receiver || this.#failed.has(peer)) return
-    this.#receivers.set(peer, { nodes: 0, bytes: 0, untilMs })
+    this.#receivers.set(peer, { nodes: 0, bytes: 0, untilMs, ...followed })
     this.#schedule.join(peer)
     this.#advance()
   }
@@ -139,13 +150,15 @@ export class Pipeline {
     const { candidates, clock } = this.#parts
     this.#members = new Map(candidates().map(member => [member.id, member]))
     for (const [peer, { untilMs }] of this.#receivers) {
+      // COMPAT(0.5.0): such a receiver keeps only the reserve of its disk.
       const obstacle = this.#outageOf(peer) ?? (this.#members.get(peer)?.freeBytes === 0 ? 'is full' : undefined)
       if (obstacle !== undefined) this.#fail(peer, `it ${obstacle}`)
       else if (clock.monotonicMs() > untilMs) this.#drop(peer)
     }
     // A frozen member is reported long before a read from it times out.
     for (const [{ from }, limit] of this.#hops) if (this.#outageOf(from) !== undefined) limit.abort(new Error('its sender is down'))
-    if (this.#receivers.size === 0 || this.signal.aborted) this.end('it has no receivers')
+    const isDeserted = this.#receivers.size === 0 && clock.monotonicMs() > this.#heldUntilMs
+    if (isDeserted || this.signal.aborted) this.end('it has no receivers')
     else this.#advance()
   }
 
@@ -168,10 +181,11 @@ export class Pipeline {
   async #run(hop: Hop): Promise<void> {
     const { rpc, clock } = this.#parts
     const { batch, from, to } = hop
+    const root = this.#receivers.get(to)?.root
     using limit = new AbortScope([this.signal])
     this.#hops.set(hop, limit)
     try {
-      this.#onCopied(hop, await copyBatch.call(rpc, to, { pipeline: this.#id, from, cids: batch.cids }, limit))
+      this.#onCopied(hop, await copyBatch.call(rpc, to, { pipeline: this.id, from, cids: batch.cids, ...(root && { root }) }, limit))
     } catch (error) {
       if (this.signal.aborted || !this.#hops.has(hop)) return
       if (limit.signal.aborted) this.#onSenderFailed(hop)

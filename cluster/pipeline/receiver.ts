@@ -6,11 +6,13 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { Cid } from '../../src/types.ts'
+import type { Fragments } from '../admission/fragments.ts'
 import type { BlockCache } from '../content/block-cache.ts'
 import type { KuboBlocks } from '../content/kubo-blocks.ts'
 import type { BlockBatches } from '../kubo/block-batches.ts'
 import type { Rpc } from '../net/rpc.ts'
-import { type BatchRequest, type Copied, copyBatch } from './endpoints.ts'
+import type { SpaceGuard } from '../tracker/space-guard.ts'
+import { type BatchRequest, type Copied, copyBatch, reportUpload } from './endpoints.ts'
 import { batchBytes } from './pipeline.ts'
 import { hopsMax } from './schedule.ts'
 
@@ -19,7 +21,8 @@ export interface PipelineReceiverParts {
   readonly kubos: Pick<KuboBlocks, 'ask'>
   readonly batches: Pick<BlockBatches, 'sizes'>
   readonly cache: Pick<BlockCache, 'add'>
-  readonly isDenied: (cid: Cid) => boolean
+  readonly fragments: Pick<Fragments, 'onWritten' | 'onUpload' | 'areArriving'>
+  readonly fetches: Pick<SpaceGuard, 'hasPromised'>
   /** @throws ClusterError `not_ready` while this peer cannot know the deny rules */
   readonly requireState: () => void
   readonly clock: Pick<Clock, 'monotonicMs'>
@@ -31,7 +34,6 @@ const runningMax = 3 * hopsMax.near
 const heldBytesMax = 1.5 * batchBytes
 /** After so many blocks in a row that Kubo has lacked, the content counts as new. */
 const newBlocksMin = 24
-const nextBatchMs = 2_500
 
 export class PipelineReceiver {
   /** Since the peer started. */
@@ -39,18 +41,21 @@ export class PipelineReceiver {
   readonly #parts: PipelineReceiverParts
   #running = 0
   #newBlocks = 0
-  #endedMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: PipelineReceiverParts) {
     this.#parts = parts
   }
 
-  /** Whether a batch is arriving, or the next one is likely to. */
+  /** Whether a batch is arriving, or an upload goes on that has sent some. */
   get isBusy(): boolean {
-    return this.#running > 0 || this.#parts.clock.monotonicMs() - this.#endedMs < nextBatchMs
+    return this.#running > 0 || this.#parts.fragments.areArriving
   }
 
   start(): void {
+    reportUpload.serve(this.#parts.rpc, async ({ pipeline, ...upload }) => {
+      await this.#parts.fragments.onUpload(pipeline, upload)
+      return null
+    })
     copyBatch.serve(this.#parts.rpc, async (batch, { signal }) => {
       this.#parts.requireState()
       if (this.#running >= runningMax) throw new ClusterError({ code: 'overloaded', retryAfterMs: 250 }, 'it is receiving too many batches')
@@ -59,17 +64,16 @@ export class PipelineReceiver {
         return await this.#copy(batch, { signal })
       } finally {
         this.#running--
-        this.#endedMs = this.#parts.clock.monotonicMs()
       }
     })
   }
 
-  /** @throws ClusterError if this peer's Kubo fails, or has no space */
+  /** @throws ClusterError if this peer's Kubo fails, or may not take the blocks */
   async #copy(batch: BatchRequest, options: Abortable): Promise<Copied> {
-    const { isDenied, clock } = this.#parts
+    const { clock } = this.#parts
     const { cids } = batch
     const startMs = clock.monotonicMs()
-    const lacking = new Set(cids.filter(cid => !isDenied(cid)))
+    const lacking = new Set(cids)
     let knownBytes = 0
     for (const { cid, size = 0 } of await this.#stored([...lacking], options)) if (lacking.delete(cid)) knownBytes += size
     const held: Block[] = []
@@ -82,10 +86,10 @@ export class PipelineReceiver {
       held.push(block)
       fetchedBytes += block.bytes.length
       if (fetchedBytes - writtenBytes < heldBytesMax) continue
-      await this.#write(held.splice(0), options)
+      await this.#write(held.splice(0), batch)
       writtenBytes = fetchedBytes
     }
-    await this.#write(held, options)
+    await this.#write(held, batch)
     this.fetchedBytes += fetchedBytes
     return {
       blocks: cids.length - lacking.size,
@@ -119,12 +123,16 @@ export class PipelineReceiver {
     }
   }
 
-  /** Kubo hashes what it imports, so the blocks are cached only after that, and need no hashing in the thread that runs Raft. */
-  async #write(fetched: readonly Block[], { signal }: Abortable): Promise<void> {
-    const { rpc, kubos, cache, isDenied } = this.#parts
-    const blocks = fetched.filter(({ cid }) => !isDenied(cid))
+  /**
+   * Kubo hashes what it imports, so the blocks are cached only after that, and need no hashing in the thread that runs Raft. The write does
+   * not end with its pipeline, or it could leave blocks that are on no list.
+   */
+  async #write(blocks: readonly Block[], { pipeline, root }: BatchRequest): Promise<void> {
+    const { rpc, kubos, cache, fragments, fetches } = this.#parts
     if (blocks.length === 0) return
-    const refusals = await Array.fromAsync(kubos.ask(rpc.self, { action: 'write', cids: [], ahead: 0 }, { blocks, signal }))
+    const purpose = root !== undefined && fetches.hasPromised(root) ? 'stream' : 'pipeline'
+    const refusals = await Array.fromAsync(kubos.ask(rpc.self, { action: 'write', cids: [], ahead: 0 }, { blocks, purpose }))
+    await fragments.onWritten(pipeline, blocks, root)
     for (const block of blocks) {
       if (refusals.length === 0) cache.add(block)
       recycle(block.bytes)

@@ -53,8 +53,7 @@ export class PipelineSource {
   openUpload(receivers: readonly PeerId[]): UploadPipeline | undefined {
     const pipeline = receivers.length === 0 ? undefined : this.#open()
     if (pipeline === undefined) return undefined
-    for (const peer of receivers) pipeline.invite(peer)
-    return new UploadFeed({ ...this.#parts, onRoot: (root, peers) => this.#receivers.set(root, peers) }, pipeline)
+    return new UploadFeed({ ...this.#parts, onRoot: (root, peers) => this.#receivers.set(root, peers) }, pipeline, receivers)
   }
 
   /** The members that have received blocks of a recent upload. */

@@ -1,22 +1,25 @@
-/** Puts the predicted blocks of an upload into a pipeline, and ends that if the predictions are wrong, or if Bitswap would be faster. */
+/**
+ * Puts the predicted blocks of an upload into a pipeline, and ends that if the predictions are wrong, or if Bitswap would be faster. The
+ * expected holders are invited once the content proves to be new. Otherwise only those join that the agreed pin names.
+ */
 import type { UploadPipeline } from '../../src/api/upload-pipeline.ts'
 import type { Block } from '../../src/blocks/types.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { BlockCache } from '../content/block-cache.ts'
-import type { LocalBlocks } from '../kubo/local-blocks.ts'
-import { announceRoot, batchBlocksMax, measureLink } from './endpoints.ts'
+import { announceRoot, batchBlocksMax, measureLink, reportUpload, rootsMax } from './endpoints.ts'
+import { NewContentDetector, type NewContentParts } from './new-content.ts'
 import { batchBytes, type Pipeline, type PipelineParts } from './pipeline.ts'
 import { hopsMax } from './schedule.ts'
 
-export interface UploadFeedParts extends Pick<PipelineParts, 'rpc' | 'tasks' | 'clock'> {
+export interface UploadFeedParts extends NewContentParts, Pick<PipelineParts, 'clock'> {
   readonly cache: Pick<BlockCache, 'add'>
-  readonly localBlocks: Pick<LocalBlocks, 'has'>
   readonly isDenied: (cid: Cid) => boolean
-  /** Called for each root, with the members that have received blocks of it. */
+  /** Called for each root, with the members that have received blocks of it, or are about to. */
   readonly onRoot: (root: Cid, receivers: readonly PeerId[]) => void
 }
 
 const checkMs = 250
+const heartbeatMs = 2_000
 /** Kubo holds back up to 100 MiB of an upload (`Import.BatchMaxSize`). A block that it still lacks after this much more was not made. */
 const lateBytesMax = 128 << 20
 /** An upload that is further ahead of its receivers waits for the links, or else for processors, of which Bitswap needs less. */
@@ -27,7 +30,10 @@ const measureAgainMs = 2_000
 export class UploadFeed implements UploadPipeline {
   readonly #parts: UploadFeedParts
   readonly #pipeline: Pipeline
-  readonly #checks: Disposable
+  readonly #expected: readonly PeerId[]
+  readonly #detector: NewContentDetector
+  readonly #timers = new DisposableStack()
+  readonly #roots: Cid[] = []
   readonly #startMs: number
   readonly #batch = new Set<Cid>()
   #batchBytes = 0
@@ -36,13 +42,17 @@ export class UploadFeed implements UploadPipeline {
   #sample: { readonly cid: Cid; readonly bytes: number } | undefined
   #isSampling = false
   #measureAtMs = 0
-  #hasRoot = false
 
-  constructor(parts: UploadFeedParts, pipeline: Pipeline) {
+  /** @param expected the other members that a new pin would get as holders */
+  constructor(parts: UploadFeedParts, pipeline: Pipeline, expected: readonly PeerId[]) {
     this.#parts = parts
     this.#pipeline = pipeline
     this.#startMs = parts.clock.monotonicMs()
-    this.#checks = parts.clock.every(checkMs, () => this.#check())
+    this.#expected = expected
+    this.#detector = new NewContentDetector(parts, () => this.#invite())
+    pipeline.holdOpen()
+    this.#timers.use(parts.clock.every(checkMs, () => this.#check()))
+    this.#timers.use(parts.clock.every(heartbeatMs, () => this.#report({ isOpen: true })))
   }
 
   get isOpen(): boolean {
@@ -52,6 +62,7 @@ export class UploadFeed implements UploadPipeline {
   add(block: Block): void {
     const { cid, bytes } = block
     if (this.#parts.isDenied(cid)) return this.#pipeline.end('the upload has a denied block')
+    this.#detector.onBlock(cid)
     this.#parts.cache.add(block)
     this.#batch.add(cid)
     this.#batchBytes += bytes.length
@@ -61,11 +72,12 @@ export class UploadFeed implements UploadPipeline {
   }
 
   onRoot(root: Cid): void {
-    const { rpc, tasks, onRoot } = this.#parts
-    const receivers = [...this.#pipeline.receivers.keys()]
+    const { rpc, tasks, onRoot, isDenied } = this.#parts
+    const receivers = this.#detector.isNew ? [...this.#pipeline.receivers.keys()] : this.#expected
     onRoot(root, receivers)
+    if (this.#roots.length < rootsMax) this.#roots.push(root)
+    if (isDenied(root)) this.#pipeline.end('the upload has a denied root')
     if (!this.isOpen) return
-    this.#hasRoot = true
     this.#flush()
     this.#pipeline.markRoot(root)
     // A holder that gets this too late finds the pipeline once its fetch is slow.
@@ -74,9 +86,22 @@ export class UploadFeed implements UploadPipeline {
   }
 
   [Symbol.dispose](): void {
-    this.#checks[Symbol.dispose]()
-    if (this.#hasRoot) this.#pipeline.complete()
+    this.#timers.dispose()
+    this.#report({ isOpen: false })
+    if (this.#roots.length > 0) this.#pipeline.complete()
     else this.#pipeline.end('the upload has pinned nothing')
+  }
+
+  #invite(): void {
+    for (const peer of this.#expected) this.#pipeline.invite(peer)
+    if (!this.#timers.disposed) this.#report({ isOpen: true })
+  }
+
+  #report({ isOpen }: { readonly isOpen: boolean }): void {
+    const { rpc, tasks } = this.#parts
+    const report = { pipeline: this.#pipeline.id, roots: this.#roots, isOpen }
+    for (const peer of this.#detector.isNew ? this.#expected : [])
+      tasks.run('pipeline', async signal => void (await reportUpload.callOr(rpc, peer, report, { signal, fallback: () => null })))
   }
 
   #flush(): void {
@@ -91,7 +116,7 @@ export class UploadFeed implements UploadPipeline {
     if (!this.isOpen) return
     const receivedBytes = Math.max(0, ...pipeline.receivers.values().map(({ bytes }) => bytes))
     const isDue = this.#bytes - receivedBytes > aheadBytesMax && clock.monotonicMs() >= this.#measureAtMs
-    if (isDue && !this.#hasRoot) tasks.run('pipeline', () => this.#checkLink())
+    if (isDue && this.#detector.isNew && this.#roots.length === 0) tasks.run('pipeline', () => this.#checkLink())
     if (!this.#isSampling) tasks.run('pipeline', () => this.#checkSample())
   }
 

@@ -21,9 +21,11 @@
  * | `p/failure/` kind | why this peer's Kubo fails to store pins; empty if it does not | tracker/kubo-failures.ts |
  * | `p/checkpoint` | which pins have never been complete | copies/arrivals.ts |
  * | `p/lists` | roots of published lists that this peer's Kubo has for the cluster | features/followers/format/list-pinner.ts |
- * | `p/denied/` multihash, cid bytes | the same bytes: a block below a denied one, which Kubo still has to remove | features/takedown/leftovers.ts |
+ * | `p/denied/` multihash, cid bytes | the same bytes: a block below a denied one, or a fragment, which Kubo still has to remove | features/takedown/leftovers.ts |
+ * | `p/unshared/` multihash, cid bytes | the same, until every member has taken the list | features/takedown/list-sharing.ts |
+ * | `p/fragments/` pipeline, row | blocks that a pipeline has brought, and the roots that they are for | admission/fragments.ts |
  * | `p/removal` | when this peer was removed, in Unix milliseconds | peers/removal-time.ts |
- * | `p/swarm` | whether this peer's Kubo is in a private swarm, and with which others | content/swarm-guard.ts |
+ * | `p/swarm` | whether this peer's Kubo is in a private swarm, and with which others | admission/swarm-guard.ts |
  * | `p/marks` | since when all members mark pins that are placed by hand | features/balance/marks.ts |
  * | `k/` cid bytes | the record of what this peer's Kubo holds | tracker/records.ts |
  * | `j/i/` pass, hash of a CID | empty: that pass has found the block intact, and all below it | tracker/scrub-marks.ts |

@@ -11,7 +11,7 @@ import type { PartialCopies } from './partial-copies.ts'
 import type { Lane, Queue } from './queue.ts'
 
 export interface FetchMonitorParts {
-  readonly kubo: Pick<Kubo, 'providers' | 'isHoldingPins'>
+  readonly kubo: Pick<Kubo, 'providers' | 'isCollecting'>
   readonly partial: Pick<PartialCopies, 'isWorthWaiting' | 'forget'>
   /** Called four times a second while pins run. */
   readonly onTick: () => void
@@ -68,7 +68,7 @@ const timeSliceMs = 10_000
 const lookupsMax = 2
 const lookupTimeoutMs = 20_000
 const silenceMs = 1_000
-/** Probes in a row that must find the pin lock taken before other peers are told. A single one may only have met a slow disk. */
+/** Probes in a row that must find the pin lock taken before other peers are told. A single one may only have met a busy Kubo. */
 const blockedProbesMin = 2
 
 export class FetchMonitor {
@@ -208,7 +208,7 @@ export class FetchMonitor {
 
   async #probeForCollection(): Promise<void> {
     this.#probedMs = Number.POSITIVE_INFINITY
-    const isLocked = await this.#parts.kubo.isHoldingPins()
+    const isLocked = await this.#parts.kubo.isCollecting()
     const wasBlocked = this.isKuboBlocked
     this.#blockedProbes = isLocked ? this.#blockedProbes + 1 : 0
     this.#probedMs = this.#parts.clock.monotonicMs()

@@ -188,7 +188,7 @@ export class Repairer {
 
   /** Copies blocks from the members. Each that is decided leaves `wanted`, and is noted in `outcome`. */
   async #copy(repair: Repair, members: Pick<MemberBlocks, 'readBlocks'>, wanted: Map<Cid, FaultyBlock>, outcome: Outcome): Promise<void> {
-    const { kubo, isDenied } = this.#parts
+    const { kubo } = this.#parts
     const { cid: root, signal } = repair
     const giveUp = (cid: Cid, why: Pick<StuckBlock, 'reason' | 'mayPass'>) => {
       const block = wanted.get(cid)
@@ -196,7 +196,7 @@ export class Repairer {
       wanted.delete(cid)
     }
     const write = async (blocks: readonly Block[]) => {
-      for (const [cid, reason] of await kubo.replacer.replace(blocks, { isDenied, signal })) giveUp(cid, { reason, mayPass: false })
+      for (const [cid, reason] of await kubo.replacer.replace(blocks, { signal })) giveUp(cid, { reason, mayPass: false })
       for (const block of blocks) if (wanted.delete(block.cid) && mayHaveLinks(block)) outcome.parents.push(block.cid)
     }
     const held: Block[] = []
@@ -221,9 +221,8 @@ export class Repairer {
 
   /** @returns whether any of the blocks is intact now */
   async #refetch({ signal }: Repair, blocks: readonly StuckBlock[]): Promise<boolean> {
-    const { kubo, isDenied } = this.#parts
-    const cids = blocks.flatMap(({ cid }) => (isDenied(cid) ? [] : cid))
-    return (await kubo.replacer.refetch(cids, { signal })).length > 0
+    const cids = blocks.map(({ cid }) => cid)
+    return (await this.#parts.kubo.replacer.refetch(cids, { signal })).length > 0
   }
 }
 

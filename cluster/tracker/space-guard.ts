@@ -88,6 +88,13 @@ export class SpaceGuard {
     return space ? Math.min(space.limitBytes, usableBytes(space)) - this.missingBytes : 0
   }
 
+  /** Whether the rest of a running pin is known to fit, so that {@link promisedBytes} includes it. */
+  hasPromised(cid: Cid): boolean {
+    const space = this.#parts.space()
+    const attempt = this.#needs.keys().find(({ operation }) => operation().cid === cid)
+    return space !== null && attempt !== undefined && this.#heldBy(attempt) > 0 && this.#fitsOnDisk(attempt, space)
+  }
+
   /** Counts an attempt until the result is disposed. */
   watch(attempt: Attempt): Disposable {
     this.#needs.set(attempt, {})

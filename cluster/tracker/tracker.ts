@@ -9,7 +9,7 @@ import { type Abortable, AbortScope, logFailures, Tasks } from '../../src/runtim
 import type { Log } from '../../src/runtime/log.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
-import { HungDiskDetector } from '../kubo/hung-disk.ts'
+import { HungDiskDetector, type HungDiskParts } from '../kubo/hung-disk.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import { PinNames } from '../kubo/pin-names.ts'
@@ -47,6 +47,7 @@ export interface TrackerParts
     PinUpdatesParts['kubo'] &
     ScrubberParts['kubo'] &
     KuboFailuresParts['kubo'] &
+    HungDiskParts['kubo'] &
     Pick<Kubo, 'id' | 'config' | 'version' | 'pins' | 'onDisconnect'>
   readonly store: Store
   /** The pins that this peer should hold, in the order of CID bytes, after `after`. */
@@ -90,6 +91,7 @@ export class KuboTracker implements Tracker {
   readonly #queue: Queue
   readonly #records: Records
   readonly #presence: Presence
+  readonly #disk: HungDiskDetector
   readonly #reconciler: Reconciler
   readonly #scrubber: Scrubber
   readonly #executor: Executor
@@ -117,6 +119,7 @@ export class KuboTracker implements Tracker {
     this.#queue = queue
     this.#records = records
     const disk = new HungDiskDetector({ ...parts, tasks })
+    this.#disk = disk
     this.#presence = new Presence({
       ...parts,
       disk,
@@ -209,7 +212,13 @@ export class KuboTracker implements Tracker {
         ...parts,
         onBatchBytes,
         partial,
-        updates: new PinUpdates({ ...parts, records, names, updateCheck: this.#scrubber.updateCheck, isUnchecked: cid => this.isUnchecked(cid) }),
+        updates: new PinUpdates({
+          ...parts,
+          records,
+          names,
+          updateCheck: this.#scrubber.updateCheck,
+          isUnchecked: cid => this.isUnchecked(cid)
+        }),
         records,
         repairer,
         prefetcher,
@@ -323,6 +332,11 @@ export class KuboTracker implements Tracker {
   /** See {@link Presence.suspect}. */
   checkKubo(): void {
     this.#presence.suspect()
+  }
+
+  /** See {@link HungDiskDetector.suspect}. */
+  checkDisk(stalledSinceMs: number): void {
+    this.#disk.suspect(stalledSinceMs)
   }
 
   want(pin: Wanted): void {

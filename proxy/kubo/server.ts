@@ -136,6 +136,7 @@ class IpfsProxy implements OpenServer {
   readonly #refusedSecrets: RefusedSecrets
   readonly #tasks: Tasks
   readonly #cluster: FailoverApi
+  readonly #uploads: UploadApi
   readonly #profile: KuboProfile
   readonly #failover: MemberRelay
   readonly #subscriptions = new DisposableStack()
@@ -166,6 +167,7 @@ class IpfsProxy implements OpenServer {
     this.#runner = new CommandRunner(parts, { ...shared, hasOwnSecrets: this.#secrets.isOn })
     this.#tokenRunner = new CommandRunner(parts, { ...shared, hasOwnSecrets: true })
     this.#cluster = cluster
+    this.#uploads = uploads
     this.#profile = new KuboProfile({ ...parts, gate: this.#runner.gate }, { node: settings.node, file: settings.profileFile })
     this.#failover = new MemberRelay({ cluster, profile: this.#profile, log }, { waitFor })
   }
@@ -238,15 +240,17 @@ class IpfsProxy implements OpenServer {
       retry,
       connect: onread => this.#upstream.connect(onread),
       unreachable: (response, error) => sendFailure(response, this.#upstream.unreachable(error)),
-      onFailedCall: head => this.#reportIfRead(head),
+      onFailedCall: head => this.#onFailedCall(head),
       onFailure: error => this.#log.error({ err: error, reason: messageOf(error) }, 'kubo call failed')
     })
     this.#connections.add(connection)
     client.once('close', () => this.#connections.delete(connection))
   }
 
-  #reportIfRead(head: string): void {
+  /** A call that has passed to Kubo has failed, or has stalled. */
+  #onFailedCall(head: string): void {
     const [, target = ''] = head.split(' ', 2)
+    if (storesContent(target)) this.#cluster.checkDisk()
     if (!readsByPath(pathOf(target))) return
     for (const path of readQuery(splitTarget(target).query).get('arg') ?? []) this.#content.reportFailedRead(this.#content.self, path)
   }
@@ -366,6 +370,8 @@ class IpfsProxy implements OpenServer {
     }
     const metered = caller?.beginUpload && readUpload(head.target)
     if (metered) return this.#run(metered, client)
+    const refusal = hasBody(head) && storesContent(head.target) ? this.#uploads.refusal() : undefined
+    if (refusal) return serve(({ response }) => sendFailure(response, refusal))
     const withoutKubo = this.#withoutKubo(head, client)
     if (withoutKubo) return withoutKubo
     if (head.target.includes('ipns') && readsByPath(path)) return runner.passWithPaths(head, ports)
@@ -424,6 +430,11 @@ class IpfsProxy implements OpenServer {
 function readsByPath(path = ''): boolean {
   const command = path.replace('/api/v0/', '')
   return Object.hasOwn(readable, command) && !['name/resolve', 'id', 'files/stat'].includes(command)
+}
+
+/** Whether Kubo stores the body of this call, with or without a pin. */
+function storesContent(target: string): boolean {
+  return readUpload(target) !== undefined || /^\/api\/v0\/files\/write(\/|$)/.test(pathOf(target) ?? '')
 }
 
 function hasBody({ framing }: RequestHead): boolean {

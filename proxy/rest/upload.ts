@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Caller, ClusterApi, UploadLimit } from '../../src/api/cluster-api.ts'
 import type { AgreedPin, PinCall } from '../../src/api/core.ts'
 import { stagingKey } from '../../src/api/names.ts'
-import type { DiskWatch, UploadApi } from '../../src/api/upload-pipeline.ts'
+import type { UploadApi, UploadPermit } from '../../src/api/upload-pipeline.ts'
 import { type ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { tryCid } from '../../src/text/codec.ts'
@@ -140,7 +140,7 @@ class KuboStorage implements Disposable {
   readonly #sniff = (bytes: Buffer) => {
     this.#firstPart.read(bytes)
     if (this.#meter?.refusal === undefined) this.tap?.read(bytes)
-    this.#diskFull ??= this.#disk?.(bytes.length)
+    this.#diskFull ??= this.#permit?.count(bytes.length)
     if (this.#diskFull) this.#giveUp(this.#diskFull)
   }
   // Once Kubo has the whole body, let it finish: to pin a root again it first removes the old pin, which an abort would lose.
@@ -151,7 +151,7 @@ class KuboStorage implements Disposable {
   readonly #meter: UploadMeter | undefined
   /** Only for an import that pins. */
   readonly #archives: ArchiveForm | undefined
-  #disk: DiskWatch | undefined
+  #permit: UploadPermit | undefined
   #diskFull: ClusterError | undefined
   #isGivenUp = false
   #kubo: KuboUpload | undefined
@@ -180,7 +180,9 @@ class KuboStorage implements Disposable {
 
   async #begin(): Promise<AsyncGenerator<UploadStep, void, undefined>> {
     const { options, body, type, signal } = this.#call
-    this.#disk = await this.#parts.uploads.watchDisk('rest')
+    const permit = await this.#parts.uploads.admit('rest', { signal })
+    this.#permit = permit
+    permit?.signal.addEventListener('abort', () => this.#stop.abort(permit.signal.reason))
     signal.throwIfAborted()
     signal.addEventListener('abort', this.#onDisconnect, { once: true })
     body.on('data', this.#sniff)
@@ -298,6 +300,7 @@ class KuboStorage implements Disposable {
     this.#call.signal.removeEventListener('abort', this.#onDisconnect)
     this.#call.body.off('data', this.#sniff)
     this.#kubo?.[Symbol.dispose]()
+    this.#permit?.[Symbol.dispose]()
     this.tap?.[Symbol.dispose]()
   }
 }

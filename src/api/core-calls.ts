@@ -1,9 +1,9 @@
 /** The declarations of the calls in `core.ts`. Their codecs are in `json/`. */
 
-import { waitLevels } from './core.ts'
 import { wantedMax } from '../blocks/types.ts'
 import { parseCid, parsePeerId } from '../text/codec.ts'
 import type { CoreApi } from './core.ts'
+import { waitLevels } from './core.ts'
 import type { Declarations } from './declaration.ts'
 import { doc } from './descriptions.ts'
 import { blockCidsJson, blockFindingJson, blockListLimit } from './json/blocks.ts'

@@ -10,6 +10,12 @@ export interface FailoverApi {
   /** Has the peer check its Kubo soon, but at most once a second. */
   checkKubo(): void
 
+  /** Whether that Kubo answers, but finishes no write. */
+  isDiskHung(): boolean
+
+  /** Has the peer probe the disk of its Kubo, unless it has just done so. */
+  checkDisk(): void
+
   /** The other members whose Kubos answer. Those that have `cid` come first. */
   membersForRead(cid: Cid | undefined, options: Abortable): Promise<readonly PeerId[]>
 

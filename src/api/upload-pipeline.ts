@@ -1,6 +1,7 @@
-/** What the servers need while an upload arrives: to have it copied, and to end it before the disk is full. Not available over HTTP. */
+/** What the servers need while an upload arrives: to know that Kubo may take it, and to have it copied. Not available over HTTP. */
 import type { Block } from '../blocks/types.ts'
 import type { ClusterError } from '../errors.ts'
+import type { Abortable } from '../runtime/lifetime.ts'
 import type { Cid } from '../types.ts'
 import type { Caller } from './cluster-api.ts'
 import type { PinCall } from './core.ts'
@@ -11,13 +12,20 @@ export interface UploadApi {
   /**
    * Call it before an upload begins.
    * @returns `undefined` if that port has another Kubo than the peer
-   * @throws ClusterError `refused` if the disk is full
+   * @throws ClusterError `refused` if Kubo is full or outside the private swarm; `kubo_unreachable`
    */
-  watchDisk(port: 'rest' | 'proxy'): Promise<DiskWatch | undefined>
+  admit(port: 'rest' | 'proxy', options: Abortable): Promise<UploadPermit | undefined>
+  /** Why the Kubo behind the IPFS proxy must not even get the uploads that pin nothing, and that would pass to it unread. */
+  refusal(): ClusterError | undefined
 }
 
-/** Counts bytes of an upload before Kubo gets them. @returns why the upload must end instead */
-export type DiskWatch = (bytes: number) => ClusterError | undefined
+/** Dispose of it when the upload has ended. */
+export interface UploadPermit extends Disposable {
+  /** Counts bytes of the upload before Kubo gets them. @returns why the upload must end instead */
+  count(bytes: number): ClusterError | undefined
+  /** Aborts with ClusterError `kubo_unreachable` if Kubo's disk hangs. */
+  readonly signal: AbortSignal
+}
 
 /** What decides the holders of an upload. */
 export interface PlannedPin extends Pick<PinCall, 'replicationMin' | 'replicationMax' | 'userAllocations' | 'staging'> {

@@ -1,9 +1,11 @@
 /** One real Kubo with blocks that it does not give, that make its export panic, or that are oddly encoded. */
+
 import assert from 'node:assert/strict'
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { BlockBatches } from '../../cluster/kubo/block-batches.ts'
+import { openGate } from '../../cluster/kubo/block-gate.ts'
 import { Transport } from '../../cluster/kubo/transport.ts'
 import { linksOf } from '../../src/blocks/links.ts'
 import { sectionBytesMax } from '../../src/blocks/sections.ts'
@@ -42,7 +44,7 @@ async function corruptBlock(): Promise<Cid> {
 }
 
 test('each bad block gets its verdict, and the others are read, in small and large batches', async () => {
-  const batches = new BlockBatches(transport, async () => false)
+  const batches = new BlockBatches(transport, openGate, async () => false)
   const faults = new Map([
     [await corruptBlock(), 'corrupt'],
     [blocked.cid, 'blocked'],
@@ -60,10 +62,10 @@ test('each bad block gets its verdict, and the others are read, in small and lar
 })
 
 test('a write stores its other blocks beside one that is on the denylist, and one that Kubo cannot decode', async () => {
-  const batches = new BlockBatches(transport, async () => false)
+  const batches = new BlockBatches(transport, openGate, async () => false)
   const others = [blockOf(Buffer.from('f97e00', 'hex'), 0x71), blockOf(Buffer.from('beside them'))]
 
-  await batches.write([blocked, ...others], {})
+  await batches.write([blocked, ...others], { purpose: 'restore' })
 
   for (const block of others) assert.deepEqual(await batches.get(block.cid, {}), block)
 })
@@ -82,7 +84,7 @@ test('no export of an older Kubo meets a long BLAKE3 digest, neither in a list n
       }
     }
   }
-  const [older, current] = [new BlockBatches(watched, async () => true), new BlockBatches(watched, async () => false)]
+  const [older, current] = [new BlockBatches(watched, openGate, async () => true), new BlockBatches(watched, openGate, async () => false)]
   const long = await put(Buffer.from('hello'), 'mhtype=blake3&mhlen=64')
   const chain: Cid[] = []
   while (chain.length < 12) chain.unshift(await put(Buffer.from(`{"next":{"/":"${chain[0] ?? long}"}}`), 'cid-codec=dag-json'))

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { mkdir, readFile, rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import { setSetting } from '../../cli/up/local-kubo.ts'
+import { type BlockGate, openGate } from '../../cluster/kubo/block-gate.ts'
 import type { Block } from '../../src/blocks/types.ts'
 import { blockFile, damageBlock } from '../support/block-files.ts'
 import { blockOf } from '../support/dags.ts'
@@ -11,7 +12,6 @@ import { kuboClient } from '../support/kubo-client.ts'
 
 const blocks = Array.from({ length: 20 }, (_, number) => blockOf(Buffer.from(`block ${number}`)))
 const [first, second, third, fourth] = blocks as [Block, Block, Block, Block]
-const allowed = { isDenied: () => false }
 
 /** A Kubo that has all blocks, with these settings of `Datastore`, and otherwise its defaults. */
 async function open(settings: Readonly<Record<string, unknown>>) {
@@ -24,10 +24,18 @@ async function open(settings: Readonly<Record<string, unknown>>) {
       }
     })
   )
-  const { batches, replacer } = owned.use(kuboClient(kubo.address, { timeoutMs: 60_000 }))
-  await batches.write(blocks, {})
+  const denied = new Set<string>()
+  const gate: BlockGate = {
+    admit: (offered, options) =>
+      openGate.admit(
+        offered.filter(({ cid }) => !denied.has(cid)),
+        options
+      )
+  }
+  const { batches, replacer } = owned.use(kuboClient(kubo.address, { timeoutMs: 60_000 }, gate))
+  await batches.write(blocks, { purpose: 'restore' })
   const isIntact = async ({ cid, bytes }: Block) => (await readFile(blockFile(kubo, cid))).equals(bytes)
-  return Object.assign(owned.move(), { kubo, batches, replacer, isIntact })
+  return Object.assign(owned.move(), { kubo, batches, replacer, isIntact, denied })
 }
 
 test('blocks in the key cache are replaced and counted, except one that is denied, has wrong bytes, or cannot be written', async () => {
@@ -36,7 +44,7 @@ test('blocks in the key cache are replaced and counted, except one that is denie
   for (const { cid } of blocks.filter(block => block !== fourth)) await damageBlock(kubo, cid, 'flip')
   await rm(blockFile(kubo, third.cid))
   await mkdir(blockFile(kubo, third.cid))
-  await batches.write(blocks, {})
+  await batches.write(blocks, { purpose: 'restore' })
   const read = await Array.fromAsync(
     batches.readEach(
       blocks.map(({ cid }) => cid),
@@ -45,7 +53,8 @@ test('blocks in the key cache are replaced and counted, except one that is denie
   )
   assert.equal(read.filter(item => 'fault' in item && item.fault === 'corrupt').length, 18, 'an import replaces nothing')
 
-  const failures = await replacer.replace(blocks.with(1, { ...second, bytes: first.bytes }), { isDenied: cid => cid === first.cid })
+  world.denied.add(first.cid)
+  const failures = await replacer.replace(blocks.with(1, { ...second, bytes: first.bytes }), {})
 
   assert.deepEqual([...failures.keys()], [first.cid, second.cid, third.cid])
   assert.match(failures.get(third.cid) ?? '', /^Kubo cannot write it/)
@@ -57,7 +66,7 @@ test('a Kubo that skips the write is found out, and its setting is named', async
   await using world = await open({ WriteThrough: false })
   await damageBlock(world.kubo, first.cid, 'flip')
   await damageBlock(world.kubo, second.cid, 'delete')
-  const failures = await world.replacer.replace([first, second], allowed)
+  const failures = await world.replacer.replace([first, second], {})
   assert.match(failures.get(first.cid) ?? '', /set Datastore.WriteThrough to true/)
   assert.deepEqual([await world.isIntact(second), world.replacer.replaced], [true, 1])
 })

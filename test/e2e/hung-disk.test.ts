@@ -34,3 +34,31 @@ test('a Kubo whose disk hangs is named, its peer is not ready, and waiting pins 
   await untilHealthy(world)
   await until('it is ready again', async () => (await readiness()) < 300)
 })
+
+test('uploads alone reveal a hung disk: the IPFS proxy hands them to another member, and the REST API refuses them', async t => {
+  const disk = await smallDisk(t, { mebibytes: 2_000, canFreeze: true })
+  if (disk === undefined) return
+  await using world = await KuboWorld.open({
+    peers: 2,
+    within: number => (number === 0 ? disk : undefined),
+    configure: config => Object.assign(config.Datastore ?? {}, { StorageMax: '1GB' })
+  })
+  const { proxy, rest } = world.peer(0)
+  const upload = async (api: string) => {
+    const body = new FormData()
+    body.append('file', new Blob([crypto.randomUUID()]))
+    return (await fetch(`${api}/add?progress=false`, { method: 'POST', body, signal: AbortSignal.timeout(90_000) })).text()
+  }
+  await untilHealthy(world)
+
+  execFileSync('fsfreeze', ['--freeze', disk])
+  try {
+    for (const when of ['before the fault is known', 'afterwards']) {
+      const [relayed, refused] = await Promise.all([upload(`${proxy}/api/v0`), upload(`http://127.0.0.1:${rest.split('/').at(-1)}`)])
+      assert.deepEqual(await world.holders(JSON.parse(relayed).Hash), [1], when)
+      assert.match(refused, /disk .* hangs/, when)
+    }
+  } finally {
+    execFileSync('fsfreeze', ['--unfreeze', disk])
+  }
+})

@@ -115,7 +115,7 @@ test('a tree comes from a member whose Bitswap sends nothing', async () => {
   // It joins only now, because a follower gets a published list from the Kubo of the leader.
   await join(2, mute)
   const root = dags.tree(7, 2)
-  await clientOf(mute).batches.write([...dags.below(root)], {})
+  await clientOf(mute).batches.write([...dags.below(root)], { purpose: 'restore' })
   await client.pin(root, everywhere)
   await untilWhole(root)
 })

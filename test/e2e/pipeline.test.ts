@@ -1,8 +1,11 @@
 /** Pipelines on real Kubos. The tests hold an upload open, and count bytes. `bench/links.ts` measures the time. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { after, before, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Cid } from '../../src/types.ts'
+import { blockFile } from '../support/block-files.ts'
 import { blockOf } from '../support/dags.ts'
 import type { KuboConfig } from '../support/kubo.ts'
 import { kuboClient } from '../support/kubo-client.ts'
@@ -77,6 +80,14 @@ async function assertWhole(cid: Cid, holders = [0, 1, 2]) {
     await using kubo = kuboClient(world.kubo(number).address, { timeoutMs: 60_000 })
     assert.equal(await kubo.missing({ cid, mode: 'recursive' }), null)
   }
+}
+
+const inMebibytes = 'add?cid-version=1&chunker=size-1048576'
+
+/** How many leaves the Kubo of a member has of a file that is added {@link inMebibytes}. */
+function storedLeaves(number: number, content: Buffer) {
+  const leaves = Array.from({ length: content.length / mib }, (_, at) => blockOf(content.subarray(at * mib, (at + 1) * mib)))
+  return leaves.filter(({ cid }) => existsSync(blockFile(world.kubo(number), cid))).length
 }
 
 async function restart(number: number, variables = {}) {
@@ -158,6 +169,31 @@ test('a garbage collection in mid-upload costs no copy', async () => {
   await assertWhole(await begun.end(randomBytes(4 * mib)))
 })
 
+test("the cluster's own collection skips the members that receive an upload, however slowly it arrives", async () => {
+  const content = randomBytes(12 * mib)
+  const begun = await beginCopied(proxy(inMebibytes), content)
+  const before = storedLeaves(1, content)
+  // No batch arrives meanwhile.
+  await sleep(3_000)
+  const errors = (await collect(world.peer(0).client.collectGarbage())).map(({ error }) => error)
+  assert.equal(errors.filter(error => error.includes('receiving the copy of an upload')).length, 2)
+  assert.ok(storedLeaves(1, content) >= before)
+  await assertWhole(await begun.end())
+})
+
+test('a file that is pinned already goes to no other member, whether a holder takes the upload or not', async () => {
+  const content = randomBytes(12 * mib)
+  const cid = await upload(proxy(`${inMebibytes}&replication=1&user-allocations=${await world.idOf(0)}`), content)
+  for (const number of [0, 1]) {
+    const begun = await begin(`${world.peer(number).proxy}/api/v0/${inMebibytes}`, content)
+    // A pipeline would have sent a batch by then.
+    await sleep(2_000)
+    await begun.end()
+    assert.equal(storedLeaves(2, content), 0)
+  }
+  await assertWhole(cid, [0])
+})
+
 test('a holder that is killed in mid-upload fails neither the call nor the other copies', async () => {
   const begun = await beginCopied(proxy('add'))
   await world.kill(1)
@@ -176,13 +212,21 @@ test('a member that has turned pipelines off gets its copy by Bitswap, and start
   assert.deepEqual((await piped()).map(Boolean), [false, true])
 })
 
-test('a denied block is not passed on', async () => {
+test('a denied file that is uploaded again leaves every member before it counts as removed, also one that was down', async () => {
+  await restart(1)
   const content = randomBytes(12 * mib)
-  const { cid } = blockOf(content.subarray(4 * mib, 5 * mib))
+  const cid = await upload(proxy(`${inMebibytes}&only-hash=true`), content)
   await world.peer(0).client.deny(cid, { reason: 'complaint' })
-  const piped = await meter()
-  const begun = await begin(proxy('add?cid-version=1&chunker=size-1048576'), content)
-  await world.peer(0).process.says('the upload has a denied block')
-  begun.abort()
-  assert.deepEqual(await piped(), [0, 0])
+  const begun = await beginCopied(proxy(inMebibytes), content)
+  await world.kill(1)
+  await assert.rejects(begun.end(), /taken down/)
+  await until('the others have removed it', () => storedLeaves(0, content) + storedLeaves(2, content) === 0, 90_000)
+  await world.kill(0)
+  assert.ok(storedLeaves(1, content) > 0)
+
+  await Promise.all([world.start(0), world.start(1)])
+
+  const state = async () => (await collect(world.peer(2).client.denyRules({ cid })))[0]?.state
+  await until('it is removed', async () => (await state()) === 'removed', 90_000)
+  assert.equal(storedLeaves(1, content), 0)
 })

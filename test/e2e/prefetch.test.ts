@@ -37,7 +37,7 @@ before(async () => {
 after(() => owned.disposeAsync())
 
 const connect = () => receiver.call(`swarm/connect?arg=/ip4/127.0.0.1/tcp/${source.swarm}/p2p/${source.id}`)
-const upload = (blocks: Iterable<Block>) => ofSource.batches.write([...blocks], {})
+const upload = (blocks: Iterable<Block>) => ofSource.batches.write([...blocks], { purpose: 'restore' })
 const blocksByBitswap = async (): Promise<number> => JSON.parse((await receiver.call('bitswap/stat')).text).BlocksReceived
 const copyOf = async (cid: Cid) => [...(await client.status(cid, { local: true })).peers.values()][0]
 
@@ -57,7 +57,7 @@ test('a round of Bitswap fetches the blocks of its list, and none below them', a
   const nodes = [dags.node([leaf]), dags.node([leaf])]
   await upload(nodes.flatMap(node => [...dags.below(node)]))
 
-  await ofReceiver.batches.fetch(nodes, {})
+  await ofReceiver.batches.fetch(nodes, { purpose: 'fetch' })
 
   assert.deepEqual(await Promise.all([...nodes, leaf].map(cid => ofReceiver.localBlocks.has(cid))), [true, true, false])
   assert.equal(Math.round((await ofReceiver.batches.sizeOf(nodes, {})) / 1_000), 0)

@@ -96,7 +96,10 @@ test('a Kubo that comes back under its id without its key gets no copy, restore 
   await second.client.recover(cid)
 
   await assertGetsNothing(logLength)
-  await assert.rejects(second.client.writeBlocks([{ cid, bytes }]), /peer-1: its Kubo lacks the swarm.key that the Kubo of peer-0 has/)
+  await assert.rejects(
+    second.client.writeBlocks([{ cid, bytes }]),
+    /peer-1: this peer's Kubo lacks the swarm.key that the Kubo of peer-0 has/
+  )
   const [read] = await Array.fromAsync(second.client.readBlocks([{ cid, root: cid }]))
   assert.ok(read && 'bytes' in read && bytes.equals(read.bytes))
   assert.deepEqual((await until('health', keyProblem, timeoutMs)).peers, [(await second.client.id()).id])
@@ -135,6 +138,7 @@ test('a key is found behind address filters, and a Kubo that shows no evidence i
   assert.equal(await kindOf(null, filtered), 'public')
   assert.equal(await kindOf('a', filtered), 'private')
   assert.equal(await kindOf('a', setting('Addresses.Swarm', ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/udp/0/quic-v1'])), 'private')
+  // What follows from `unknown` is in `admission.test.ts`.
   assert.equal(await kindOf('a', { flags: ['--offline'] }), 'unknown')
   assert.equal(await kindOf(null, setting('Swarm.Transports.Network', { QUIC: false, WebTransport: false })), 'unknown')
 })

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { after, before, test } from 'node:test'
+import { brotliCompressSync, gzipSync } from 'node:zlib'
 import { uncertainFactMs } from '../../proxy/gateway/site-files.ts'
 import { defaultGatewayConfig, type OwnName, resolutionOf, type SiteVersion } from '../../src/api/gateway-hosts.ts'
 import { parseCid } from '../../src/text/codec.ts'
@@ -241,4 +242,32 @@ test('a failure of Kubo is not taken for a missing file, and its 404 does not la
   await site.clock.advance(uncertainFactMs)
   const { status, headers } = await site.get('/files/a.txt')
   assert.deepEqual([status, headers['x-frame-options']], [200, 'DENY'])
+})
+
+test('Content-Encoding is sent with the files that are stored compressed, whatever their names are', async () => {
+  const script = 'console.log("hello")\n'.repeat(100)
+  await using site = await openSite({
+    _headers: '/*\n  Content-Encoding: gzip\n/br/*\n  Content-Encoding: br',
+    _redirects: '/rewritten.wasm /app.wasm 200',
+    'app.wasm': gzipSync(script),
+    'br/packed.js': brotliCompressSync(script),
+    'br/plain.js': script,
+    'empty.js': '',
+    'index.html': gzipSync('<p>'),
+    'plain.js': script
+  })
+  const expected = {
+    '/': 'gzip',
+    '/app.wasm': 'gzip',
+    '/rewritten.wasm': 'gzip',
+    '/br/packed.js': 'br',
+    '/br/plain.js': '',
+    '/plain.js': '',
+    '/empty.js': ''
+  }
+  for (const [path, encoding] of Object.entries(expected)) {
+    const { status, headers } = await site.get(path)
+    assert.deepEqual([status, headers['content-encoding'] ?? ''], [200, encoding], path)
+  }
+  assert.equal((await site.get('/app.wasm', { range: 'bytes=5-9' })).headers['content-encoding'], 'gzip')
 })

@@ -116,8 +116,7 @@ export class Customers {
       return void (await this.#add(customer, { number, size: 20, cid }, random.pick(this.#pins)))
     }
     const usualSize = random.chance(0.2) ? random.between(300_000, 2_000_000) : random.between(100, 50_000)
-    // Large files would fill the small Kubos while their unpins wait behind thousands of others.
-    const size = random.chance(0.02) && !this.#run.hasBulkPins ? random.between(6_000_000, 24_000_000) : usualSize
+    const size = random.chance(0.02) ? random.between(6_000_000, 24_000_000) : usualSize
     const isUpload = random.chance(0.7)
     const added = await this.#origin.call(`add?cid-version=1&only-hash=${isUpload}`, formOf({ number, size }))
     const content = { number, size, cid: parseCid(JSON.parse(String(added)).Hash) }

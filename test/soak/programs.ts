@@ -88,7 +88,7 @@ export class Kubo {
       within: join(run.folder, 'data'),
       configure: config => {
         // So small that the disks of the peers differ by enough for a balance.
-        const collecting = { StorageMax: name.startsWith('kubo') ? '200MB' : '1GB', StorageGCWatermark: 1, GCPeriod: '20s' }
+        const collecting = { StorageMax: name.startsWith('kubo') ? '500MB' : '1GB', StorageGCWatermark: 1, GCPeriod: '20s' }
         config.Datastore = { ...config.Datastore, ...collecting }
         config.Gateway = { ...config.Gateway, NoDNSLink: true }
       }

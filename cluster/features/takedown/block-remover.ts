@@ -6,12 +6,14 @@ import type { Cid } from '../../../src/types.ts'
 import { namesOf } from '../../health/name-lists.ts'
 import { blockFaultOf } from '../../kubo/block-faults.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
+import type { LockUser, PinLock } from '../../kubo/pin-lock.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
 import type { LocalIndex } from '../block-index/block-index.ts'
 
 export interface BlockRemoverParts {
   readonly blocks: Pick<LocalBlocks, 'remove' | 'mfsRoot' | 'brokenPin'>
-  readonly tracker: Pick<KuboTracker, 'suspend'>
+  readonly tracker: Pick<KuboTracker, 'suspend' | 'operations'>
+  readonly pinLock: Pick<PinLock, 'users'>
   readonly index: Pick<LocalIndex, 'status' | 'lagMs' | 'partlyIndexed'>
   /** Resolves once this peer has applied everything that was committed before the call. */
   readonly readBarrier: (options: Abortable) => Promise<void>
@@ -32,6 +34,8 @@ export interface Slice extends Disposable {
 }
 
 const sliceMs = 2_000
+/** A command that has Kubo's pin lock for longer may keep it for good. */
+const lockUserMs = 1_000
 /** A preempted fetch first walks the blocks that it has, so it needs time to get further. */
 const preemptedRestMs = 60_000
 /** Kubo tries to fetch the missing blocks of a damaged pin during its walk, and holds the lock meanwhile. The limit doubles after each timeout. */
@@ -77,11 +81,13 @@ export class BlockRemover {
 
   /**
    * Call {@link awaitIndex} before it, so that no fetch is preempted in vain, and after it, for the pins that have ended meanwhile.
+   * @param options.isUrgent the slice preempts fetches, and waits behind uploads. Otherwise it is refused while they run
    * @throws ClusterError `no_leader` and others if it cannot be found out which rules there are; `refused` with the {@link obstacle}
    */
-  async begin({ signal }: Abortable): Promise<Slice> {
+  async begin({ isUrgent, signal }: { readonly isUrgent: boolean } & Abortable): Promise<Slice> {
     const { blocks, tracker, readBarrier, clock } = this.#parts
     if (this.obstacle !== '') throw refused(this.obstacle)
+    await this.#requireFreeLock(isUrgent, { signal })
     await readBarrier({ signal })
     const suspension = await tracker.suspend({ signal })
     const startMs = clock.monotonicMs()
@@ -101,6 +107,24 @@ export class BlockRemover {
       },
       [Symbol.dispose]: () => suspension[Symbol.dispose]()
     }
+  }
+
+  /** A removal that waits for the lock cannot be taken back, and all uploads wait behind it. */
+  async #requireFreeLock(isUrgent: boolean, options: Abortable): Promise<void> {
+    const { pinLock, tracker, clock } = this.#parts
+    const inTheWay = async (): Promise<readonly LockUser[]> => {
+      const users = await pinLock.users(options)
+      const preemptable = new Set<string>(
+        [...tracker.operations()].flatMap(([cid, { progress }]) => (isUrgent || !progress?.nodes ? cid : []))
+      )
+      const isUpload = ({ command }: LockUser): boolean => command === 'add' || command === 'dag/import'
+      return users.filter(user => !(isUrgent && isUpload(user)) && !user.args.some(arg => preemptable.has(arg)))
+    }
+    const first = await inTheWay()
+    if (first.length === 0) return
+    await clock.sleep(lockUserMs, options)
+    const lasting = (await inTheWay()).find(({ id }) => first.some(user => user.id === id))
+    if (lasting) throw refused(`its Kubo is running "${lasting.command}", and all pins would wait for that`)
   }
 
   async #remove(cid: Cid, { signal }: Abortable): Promise<Cid | null> {

@@ -1,6 +1,6 @@
 /**
  * Removes the blocks below a denied one, unless something else keeps them. They are listed on disk before the denied block goes, because
- * nothing leads to them afterwards.
+ * nothing leads to them afterwards. The lists of other members, and the fragments of pipelines, go the same way.
  */
 
 import type { DenyRule } from '../../../src/api/takedown.ts'
@@ -11,21 +11,20 @@ import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
-import { asDagPb, cidBytes, cidFromBytes, multihashOf } from '../../../src/text/codec.ts'
+import { asDagPb, multihashOf } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
-import { key, keyText, prefixRange } from '../../state/keys.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import type { Store } from '../../state/store.ts'
 import type { Tracker } from '../../tracker/tracker-api.ts'
 import type { LocalIndex } from '../block-index/block-index.ts'
+import { BlockLists, type ListedBlock, type ListStore } from './block-lists.ts'
 import { type BlockRemover, describeBlocked, mendingOf, partlyIndexed, presenceOf, type Slice } from './block-remover.ts'
 import { blockKey, denyTable } from './deny-table.ts'
 import type { Keepers } from './keepers.ts'
 import type { SavedBlock } from './saved-block.ts'
 
 export interface LeftoversParts {
-  readonly store: Pick<Store, 'rows' | 'write'>
+  readonly store: ListStore
   readonly pinset: Pick<Pinset, 'table'>
   readonly blocks: Pick<LocalBlocks, 'stat' | 'walk' | 'mfsRoot'>
   readonly index: Pick<LocalIndex, 'status' | 'copiesWith' | 'partlyIndexed'>
@@ -37,6 +36,8 @@ export interface LeftoversParts {
   readonly keepAwaited: (options: Abortable) => Promise<void>
   /** Resolves once this peer has applied everything that was committed before the call. */
   readonly readBarrier: (options: Abortable) => Promise<void>
+  /** Passes the blocks below a denied one on to the other members. */
+  readonly share: (rule: string, cids: readonly Cid[]) => Promise<void>
   /** Called with the key of a rule whose list has become shorter. */
   readonly onProgress: (rule: string) => void
   readonly clock: Clock
@@ -44,8 +45,8 @@ export interface LeftoversParts {
 
 interface Leftover {
   readonly cid: Cid
-  /** The rows that name the block, with the keys of their rules. */
-  readonly rows: { readonly row: Uint8Array; readonly rule: string }[]
+  /** Its entries in the lists. */
+  readonly rows: ListedBlock[]
 }
 
 /** Blocks that no manual pin had when they were searched. */
@@ -62,7 +63,9 @@ interface Plan {
   readonly searchedManual: Recent<Cid, true>
 }
 
-const prefix = 'p/denied/'
+/** The other lists have the keys of their rules. This key is no multihash, and comes after them all. */
+export const fragmentsList = '\xff\x00'
+
 const planMax = 50_000
 const planMsMin = 600_000
 const retryMs = 5_000
@@ -79,6 +82,7 @@ export class Leftovers {
     work: signal => this.#work(signal)
   }
   readonly #parts: LeftoversParts
+  readonly #lists: BlockLists
   /** Keys of the rules whose lists have become shorter in this run. */
   readonly #advanced = new Set<string>()
   /** By the key of a rule, one of its blocks that the last plan has passed over, because it is on Kubo's denylist. */
@@ -89,10 +93,12 @@ export class Leftovers {
   /** How often pins were agreed, and how often that had happened when the last complete `keepAwaited` began. */
   #pinnings = 0
   #keptPinnings = 0
+  #hasNewRule = false
   #error = ''
 
   constructor(parts: LeftoversParts) {
     this.#parts = parts
+    this.#lists = new BlockLists(parts.store, 'p/denied/')
   }
 
   /** Why the blocks of a rule cannot be removed now. Empty if they can. */
@@ -103,15 +109,21 @@ export class Leftovers {
 
   /** Lists the blocks below that of `rule` on disk. Call {@link wake} when that block is gone. */
   async record(rule: DenyRule, options: Abortable): Promise<void> {
-    const { store, blocks } = this.#parts
-    const multihash = multihashOf(rule.cid)
+    const { blocks, share } = this.#parts
     // The raw CID of a file or a folder names the same block, and hides its links.
     const root = isRaw(rule.cid) ? asDagPb(rule.cid) : rule.cid
     for await (const batch of batches(blocks.walk(root, options), 1_000)) {
-      const below = batch.filter(cid => cid !== root && multihashOf(cid)[0] !== 0).map(cidBytes)
-      const writes = below.map(value => ({ type: 'put', key: key(prefix, Buffer.concat([multihash, value])), value }) as const)
-      await store.write(writes, { sync: true })
+      const below = batch.filter(cid => cid !== root && multihashOf(cid)[0] !== 0)
+      if (below.length === 0) continue
+      await this.add(blockKey(rule.cid), below)
+      await share(blockKey(rule.cid), below)
     }
+  }
+
+  /** Call {@link wake} afterwards. */
+  async add(list: string, cids: readonly Cid[]): Promise<void> {
+    await this.#lists.add(list, cids)
+    this.#hasNewRule ||= list !== fragmentsList
   }
 
   wake(): void {
@@ -123,10 +135,8 @@ export class Leftovers {
     this.#pinnings++
   }
 
-  async remainFor({ cid }: DenyRule): Promise<boolean> {
-    const gte = key(prefix, multihashOf(cid))
-    for await (const _ of this.#parts.store.rows({ gte, lt: Buffer.concat([gte, Uint8Array.of(0xff)]) }, { limit: 1 })) return true
-    return false
+  async remainIn(list: string): Promise<boolean> {
+    return !(await this.#lists.isEmpty(list))
   }
 
   /** Removes blocks for one slice. @returns the pause after it */
@@ -135,6 +145,9 @@ export class Leftovers {
     const restLeftMs = () => Math.max(0, this.#restsUntilMs - clock.monotonicMs())
     if (restLeftMs() > 0) return restLeftMs()
     try {
+      // Fragments may wait long for a quiet moment, and a takedown must not wait with them.
+      if (this.#hasNewRule && this.#plan?.blocks.values().every(isOnlyFragment)) this.#plan = undefined
+      this.#hasNewRule = false
       if (this.#plan === undefined || clock.monotonicMs() > this.#plan.untilMs) this.#plan = await this.#newPlan({ signal })
       const plan = this.#plan
       if (plan !== undefined) await this.#removeSome(plan, { signal })
@@ -154,13 +167,13 @@ export class Leftovers {
 
   /** Plans the next removals. @returns `undefined` if no block is left that can be removed */
   async #newPlan(options: Abortable): Promise<Plan | undefined> {
-    const { store, keepers, saved, clock } = this.#parts
+    const { keepers, saved, clock } = this.#parts
     const startMs = clock.monotonicMs()
     const blocks = new Map<string, Leftover>()
-    for await (const [row, value] of store.rows(prefixRange(prefix), { limit: planMax })) {
-      const cid = cidFromBytes(value)
+    for await (const row of this.#lists.read({ limit: planMax })) {
+      const { cid } = row
       const leftover = blocks.get(blockKey(cid)) ?? { cid, rows: [] }
-      leftover.rows.push({ row: Buffer.from(row), rule: keyText(row.subarray(prefix.length, row.length - value.length)) })
+      leftover.rows.push(row)
       blocks.set(blockKey(cid), leftover)
     }
     this.#blocked.clear()
@@ -179,13 +192,13 @@ export class Leftovers {
     return { blocks, untilMs, mfsRoot: undefined, searched: new Recent(20_000), searchedManual }
   }
 
-  /** Takes a block out of the plan unless it is still denied, and Kubo can remove it. @returns whether it stays in the plan */
+  /** Takes a block out of the plan unless it is still unwanted, and Kubo can remove it. @returns whether it stays in the plan */
   async #confirm(blocks: Plan['blocks'], block: string, leftover: Leftover, options: Abortable): Promise<boolean> {
-    const presence = this.#isDenied(leftover) ? await presenceOf(this.#parts.blocks, leftover.cid, options) : 'absent'
+    const presence = this.#isUnwanted(leftover) ? await presenceOf(this.#parts.blocks, leftover.cid, options) : 'absent'
     if (presence === 'absent') await this.#drop(blocks, [block])
     if (presence === 'blocked') {
       blocks.delete(block)
-      for (const { rule } of leftover.rows) this.#blocked.set(rule, leftover.cid)
+      for (const { list } of leftover.rows) this.#blocked.set(list, leftover.cid)
     }
     return presence === 'stored'
   }
@@ -206,7 +219,10 @@ export class Leftovers {
     const mfsRoot = await this.#searchAgain(plan, options)
     if (plan.blocks.size === 0) return
     await this.#requireIndex(options)
-    using slice = await remover.begin(options)
+    await this.#dropSharedBlocks(plan, options)
+    if (plan.blocks.size === 0) return
+    const isUrgent = !plan.blocks.values().every(isOnlyFragment)
+    using slice = await remover.begin({ ...options, isUrgent })
     using ending = new DisposableStack()
     ending.defer(() => {
       if (plan.blocks.size > 0) this.#restsUntilMs = clock.monotonicMs() + slice.restMs
@@ -220,6 +236,14 @@ export class Leftovers {
       if (isGarbage && !(await this.#confirm(plan.blocks, block, leftover, options))) continue
       if (isGarbage && (await this.#remove(leftover.cid, { plan, slice, mfsRoot }, options)) === 'mfs changed') break
       await this.#drop(plan.blocks, [block])
+    }
+  }
+
+  /** Goes up to the first block that no copy has, so that no slice interrupts fetches with nothing to remove. */
+  async #dropSharedBlocks({ blocks }: Plan, options: Abortable): Promise<void> {
+    for (const [block, { cid }] of blocks) {
+      if (!(await this.#isInCopy(cid, options))) return
+      await this.#drop(blocks, [block])
     }
   }
 
@@ -261,10 +285,13 @@ export class Leftovers {
   /** Takes out of the plan what MFS and unfinished pins have now. @returns the root of MFS */
   async #searchAgain(plan: Plan, options: Abortable): Promise<Cid> {
     const { blocks, keepers, tracker } = this.#parts
-    for (const [cid, { status, progress }] of [...tracker.operations()]) {
+    for (const [cid, { status, progress, errorCode }] of [...tracker.operations()]) {
       const nodes = progress?.nodes ?? 0
       if (status.startsWith('unpin') || plan.searched.get(cid) === nodes) continue
-      await this.#drop(plan.blocks, await keepers.below(cid, plan.blocks, { ...options, isStrict: false }))
+      const found = [...(await keepers.below(cid, plan.blocks, { ...options, isStrict: false }))]
+      // A pin that does not fit has no claim to fragments. They are copies of what another member has had.
+      const isFragment = (block: string) => plan.blocks.get(block)?.rows.some(({ list }) => list === fragmentsList)
+      await this.#drop(plan.blocks, errorCode === 'disk_full' ? found.filter(block => !isFragment(block)) : found)
       plan.searched.set(cid, nodes)
     }
     const mfsRoot = await blocks.mfsRoot(options)
@@ -280,8 +307,8 @@ export class Leftovers {
     if (partlyIndexed(index) > 0) throw refused(`they may be needed by pins that are damaged or cannot be read${mendingOf(index)}`)
   }
 
-  #isDenied({ rows }: Leftover): boolean {
-    return rows.some(({ rule }) => this.#parts.pinset.table(denyTable).has(rule))
+  #isUnwanted({ rows }: Leftover): boolean {
+    return rows.some(({ list }) => list === fragmentsList || this.#parts.pinset.table(denyTable).has(list))
   }
 
   async #isInCopy(cid: Cid, options: Abortable): Promise<boolean> {
@@ -297,10 +324,11 @@ export class Leftovers {
       return found
     })
     if (rows.length === 0) return
-    await this.#parts.store.write(
-      rows.map(({ row }) => ({ type: 'delete', key: row })),
-      { sync: false }
-    )
-    for (const { rule } of rows) this.#advanced.add(rule)
+    await this.#lists.delete(rows)
+    for (const { list } of rows) this.#advanced.add(list)
   }
+}
+
+function isOnlyFragment({ rows }: Leftover): boolean {
+  return rows.every(({ list }) => list === fragmentsList)
 }

@@ -30,7 +30,7 @@ export interface PurgerParts {
   readonly remainders: Pick<Remainders, 'detailOf'>
   readonly keepers: Keepers
   readonly remover: Pick<BlockRemover, 'begin' | 'awaitIndex' | 'obstacle'>
-  readonly leftovers: Pick<Leftovers, 'record' | 'wake' | 'remainFor' | 'errorOf'>
+  readonly leftovers: Pick<Leftovers, 'record' | 'wake' | 'remainIn' | 'errorOf'>
   /** Called when {@link Purger.reportSection} has changed. */
   readonly onChange: () => void
   readonly clock: Clock
@@ -63,6 +63,7 @@ const idleMs = 86_400_000
 const examplesMax = 3
 const searchAgain = 'what kept the block has changed, so it searches again'
 const pinsRemain = 'pins that contain the block are not removed yet'
+const leftoversRemain = 'the block is gone, but not yet all blocks below it'
 const indexing = 'it is indexing its pins'
 
 export class Purger {
@@ -104,7 +105,7 @@ export class Purger {
 
   /** @param options.isFresh asks Kubo now whether a removed block is still gone, or a kept one still kept */
   async stateOf(key: string, { isFresh, signal }: { readonly isFresh: boolean } & Abortable): Promise<LocalDenyState> {
-    const { pinset, tracker, blocks, clock } = this.#parts
+    const { pinset, tracker, blocks, leftovers, clock } = this.#parts
     const rule = pinset.table(denyTable).get(key)
     const last = this.#progress.get(key)
     const other = (state: 'pending' | 'unknown', detail: string) => ({ state, detail, keptBy: [], checkedAt: last?.checkedAt ?? null })
@@ -113,6 +114,8 @@ export class Purger {
     const isOutdated = tracker.kuboBackMs !== this.#kuboBackMs
     if (isOutdated) this.request(key)
     if (last === undefined || isOutdated) return other('pending', 'it has not asked its Kubo yet')
+    // Another member's list may have come since the last check.
+    if (last.state === 'removed' && (await leftovers.remainIn(key))) return other('pending', leftoversRemain)
     if (!isFresh || (last.state !== 'removed' && last.state !== 'kept')) return last
     try {
       const isTrue =
@@ -183,7 +186,7 @@ export class Purger {
     if (isInCopies) return false
     const last = this.#progress.get(blockKey(rule.cid))
     if (presence === 'absent') {
-      if (await leftovers.remainFor(rule)) return pending('the block is gone, but not yet all blocks below it', leftovers.errorOf(rule))
+      if (await leftovers.remainIn(blockKey(rule.cid))) return pending(leftoversRemain, leftovers.errorOf(rule))
       // A pin that lacks the block is indexed only up to it, and its repair would fetch it again.
       if (last?.state !== 'removed') {
         if (!isIndexed) return unindexed()
@@ -280,7 +283,7 @@ export class Purger {
     for (const rule of rules) await leftovers.record(rule, options)
     // Kubo would remove the block from under a new pin that has it under another CID.
     if (!(await remover.awaitIndex(options))) throw refused(indexing)
-    using slice = await remover.begin(options)
+    using slice = await remover.begin({ ...options, isUrgent: true })
     using ending = new DisposableStack()
     ending.defer(() => {
       this.#restsUntilMs = clock.monotonicMs() + slice.restMs

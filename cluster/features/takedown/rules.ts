@@ -13,7 +13,7 @@ import {
   type PeerDenyState
 } from '../../../src/api/takedown.ts'
 import { requireDeniable, requireReason } from '../../../src/deny-refusals.ts'
-import { refused } from '../../../src/errors.ts'
+import { isFault, refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
 import { multihashOf } from '../../../src/text/codec.ts'
@@ -30,6 +30,7 @@ import type { Pinset } from '../../state/pinset.ts'
 import { pinOfRow } from '../../state/trash.ts'
 import type { BlockSearch, SearchedMember } from '../block-index/index-api.ts'
 import { denyRuleOf, denyTable, reaches } from './deny-table.ts'
+import type { ListSharing } from './list-sharing.ts'
 import type { LocalDenyState, Purger } from './purger.ts'
 
 export interface RulesParts {
@@ -41,6 +42,7 @@ export interface RulesParts {
   readonly search: BlockSearch
   readonly owners: Pick<Owners, 'ownersOf'>
   readonly purger: Pick<Purger, 'stateOf'>
+  readonly sharing: Pick<ListSharing, 'awaitedFor'>
   /** @throws ClusterError `not_ready` */
   readonly requireState: () => void
   /** See `DenyPreview.holdMs`. */
@@ -67,6 +69,13 @@ const statesOf = endpoint('deny/states', {
   timeoutMs: 5_000
 })
 
+/** For each rule, the members that have yet to take the answering member's list of the blocks below it. */
+const awaitedOf = endpoint('deny/awaited', {
+  request: z.array(bytes).max(pageMax),
+  response: z.array(z.array(z.string())),
+  timeoutMs: 5_000
+})
+
 export class Rules {
   readonly #parts: RulesParts
 
@@ -75,7 +84,8 @@ export class Rules {
   }
 
   start(): void {
-    const { rpc, purger } = this.#parts
+    const { rpc, purger, sharing } = this.#parts
+    awaitedOf.serve(rpc, multihashes => multihashes.map(multihash => sharing.awaitedFor(keyText(multihash))))
     statesOf.serve(rpc, ({ multihashes, isFresh }, context) => {
       const signal = deadline(3_000, context.signal)
       return Promise.all(multihashes.map(multihash => purger.stateOf(keyText(multihash), { isFresh, signal })))
@@ -119,6 +129,8 @@ export class Rules {
     const silent = new Set(peers.filter(({ id, isAlive }) => !isAlive && id !== rpc.self).map(({ id }) => id))
     for await (const page of batches(rules, pageMax)) {
       const request = { multihashes: page.map(rule => multihashOf(rule.cid)), isFresh: rules.length <= freshMax }
+      // This is asked first, so that a list which is handed over meanwhile shows in the state of the member that has taken it.
+      const awaited = await Promise.all(peers.map(({ id }) => this.#awaitedBy(id, request.multihashes, { silent, signal })))
       const answers = await Promise.all(
         peers.map(({ id }) =>
           silent.has(id) ? undefined : statesOf.callOr(rpc, id, request, { signal, fallback: () => void silent.add(id) })
@@ -127,11 +139,24 @@ export class Rules {
       for (const [at, rule] of page.entries()) {
         const states = peers.map(({ id: peer, name: peerName }, member): PeerDenyState => {
           const { state, detail, keptBy, checkedAt } = answers[member]?.[at] ?? unanswered
+          if (state === 'removed' && awaited.some(answer => answer?.[at]?.includes(peer)))
+            return { peer, peerName, state: 'pending', detail: lacksList, keptBy, checkedAt }
           return { peer, peerName, state, detail, keptBy, checkedAt }
         })
         yield { ...rule, state: denyStateOf(states), peers: states }
       }
     }
+  }
+
+  /** Adds the member to `silent` if it does not answer. */
+  async #awaitedBy(
+    peer: PeerId,
+    multihashes: readonly Uint8Array[],
+    { silent, signal }: { readonly silent: Set<PeerId> } & Abortable
+  ): Promise<readonly (readonly string[])[] | undefined> {
+    // COMPAT(0.5.0): such a member says that it does not serve the call, and has no lists for others.
+    const fallback = (error: unknown): undefined => void (isFault(error, 'not_ready') || silent.add(peer))
+    return silent.has(peer) ? undefined : awaitedOf.callOr(this.#parts.rpc, peer, multihashes, { signal, fallback })
   }
 
   async *preview(cid: Cid, { waitMs, signal }: { readonly waitMs?: number | undefined } & Abortable = {}): AsyncIterable<DenyPreview> {
@@ -177,6 +202,7 @@ export class Rules {
   }
 }
 
+const lacksList = 'it may have blocks below the denied one, and has not taken their list yet; a peer of 0.5.0 does so after its upgrade'
 const unanswered: LocalDenyState = { state: 'unknown', detail: 'it does not answer', keptBy: [], checkedAt: null }
 
 function gapsOf(members: readonly SearchedMember[]): Pick<DenyPreview, 'unindexed' | 'unsearched'> {

@@ -10,6 +10,8 @@ import type { DenialHook } from '../../pins/pin-hooks.ts'
 import type { BlockIndexFeature } from '../block-index/block-index-feature.ts'
 import type { TrashFeature } from '../trash/trash-feature.ts'
 import { Denials } from './denials.ts'
+import { FragmentRemover } from './fragment-remover.ts'
+import { ListSharing } from './list-sharing.ts'
 import { storeRemainder } from './local-remainder.ts'
 import { Remainders } from './remainders.ts'
 import { Rules } from './rules.ts'
@@ -31,7 +33,7 @@ interface Needs {
 const remaindersSection = reportSection('remainders', z.boolean())
 
 export function buildTakedown(core: Core, { blockIndex: { index, search }, trash: { trash, delayMs } }: Needs): TakedownFeature {
-  const { self, clock, settings, store, pinset, network: rpc, pins, changes, owners, copies, health, emit } = core
+  const { self, clock, settings, store, pinset, network: rpc, pins, changes, owners, copies, health, emit, tasks, log } = core
   const { consensus, requireState } = core.agreed
   const { kubo, records, tracker, desired, isRecorded } = core.ipfs
   const { capabilities, nowMs, roster } = core.peers
@@ -46,6 +48,21 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
     store: (root, isDenied, { signal }) => storeRemainder(kubo, root, { isDenied, signal })
   })
   const denials = new Denials(pinset, (root, options) => remainders.keep(root, options))
+  const members = () => roster.peers
+  const blocks = kubo.localBlocks
+  const sharing: ListSharing = new ListSharing({
+    rpc,
+    store,
+    pinset,
+    blocks,
+    members,
+    tasks,
+    clock,
+    log,
+    memberKubos: core.content.blocks,
+    isReceiving: () => core.pipelines.receiver.isBusy,
+    onList: (rule, cids) => takedown.onList(rule, cids)
+  })
   const takedown = new Takedown({
     pins,
     changes,
@@ -60,17 +77,35 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
     emit,
     clock,
     index,
-    blocks: kubo.localBlocks,
+    blocks,
+    pinLock: kubo.pinLock,
+    share: (rule, cids) => sharing.add(rule, cids),
     saved: new SavedBlock(kubo.blocks, join(settings.dataFolder, 'removed-block')),
     readBarrier: (options: Abortable) => consensus.readBarrier(options),
     keepAwaited: options => copies.collection.keepAwaited(options),
     onFound: root => desired.forgetSuccessor(root),
     onChange: () => health.reporter.schedule()
   })
-  const { purger, workers } = takedown
-  const members = () => roster.peers
+  const { purger, leftovers } = takedown
+  const { fragments } = core.admission
+  const watchPins = () => takedown.watchPins()
+  const fragmentRemover = new FragmentRemover({ name: settings.name, fragments, leftovers, blocks, tracker, watchPins, emit })
   const holdMs = () => Math.round(delayMs())
-  const rules = new Rules({ rpc, consensus, pinset, capabilities, members, search, owners, purger, requireState, holdMs, nowMs, emit })
+  const rules = new Rules({
+    rpc,
+    consensus,
+    pinset,
+    capabilities,
+    members,
+    search,
+    owners,
+    purger,
+    sharing,
+    requireState,
+    holdMs,
+    nowMs,
+    emit
+  })
   return {
     rules,
     api: {
@@ -84,11 +119,12 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
       sections: [takedownSection.from(() => purger.reportSection), remaindersSection.from(() => true)],
       problems: ({ answering, checkEach }) => checkEach(answering, unfinishedTakedown)
     },
-    start(subscriptions) {
+    async start(subscriptions) {
+      await sharing.start()
       rules.start()
       remainders.start(subscriptions)
       subscriptions.use(takedown.start())
     },
-    workers
+    workers: [...takedown.workers, sharing.worker, fragmentRemover.worker]
   }
 }

@@ -1,5 +1,6 @@
 /** Builds the workers that enforce the agreed deny rules on this peer, and tells them what has changed. Without rules they sleep. */
 import type { Worker } from '../../../src/runtime/worker.ts'
+import type { Cid } from '../../../src/types.ts'
 import { keyText } from '../../state/keys.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
@@ -27,12 +28,12 @@ export type TakedownParts = PinTakedownParts &
 
 export class Takedown {
   readonly purger: Purger
+  readonly leftovers: Leftovers
   readonly workers: readonly Worker[]
   readonly #parts: TakedownParts
   readonly #pins: PinTakedown
   readonly #stuck: StuckPins
-  readonly #leftovers: Leftovers
-  /** The subscriptions of `#watch` are held while there are rules. */
+  /** The subscriptions of {@link watchPins} are held while there are rules. */
   #watching: Disposable | undefined
 
   constructor(parts: TakedownParts) {
@@ -43,7 +44,7 @@ export class Takedown {
     const leftovers = new Leftovers({ ...parts, keepers, remover, onProgress: rule => this.purger.request(rule) })
     this.purger = new Purger({ ...parts, takedown, keepers, remover, leftovers })
     this.#pins = takedown
-    this.#leftovers = leftovers
+    this.leftovers = leftovers
     this.#stuck = new StuckPins({ ...parts, takedown })
     this.workers = [takedown.worker, this.#stuck.worker, this.purger.worker, leftovers.worker]
   }
@@ -64,13 +65,20 @@ export class Takedown {
     return subscriptions
   }
 
+  /** Takes blocks that another member has found below a denied one. */
+  async onList(rule: string, cids: readonly Cid[]): Promise<void> {
+    await this.leftovers.add(rule, cids)
+    this.leftovers.wake()
+    this.purger.request(rule)
+  }
+
   #request(key: string): void {
     this.#pins.request(key, 'urgent')
     this.purger.request(key)
   }
 
   #requestAll(): void {
-    this.#leftovers.onPinned()
+    this.leftovers.onPinned()
     this.#onRules()
     for (const key of this.#parts.pinset.table(denyTable).keys()) this.#pins.request(key, 'routine')
     this.purger.request()
@@ -79,7 +87,7 @@ export class Takedown {
   #onRules(): void {
     const { pinset } = this.#parts
     this.#stuck.onRules()
-    if (pinset.table(denyTable).size > 0) this.#watching ??= this.#watch()
+    if (pinset.table(denyTable).size > 0) this.#watching ??= this.watchPins()
     else {
       this.#watching?.[Symbol.dispose]()
       this.#watching = undefined
@@ -87,13 +95,13 @@ export class Takedown {
   }
 
   /** Keeps the index current, and looks for denied blocks in new pins. */
-  #watch(): Disposable {
+  watchPins(): Disposable {
     const { pinset, index, tracker } = this.#parts
     const subscriptions = new DisposableStack()
     const onBlock = (key: string) => pinset.table(denyTable).has(key) && this.#request(key)
     subscriptions.use(index.need())
     // Changes were not counted while there was no rule.
-    this.#leftovers.onPinned()
+    this.leftovers.onPinned()
     subscriptions.use(
       index.onIndexed((_, multihashes) => {
         for (const multihash of multihashes) onBlock(keyText(multihash))
@@ -103,7 +111,7 @@ export class Takedown {
     subscriptions.use(
       pinset.onChange(changes => {
         for (const { cid, after } of changes) if (after) onBlock(blockKey(cid))
-        if (changes.some(({ after }) => after)) this.#leftovers.onPinned()
+        if (changes.some(({ after }) => after)) this.leftovers.onPinned()
       })
     )
     // Another peer may have found the block first, while this Kubo was fetching it for the same pin.

@@ -253,7 +253,7 @@ export class Supplier {
     const { bitswap, clock, log } = this.#parts
     want.suppliedMs = clock.monotonicMs()
     try {
-      await bitswap.supply({ cid: want.cid, bytes }, { signal })
+      await bitswap.supply({ cid: want.cid, bytes }, { purpose: 'fetch', signal })
       want.storedMs = clock.monotonicMs()
       return true
     } catch (error) {

@@ -397,10 +397,8 @@ export class Prefetcher {
     const watched = watch?.(limit)
     try {
       limit.signal.throwIfAborted()
-      // A rule may have come while the round waited.
-      const allowed = cids.filter(cid => !this.#parts.isDenied(cid))
-      await kubo.fetch(allowed.map(nameOf), limit)
-      const bytes = Number.isFinite(allowance.bytes) ? await kubo.sizeOf(allowed, limit) : 0
+      await kubo.fetch(cids.map(nameOf), { purpose: 'fetch', signal: limit.signal })
+      const bytes = Number.isFinite(allowance.bytes) ? await kubo.sizeOf(cids, limit) : 0
       allowance.bytes -= bytes
       return true
     } catch (error) {

@@ -1,8 +1,8 @@
 /** Serves the requests of one class of clients: runs a command of the table, or translates a request that passes to Kubo. */
 
 import type { Caller, ClusterApi, UploadLimit } from '../../../src/api/cluster-api.ts'
-import type { DiskWatch, PlannedPin, UploadApi } from '../../../src/api/upload-pipeline.ts'
-import type { ClusterError } from '../../../src/errors.ts'
+import type { PlannedPin, UploadApi, UploadPermit } from '../../../src/api/upload-pipeline.ts'
+import { type ClusterError, isFault } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { AbortScope, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
@@ -202,13 +202,15 @@ export class CommandRunner {
     const form = formOf(head.headers)
     const archives = upload.takesArchives && typeof form !== 'string' ? new ArchiveForm(form.boundary) : undefined
     let meter: UploadMeter | undefined
-    let disk: DiskWatch | undefined
+    using held = new DisposableStack()
+    let permit: UploadPermit | undefined
     let pin: PinOptions = {}
     try {
       if (call.name === 'add') pin = clusterOptionsIn(call.query, this.#settings.optionBytesMax)
-      if (!call.flag('only-hash', false)) disk = await this.#parts.uploads.watchDisk('proxy')
+      if (!call.flag('only-hash', false)) permit = held.use(await this.#parts.uploads.admit('proxy', context))
       if (caller?.beginUpload) meter = meterOf(await caller.beginUpload(context), call, head)
     } catch (error) {
+      if (isFault(error, 'kubo_unreachable') && handOver(error)) return
       return sendFailure(exchange.response, error)
     }
     // The proxy implements these options itself. With `silent` Kubo would not name the roots. The proxy parses only JSON, and converts it to
@@ -222,9 +224,9 @@ export class CommandRunner {
         : given
     const hasHost = headerOf(head.headers, 'host') !== undefined
     using tap = upload === command.upload && typeof form !== 'string' ? this.#tapOf(call, form.boundary, { ...pin, caller }) : undefined
-    using limit = new AbortScope([context.signal])
+    using limit = new AbortScope([context.signal, permit?.signal])
     const fits = (bytes: number): boolean => {
-      const refusal = disk?.(bytes)
+      const refusal = permit?.count(bytes)
       if (refusal) limit.abort(refusal)
       return refusal === undefined
     }

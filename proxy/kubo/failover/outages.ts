@@ -9,7 +9,7 @@ import type { Worker } from '../../../src/runtime/worker.ts'
 import type { KuboState, Upstream } from '../http/upstream.ts'
 
 interface OutageParts {
-  readonly cluster: Pick<FailoverApi, 'isKuboSuspected' | 'checkKubo'>
+  readonly cluster: Pick<FailoverApi, 'isKuboSuspected' | 'checkKubo' | 'isDiskHung'>
   readonly upstream: Pick<Upstream, 'post' | 'state' | 'setState'>
   /** Whether a call is under way. A frozen Kubo must then be noticed sooner than by an idle peer. */
   readonly isBusy: () => boolean
@@ -30,7 +30,8 @@ export function outageWorker(parts: OutageParts): Worker {
 async function checkForOutage({ cluster, upstream, isBusy, onBack }: OutageParts, signal: AbortSignal): Promise<void> {
   if (isBusy()) cluster.checkKubo()
   if (upstream.state === 'up' && !cluster.isKuboSuspected()) return
-  const state = await probe(upstream, signal)
+  // A Kubo whose disk hangs would answer the probe.
+  const state = cluster.isDiskHung() ? 'unresponsive' : await probe(upstream, signal)
   const isBack = state === 'up' && upstream.state !== 'up'
   upstream.setState(state)
   if (isBack) onBack()

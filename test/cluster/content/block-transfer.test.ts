@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { type Duplex, duplexPair } from 'node:stream'
 import { test } from 'node:test'
 import { BlockTransfer, silentMs, transfersMax } from '../../../cluster/content/block-transfer.ts'
-import { DiskReserve } from '../../../cluster/content/disk-reserve.ts'
 import { KuboBlocks } from '../../../cluster/content/kubo-blocks.ts'
 import { reasons } from '../../../cluster/health/availability.ts'
 import type { BlockFault } from '../../../cluster/kubo/block-faults.ts'
@@ -15,7 +14,7 @@ import { walk } from '../../../src/blocks/walk.ts'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import { aborted, Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
-import { blockOf, Dags, MemorySink } from '../../support/dags.ts'
+import { Dags, MemorySink } from '../../support/dags.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 
 const [a, b, c] = ['a', 'b', 'c'] as PeerId[] as [PeerId, PeerId, PeerId]
@@ -26,7 +25,6 @@ function open(holders: readonly PeerId[]) {
   const state = {
     asked: [] as PeerId[],
     streams: [] as Duplex[],
-    diskBytes: null as number | null,
     /** Of the Kubo of b. */
     faults: new Map<Cid, BlockFault>(),
     reported: [] as string[],
@@ -68,11 +66,10 @@ function open(holders: readonly PeerId[]) {
         return near
       }
     }
-    const reserve = new DiskReserve({ kubo: { diskSpace: async () => state.diskBytes }, reserveBytes: () => 10_000 })
     const replacer = { replace: async () => new Map(), obstacle: async () => undefined }
     const allow = async () => {}
-    const guard = { requireSource: allow, requireTarget: allow, requireReader: allow, requireInside: allow }
-    const blocks = new KuboBlocks({ self, kubo, cache: new Map(), guard, reserve, replacer, isDenied: () => false, carrier, tasks, clock })
+    const guard = { requireSource: allow, requireReader: allow }
+    const blocks = new KuboBlocks({ self, kubo, cache: new Map(), guard, replacer, carrier, tasks, clock })
     blocks.start()
     return blocks
   })
@@ -182,18 +179,6 @@ test('a block that a Kubo does not give is asked of the next holder, or fails al
     const [bad, good] = [[...world.state.faults.keys()], world.dags.leaf()]
     assert.deepEqual(await world.read([...bad, good]), [good, ...(holders.includes(c) ? bad : texts.values())])
   }
-})
-
-test('a write that would use the reserve of the disk is refused, also if only two together would', async () => {
-  await using world = open([])
-  const write = (peer: PeerId, count: number) => {
-    const blocks = Array.from({ length: count }, (_, at) => blockOf(Buffer.of(at)))
-    return world.transfer.write(blocks, { peer })
-  }
-  world.state.diskBytes = 10_000 + 3 * 4_096
-  await assert.rejects(write(b, 4), /peer b: the disk of its Kubo has only .* left/)
-  const [first, second] = await Promise.allSettled([write(a, 2), write(a, 2)])
-  assert.deepEqual([first.status, second.status, await write(a, 3)], ['fulfilled', 'rejected', []])
 })
 
 test('reading ahead ends at a denied block', async () => {

@@ -110,7 +110,13 @@ test('a wait finds a pin that another peer has just acknowledged, as behind a lo
 })
 
 test('a slow member is awaited only briefly once a majority has a pin on every peer, unless more was asked for', async () => {
-  const secondsOf = async ({ pinned = 2, members = 3, replicationMin = -1, until = 'min' as 'min' | 'all', status = 'pinning' }) => {
+  const secondsOf = async ({
+    pinned = 2,
+    members = 3,
+    replicationMin = -1,
+    until = 'min' as 'min' | 'available' | 'all',
+    status = 'pinning'
+  }) => {
     const clock = new ManualClock()
     const ids = Array.from({ length: members }, (_, number) => peerId(number))
     const pin = { ...examplePin, replicationMin, replicationMax: -1, allocations: [] }
@@ -130,9 +136,11 @@ test('a slow member is awaited only briefly once a majority has a pin on every p
       ...noFailover,
       readBarrier: async () => {}
     }
-    await clock.settle(Array.fromAsync(waitForCopies(parts, pin.cid, { until })))
+    const steps = await clock.settle(Array.fromAsync(waitForCopies(parts, pin.cid, { until })))
+    assert.equal(steps.at(-1)?.wanted, members)
     return Math.floor(clock.monotonicMs() / 1_000)
   }
   for (const wait of [{}, { replicationMin: 2 }, { status: 'pin_error' }]) assert.equal(await secondsOf(wait), 5)
-  for (const wait of [{ members: 4 }, { replicationMin: 3 }, { until: 'all' as const }]) assert.equal(await secondsOf(wait), 20)
+  for (const wait of [{ members: 4 }, { replicationMin: 3 }, { until: 'all' as const }, { until: 'available' as const }])
+    assert.equal(await secondsOf(wait), 20)
 })

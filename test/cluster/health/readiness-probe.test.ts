@@ -29,6 +29,10 @@ test('a sick Kubo always fails the probe, and a full one only while another has 
     assert.equal(await probeOf(states).canTakePins(), false)
 })
 
+test('a Kubo outside the private swarm fails the probe, even if all others are full', async () => {
+  assert.equal(await probeOf([{ isInOtherSwarm: true }, { freeBytes: 0 }]).canTakePins(), false)
+})
+
 test('a known leader is not enough, and probes share their question to the majority', async t => {
   const barrier = t.mock.fn(() => Promise.reject(new Error('no answer')))
   const probe = probeOf([], barrier)

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { BlockBatches } from '../../../cluster/kubo/block-batches.ts'
+import { openGate } from '../../../cluster/kubo/block-gate.ts'
 import { KuboError, type Transport } from '../../../cluster/kubo/transport.ts'
 import { carHeader } from '../../../src/blocks/car.ts'
 import { linksOf } from '../../../src/blocks/links.ts'
@@ -12,7 +13,7 @@ const failure = (Message: string) => new KuboError(500, JSON.stringify({ Message
 
 function batchesOf(transport: Partial<Transport>): BlockBatches {
   const unexpected = (path: string) => assert.fail(path)
-  return new BlockBatches({ bytes: unexpected, chunks: unexpected, stream: unexpected, ...transport }, async () => false)
+  return new BlockBatches({ bytes: unexpected, chunks: unexpected, stream: unexpected, ...transport }, openGate, async () => false)
 }
 
 for (const fault of ['a full disk', 'a collection that takes the list', 'an export that fails'])

@@ -1,24 +1,28 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setImmediate } from 'node:timers/promises'
 import { HungDiskDetector, hungMs } from '../../../cluster/kubo/hung-disk.ts'
+import { ManualClock } from '../../support/manual-clock.ts'
 
 function open() {
-  const state = { nowMs: 0, probes: 0, answer: Promise.withResolvers<string>() }
+  const clock = new ManualClock()
+  const state = { isListing: false, lookup: Promise.resolve(), probes: 0, answer: Promise.withResolvers<string>() }
   const probeWrite = () => {
     state.probes++
     return state.answer.promise
   }
   const detector = new HungDiskDetector({
-    kubo: { batches: { probeWrite } },
-    clock: { monotonicMs: () => state.nowMs },
+    kubo: {
+      batches: { probeWrite },
+      version: async () => '0.43.1',
+      pinLock: { probeLookup: () => state.lookup, mayBeListing: async () => state.isListing }
+    },
+    clock,
     tasks: { run: (_, task) => void task(new AbortController().signal) }
   })
-  const stall = async (seconds: number, sinceMsOf: () => number) => {
+  const stall = async (seconds: number, sinceMsOf = () => clock.monotonicMs()) => {
     for (let second = 0; second < seconds; second++) {
       detector.suspect(sinceMsOf())
-      await setImmediate()
-      state.nowMs += 1_000
+      await clock.advance(1_000)
     }
   }
   return { state, detector, stall }
@@ -29,17 +33,32 @@ test('a pin that stalls for an hour costs one probe, and new stalls at most one 
   state.answer.resolve('')
   await stall(3_600, () => 0)
   assert.equal(state.probes, 1)
-  await stall(60, () => state.nowMs)
+  await stall(60)
   assert.deepEqual([state.probes, detector.isHung], [7, false])
 })
 
 test('a slow write is no hung disk, and one that hangs is not repeated, and counts until it ends', async () => {
   const { state, detector, stall } = open()
-  await stall(hungMs / 1_000 - 1, () => state.nowMs)
+  await stall(hungMs / 1_000 - 1)
   assert.equal(detector.isHung, false)
-  await stall(300, () => state.nowMs)
+  await stall(300)
   assert.deepEqual([state.probes, detector.isHung], [1, true])
   state.answer.resolve('')
-  await setImmediate()
+  await stall(1)
+  assert.equal(detector.isHung, false)
+})
+
+test('a lookup of a pin that hangs shows a hung disk too, unless a command reads all pins', async () => {
+  const { state, detector, stall } = open()
+  const lookup = Promise.withResolvers<void>()
+  Object.assign(state, { lookup: lookup.promise, isListing: true }).answer.resolve('')
+  await stall(300)
+  state.isListing = false
+  await stall(25)
+  assert.equal(detector.isHung, false)
+  await stall(10)
+  assert.equal(detector.isHung, true)
+  lookup.resolve()
+  await stall(1)
   assert.equal(detector.isHung, false)
 })

@@ -18,7 +18,7 @@ function refusal(reports: Readonly<Record<string, Pick<Report, 'version' | 'feat
     pinset: { tables: [], table: () => assert.fail() },
     isInUse: {
       'minimum-everywhere': () => false,
- 'wait-available': () => false,
+      'wait-available': () => false,
       invitations: () => isInUse,
       machines: () => false,
       tokens: () => false,

@@ -21,8 +21,15 @@ function writerOf({ id, consensus, pinset }: TestPeer | EtcdPeer, reported?: rea
     self: id,
     members: () => consensus.members,
     reportOf: () => (reported === null ? undefined : { version: 'old', features: [...(reported ?? capabilities.names)] }),
-    isInUse: { 'minimum-everywhere': () => false,
- 'wait-available': () => false, invitations: no, machines: no, tokens: no, changes: no, trash: no },
+    isInUse: {
+      'minimum-everywhere': () => false,
+      'wait-available': () => false,
+      invitations: no,
+      machines: no,
+      tokens: no,
+      changes: no,
+      trash: no
+    },
     pinset
   })
   return new RowWriter({ consensus, pinset, capabilities, requireState: () => {} })

@@ -145,7 +145,7 @@ for (const [what, movingMs, slots] of [
         onSilence() {},
         onStall() {},
         onDrained() {},
-        kubo: { providers: never, isHoldingPins: never },
+        kubo: { providers: never, isCollecting: never },
         partial: { isWorthWaiting: () => false, forget() {} },
         clock
       },

@@ -110,11 +110,12 @@ test('damage to a pin that has an operation when the scrub reaches it is recorde
 
 /** Reads end when the test says so, and callers never wait for them. */
 async function slowReads(cids = [one], size = 0) {
-  const state = { nowMs: 0, reads: [] as ((found: typeof damage | null) => void)[] }
+  const state = { nowMs: 0, version: 1, reads: [] as ((found: typeof damage | null) => void)[] }
   const parts = await detectorParts(cids)
   const clock = { ...parts.clock, monotonicMs: () => state.nowMs, sleep: () => parts.clock.advance(0) }
   const kubo = kuboWith(() => new Promise(resolve => state.reads.push(resolve)), size)
-  const scrubber = new Scrubber({ ...parts, clock, kubo, onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
+  const wantedPin = async (cid: Cid) => ({ ...((await parts.wantedPin(cid)) ?? assert.fail()), version: state.version })
+  const scrubber = new Scrubber({ ...parts, wantedPin, clock, kubo, onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
   const end = async (read: number, isWhole: boolean) => {
     state.reads[read]?.(isWhole ? null : damage)
     await parts.clock.advance(0)
@@ -145,6 +146,33 @@ test('holders whose reads take hours, each another time, soon all confirm the co
     }
     assert.equal(answers.every(Boolean), minute === 530, `minute ${minute}`)
   }
+})
+
+test('a verification does not count once its pin has changed, whether it has ended by then or not', async () => {
+  const { state, end, verify } = await slowReads()
+  await verify()
+  await end(0, true)
+  state.version++
+  assert.deepEqual([await verify(), state.reads.length], [false, 2])
+  state.version++
+  await verify()
+  await end(1, true)
+  assert.deepEqual([await verify(), state.reads.length], [false, 3])
+  await end(2, true)
+  assert.equal(await verify(), true)
+})
+
+test('a new version is scrubbed once its operation has ended, also by the next run of the peer, and only once', async t => {
+  await using world = await scrubberOf([one], async () => null)
+  await world.scrubber.updateCheck.request(one)
+  world.owned.add(one)
+  const read = t.mock.fn(async () => damage)
+  const restarted = new Scrubber({ ...world, kubo: kuboWith(read), onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
+  world.tasks.spawn(world.clock, restarted.updateCheck.worker)
+  await world.clock.advance(10_000)
+  world.owned.clear()
+  await world.clock.advance(10_000)
+  assert.deepEqual([await world.isDamaged(one), read.mock.callCount()], [true, 1])
 })
 
 test('large copies are verified one after another', async () => {

@@ -23,6 +23,8 @@ async function call(path: string, content?: string) {
 test('a wrong or unsupported option of add is refused before anything is pinned', async () => {
   for (const option of ['expire-in=soon', 'replication-min=x', 'layout=trickle', 'format=car', 'no-pin=true', 'shard=true'])
     assert.match((await call(`add?${option}`, option)).text, new RegExp(option.split('=')[0] ?? ''))
+  for (const options of [`name=${'n'.repeat(8_200)}`, Array.from({ length: 1_000 }, (_, at) => `meta-${at}=1`).join('&')])
+    assert.match((await call(`add?${options}`, 'long')).text, /shorten them to 8192/)
   assert.deepEqual(await collect(client.allocations()), [])
 })
 

@@ -131,6 +131,7 @@ export const commands: Readonly<Record<string, Command>> = {
     }
   },
   async 'dag/import'(kubo, request) {
+    if (request.file.length === 0) return kubo.importNothing(request)
     for await (const { cid } of readCar(streamOf([request.file]))) kubo.put(kubo.blockOf(cid), request)
   },
   async 'dag/get'(kubo, request) {

@@ -237,6 +237,12 @@ export class ModelKubo {
     this.#parts.onChange(this, call)
   }
 
+  /** As `dag/import` of an empty file, with which peers probe the pin lock. */
+  async importNothing(call: Call): Promise<never> {
+    using _lock = await this.#pinLock(call)
+    throw new CommandError('EOF')
+  }
+
   async unpin(cid: Cid, call: Call): Promise<void> {
     using _lock = await this.#pinLock(call)
     if (!this.pins.delete(cid)) throw new CommandError('not pinned or pinned indirectly')

@@ -2,10 +2,12 @@
  * A follower: a volunteer that holds a share of the pins that clusters publish, in its own Kubo and without any rights in those clusters. It
  * uses the same store and tracker as a peer, so the user's manual pins are safe.
  */
+
 import { join } from 'node:path'
 import { ClusterError } from '../../../../src/errors.ts'
 import { logFailures, Tasks } from '../../../../src/runtime/lifetime.ts'
 import { Informer } from '../../../health/informer.ts'
+import { openGate } from '../../../kubo/block-gate.ts'
 import { Kubo, type KuboSettings } from '../../../kubo/kubo.ts'
 import { damageOf } from '../../../state/damage.ts'
 import { openStore } from '../../../state/open-store.ts'
@@ -72,7 +74,7 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
   await using opened = new AsyncDisposableStack()
   const store = opened.use(await openOwnStore(join(settings.folder, 'data'), parts))
   const chosen = await ChosenPins.open(store)
-  const kubo = opened.use(new Kubo({ ...kuboLimits, ...settings.kubo }))
+  const kubo = opened.use(new Kubo({ ...kuboLimits, ...settings.kubo }, openGate))
   const tracker: KuboTracker = opened.use(
     new KuboTracker(
       {

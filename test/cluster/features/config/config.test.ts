@@ -74,11 +74,28 @@ test('an open IPFS proxy follows pin_wait', async () => {
     levels.push(options?.until)
     return streamOf([])
   }
-  for (const [number, level] of ['all', 'min'].entries()) {
+  for (const [number, level] of ['all', 'available', 'min'].entries()) {
     await cluster.changeConfig({ set: { pin_wait: level } })
     await (await fetch(`${proxy.url}/api/v0/pin/add?arg=${testCid(number)}`, { method: 'POST' })).text()
   }
-  assert.deepEqual(levels, ['all', 'min'])
+  assert.deepEqual(levels, ['all', 'available', 'min'])
+})
+
+test('pin_wait=available makes calls without a level wait for every holder that is up, also at the REST API', async () => {
+  const cluster = await testCluster({ peers: 3 })
+  await using server = await openTestServer(cluster)
+  const { cid } = await cluster.pin(testCid(1), { replicationMin: 1, replicationMax: 3 })
+  await cluster.settled()
+  const wanted = async (query = '') => {
+    const lines = (await (await fetch(`${server.url}/pins/${cid}/progress${query}`)).text()).trim().split('\n')
+    return JSON.parse(lines.at(-1) ?? '').wanted
+  }
+  await cluster.changeConfig({ set: { pin_wait: 'all' } })
+  assert.deepEqual([await wanted(), await wanted('?until=available')], [1, 3])
+  await cluster.changeConfig({ set: { pin_wait: 'available' } })
+  assert.deepEqual([await wanted(), await wanted('?until=min')], [3, 1])
+  await cluster.member(2).stop()
+  assert.equal(await wanted(), 2)
 })
 
 test('a bad change is refused as a whole, and simultaneous changes cannot cross the factors', async () => {

@@ -29,7 +29,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
     pinset,
     isInUse: {
       'minimum-everywhere': () => false,
- 'wait-available': () => false,
+      'wait-available': () => false,
       invitations: () => false,
       machines: () => false,
       tokens: () => pinset.tokens.byName.size > 0,

@@ -37,6 +37,7 @@ class World implements AsyncDisposable {
   readonly operations = new Map<Cid, LocalStatus>()
   readonly indexStatus = { isCurrent: true, indexed: 0, waiting: 0, failed: 0, damaged: 0, blocks: 0, error: '' }
   readonly tracker = { kuboError: '', kuboBackMs: Number.NEGATIVE_INFINITY }
+  lockUsers: { id: number; command: string; args: string[] }[] = []
   mfsRoot = mfs
   hasLeader = true
   kuboCalls = 0
@@ -138,6 +139,8 @@ class World implements AsyncDisposable {
         store: this.#store,
         denials: new Denials(pinset, async () => false),
         remainders: { detailOf: () => undefined },
+        pinLock: { users: async () => this.lockUsers },
+        async share() {},
         emit() {},
         onFound() {},
         onChange() {},
@@ -609,4 +612,16 @@ test('inline CIDs, the empty file and the empty folder cannot be denied, and a r
   assert.throws(() => requireDeniable(inline('a')), /inline/)
   requireDeniable(file)
   for (const reason of [' ', 'x'.repeat(501), '\ud800']) assert.throws(() => requireReason(reason), /reason/)
+})
+
+test('no removal waits for the pin lock behind a command of MFS, where it would hold up all uploads', async () => {
+  await using world = await World.open()
+  world.lockUsers = [{ id: 1, command: 'files/cp', args: [] }]
+  await world.setRule(true)
+  await world.clock.advance(minuteMs)
+  assert.match(await world.state(), /^pending: .*files\/cp/)
+  assert.equal(world.left.length, 4)
+  world.lockUsers = []
+  await world.clock.advance(minuteMs)
+  assert.deepEqual([await world.state(), world.left], ['removed', []])
 })

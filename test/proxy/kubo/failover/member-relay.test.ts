@@ -21,6 +21,8 @@ function clusterOf(...members: readonly ScriptedKubo[]): FailoverApi {
   return {
     isKuboSuspected: () => false,
     checkKubo() {},
+    isDiskHung: () => false,
+    checkDisk() {},
     membersForRead: async () => ids,
     membersForUpload: () => ids,
     connect: async member => connect(Number(member), '127.0.0.1'),

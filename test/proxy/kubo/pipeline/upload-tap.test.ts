@@ -21,14 +21,14 @@ const contents = fc.array(nearDelimiters.map(words => Buffer.from(words.join('')
 const pieceBytes = fc.integer({ min: 1, max: 80 })
 
 /** The CIDs that reach the pipeline from a large upload that ends with these files. */
-async function tapped(command: 'add' | 'dag/import', files: readonly Uint8Array[], step: number) {
+async function tapped(command: 'add' | 'dag/import', files: readonly Uint8Array[], step: number, hasMetadata = false) {
   const cids: string[] = []
   const add = (block: Block) => {
     assert.equal(flawOf(block), undefined)
     cids.push(block.cid)
   }
   const uploads = { openPipeline: async () => ({ isOpen: true, add, onRoot() {}, [Symbol.dispose]() {} }) }
-  const readLeafFormat = async () => ({ chunkBytes, kind: 'raw' as const })
+  const readLeafFormat = async () => ({ chunkBytes, kind: 'raw' as const, hasMetadata })
   using tap = new UploadTap({ uploads, log, readLeafFormat }, { command, boundary: 'edge', caller: undefined })
   tap.read(preamble)
   await nextTurn()
@@ -49,6 +49,12 @@ test('the leaves of files are found, however the form is split', () =>
     }),
     { seed: 1 }
   ))
+
+test('with a mode or time, only files of several chunks have leaves', async () => {
+  const longer = Buffer.alloc(chunkBytes + 1, 'c')
+  const files = [Buffer.alloc(chunkBytes, 'a'), longer, Buffer.from('b')]
+  for (const step of [1, 7, 1_000]) assert.deepEqual(await tapped('add', files, step, true), await tapped('add', [longer], step))
+})
 
 test('a damaged archive gives only intact blocks, and does not affect the next one', () =>
   fc.assert(

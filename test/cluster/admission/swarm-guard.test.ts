@@ -1,8 +1,8 @@
-/** Peers of 0.4.0, and a Kubo that is down. The rest is in `test/e2e/private-swarm.test.ts`. */
+/** Peers of 0.4.0, and Kubos that are down or hide their keys. The rest is in `test/e2e/private-swarm.test.ts`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from 'cborg'
-import { type KuboSwarm, SwarmGuard, type SwarmReport } from '../../../cluster/content/swarm-guard.ts'
+import { type KuboSwarm, SwarmGuard, type SwarmReport } from '../../../cluster/admission/swarm-guard.ts'
 import type { SwarmKind } from '../../../cluster/kubo/swarm-kind.ts'
 import type { PeerId } from '../../../src/types.ts'
 
@@ -16,6 +16,8 @@ class World {
   other: KuboSwarm = { id: 'other', kind: 'private' }
   readonly connected = new Set<string>()
   readonly missed: PeerId[] = []
+  readonly failedHandshakes: PeerId[] = []
+  members = [self, peer]
   readonly reports = new Map([[peer, older]])
   #row: Uint8Array | undefined
 
@@ -26,6 +28,8 @@ class World {
       inspect: async () => ({ id: 'own', kind: this.kind ?? assert.fail('Kubo is down') }),
       connected: async () => this.connected,
       missed: () => this.missed,
+      failedHandshakes: () => this.failedHandshakes,
+      members: () => this.members,
       hasAddressFilters: () => false,
       reports: () => this.reports,
       store: { get: async () => this.#row, write: async ([op]) => void (this.#row = op?.type === 'put' ? op.value : undefined) },
@@ -60,6 +64,7 @@ test('an unconnected Kubo of a peer of 0.4.0 is a source if it listens on UDP, o
   await assert.rejects(readFrom({ ipfsAddresses: ['/ip4/127.0.0.1/tcp/4001'] }), refusal)
   await readFrom({ ipfsAddresses: ['/ip4/127.0.0.1/udp/4001/quic-v1'] })
   await readFrom(filtered)
+  world.members.push(third)
   world.reports.set(third, { ...older, kuboSwarm: 'private' })
   await assert.rejects(readFrom(filtered), refusal)
 })
@@ -86,14 +91,42 @@ test('a peer that starts without its private Kubo hands uploads only to a Kubo t
   await assert.rejects((await world.start()).requireSubstitute(peer, {}), refusal)
 })
 
-test('of Kubos with and without a key the fewer step aside, and in a tie those without', async () => {
-  const isInMinority = async (own: SwarmKind, ...others: SwarmKind[]) => {
-    const world = new World()
-    world.kind = own
-    for (const [at, kuboSwarm] of others.entries()) world.reports.set(`${at}` as PeerId, { ...older, kuboSwarm })
-    return (await world.start()).isInMinority
-  }
-  assert.deepEqual([await isInMinority('public', 'private'), await isInMinority('private', 'public')], [true, false])
-  assert.deepEqual([await isInMinority('public', 'public', 'private'), await isInMinority('private', 'public', 'public')], [false, true])
-  assert.deepEqual([await isInMinority('public', 'unknown'), await isInMinority('unknown', 'private')], [false, false])
+/** The own Kubo is public. */
+function beside(kuboSwarm: SwarmKind, { hasPublicThird = false } = {}) {
+  const world = new World()
+  world.kind = 'public'
+  world.other = { id: 'other', kind: kuboSwarm }
+  world.reports.set(peer, { ...older, kuboSwarm })
+  if (hasPublicThird) world.reports.set(third, { ...older, ipfsId: 'third', kuboSwarm: 'public' })
+  world.members = [self, ...world.reports.keys()]
+  return world
+}
+
+test('a Kubo without a key is outside beside one with a key, even in a majority or while that is down, until it is removed', async () => {
+  const world = beside('private', { hasPublicThird: true })
+  await assert.rejects((await world.start()).requireInside({}), refusal)
+  world.reports.delete(peer)
+  await assert.rejects((await world.start()).requireInside({}), refusal)
+  world.members = [self, third]
+  assert.equal((await world.start()).isOutside, false)
+})
+
+test('a Kubo that hides its key stops restores until it is connected, and uploads once a handshake has failed', async () => {
+  const world = beside('unknown')
+  await (await world.start()).requireInside({})
+  await assert.rejects((await world.start()).requireProvenInside({}), refusal)
+  world.failedHandshakes.push(peer)
+  await assert.rejects((await world.start()).requireInside({}), refusal)
+  world.connected.add('other')
+  await (await world.start()).requireProvenInside({})
+  world.connected.clear()
+  await (await world.start()).requireProvenInside({})
+})
+
+test('one failed handshake does not stop the uploads of a public majority', async () => {
+  const world = beside('unknown', { hasPublicThird: true })
+  world.failedHandshakes.push(peer)
+  const guard = await world.start()
+  assert.equal(guard.isOutside, false)
+  await assert.rejects(guard.requireProvenInside({}), refusal)
 })

@@ -2,6 +2,10 @@
  * Keeps content in its private swarm. It may pass from one Kubo to another only if the two are connected, which proves that they have the
  * same `swarm.key` or none, or if its source is shown to have no key. Unless the reports show a public cluster, the running Kubos are
  * asked each time, because one can come back without its key, and under the same id, between two reports.
+ *
+ * Content from clients has no source to ask. For it the question is whether this Kubo is *outside*: it has no key, and a member's has one.
+ * Uploads, placement, readiness and `health` all go by {@link SwarmGuard.keyedMembers}. A Kubo of the kind `unknown` hides whether it has a
+ * key. A connection from a public Kubo proves that it has none, and a failed handshake suggests that it has one.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { z } from 'zod'
@@ -11,7 +15,7 @@ import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Report } from '../health/report.ts'
 import { isKeyless, type SwarmKind, swarmKind } from '../kubo/swarm-kind.ts'
-import { empty, endpoint } from '../net/endpoint.ts'
+import { empty, endpoint, typed } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { key } from '../state/keys.ts'
 import type { Store } from '../state/store.ts'
@@ -26,6 +30,10 @@ export interface SwarmGuardParts {
   readonly connected: (options: Abortable) => Promise<ReadonlySet<string>>
   /** Members whose Kubos answer, but have had no connection to this one for a while. */
   readonly missed: () => readonly PeerId[]
+  /** Members whose Kubos this one has reached at its last dial, but could not agree on encryption with. */
+  readonly failedHandshakes: () => readonly PeerId[]
+  /** All members, including this peer. */
+  readonly members: () => readonly PeerId[]
   readonly hasAddressFilters: () => boolean
   /** The last reports of the other members. */
   readonly reports: () => ReadonlyMap<PeerId, SwarmReport>
@@ -35,8 +43,15 @@ export interface SwarmGuardParts {
 
 const kuboSwarm = z.object({ id: z.string().nullable(), kind: swarmKind })
 export type KuboSwarm = z.infer<typeof kuboSwarm>
-/** `partners`: the ids of the members' Kubos to which this one has been connected. A public Kubo needs none. */
-const lastSeen = kuboSwarm.extend({ partners: z.array(z.string()) })
+const peerIds = z.array(typed<PeerId>(z.string())).default([])
+const lastSeen = kuboSwarm.extend({
+  /** The ids of the members' Kubos to which this one has been connected. A public Kubo notes them only while one is `unknown`. */
+  partners: z.array(z.string()),
+  /** The members that have reported a key. After a restart, this peer has no report of one that is down. */
+  keyed: peerIds,
+  /** Those whose Kubos hide whether they have one, have failed a handshake, and were not connected since. */
+  suspected: peerIds
+})
 type LastSeen = z.infer<typeof lastSeen>
 
 const inspectKubo = endpoint('content/swarm', { request: empty, response: kuboSwarm, timeoutMs: 10_000 })
@@ -57,7 +72,7 @@ export class SwarmGuard {
   }
   readonly #parts: SwarmGuardParts
   /** It is stored, because after a reboot the peer may come up without its Kubo. */
-  #lastSeen: LastSeen = { id: null, kind: 'unknown', partners: [] }
+  #lastSeen: LastSeen = { id: null, kind: 'unknown', partners: [], keyed: [], suspected: [] }
 
   constructor(parts: SwarmGuardParts) {
     this.#parts = parts
@@ -72,22 +87,19 @@ export class SwarmGuard {
     return this.#lastSeen.kind
   }
 
-  /** Whether this peer's Kubo was last seen without a key, while that of another member has one. */
-  get isOutside(): boolean {
-    return this.kind === 'public' && this.#privateMember() !== undefined
+  /** The members whose Kubos have a key that this peer's lacked when it last answered. */
+  get keyedMembers(): readonly PeerId[] {
+    return this.kind === 'public' ? this.#membersWithKey() : []
   }
 
-  /** Whether only some Kubos have a key, and this peer's is among the fewer. In a tie, those without one are. */
-  get isInMinority(): boolean {
-    const kinds = [
-      this.kind,
-      ...this.#parts
-        .reports()
-        .values()
-        .map(({ kuboSwarm }) => kuboSwarm)
-    ]
-    const countOf = (kind: SwarmKind) => kinds.filter(other => other === kind).length
-    return this.kind === (countOf('private') >= countOf('public') ? 'public' : 'private')
+  get isOutside(): boolean {
+    return this.keyedMembers.length > 0
+  }
+
+  /** Why this peer's Kubo takes no content from clients, as of its last answer. */
+  get refusal(): ClusterError | undefined {
+    const [member] = this.keyedMembers
+    return member && this.#lacksKeyOf(member)
   }
 
   /** Call it before blocks go from the Kubo of `peer` into this peer's. */
@@ -100,16 +112,10 @@ export class SwarmGuard {
     throw notInOneSwarm()
   }
 
-  /** Call it before blocks go from this peer's Kubo into that of `peer`. */
-  async requireTarget(peer: PeerId, options: Abortable): Promise<void> {
-    if (this.#areReportedPublic(peer)) return
-    if (await this.#isConnected(peer, options)) return
-    if ((await this.#parts.inspect(options)).kind !== 'public') throw notInOneSwarm()
-  }
-
   /** COMPAT(0.4.0): such a peer does not check its sources, and does not say whether it reads for its Kubo or for a client. */
   async requireReader(peer: PeerId, options: Abortable): Promise<void> {
-    if (this.#parts.reports().get(peer)?.kuboSwarm === undefined) await this.requireTarget(peer, options)
+    if (this.#parts.reports().get(peer)?.kuboSwarm !== undefined || (await this.#isConnected(peer, options))) return
+    if ((await this.#parts.inspect(options)).kind !== 'public') throw notInOneSwarm()
   }
 
   /** Call it before the Kubo of `peer` gets an upload in place of this peer's, which is down. */
@@ -121,11 +127,34 @@ export class SwarmGuard {
     if (hasLostKey || other.id === null || !partners.includes(other.id)) throw notInOneSwarm()
   }
 
-  /** Call it before this peer's Kubo gets blocks that may be from any member, as those of a backup are. */
+  /** Like {@link refusal}, but asks Kubo now. That costs a cluster without keys nothing. */
   async requireInside(options: Abortable): Promise<void> {
-    const member = this.#privateMember()
+    const [member] = this.#membersWithKey()
     if (member === undefined || (await this.#parts.inspect(options)).kind !== 'public') return
-    throw refused(`its Kubo lacks the swarm.key that the Kubo of ${member.name} has: copy that file into its repository, and restart it`)
+    if (!this.isOutside) this.wakeup.wake()
+    throw this.#lacksKeyOf(member)
+  }
+
+  /** Like {@link requireInside}, but every Kubo that hides whether it has a key counts as private until a connection disproves that. */
+  async requireProvenInside(options: Abortable): Promise<void> {
+    const { reports, inspect } = this.#parts
+    await this.requireInside(options)
+    const hiding = [...reports()].filter(([, { kuboSwarm, ipfsId }]) => kuboSwarm === 'unknown' && ipfsId !== null)
+    if (hiding.length === 0 || (await inspect(options)).kind !== 'public') return
+    for (const [peer, { name, ipfsId }] of hiding) {
+      const wasConnected = this.kind === 'public' && this.#lastSeen.partners.includes(ipfsId ?? '')
+      if (wasConnected || (await this.#isConnected(peer, options))) continue
+      // A peer that has just started reports `unknown` too.
+      if ((await this.#inspectAt(peer, options).catch(() => undefined))?.kind === 'public') continue
+      throw refused(
+        `this peer's Kubo has no swarm.key, and is not connected to the Kubo of ${name}, which may have one: "flotilla health" says how to connect them`
+      )
+    }
+  }
+
+  #lacksKeyOf(member: PeerId): ClusterError {
+    const name = this.#parts.reports().get(member)?.name ?? member
+    return refused(`this peer's Kubo lacks the swarm.key that the Kubo of ${name} has: copy that file into its repository, and restart it`)
   }
 
   /** This spares a public cluster the list of Kubo's connections, which has hundreds of entries, at each transfer. */
@@ -133,8 +162,23 @@ export class SwarmGuard {
     return this.kind === 'public' && this.#parts.reports().get(peer)?.kuboSwarm === 'public' && !this.isOutside
   }
 
-  #privateMember(): SwarmReport | undefined {
-    return [...this.#parts.reports().values()].find(({ kuboSwarm }) => kuboSwarm === 'private')
+  /**
+   * A handshake also fails at a frozen Kubo, or behind an address filter, and one such member must not stop the uploads of a public cluster.
+   * So that sign counts only while the Kubos that are known to be public are no majority.
+   */
+  #membersWithKey(): readonly PeerId[] {
+    const keyed = this.#keyed()
+    if (keyed.length > 0 || this.#lastSeen.suspected.length === 0) return keyed
+    const [members, reports] = [this.#parts.members(), this.#parts.reports()]
+    const keyless = members.filter(peer => reports.get(peer)?.kuboSwarm === 'public')
+    if (1 + keyless.length > members.length / 2) return []
+    return this.#lastSeen.suspected.filter(peer => members.includes(peer) && !keyless.includes(peer))
+  }
+
+  #keyed(): PeerId[] {
+    const reports = this.#parts.reports()
+    const hasKey = (peer: PeerId) => (reports.has(peer) ? reports.get(peer)?.kuboSwarm === 'private' : this.#lastSeen.keyed.includes(peer))
+    return this.#parts.members().filter(hasKey)
   }
 
   async #isConnected(peer: PeerId, { signal }: Abortable): Promise<boolean> {
@@ -186,14 +230,39 @@ export class SwarmGuard {
   async #observe(signal: AbortSignal): Promise<LastSeen> {
     const { inspect, connected, missed, reports } = this.#parts
     const { id, kind } = await inspect({ signal })
-    if (kind === 'public') return { id, kind, partners: [] }
-    const before = id === this.#lastSeen.id ? this.#lastSeen : undefined
+    const isAnyHiding = reports()
+      .values()
+      .some(({ kuboSwarm }) => kuboSwarm === 'unknown')
+    if (kind === 'public' && !isAnyHiding) return { id, kind, partners: [], keyed: this.#keyed(), suspected: this.#suspected([]) }
+    // The connections of a Kubo say nothing once it has lost its key, or got one.
+    const isUnchanged = id === this.#lastSeen.id && (kind === 'public') === (this.kind === 'public')
+    const before = isUnchanged ? this.#lastSeen : undefined
     // A Kubo that stops closes its connections first, so the earlier ones still count.
     const known = new Set([...(await connected({ signal }).catch(() => [])), ...(before?.partners ?? [])])
     for (const peer of missed()) known.delete(reports().get(peer)?.ipfsId ?? '')
     const partners = [...reports().values()].flatMap(({ ipfsId }) => (ipfsId !== null && known.has(ipfsId) ? ipfsId : []))
     // A private Kubo that runs offline for a while has not lost its key.
-    return { id, kind: before?.kind === 'private' ? 'private' : kind, partners }
+    return {
+      id,
+      kind: before?.kind === 'private' ? 'private' : kind,
+      partners,
+      keyed: this.#keyed(),
+      suspected: this.#suspected(kind === 'public' ? partners : [])
+    }
+  }
+
+  /** @param keyless the ids of Kubos that are proven to have no key */
+  #suspected(keyless: readonly string[]): PeerId[] {
+    const { members, reports, failedHandshakes, hasAddressFilters } = this.#parts
+    const reported = reports()
+    return members().filter(peer => {
+      const wasSuspected = this.#lastSeen.suspected.includes(peer)
+      const report = reported.get(peer)
+      if (report === undefined) return wasSuspected
+      if (report.kuboSwarm !== 'unknown' || keyless.includes(report.ipfsId ?? '')) return false
+      const isFiltered = hasAddressFilters() || report.kuboSetup?.addressFilters !== undefined
+      return wasSuspected || (!isFiltered && failedHandshakes().includes(peer))
+    })
   }
 }
 

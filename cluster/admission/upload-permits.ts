@@ -1,0 +1,108 @@
+/**
+ * Applies the rules for uploads while they last, and ends those whose Kubo has a hung disk. The check of space goes by what is free and not
+ * by an upload's length, because blocks that Kubo has take none. Deny rules apply when a root is pinned: only then is its CID known.
+ */
+import type { UploadPermit } from '../../src/api/upload-pipeline.ts'
+import { ClusterError, isFault } from '../../src/errors.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
+import { formatSize } from '../../src/text/size.ts'
+import { type Candidate, canTake } from '../placement/allocator.ts'
+import type { KuboTracker } from '../tracker/tracker.ts'
+import { type Admission, rules } from './admission.ts'
+import type { FreeSpace } from './free-space.ts'
+import type { SwarmGuard } from './swarm-guard.ts'
+
+export interface UploadPermitsParts {
+  readonly admission: Pick<Admission, 'requireSwarm'>
+  readonly swarm: Pick<SwarmGuard, 'refusal'>
+  readonly space: Pick<FreeSpace, 'polledRoom' | 'polledRefusal' | 'reserve'>
+  readonly tracker: Pick<KuboTracker, 'checkDisk' | 'isKuboDiskHung'>
+  readonly otherMembers: () => readonly Candidate[]
+  readonly clock: Clock
+}
+
+/** Kubo is asked again once all uploads together have sent this share of the room that was left, within these bounds. */
+const step = { share: 1 / 8, minBytes: 1 << 20, maxBytes: 64 << 20 } as const
+const askMs = 2_000
+/** The disk is probed once Kubo has taken no byte of an upload for this time, and then at longer intervals, as while it pins a large one. */
+const stall = { ms: 5_000, againMs: 30_000, tickMs: 1_000 } as const
+
+export class UploadPermits {
+  readonly #parts: UploadPermitsParts
+  #uncheckedBytes = 0
+  #stepBytes: number = step.minBytes
+  #checking: Promise<void> | undefined
+  #refusal: ClusterError | undefined
+
+  constructor(parts: UploadPermitsParts) {
+    this.#parts = parts
+  }
+
+  /** See `UploadApi.admit`. */
+  async admit(options: Abortable): Promise<UploadPermit> {
+    const { admission, space, tracker } = this.#parts
+    if (tracker.isKuboDiskHung) throw diskHangs()
+    await admission.requireSwarm('upload', options)
+    const roomBytes = space.polledRoom(rules.upload.space)
+    if (this.#refusal !== undefined || roomBytes < 0) await this.#check()
+    if (this.#refusal !== undefined) throw this.#refusal
+    this.#stepBytes = Math.min(this.#stepBytes, stepFor(roomBytes))
+    return this.#newPermit()
+  }
+
+  /** See `UploadApi.refusal`. It goes by what Kubo has last said. */
+  refusal(): ClusterError | undefined {
+    const { swarm, space } = this.#parts
+    return swarm.refusal ?? space.polledRefusal
+  }
+
+  #newPermit(): UploadPermit {
+    const { tracker, clock } = this.#parts
+    const hung = new AbortController()
+    let progressMs = clock.monotonicMs()
+    const ticker = clock.every(stall.tickMs, () => {
+      const nowMs = clock.monotonicMs()
+      if (tracker.isKuboDiskHung) hung.abort(diskHangs())
+      else if (nowMs - progressMs >= stall.ms) tracker.checkDisk(Math.max(progressMs, nowMs - stall.againMs))
+    })
+    const count = (bytes: number): ClusterError | undefined => {
+      progressMs = clock.monotonicMs()
+      this.#uncheckedBytes += bytes
+      if (this.#uncheckedBytes >= this.#stepBytes) void this.#check()
+      return this.#refusal
+    }
+    return { count, signal: hung.signal, [Symbol.dispose]: () => ticker[Symbol.dispose]() }
+  }
+
+  #check(): Promise<void> {
+    this.#checking ??= this.#measure().finally(() => (this.#checking = undefined))
+    return this.#checking
+  }
+
+  async #measure(): Promise<void> {
+    this.#uncheckedBytes = 0
+    try {
+      using reservation = await this.#parts.space.reserve(0, rules.upload.space, { advice: this.#advice(), signal: deadline(askMs) })
+      this.#stepBytes = stepFor(reservation.roomBytes)
+      this.#refusal = undefined
+    } catch (error) {
+      // A Kubo that is slow to say how much is free gets the uploads.
+      this.#refusal = isFault(error, 'refused') ? error : undefined
+    }
+  }
+
+  #advice(): string | undefined {
+    const able = this.#parts.otherMembers().filter(canTake)
+    const [roomiest] = able.sort((a, b) => (b.freeBytes ?? 0) - (a.freeBytes ?? 0))
+    return roomiest && `send the upload to ${roomiest.name || roomiest.id}, which has ${formatSize(roomiest.freeBytes ?? 0)} free`
+  }
+}
+
+function stepFor(roomBytes: number): number {
+  return Math.min(step.maxBytes, Math.max(step.minBytes, step.share * roomBytes))
+}
+
+function diskHangs(): ClusterError {
+  return new ClusterError({ code: 'kubo_unreachable' }, "the disk of this peer's Kubo hangs: send the upload to another peer")
+}
