@@ -96,6 +96,27 @@ async function restart(number: number, variables = {}) {
   await until('all is well', async () => (await world.peer(0).client.overview()).problems.length === 0, 60_000)
 }
 
+// This comes first, because Kubo reads all its pins for each block that it removes.
+test('a denied file that is uploaded again leaves every member before it counts as removed, also one that was down', async () => {
+  const content = randomBytes(12 * mib)
+  const cid = await upload(proxy(`${inMebibytes}&only-hash=true`), content)
+  await world.peer(0).client.deny(cid, { reason: 'complaint' })
+  const begun = await beginCopied(proxy(inMebibytes), content)
+  await world.kill(1)
+  await assert.rejects(begun.end(), /taken down/)
+  await until('the others have removed it', () => storedLeaves(0, content) + storedLeaves(2, content) === 0, 90_000)
+  await world.kill(0)
+  assert.ok(storedLeaves(1, content) > 0)
+
+  await Promise.all([world.start(0), world.start(1)])
+
+  const state = async () => (await collect(world.peer(2).client.denyRules({ cid })))[0]?.state
+  await until('it is removed', async () => (await state()) === 'removed', 90_000)
+  assert.equal(storedLeaves(1, content), 0)
+  await world.peer(0).client.removeDenyRule(cid)
+  await until('all is well', async () => (await world.peer(0).client.overview()).problems.length === 0, 60_000)
+})
+
 const archive = async () => {
   const [cid] = await world.content(1, { bytes: 12 * mib })
   const bytes = await (await fetch(`${world.source.url}/api/v0/dag/export?arg=${cid}`, { method: 'POST' })).bytes()
@@ -210,23 +231,4 @@ test('a member that has turned pipelines off gets its copy by Bitswap, and start
   assert.deepEqual(await piped(), [0, 0])
   await assertWhole(await upload(proxy('add'), randomBytes(8 * mib)))
   assert.deepEqual((await piped()).map(Boolean), [false, true])
-})
-
-test('a denied file that is uploaded again leaves every member before it counts as removed, also one that was down', async () => {
-  await restart(1)
-  const content = randomBytes(12 * mib)
-  const cid = await upload(proxy(`${inMebibytes}&only-hash=true`), content)
-  await world.peer(0).client.deny(cid, { reason: 'complaint' })
-  const begun = await beginCopied(proxy(inMebibytes), content)
-  await world.kill(1)
-  await assert.rejects(begun.end(), /taken down/)
-  await until('the others have removed it', () => storedLeaves(0, content) + storedLeaves(2, content) === 0, 90_000)
-  await world.kill(0)
-  assert.ok(storedLeaves(1, content) > 0)
-
-  await Promise.all([world.start(0), world.start(1)])
-
-  const state = async () => (await collect(world.peer(2).client.denyRules({ cid })))[0]?.state
-  await until('it is removed', async () => (await state()) === 'removed', 90_000)
-  assert.equal(storedLeaves(1, content), 0)
 })
