@@ -1,7 +1,8 @@
 /**
  * `npm test`: types, lint, import rules, unit tests, and a smoke test, on real Kubos if there are any. `npm run test:all`: all tests. With
  * glob patterns as arguments: only those files. `--build` first builds the optional programs, whose tests are otherwise skipped unless they
- * are cached. `--part` runs one part of all tests. `--coverage` reports which lines the tests have run.
+ * are cached. `--part` runs one part of all tests. `--coverage` reports which lines the tests have run. `--freeze` and `--lag`
+ * provoke races: see the README.
  */
 import { spawnSync } from 'node:child_process'
 import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync, statfsSync } from 'node:fs'
@@ -13,6 +14,7 @@ import { ensureKubo, findKubo, kuboVersion } from '../cli/up/kubo-binary.ts'
 import { messageOf } from '../src/errors.ts'
 import { type Check, groupedTestFile, root, runChecks, testFile } from './support/checks.ts'
 import { reportCoverage } from './support/coverage.ts'
+import { clockFor, withDaemons } from './support/test-kinds.ts'
 
 if (Number.parseInt(process.versions.node, 10) < 24) {
   console.error(
@@ -26,7 +28,9 @@ const { values: flags, positionals: patterns } = parseArgs({
     all: { type: 'boolean', default: false },
     build: { type: 'boolean', default: false },
     part: { type: 'string' },
-    coverage: { type: 'boolean', default: false }
+    coverage: { type: 'boolean', default: false },
+    freeze: { type: 'boolean', default: false },
+    lag: { type: 'boolean', default: false }
   },
   allowPositionals: true
 })
@@ -54,17 +58,6 @@ const slow = [
   // Hundreds of steps on whole peers.
   'test/model/**',
   'test/cluster/features/names/names.test.ts'
-]
-/** These run real daemons or a browser. In a run of all tests they come last, and get processor time to spare. */
-const withDaemons = [
-  'test/e2e/**',
-  'test/cli/*.test.ts',
-  'test/cli/{install,state,up}/**',
-  'test/docs/{backup-unit,client,https,import,operations,serving,sites}.test.ts',
-  'test/{docker-entrypoint,package}.test.ts',
-  'test/proxy/dashboard/**',
-  'test/cluster/consensus/{etcd/**,promises.test.ts}',
-  'test/model/etcd.test.ts'
 ]
 /** The order of starts. Long groups, and tests that mostly wait, come first: those that only compute fill the processors at the end. */
 const order = [
@@ -146,8 +139,10 @@ const tests = files.map(file => {
   const source = readFileSync(resolve(root, file), 'utf8')
   const after = programs.filter(({ usedBy }) => usedBy.test(source)).map(({ name }) => `build of ${name}`)
   const group = groupOf(file)
-  if (group !== undefined && after.length === 0 && !needsOwnProcess.test(source)) return groupedTestFile(file, group)
-  return { ...testFile(file, kubo !== undefined && file.startsWith('test/e2e/') ? { KUBO_BIN: kubo } : {}), after }
+  const variables = { TEST_CLOCK: clockFor(file, source) }
+  if (group !== undefined && after.length === 0 && !needsOwnProcess.test(source))
+    return { ...groupedTestFile(file, `${group} on ${variables.TEST_CLOCK} time`), variables }
+  return { ...testFile(file, kubo !== undefined && file.startsWith('test/e2e/') ? { ...variables, KUBO_BIN: kubo } : variables), after }
 })
 
 function groupOf(file: string): string | undefined {
@@ -220,6 +215,7 @@ function checksOfParts(): readonly Check[] {
 
 const recordings = flags.coverage ? recordCoverage() : undefined
 useMemoryForTemporaryFiles()
+if (flags.lag) process.env.TEST_LAG = '1'
 const checks = flags.all ? checksOfParts() : [...(isOnlyTests ? [] : [...staticChecks, fewSeeds]), ...tests]
 const untested = [
   ...(flags.all ? ['the Docker image is not built, and no container is started: the tests use no container engine'] : []),
@@ -227,7 +223,7 @@ const untested = [
     ? [`the smoke test ran on the built-in node. To test on Kubo, ${kuboAdvice}`]
     : [])
 ]
-const hasPassed = await runChecks([...(flags.build ? builds : []), ...checks], {
+const hasPassed = await runChecks([...(flags.build ? builds : []), ...checks.map(check => ({ ...check, isFrozen: flags.freeze }))], {
   limitMs: 4_800_000,
   untested
 })

@@ -18,6 +18,8 @@ export interface Check {
   readonly phase?: keyof typeof phases
   /** It is killed after this time. Default: 20 minutes. */
   readonly limitMs?: number
+  /** Its processes are stopped for 0.7 s in every 2 s, as on an overloaded machine. */
+  readonly isFrozen?: boolean
   /** Makes it optional: if it fails, the run still passes, and this sentence is listed with the skipped tests. */
   readonly skippedOnFailure?: string
 }
@@ -44,6 +46,7 @@ export const root = resolve(import.meta.dirname, '../..')
 const checkMs = 1_200_000
 /** A test that gets SIGTERM stops the daemons that it has started, which are in groups of their own. */
 const graceMs = 5_000
+const freezes = { everyMs: 2_000, forMs: 700 }
 
 interface Phase {
   readonly runningMin: number
@@ -201,6 +204,11 @@ function run(first: Check, others: readonly Check[], report: (result: Result) =>
     return promise
   }
   running.add(end)
+  const freeze = () => {
+    signalGroup('SIGSTOP')
+    setTimeout(signalGroup, freezes.forMs, 'SIGCONT')
+  }
+  const freezer = first.isFrozen ? setInterval(freeze, freezes.everyMs) : undefined
   const { limitMs = checkMs } = first
   const limit = setTimeout(() => {
     reader.add(`It did not end within ${limitMs / 1_000} s, and was killed.\n`)
@@ -210,6 +218,7 @@ function run(first: Check, others: readonly Check[], report: (result: Result) =>
   const finish = (code: number | null) => {
     if (running.delete(end)) resolve(reader.end(code, usedSeconds))
     clearTimeout(limit)
+    clearInterval(freezer)
   }
   child.on('error', error => {
     reader.add(`${error.message}\n`)

@@ -1,4 +1,4 @@
-/** Peers with real stores and timers, connected in memory. The state machine of each is a pinset. */
+/** Peers with real stores, connected in memory. The state machine of each is a pinset. */
 
 import { randomBytes } from 'node:crypto'
 import { mkdtemp, rm } from 'node:fs/promises'

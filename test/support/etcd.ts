@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { EtcdSettings } from '../../cluster/consensus/etcd/settings.ts'
 import { EtcdLinks } from './etcd-links.ts'
+import { followRealTime } from './idle-time.ts'
 import { killOnExit } from './kill-on-exit.ts'
 import { freeBase } from './ports.ts'
 import { sendSignal } from './send-signal.ts'
@@ -45,6 +46,8 @@ export class EtcdServers implements AsyncDisposable {
   #links: EtcdLinks | undefined
   readonly #words: readonly string[]
   readonly #scheme: string
+  /** Leases expire in real time, so the peers must renew them in real time. */
+  readonly #realTime = followRealTime()
 
   private constructor(folder: string, members: Member[], { words, scheme }: { words: readonly string[]; scheme: string }) {
     this.#folder = folder
@@ -227,6 +230,7 @@ export class EtcdServers implements AsyncDisposable {
       await this.kill(at, 'SIGCONT')
       await this.kill(at)
     }
+    this.#realTime[Symbol.dispose]()
     await this.#links?.[Symbol.asyncDispose]()
     await rm(this.#folder, { recursive: true, force: true })
   }

@@ -43,8 +43,6 @@ export class Members implements AsyncDisposable {
   readonly without = new Set<Cid>()
   /** Called just before a member is removed. */
   beforeRemoval: (() => Promise<unknown>) | undefined
-  /** Whether a removal waits for copies without a timeout. */
-  isClockStopped = false
   readonly #tasks = new Tasks(logFailures(log))
 
   private constructor(peers: TestPeers) {
@@ -81,18 +79,6 @@ export class Members implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#tasks[Symbol.asyncDispose]()
     await this.peers[Symbol.asyncDispose]()
-  }
-
-  /** Only its own pauses advance it, so a timeout does not depend on the speed of the machine. */
-  #removalClock(): Pick<Clock, 'monotonicMs' | 'sleep'> {
-    let nowMs = 0
-    return {
-      monotonicMs: () => nowMs,
-      sleep: (ms, options) => {
-        if (!this.isClockStopped) nowMs += ms
-        return clock.sleep(ms, options)
-      }
-    }
   }
 
   #member(peer: TestPeer, hasUpkeep: boolean): Member {
@@ -171,7 +157,8 @@ export class Members implements AsyncDisposable {
       requireState,
       saveLeaveTime: async () => {},
       onLeft: () => {},
-      clock: this.#removalClock()
+      // A fast clock, so that waiting for other members to fetch ends within 300 ms.
+      clock: { ...clock, monotonicMs: () => 50 * clock.monotonicMs() }
     })
     const upkeep = new Repinner(
       {

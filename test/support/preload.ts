@@ -1,4 +1,4 @@
-/** Loaded before each test file by `test/run.ts`, to save CPU time. The files also pass without it. */
+/** Loaded before each test file by `test/run.ts`, to start virtual time and to save CPU time. */
 import asyncHooks from 'node:async_hooks'
 import { enableCompileCache } from 'node:module'
 import { resolve } from 'node:path'
@@ -6,6 +6,8 @@ import { resolve } from 'node:path'
 // Each process would otherwise strip the types of some hundred modules. Not by NODE_COMPILE_CACHE, because child processes have other V8
 // options, and would overwrite the cache.
 enableCompileCache(resolve(import.meta.dirname, '../../node_modules/.cache/tests'))
+
+if (process.env.TEST_CLOCK === 'virtual') (await import('./idle-time.ts')).useIdleTime()
 
 // node:test installs an async hook to learn which test a callback belongs to. Tracking every promise, timer and tick makes some tests four
 // times as slow. Without it, an uncaught error fails the file and not the single test, and `describe` must declare its tests before any `await`.

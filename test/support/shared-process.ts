@@ -7,6 +7,7 @@ import { run } from 'node:test'
 import { spec } from 'node:test/reporters'
 import { setImmediate as nextTask } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
+import { resetWallClock } from './idle-time.ts'
 import { cpuSeconds, nextFileLine, testMsOf } from './test-process.ts'
 
 const variables = { ...process.env }
@@ -16,6 +17,7 @@ for (const [index, file] of process.argv.slice(2).entries()) {
   await runFile(file)
   if (process.exitCode) break
   restoreVariables()
+  resetWallClock()
   // A file ends at `beforeExit`, which comes again only if the event loop has had new work.
   await nextTask()
 }

@@ -28,7 +28,7 @@ export interface TestClusterOptions {
   readonly settings?: Partial<PeerSettings>
   /** The `service.json` of each peer. No port is opened. */
   readonly files?: readonly object[]
-  /** The wall clock of each peer, by its number. Timers always run in real time. */
+  /** The wall clock of each peer, by its number. It has no effect on timers. */
   readonly wallMs?: (number: number) => number
   /** Called with each Kubo before its peer starts. */
   readonly prepare?: (kubo: FakeKubo, number: number) => void
@@ -141,7 +141,7 @@ export function settingsOf(number: number, kubo: FakeKubo, folder: string, file:
   }
   const { config } = parseConfig(JSON.stringify(file), { file: 'service.json', variables })
   const timing = new Timing(config)
-  // A busy machine must not cause an election.
+  // Tests with a browser or a command run in real time, where a busy machine must not cause an election.
   timing.raft.electionMs = 60_000
   const secrets: PeerSettings['secrets'] = {
     present: { current: new Uint8Array(32), next: null, previous: null },

@@ -70,11 +70,11 @@ export interface PinFinderSettings {
   readonly scanStep: number
   /** Keys of an owner that are read for each page. A larger owner is counted by the search index. */
   readonly ownKeysMax: number
-  /** The first search after a start waits this long for the index. The default is enough for some ten thousand pins. */
-  readonly indexMs: number
 }
 
-const defaults: PinFinderSettings = { scanMs: 150, shortScanMs: 15, scanStep: 500, ownKeysMax: 5_000, indexMs: 300 }
+const defaults: PinFinderSettings = { scanMs: 150, shortScanMs: 15, scanStep: 500, ownKeysMax: 5_000 }
+/** The first search after a start waits this long for the index, which is enough for some ten thousand pins. */
+const indexMs = 300
 /** If more pins have the same name and time, they are not read for a single hit. */
 const sameMax = 10_000
 /** Without the search index, an owner may have this many times `ownKeysMax`, because a scan finds its pins slowly and cannot count them. */
@@ -187,7 +187,7 @@ export class PinFinder {
   async #findAfterBuild(criteria: Criteria, options: PageOptions): ReturnType<SearchIndex['find']> {
     const { index } = this.#parts
     const late = Promise.withResolvers<void>()
-    const timer = setTimeout(late.resolve, this.#settings.indexMs)
+    const timer = setTimeout(late.resolve, indexMs)
     await Promise.race([index.prepare(), late.promise])
     clearTimeout(timer)
     return index.find(criteria, options)

@@ -17,8 +17,6 @@ const inTime = () => ({ signal: AbortSignal.timeout(5_000) })
 test('a leader that hands over under load leads no more when it returns, and nobody who waits gets an error', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
-  // A transfer is given up after one election timeout, and it waits for the disks of the followers.
-  peers.timing.electionMs = 60_000
   const leader = peers.leader()!
   const names = Array.from({ length: 300 }, (_, index) => `load-${index}`)
   const load = Promise.all(names.map((name, index) => pin(peers.get(1 + (index % 3)), name)))
@@ -36,8 +34,6 @@ test('a leader that hands over under load leads no more when it returns, and nob
 test('a leader without anybody to hand over to, and a peer that does not lead, return at once', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
-  // A leader without a majority steps down after one election timeout, and the others may take longer to close their stores.
-  peers.timing.electionMs = 60_000
   const leader = peers.leader()!
   const [first, second] = others(leader) as [number, number]
   await peers.get(first).consensus.handOver(inTime())
@@ -46,13 +42,10 @@ test('a leader without anybody to hand over to, and a peer that does not lead, r
   assert.equal(peers.get(leader).consensus.status().role, 'leader')
 })
 
-test('what was given to a leader that nobody hears is given to the next one, and applied once', async t => {
+test('what was given to a leader that nobody hears is given to the next one, and applied once', async () => {
   await using peers = await TestPeers.open()
-  peers.proposalTimeoutMs = 60_000
   await three(peers)
   const leader = peers.leader()!
-  // A peer that knows that it is cut off fails its proposals after 1.5 s, which may be before the others have a leader.
-  t.mock.method(peers.get(leader).rpc, 'isConnected', () => true)
   for (const number of others(leader)) peers.network.cut(peers.get(leader).id, peers.get(number).id)
   const names = ['lost-1', 'lost-2', 'lost-3']
   const answers = Promise.all(names.map(name => pin(peers.get(leader), name)))

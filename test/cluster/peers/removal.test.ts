@@ -51,7 +51,6 @@ test('a peer hands on what only it has before it goes', async () => {
   assert.ok(first && third)
   await first.pins.pin(cid, { userAllocations: [third.id] })
   third.kubo.add(cid)
-  members.isClockStopped = true
   const removal = first.removal.remove(third.id)
   await until('it belongs to another one', async () => !(await members.holdersOf(cid))?.includes(third.id))
   assert.equal(first.peer.consensus.members.length, 3)

@@ -7,6 +7,8 @@ import { systemClock } from '../../../src/runtime/clock.ts'
 import { collect, streamOf } from '../../support/stream.ts'
 import { until } from '../../support/until.ts'
 
+// Real time: endless lists keep the process busy, and must let a timer run all the same.
+
 const settings: ListLimiterSettings = { activeMax: 2, waitingMax: 3, waitMs: 10_000, stallTimeoutMs: 5_000 }
 
 class FakeReader implements Reader {

@@ -9,6 +9,8 @@ import { openStore } from '../../../cluster/state/open-store.ts'
 import { isFault } from '../../../src/errors.ts'
 import { bytes, put, rows, text } from '../../support/store.ts'
 
+// Real time: the store measures how long a synchronous read blocks the process.
+
 /** An engine in memory of which only writing matters. */
 function bindingOf(batch: Binding['batch'], rest: Partial<Binding> = {}): Binding {
   return {

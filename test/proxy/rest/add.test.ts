@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { type TestContext, test } from 'node:test'
+import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { encode } from 'cborg'
 import { ClusterError } from '../../../src/errors.ts'
@@ -34,15 +34,6 @@ async function open(
   const add = (query = '', body: FormData | string = form(), headers: Record<string, string> = {}) =>
     fetch(`${server.url}/add?${query}`, { method: 'POST', body, headers })
   return { cluster, kubo, server, add, [Symbol.asyncDispose]: () => owned.disposeAsync() }
-}
-
-/**
- * With a `pinTimeoutMs` of a second, Kubo counts as frozen if it does not answer a probe within 500 ms, which a busy machine can cause.
- * So a probe gets that little time only while Kubo is frozen.
- */
-function extendProbes({ mock }: TestContext, isFrozen: () => boolean = () => false): void {
-  const timeout = AbortSignal.timeout.bind(AbortSignal)
-  mock.method(AbortSignal, 'timeout', (ms: number) => timeout(ms === 500 && !isFrozen() ? 30_000 : ms))
 }
 
 const messageOf = async (answer: Response) => ((await answer.json()) as { message: string }).message
@@ -146,9 +137,8 @@ test('an archive whose root Kubo cannot pin, and a file that is none, are report
   assert.deepEqual([text.status, await messageOf(text)], [400, 'the file cannot be read as a CAR file: unexpected EOF'])
 })
 
-test('an upload to a Kubo that has frozen ends with an error, and one to a busy Kubo goes on', async t => {
+test('an upload to a Kubo that has frozen ends with an error, and one to a busy Kubo goes on', async () => {
   let isFrozen = false
-  extendProbes(t, () => isFrozen)
   let asked = 0
   const busy: Scripted = async (request, response, query) => {
     for await (const _ of request);
@@ -175,8 +165,7 @@ test('two files of one name in one folder get an error that says so', async () =
   assert.deepEqual([answer.status, /two files in one folder/.test(await messageOf(answer))], [400, true])
 })
 
-test('an archive that lacks a block is answered with the block, once nobody has had it for the time of a pin', async t => {
-  extendProbes(t)
+test('an archive that lacks a block is answered with the block, once nobody has had it for the time of a pin', async () => {
   let answers = [a, b, b]
   const cutOff = Promise.withResolvers<void>()
   await using world = await open(
@@ -204,8 +193,7 @@ test('an archive that lacks a block is answered with the block, once nobody has 
   assert.match(await messageOf(await world.add('format=car', form(archive(a), 'x.car'))), new RegExp(`lacks block ${c}`))
 })
 
-test('an archive whose missing block comes by another upload is pinned, although its import does not notice', async t => {
-  extendProbes(t)
+test('an archive whose missing block comes by another upload is pinned, although its import does not notice', async () => {
   const cutOff = Promise.withResolvers<void>()
   await using world = await open(
     {

@@ -7,6 +7,8 @@ import { AbortScope, aborted, deadline, Tasks } from '../../../src/runtime/lifet
 import { ManualClock } from '../../support/manual-clock.ts'
 import { until } from '../../support/until.ts'
 
+// Real time: the subject is how Node.js keeps and frees its own timeout signals.
+
 test('a deadline within another aborts with a timeout, and both are freed after that', async () => {
   setFlagsFromString('--expose-gc')
   const gc: () => void = runInNewContext('gc')

@@ -86,9 +86,7 @@ async function open({ ownKeysMax = 0, ...settings }: Partial<SearchSettings> & {
   const world = await PinsetWorld.open()
   const index = new SearchIndex({ pinset: world.pinset }, settings)
   const subscription = index.start()
-  // A page has no total without the index, so the finder waits for it also on a busy machine.
-  const limits = { shortScanMs: 0, scanStep: 20, ownKeysMax, indexMs: 600_000 }
-  const finder = new PinFinder({ state: world.state, pinset: world.pinset, index }, limits)
+  const finder = new PinFinder({ state: world.state, pinset: world.pinset, index }, { shortScanMs: 0, scanStep: 20, ownKeysMax })
   const caching = finder.start()
   return {
     world,

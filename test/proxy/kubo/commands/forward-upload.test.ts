@@ -157,15 +157,7 @@ test("an upload renews the pin that is there, hands Kubo's own pin to the cluste
   )
 })
 
-test('an upload that Kubo has whole is brought to its end there, also when its client leaves or its time is over', async t => {
-  // The test fires the timer of the call itself, because a short timeout could end the call before Kubo has the upload.
-  const timeoutMs = 654_321
-  const timers = t.mock.method(globalThis, 'setTimeout')
-  const expire = () => {
-    const [callback] = (timers.mock.calls.find(({ arguments: [, ms] }) => ms === timeoutMs) ?? assert.fail('the call has no timer'))
-      .arguments
-    Reflect.apply(callback, undefined, [])
-  }
+test('an upload that Kubo has whole is brought to its end there, also when its client leaves or its time is over', async () => {
   for (const ending of ['leaves', 'timeout']) {
     const gate = Promise.withResolvers<void>()
     const state = { isWorking: false, isCutOff: false, isDone: false }
@@ -184,11 +176,10 @@ test('an upload that Kubo has whole is brought to its end there, also when its c
     await using kubo = await ScriptedKubo.start({ 'dag/import': works })
     await using proxy = await openTestIpfsProxy(cluster, kubo)
     const client = new AbortController()
-    const query = ending === 'timeout' ? `?timeout=${timeoutMs}ms` : ''
+    const query = ending === 'timeout' ? '?timeout=100ms' : ''
     const answer = call(proxy, `dag/import${query}`, { body: form('x'), signal: client.signal }).catch(error => error)
     await until('Kubo has the upload', () => state.isWorking)
     if (ending === 'leaves') client.abort()
-    else expire()
     await answer
     await new Promise(resolve => setTimeout(resolve, 50))
     assert.equal(state.isCutOff, false, ending)

@@ -46,20 +46,18 @@ test('progress is reported twice a second, and its final counts before the pins'
   cluster.follow = async function* () {
     yield { ...copies, pinned: 0, done: false }
     await fetched.promise
-    yield { ...copies, nodes: 9, bytes: 2_000 }
+    yield copies
   }
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const answer = fetch(`${proxy.url}/api/v0/pin/add?arg=${cid}&progress=true`, { method: 'POST' })
   const reader = (await answer).body?.getReader()
   const first = Buffer.from((await reader?.read())?.value ?? []).toString()
-  // The present counts are repeated for every half second that a step takes.
-  assert.match(first, /^(\{"Progress":7,"Bytes":1234\}\n)+$/)
+  assert.equal(first, '{"Progress":7,"Bytes":1234}\n')
   fetched.resolve()
   let rest = ''
   for (let part = await reader?.read(); part && !part.done; part = await reader?.read()) rest += Buffer.from(part.value).toString()
-  assert.match(rest, /^(\{"Progress":7,"Bytes":1234\}\n)*(\{"Progress":9,"Bytes":2000\}\n)+[^\n]+\n$/)
-  assert.ok(rest.endsWith(`\n{"Pins":["${cid}"]}\n`), rest)
+  assert.equal(rest, `{"Progress":7,"Bytes":1234}\n{"Pins":["${cid}"]}\n`)
 })
 
 test('the counts of several arguments add up, and the final ones are reported once', async () => {
