@@ -215,7 +215,7 @@ function checksOfParts(): readonly Check[] {
 
 const recordings = flags.coverage ? recordCoverage() : undefined
 useMemoryForTemporaryFiles()
-if (flags.lag) process.env.TEST_LAG = '1'
+if (flags.lag) process.env.NODE_OPTIONS = `--import=${import.meta.resolve('./support/lag.js')}`
 const checks = flags.all ? checksOfParts() : [...(isOnlyTests ? [] : [...staticChecks, fewSeeds]), ...tests]
 const untested = [
   ...(flags.all ? ['the Docker image is not built, and no container is started: the tests use no container engine'] : []),

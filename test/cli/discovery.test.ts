@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import type { TestHost } from '../support/host.ts'
 import { TestHosts } from '../support/hosts.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 async function addressOf(host: TestHost): Promise<string> {
@@ -21,11 +22,7 @@ test('they form one cluster, and one that comes later by "init --peers" joins it
   await Promise.all([first, b.start({ CLUSTER_PEERADDRESSES: await addressOf(a) })])
   assert.equal((await c.run(`flotilla init --peers ${await addressOf(a)}`, { variables })).code, 0)
   await c.start()
-  // A peer counts a voter as soon as the promotion is in its own log, so each one is asked before two of them are killed.
-  for (const host of [a, b, c]) {
-    await using client = host.client()
-    await until(`${host.name} reaches three voters`, async () => (await client.overview()).votersReached === 3, 30_000)
-  }
+  await settled([a, b, c], { ignoresKubos: true })
   // Members need none of the others to come back.
   await a.kill()
   await b.kill()

@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { parseInvitation } from '../../src/api/json/invitation-line.ts'
 import type { TestHost } from '../support/host.ts'
 import { TestHosts } from '../support/hosts.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 /** The first one has founded a cluster. */
@@ -42,7 +43,7 @@ test('a running peer that is removed stays out, though it comes back empty with 
   const { line } = await founder.invite({ withLine: true })
   assert.ok(line)
   await joined(c, line.reveal())
-  await until('all vote', async () => (await votersSeenBy(a)) === 3)
+  await settled([a, b, c], { ignoresKubos: true })
   await using client = c.client()
   const { id } = await client.id()
   assert.equal((await b.run(`flotilla peers rm ${id}`)).code, 0)
@@ -60,7 +61,7 @@ test('a running peer that is removed stays out, though it comes back empty with 
   assert.match(out, /configuration kept in/)
   assert.equal(await readFile(join(c.folder, 'service.json'), 'utf8'), own)
   await c.start()
-  await until('it votes again', async () => (await votersSeenBy(a)) === 3)
+  await settled([a, b, c], { ignoresKubos: true })
 })
 
 test('an invitation lets in one of two newcomers, ends in its time, and is listed and revoked', async () => {
@@ -79,7 +80,7 @@ test('an invitation lets in one of two newcomers, ends in its time, and is liste
   const short = await invitation(a, '--for 1s')
   const needless = await invitation(a, '--for 2w')
   await until('the short one has expired', async () => /expired/.test((await inside.run('flotilla peers invitations')).out))
-  await until('both vote', async () => (await votersSeenBy(a)) === 2)
+  await settled([a, inside], { ignoresKubos: true })
   const { out: list } = await inside.run('flotilla peers invitations')
   assert.match(list, new RegExp(`^ID +STATE +EXPIRES +FOR +USED BY\\n\\w+ +used .* any peer +${id}\\n\\w+ +expired .*\\n\\w+ +open .*\\n$`))
   const [, open = ''] = /^(\w+) +open/m.exec(list) ?? []
@@ -97,7 +98,7 @@ test('an invitation lets in one of two newcomers, ends in its time, and is liste
     assert.ok(!host.log.includes(token))
   }
   await joined(outside, await invitation(a))
-  await until('all vote', async () => (await votersSeenBy(a)) === 3)
+  await settled([a, b, c], { ignoresKubos: true })
 })
 
 test('with flotilla.admission = invitation the secret alone lets nobody in, under any leader', async () => {
@@ -106,7 +107,7 @@ test('with flotilla.admission = invitation the secret alone lets nobody in, unde
   await founded(world.hosts, { CLUSTER_FLOTILLA_ADMISSION: 'invitation' })
   // The second one has the default.
   await joined(b, await invitation(a))
-  await until('both vote', async () => (await votersSeenBy(a)) === 2)
+  await settled([a, b], { ignoresKubos: true })
   const { secret } = JSON.parse(await readFile(join(a.folder, 'service.json'), 'utf8')).cluster
   await c.run('flotilla init', { variables: { CLUSTER_SECRET: secret } })
   for (const member of [a, b])
@@ -117,5 +118,5 @@ test('with flotilla.admission = invitation the secret alone lets nobody in, unde
   const { out } = await c.run('flotilla init --join -', { stdin: await invitation(b) })
   assert.match(out, /configuration kept in/)
   await c.start()
-  await until('all vote', async () => (await votersSeenBy(a)) === 3)
+  await settled([a, b, c], { ignoresKubos: true })
 })

@@ -7,6 +7,7 @@ import { formatInvitation, parseInvitation } from '../../src/api/json/invitation
 import { inline } from '../support/cids.ts'
 import type { TestHost } from '../support/host.ts'
 import { TestHosts } from '../support/hosts.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 test('an invitation of one line is enough to join, and its secret is shown nowhere else', async () => {
@@ -31,7 +32,7 @@ test('an invitation of one line is enough to join, and its secret is shown nowhe
     assert.deepEqual(await Array.fromAsync(newcomer.allocations()), [], 'a newcomer answers as soon as its log says that it is ready')
   }
   await using client = a.client()
-  await until('all three vote', async () => (await client.overview()).peers.filter(({ isVoter }) => isVoter).length === 3)
+  await settled([a, b, c], { ignoresKubos: true })
   assert.equal(await secretOf(b), secret)
   for (const host of [a, b, c]) {
     assert.ok(!host.log.includes(secret) && !host.log.includes(out.trim()))
@@ -86,7 +87,7 @@ test('members of a cluster that was recovered from are not mixed into the new on
       await host.start()
     }
     await using client = a.client()
-    await until('all three vote', async () => (await client.overview()).peers.filter(({ isVoter }) => isVoter).length === 3)
+    await settled([a, b, c], { ignoresKubos: true })
     await client.pin(inline('shared'))
   })
   for (const host of [a, b, c]) await host.kill()
@@ -116,16 +117,14 @@ test('a bootstrap address that stays in the unit file does a member no harm', as
   await b.start('--bootstrap', a.address)
   await using client = a.client()
   await using restarted = b.client()
-  const two = async () => (await client.overview()).votersReached === 2
-  await until('both vote', two)
+  await settled([a, b], { ignoresKubos: true })
   await restarted.pin(inline('before'))
   const { peers, clusterId } = await client.overview()
   for (let time = 0; time < 2; time++) {
     await b.kill()
     await b.start('--bootstrap', a.address)
-    await until('it is back', async () => (await restarted.overview()).leader !== null && (await two()))
-    // A peer that was killed may know its leader before it has applied its log again.
-    assert.ok(await restarted.allocation(inline('before'), { consistency: 'linearizable' }))
+    await settled([a, b], { ignoresKubos: true })
+    assert.ok(await restarted.allocation(inline('before')))
   }
   const after = await restarted.overview()
   assert.deepEqual([after.clusterId, after.peers.map(({ id }) => id).sort()], [clusterId, peers.map(({ id }) => id).sort()])

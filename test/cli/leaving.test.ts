@@ -13,6 +13,7 @@ import { inline } from '../support/cids.ts'
 import type { TestHost } from '../support/host.ts'
 import { TestHosts } from '../support/hosts.ts'
 import { examplePin } from '../support/pins.ts'
+import { settled } from '../support/settled.ts'
 import { collect, streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -27,12 +28,7 @@ async function clusterOf(hosts: readonly TestHost[], variables: Record<string, s
     await host.run('flotilla init --join -', { stdin: out, variables })
   }
   await Promise.all(others.map(host => host.start()))
-  await until('all vote', async () => (await votersSeenBy(first)) === hosts.length)
-}
-
-async function votersSeenBy(host: TestHost): Promise<number> {
-  await using client = host.client()
-  return (await client.overview()).peers.filter(({ isVoter }) => isVoter).length
+  await settled(hosts, { ignoresKubos: true })
 }
 
 /** Whether it reaches `count` of three voters. */
@@ -103,7 +99,7 @@ test('a peer that would leave no majority behind stays, and runs on; the last on
   assert.match(refused.err, /only 1 of the 2 voters that would be left can be reached, 2 are needed/)
   await client.pin(inline('still a member'))
   await b.start()
-  await until('it is back', async () => (await reaches(a, 3)) && (await reaches(b, 3)))
+  await settled([a, b, c], { ignoresKubos: true })
   for (const host of [b, c]) {
     assert.equal((await host.run('flotilla leave')).code, 0)
     assert.equal(await host.ended(), 0)

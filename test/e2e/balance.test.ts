@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isPlacedByHand } from '../../src/pin-requests.ts'
 import type { Cid } from '../../src/types.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 /** Kubo needs 4 KiB more for most blocks, for a folder. With smaller disks or blocks that would be a good part of the 5 points. */
@@ -47,7 +48,7 @@ test('three peers at 90 % and an empty one even out, with few moves and no pin b
   assert.deepEqual(renamed.metadata, {}, 'the mark stays, but clients do not see it')
   await world.startKubo(3)
   await world.start(3)
-  await world.untilAllHaveReported()
+  await settled(world.daemons)
   const plan = await until('the new peer takes part', async () => {
     const found = await client.planBalance().catch(() => undefined)
     return found?.peers.length === 4 && !found.isEstimate ? found : undefined

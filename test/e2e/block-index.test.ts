@@ -11,6 +11,7 @@ import { testCid } from '../support/cids.ts'
 import { type Daemon, Daemons } from '../support/daemons.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { kuboClient } from '../support/kubo-client.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 const owned = new AsyncDisposableStack()
@@ -74,6 +75,7 @@ test('a peer has no index until a member with pinned_only joins, and then indexe
   await pin(old.root)
   assert.deepEqual([existsSync(indexFolder()), await progress()], [false, undefined])
   front = await start(1)
+  await settled([holder, front])
   const current = await until('the index is current', () => progress().then(found => (found?.isCurrent ? found : undefined)))
   assert.deepEqual(current, { isCurrent: true, indexed: 1, waiting: 0, blocks: old.below.length + 1 })
 })

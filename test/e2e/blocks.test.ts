@@ -23,10 +23,7 @@ async function added(name: string): Promise<{ readonly cid: Cid; readonly leaves
   const file = join(cluster.dir, name)
   await writeFile(file, randomBytes(1_000_000))
   const cid = parseCid((await cluster.ipfs(0, 'add', '-Q', '--cid-version=1', '--chunker=size-100000', file)).trim())
-  await until('two copies', async () => (await cluster.hasPin(0, cid)) && (await cluster.hasPin(1, cid)))
-  // Kubo lists a pin before its peer has recorded it, and a copy is not checked while it still has an operation.
-  await using client = cluster.client(0)
-  await collect(client.follow(cid, { until: 'all' }))
+  await cluster.settled()
   const leaves = (await cluster.ipfs(0, 'refs', cid)).trim().split('\n').map(parseCid)
   assert.equal(leaves.length, 10)
   return { cid, leaves }

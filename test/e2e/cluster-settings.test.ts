@@ -7,6 +7,7 @@ import { inline } from '../support/cids.ts'
 import { type Daemon, Daemons } from '../support/daemons.ts'
 import { EtcdServers, withoutEtcd } from '../support/etcd.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 const refusals = [401, 403, 401]
@@ -35,8 +36,8 @@ for (const engine of ['Raft', 'etcd']) {
     const [rescued, third] = [await start(1, { CLUSTER_RESTAPI_BASICAUTHCREDENTIALS: 'rescue:password' }), await start(2)]
     assert.deepEqual(await Promise.all([rescued, third].map(firstAnswers)), [refusals, refusals])
     const joined = adminAt(third)
-    // A pin fails until the other members have reported their Kubos.
-    const pin = await until('the first pin is accepted', () => joined.pin(inline('first')).catch(() => undefined))
+    await settled([founder, rescued, third].map(peer => ({ client: adminAt(peer) })))
+    const pin = await joined.pin(inline('first'))
     assert.deepEqual([pin.replicationMin, pin.replicationMax, pin.allocations.length], [2, 2, 2])
 
     await admin.changeConfig({ unset: ['require_token'] })

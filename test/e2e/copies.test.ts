@@ -4,7 +4,7 @@ import { after, before, describe, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inline } from '../support/cids.ts'
 import { DaemonWorld, pins } from '../support/daemon-world.ts'
-import { untilCopiesAreReported } from '../support/reported.ts'
+import { settled } from '../support/settled.ts'
 import { testCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
@@ -46,7 +46,7 @@ describe('copies', () => {
       )
     )
     await world.start(3)
-    await world.reaches(0, 4)
+    await settled(world.peers)
     assert.deepEqual(await world.placements(0), before)
 
     await world.kill(3)
@@ -76,7 +76,7 @@ describe('copies', () => {
     // The fourth peer could take this pin from either of the two.
     const { cid } = await client.pin(inline('on both'), { userAllocations: [slow, away] })
     await Array.fromAsync(client.follow(cid, { until: 'all' }))
-    await untilCopiesAreReported(world.peers)
+    await settled(world.peers)
     const before = await world.placements(0)
 
     world.kubos[0]?.faults.set('repo/stat', { type: 'hang' })

@@ -134,9 +134,9 @@ test('a peer of 0.2.0 ignores no option, and its tokens can be changed once all 
     )
     await cluster.terminate(number)
     cluster.restart(number)
-    await until('it is back', () => client.tokens().catch(() => undefined), 60_000)
+    await cluster.settled()
   }
-  await until('both have reported', () => client.changeToken('ann', { pinsMax: 9 }).catch(() => undefined))
+  await client.changeToken('ann', { pinsMax: 9 })
   await using ann = new FlotillaClient({ address: cluster.peer(1).rest, token: token.reveal() })
   await until('the other peer has it', async () => (await ann.caller().catch(() => undefined))?.pinsMax === 9)
 })

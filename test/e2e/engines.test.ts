@@ -14,7 +14,7 @@ import { Daemons } from '../support/daemons.ts'
 import { EtcdServers, withoutEtcd } from '../support/etcd.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
 import { examplePin } from '../support/pins.ts'
-import { untilAllHaveReported, untilCopiesAreReported } from '../support/reported.ts'
+import { settled } from '../support/settled.ts'
 import { collect, streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -98,8 +98,7 @@ test('a peer that is frozen for several lease times loses no pin and does nothin
   }
   const all = [await start(0), await start(1), await start(2)]
   const one = all[0] as (typeof all)[number]
-  const clients = all.map(({ client }) => client)
-  await untilAllHaveReported(clients, { mayBeStarting: true })
+  await settled(all)
   const overview = await one.client.overview()
   // Also with an etcd that is as old as that of Debian.
   assert.deepEqual(
@@ -107,7 +106,7 @@ test('a peer that is frozen for several lease times loses no pin and does nothin
     []
   )
   for (let at = 0; at < 30; at++) await one.client.pin(inline(`frozen ${at}`), { replicationMin: 1, replicationMax: 1 })
-  await untilCopiesAreReported(all)
+  await settled(all)
   const holders = async (client: FlotillaClient) =>
     (await collect(client.allocations())).map(({ cid, allocations }) => [cid, ...allocations])
   const before = await holders(one.client)

@@ -10,6 +10,7 @@ import { DaemonWorld } from '../support/daemon-world.ts'
 import { FeedCopy } from '../support/feed-copy.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { isKnown, releasedProgram, releases } from '../support/releases.ts'
+import { settled } from '../support/settled.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -86,7 +87,7 @@ test('an EventSource in a page goes on by itself after its peer was killed and s
 test('a list that is kept by the feed stays right while its peer is killed, and the next one freezes, under load', {
   timeout: 240_000
 }, async () => {
-  for (const number of [0, 1, 2]) await world.reaches(number, 3)
+  await settled(world.peers)
   await using client = new FlotillaClient({ address: world.peers.map(({ rest }) => rest) })
   await using copy = new FeedCopy(client)
   await until('the lists are read', () => copy.place !== '')
@@ -163,8 +164,7 @@ test('beside peers of version 0.1.0, the feed reports the pins, and names the pe
   await cluster.terminate(1)
   cluster.restart(1)
   await using client = new FlotillaClient({ address: [0, 1].map(number => cluster.peer(number).rest) })
-  const isBack = async () => (await cluster.client(1).overview()).leader !== null
-  await until('the new peer is back', () => isBack().catch(() => false), 60_000)
+  await cluster.settled()
   // The first address is a peer that does not know the call.
   await using copy = new FeedCopy(client)
   await until('the lists are read', () => copy.place !== '' || copy.failure)

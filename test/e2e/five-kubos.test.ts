@@ -8,7 +8,7 @@ import { cidOf } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { timed } from '../support/long-run.ts'
-import { untilCopiesAreReported } from '../support/reported.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 const count = 10
@@ -47,7 +47,7 @@ describe('five Kubos', { timeout: 900_000 }, () => {
     // Naming one of the two holders gives each Kubo some pins.
     for (const [at, cid] of cids.entries()) await world.peer(0).client.pin(cid, { userAllocations: [await world.idOf(at % 5)] })
     await until('two copies of each', haveTwo(), slowMs)
-    await untilCopiesAreReported(world.daemons)
+    await settled(world.daemons)
   })
   after(() => world[Symbol.asyncDispose]())
 
@@ -69,7 +69,7 @@ describe('five Kubos', { timeout: 900_000 }, () => {
   test('a Kubo is frozen: a status still arrives, and its copies stay when it resumes', {
     timeout: 300_000
   }, async () => {
-    await untilCopiesAreReported(world.daemons)
+    await settled(world.daemons)
     const before = await holdersOf()
     world.kubo(2).freeze()
     const frozen = cids[before.findIndex(holders => holders.includes(2))]

@@ -26,7 +26,7 @@ import { addFolder, type Files } from '../support/kubo-folders.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { MemoryContent } from '../support/memory-content.ts'
 import { unlimitedGateway } from '../support/public-gateway.ts'
-import { untilAllHaveReported } from '../support/reported.ts'
+import { settled } from '../support/settled.ts'
 import { partsOf, startCluster, type TestCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
@@ -311,8 +311,10 @@ describe('a peer that holds nothing, and shows only what is pinned', () => {
       await peer.process.logs('ready')
       return peer
     }
-    holderId = (await (await startPeer(0, holder)).client.id()).id
+    const founder = await startPeer(0, holder)
+    holderId = (await founder.client.id()).id
     const asked = await startPeer(1, own)
+    await settled([founder, asked])
     client = asked.client
     port = Number(/\/tcp\/(\d+)/.exec(asked.rest)?.[1]) + 4
     site = await pinFolder({
@@ -496,11 +498,7 @@ describe('three peers', { skip: chromium === undefined ? 'no Chromium is install
     await cluster.kill(0)
     for (const number of [1, 2]) await show(number, root, 'Its peer is down')
     cluster.restart(0)
-    // `/health` answers while a peer is still starting. The next test needs it to take a pin, and peer 1 to know that it is back.
-    for (const number of [0, 1]) {
-      await using client = cluster.client(number)
-      await untilAllHaveReported([client], { count: cluster.peers.length, mayBeStarting: true, timeoutMs: 60_000 })
-    }
+    await cluster.settled()
   })
 
   test('and while the Kubo of the own peer is frozen or gone', { timeout: 120_000 }, async () => {

@@ -14,6 +14,7 @@ import { parseCid } from '../../src/text/codec.ts'
 import type { IpfsPath } from '../../src/types.ts'
 import { type Daemon, Daemons } from '../support/daemons.ts'
 import { type KuboConfig, kuboProgram, TestKubo } from '../support/kubo.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 interface Peer extends Daemon {
@@ -39,20 +40,7 @@ before(async () => {
   }
   ;[outsider, ...peers] = await Promise.all([start(), startPeer(0), startPeer(1), startPeer(2)])
   for (const { kubo } of peers) await outsider.call(`swarm/connect?arg=/ip4/127.0.0.1/tcp/${kubo.swarm}/p2p/${kubo.id}`)
-  for (const { client } of peers) {
-    const isWhole = async () =>
-      (await client.overview()).peers.filter(({ role, kuboError }) => role !== 'unreachable' && !kuboError).length === 3
-    await until(
-      'the peers are ready',
-      async () =>
-        (await isWhole().catch(() => false)) &&
-        client.checkName('books').then(
-          () => true,
-          () => false
-        ),
-      90_000
-    )
-  }
+  await settled(peers, { timeoutMs: 90_000 })
 })
 after(() => owned.disposeAsync())
 

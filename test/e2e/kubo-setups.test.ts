@@ -13,6 +13,7 @@ import { parseCid } from '../../src/text/codec.ts'
 import { DaemonProcess } from '../support/daemon-process.ts'
 import { kuboProgram } from '../support/kubo.ts'
 import { type Machine, Machines, whyNoMachines } from '../support/machines.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 const options = { skip: whyNoMachines() ?? false, timeout: 300_000 }
@@ -42,7 +43,7 @@ async function startPeers(machines: readonly Machine[], first: string, stack: As
     await machine.daemon.logs('ready')
   }
   const client = stack.use((machines[0] as Machine).client())
-  await until('all members', async () => (await client.overview()).votersReached === machines.length, 60_000)
+  await settled(machines)
   return client
 }
 

@@ -12,6 +12,7 @@ import { type KuboConfig, TestKubo } from '../support/kubo.ts'
 import { kuboClient } from '../support/kubo-client.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { Relay } from '../support/relay.ts'
+import { settled } from '../support/settled.ts'
 import { smallDisk } from '../support/small-disk.ts'
 import { until } from '../support/until.ts'
 
@@ -133,7 +134,7 @@ test('a small disk ends with whole pins, takes what shares their blocks, and sto
 
   await world.startKubo(1)
   await world.start(1)
-  await until('it has reported', async () => (await client.overview()).peers.filter(({ freeBytes }) => freeBytes).length === 2)
+  await settled(world.daemons)
   for (const url of [`${proxy}/api/v0/add?progress=false`, `http://127.0.0.1:${rest.split('/').at(-1)}/add`]) {
     assert.match(await endlessUpload(url), /has only .* left: send the upload to peer-1/)
     const { bavail, bsize } = await statfs(disk)

@@ -21,8 +21,8 @@ import { type Daemon, Daemons } from '../support/daemons.ts'
 import { EtcdServers, withoutEtcd } from '../support/etcd.ts'
 import { TestFollower } from '../support/follower.ts'
 import { TestKubo } from '../support/kubo.ts'
-import { untilAllHaveReported } from '../support/reported.ts'
 import { Seaweed, withoutSeaweed } from '../support/seaweed.ts'
+import { settled } from '../support/settled.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -49,7 +49,7 @@ async function startCluster(variables: Readonly<Record<string, string>>) {
   const [first] = peers as [Daemon]
   const clientOf = (token?: string, peer = first) => new FlotillaClient({ address: peer.rest, basicAuth: login, token })
   const admin = opened.use(clientOf())
-  await untilAllHaveReported([admin], { count: 2 })
+  await settled(peers.map(peer => ({ client: () => clientOf(undefined, peer) })))
   const owned = opened.move()
   return { kubos, peers, first, admin, as: (...caller: Parameters<typeof clientOf>) => owned.use(clientOf(...caller)), owned }
 }

@@ -5,7 +5,7 @@ import { parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { start } from '../support/command.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
-import { untilCopiesAreReported } from '../support/reported.ts'
+import { settled } from '../support/settled.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -27,7 +27,7 @@ test('a pin that no peer has whole any more is named at once, and before that th
   await client.pin(cid)
   await until('three copies', async () => (await world.holders(cid)).length === 3, 60_000)
   // Kubo lists a pin before its peer has recorded it, and only a recorded copy can count as lost.
-  await untilCopiesAreReported(world.daemons)
+  await settled(world.daemons)
   const problems = async () => (await client.overview()).problems.join('\n')
   assert.equal(await problems(), '')
   const root = Buffer.from(await (await fetch(`${world.kubo(0).url}/api/v0/block/get?arg=${cid}`, { method: 'POST' })).arrayBuffer())

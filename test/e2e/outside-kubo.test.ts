@@ -7,6 +7,7 @@ import { Caddy, findCaddy } from '../support/caddy.ts'
 import { Daemons } from '../support/daemons.ts'
 import { type KuboConfig, TestKubo } from '../support/kubo.ts'
 import { freePorts } from '../support/ports.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 const caddyProgram = findCaddy() ?? ''
@@ -46,11 +47,9 @@ before(async () => {
   form.append('file', new Blob([large]), 'large')
   const added = await holderKubo.call('add?pin=false&cid-version=1&chunker=size-262144&wrap-with-directory=true', form)
   ;[file = '', folder = ''] = added.text.match(/(?<="Hash":")\w+/g) ?? []
-  const pin = async () => {
-    const userAllocations = [parsePeerId((await holder.client.id()).id)]
-    return holder.client.pin(parseCid(folder), { replicationMin: 1, replicationMax: 1, userAllocations })
-  }
-  await until('the cluster takes the pin', () => pin().catch(() => undefined), 60_000)
+  await settled(peers)
+  const userAllocations = [parsePeerId((await holder.client.id()).id)]
+  await holder.client.pin(parseCid(folder), { replicationMin: 1, replicationMax: 1, userAllocations })
   for (const port of [plain, listingKubos]) {
     const providers = () => fetch(`http://127.0.0.1:${port}/routing/v1/providers/${file}`).then(answer => answer.text())
     await until('the router knows the blocks', async () => (await providers().catch(() => '')).includes('gateway-http'), 60_000)

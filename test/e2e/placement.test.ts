@@ -5,7 +5,7 @@ import { isFault } from '../../src/errors.ts'
 import { inline } from '../support/cids.ts'
 import { DaemonWorld, pins } from '../support/daemon-world.ts'
 import { kuboIds } from '../support/peer-ids.ts'
-import { untilCopiesAreReported } from '../support/reported.ts'
+import { settled } from '../support/settled.ts'
 import { testCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
@@ -43,7 +43,7 @@ describe('three daemons', () => {
   })
 
   test('a peer that reaches nobody moves no pin, even on request; the same call moves them once it has a majority', async () => {
-    await untilCopiesAreReported(world.peers)
+    await settled(world.peers)
     const before = await world.placements(0)
     const third = await world.idOf(2)
     await world.kill(1)

@@ -9,6 +9,7 @@ import { Daemons } from '../support/daemons.ts'
 import { Dags } from '../support/dags.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { kuboClient } from '../support/kubo-client.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 const owned = new AsyncDisposableStack()
@@ -26,12 +27,15 @@ before(async () => {
   ofSource = clientOf(source)
   ofReceiver = clientOf(receiver)
   const daemons = owned.use(await Daemons.open({ peers: 2 }))
+  const peers = []
   for (const [number, { address }] of [source, receiver].entries()) {
     const variables = { CLUSTER_IPFSHTTP_NODEMULTIADDRESS: address, CLUSTER_IPFSHTTP_PINTIMEOUT: '3s', CLUSTER_MDNSINTERVAL: '0s' }
     const daemon = await daemons.start(number, variables)
     await daemon.process.logs('ready')
+    peers.push(daemon)
     client = daemon.client
   }
+  await settled(peers)
   await connect()
 })
 after(() => owned.disposeAsync())

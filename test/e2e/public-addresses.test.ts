@@ -7,6 +7,7 @@ import { TestKubo } from '../support/kubo.ts'
 import { kuboClient } from '../support/kubo-client.ts'
 import { MachineKubo } from '../support/machine-kubo.ts'
 import { Machines, whyNoMachines } from '../support/machines.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 const net = '203.0.113'
@@ -28,7 +29,7 @@ test('copies arrive over the internet without a DHT, also after a lost connectio
   await machines[1].start(variables, '--bootstrap', `/ip4/${net}.1/tcp/9096`)
   await machines[1].daemon.logs('ready')
   const client = stack.use(machines[0].client())
-  await until('two members', async () => (await client.overview()).votersReached === 2, 30_000)
+  await settled(machines)
 
   const arrive = async (when: string) => {
     for (const [from, to] of [kubos, kubos.toReversed()] as const) {

@@ -20,6 +20,7 @@ import { EtcdServers, withoutEtcd } from '../support/etcd.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
 import { examplePin } from '../support/pins.ts'
 import { isKnown, releasedProgram, releases } from '../support/releases.ts'
+import { settled } from '../support/settled.ts'
 import { collect, streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -76,25 +77,14 @@ class World implements AsyncDisposable {
   async start(number: number, version: 'old' | 'new', special: Readonly<Record<string, string>> = {}): Promise<void> {
     await this.#peers[number]?.process.stop()
     this.#peers[number] = await this.launch(number, version, special)
-    await this.#untilBack(number)
+    await settled(this.#peers, { timeoutMs })
   }
 
   /** Stops all peers, and then starts them with this version. */
   async upgrade(special: Readonly<Record<string, string>>): Promise<void> {
     await Promise.all(this.#peers.map(({ process }) => process.stop()))
     for (const number of this.#peers.keys()) this.#peers[number] = await this.launch(number, 'new', special)
-    for (const number of this.#peers.keys()) await this.#untilBack(number)
-  }
-
-  async #untilBack(number: number): Promise<void> {
-    const { process, client } = this.peer(number)
-    await process.logs('ready')
-    const isBack = async () => {
-      const { leader, peers } = await client.overview()
-      await collect(client.allocations({ consistency: 'linearizable', limit: 1 }))
-      return leader !== null && peers.filter(({ freeBytes }) => freeBytes !== null).length === this.#peers.length
-    }
-    await until(`peer ${number} is back`, () => isBack().catch(() => false), timeoutMs)
+    await settled(this.#peers, { timeoutMs })
   }
 
   /** Adds twelve pins, and removes them in one call. */

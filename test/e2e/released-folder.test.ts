@@ -14,7 +14,6 @@ import { LocalCluster } from '../support/local-cluster.ts'
 import { isLongRun } from '../support/long-run.ts'
 import { isKnown, released, releasedProgram, releases } from '../support/releases.ts'
 import { collect } from '../support/stream.ts'
-import { until } from '../support/until.ts'
 
 const reason = (await isKnown(released)) ? false : `the released commit ${released} is not in this clone`
 const content = randomBytes(600_000)
@@ -40,7 +39,7 @@ for (const [consensus, version] of [
 
     await cluster.terminate(0)
     cluster.restart(0)
-    await until('the peer is back', () => client.allocation(file, { consistency: 'linearizable' }).catch(() => undefined), 60_000)
+    await cluster.settled()
     assert.deepEqual(await savedState(client), saved)
     assert.deepEqual(await unsavedState(client), unsaved)
 

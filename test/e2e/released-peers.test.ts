@@ -9,7 +9,6 @@ import { FakeKubo } from '../support/fake-kubo.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { collect, streamOf } from '../support/stream.ts'
-import { until } from '../support/until.ts'
 
 const reason = (await isKnown(releases['0.1.0'])) ? false : 'the commit of version 0.1.0 is not in this clone'
 
@@ -21,21 +20,8 @@ test('while a member runs version 0.1.0, no token is made, and the refusal names
   await cluster.terminate(0)
   cluster.restart(0)
   await using client = cluster.client(0)
-  await until(
-    'both are there',
-    () =>
-      client.overview().then(
-        ({ votersReached }) => votersReached === 2,
-        () => false
-      ),
-    60_000
-  )
-  await until('the older one has reported', () =>
-    client.addToken('site').then(
-      () => assert.fail('a token was made'),
-      error => isFault(error, 'older_peers') && /upgrade peer-1/.test(error.message)
-    )
-  )
+  await cluster.settled()
+  await assert.rejects(client.addToken('site'), error => isFault(error, 'older_peers') && /upgrade peer-1/.test(error.message))
   await client.pin('bafkqaaa' as never, { name: 'still works' })
 })
 

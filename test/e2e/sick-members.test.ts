@@ -11,7 +11,7 @@ import { parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { checkDuration, isLongRun } from '../support/long-run.ts'
-import { untilCopiesAreReported } from '../support/reported.ts'
+import { settled } from '../support/settled.ts'
 import { type Sickness, sicknesses, untilHealthy } from '../support/sicknesses.ts'
 import { smallDisk } from '../support/small-disk.ts'
 import { until } from '../support/until.ts'
@@ -185,7 +185,7 @@ async function reset(min: number, max: number): Promise<void> {
   for (const { label } of await Array.fromAsync(client.names())) await client.removeName(label)
   for (const { cid } of await Array.fromAsync(client.allocations())) await client.unpin(cid)
   await client.changeConfig({ set: { replication_factor_min: `${min}`, replication_factor_max: `${max}` } })
-  await untilCopiesAreReported(world.daemons)
+  await settled(world.daemons)
   for (const kubo of world.kubos) await kubo.call('repo/gc?silent=true')
 }
 

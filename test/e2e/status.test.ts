@@ -7,6 +7,7 @@ import type { Cid, PeerStatus } from '../../src/types.ts'
 import { start } from '../support/command.ts'
 import { type Daemon, Daemons } from '../support/daemons.ts'
 import { TestKubo } from '../support/kubo.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 describe('status', () => {
@@ -24,10 +25,7 @@ describe('status', () => {
     }
     for (const daemon of started) await daemon.process.logs('ready')
     asked = started[0] as Daemon
-    await until('two members, which have reported on their Kubos', async () => {
-      const { votersReached, peers } = await asked.client.overview()
-      return votersReached === 2 && peers.every(({ freeBytes }) => freeBytes !== null)
-    })
+    await settled(started)
   })
   after(() => stack.disposeAsync())
 

@@ -7,7 +7,7 @@ import type { Cid } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
 import { DaemonWorld } from '../support/daemon-world.ts'
 import { checkDuration, isLongRun } from '../support/long-run.ts'
-import { untilCopiesAreReported } from '../support/reported.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 describe('processes that get SIGTERM', () => {
@@ -53,7 +53,7 @@ describe('processes that get SIGTERM', () => {
   })
 
   test('the leader is removed: its pins go to others, the cluster goes on, and it stands by', async () => {
-    await untilCopiesAreReported(world.peers)
+    await settled(world.peers)
     const leader = await world.leader()
     const [through = 0] = [0, 1, 2].filter(number => number !== leader)
     const client = world.peer(through).client

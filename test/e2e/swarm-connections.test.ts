@@ -8,6 +8,7 @@ import type { Cid } from '../../src/types.ts'
 import { Daemons } from '../support/daemons.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { timed } from '../support/long-run.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 /** Content that no other Kubo has yet. */
@@ -26,7 +27,7 @@ test('all copies arrive, and Kubos that lost each other are connected again', as
   const started = await Promise.all(kubos.map((kubo, number) => daemons.start(number, { CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.address })))
   for (const daemon of started) await daemon.process.logs('ready')
   const [{ client }] = started as [(typeof started)[0]]
-  await until('two members', async () => (await client.overview()).votersReached === 2)
+  await settled(started)
 
   const arrive = async () => {
     const cids = await Promise.all(Array.from({ length: 5 }, () => add(first)))

@@ -18,6 +18,7 @@ import { otherVersionOf, parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 const chunkBytes = 262_144
@@ -126,7 +127,7 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
 
   test('both versions of the CID, and paths in its pins, get 410 on every peer, without the reason', async () => {
     // A gateway reads its local state, and the state "unknown" does not show that peer 2 has applied the takedown.
-    for (const { client } of world.daemons) await client.allocation(cids.unrelated, { consistency: 'linearizable' })
+    await settled(world.daemons, { ignoresKubos: true })
     for (const number of numbers)
       for (const path of [cids.file, otherVersionOf(cids.file), `${cids.folder}/file`, `${otherVersionOf(cids.folder)}/other`]) {
         const answer = await fetch(`http://${world.peer(number).gateway}/ipfs/${path}`)

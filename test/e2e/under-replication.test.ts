@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Cid, Shortage } from '../../src/types.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { place } from '../support/placed.ts'
-import { untilCopiesAreReported } from '../support/reported.ts'
+import { settled } from '../support/settled.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -42,7 +42,7 @@ test('the pins without enough copies are counted as the Kubos have them, with a 
   await world.source.kill()
   await untilCounted(world, cids, { short: 0, unreachable: 0 })
 
-  await untilCopiesAreReported(world.daemons)
+  await settled(world.daemons)
   const away = await world.idOf(2)
   await world.kill(2)
   await world.kubo(2).stop()

@@ -12,7 +12,7 @@ import { start } from '../support/command.ts'
 import type { TestKubo } from '../support/kubo.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { givenPins, timed } from '../support/long-run.ts'
-import { untilCopiesAreReported } from '../support/reported.ts'
+import { settled } from '../support/settled.ts'
 import { streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -88,7 +88,7 @@ describe(`${count} pins of a token, on Kubos that collect garbage by themselves`
   test('with a delay, one command brings back every byte, name and owner, also on a peer that was down', async () => {
     const [asked, holders] = [await requests(), await eachOf(cids, cid => world.holders(cid))]
     const [large] = cids as [Cid]
-    await untilCopiesAreReported(world.daemons)
+    await settled(world.daemons)
     await world.kill(2)
     await unpin(cids)
     await world.start(2)

@@ -24,7 +24,9 @@ export class DaemonProcess implements AsyncDisposable {
   #output = ''
 
   constructor([file, ...words]: Command, { env, cwd }: DaemonProcessOptions) {
-    this.#child = killOnExit(spawn(file, words, { cwd, env: env as NodeJS.ProcessEnv, stdio: ['ignore', 'pipe', 'pipe'] }))
+    // `--lag` must also reach a daemon that has an environment of its own.
+    const variables = { NODE_OPTIONS: process.env.NODE_OPTIONS, ...env }
+    this.#child = killOnExit(spawn(file, words, { cwd, env: variables, stdio: ['ignore', 'pipe', 'pipe'] }))
     for (const stream of [this.#child.stdout, this.#child.stderr])
       stream?.on('data', chunk => (this.#output = `${this.#output}${chunk}`.slice(-outputLengthMax)))
   }

@@ -6,7 +6,7 @@ import { inline } from './cids.ts'
 import type { Command } from './daemon-process.ts'
 import { type Daemon, Daemons } from './daemons.ts'
 import { FakeKubo } from './fake-kubo.ts'
-import { untilAllHaveReported, untilCopiesAreReported } from './reported.ts'
+import { settled } from './settled.ts'
 import { until } from './until.ts'
 
 export const pins = 12
@@ -53,11 +53,9 @@ export class DaemonWorld implements AsyncDisposable {
     try {
       for (const number of names.keys()) await world.start(number)
       const { client } = world.peer(0)
-      await untilAllHaveReported(world.peers.map(peer => peer.client))
-      await world.reaches(0, names.length)
+      await settled(world.peers)
       for (let number = 0; number < pins; number++) await client.pin(inline(`placement ${number}`))
-      await until('all copies are there', () => [...byName.values()].reduce((sum, kubo) => sum + kubo.pins.size, 0) === 2 * pins)
-      await untilCopiesAreReported(world.peers)
+      await settled(world.peers)
       return world
     } catch (error) {
       await world[Symbol.asyncDispose]()

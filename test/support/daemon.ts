@@ -7,7 +7,7 @@ import { initFolder } from '../../cli/folder/peer-folder.ts'
 import { FlotillaClient } from '../../src/client/node-client.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import { type Command, DaemonProcess, ownDaemon } from './daemon-process.ts'
-import { until } from './until.ts'
+import { settled } from './settled.ts'
 
 export class TestDaemon implements AsyncDisposable {
   readonly folder: string
@@ -65,11 +65,7 @@ export class TestDaemon implements AsyncDisposable {
     try {
       const { rest, kubo } = JSON.parse(await child.logs('ready')) as { rest: readonly string[]; kubo: readonly string[] }
       const daemon = new TestDaemon(child, { folder, kubo: kubo[0] ?? '', rest: rest[0] ?? '', login })
-      await using client = daemon.client()
-      await until('it leads and knows its Kubo', async () => {
-        const { leader, peers } = await client.overview()
-        return leader !== null && peers.every(({ kuboError }) => kuboError === '')
-      })
+      await settled([daemon])
       return daemon
     } catch (error) {
       await child.kill()

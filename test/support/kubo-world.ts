@@ -5,8 +5,7 @@ import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, PeerId, PinStatus } from '../../src/types.ts'
 import { type Daemon, Daemons } from './daemons.ts'
 import { type KuboConfig, TestKubo } from './kubo.ts'
-import { untilAllHaveReported } from './reported.ts'
-import { until } from './until.ts'
+import { settled } from './settled.ts'
 
 export interface KuboWorldOptions {
   readonly peers?: number
@@ -43,7 +42,7 @@ export class KuboWorld implements AsyncDisposable {
     try {
       await Promise.all(Array.from({ length: peers }, (_, number) => world.startKubo(number)))
       for (let number = 0; number < peers; number++) await world.start(number)
-      await world.untilAllHaveReported()
+      await settled(world.daemons)
       return world
     } catch (error) {
       await world[Symbol.asyncDispose]()
@@ -80,14 +79,6 @@ export class KuboWorld implements AsyncDisposable {
       gateway
     )
     await this.peer(number).process.logs('ready')
-  }
-
-  async untilAllHaveReported(): Promise<void> {
-    const clients = this.daemons.map(({ client }) => client)
-    await untilAllHaveReported(clients)
-    // With etcd no peer votes.
-    if (this.#options.variables?.CLUSTER_ETCD_ENDPOINTS) return
-    for (const client of clients) await until('all are voters', async () => (await client.overview()).votersReached === clients.length)
   }
 
   /** Call it before damaging a block that something else than the check after a start is meant to find. */

@@ -11,6 +11,7 @@ import { type Command, DaemonProcess, ownDaemon } from './daemon-process.ts'
 import { killOnExit } from './kill-on-exit.ts'
 import { kuboProgram } from './kubo.ts'
 import { freeBase } from './ports.ts'
+import { type SettledOptions, settled } from './settled.ts'
 import { until } from './until.ts'
 
 const run = promisify(execFile)
@@ -94,6 +95,11 @@ export class LocalCluster implements AsyncDisposable {
 
   client(number: number): FlotillaClient {
     return new FlotillaClient({ address: this.peer(number).rest })
+  }
+
+  settled(options?: SettledOptions): Promise<void> {
+    const members = this.peers.map((_, number) => ({ client: () => this.client(number) }))
+    return settled(members, options)
   }
 
   /** The CIDs that a peer lists as pinned in the cluster. */

@@ -1,6 +1,6 @@
 import type { Cid } from '../../src/types.ts'
 import type { KuboWorld } from './kubo-world.ts'
-import { untilCopiesAreReported } from './reported.ts'
+import { settled } from './settled.ts'
 import { until } from './until.ts'
 
 /**
@@ -17,7 +17,7 @@ export async function place(world: KuboWorld, wanted: ReadonlyMap<Cid, readonly 
     return false
   }
   const arePlaced = async () => {
-    await untilCopiesAreReported(world.daemons)
+    await settled(world.daemons)
     return (await Promise.all([...wanted].map(isPlaced))).every(Boolean)
   }
   await until('the pins are on their members', arePlaced, 90_000)

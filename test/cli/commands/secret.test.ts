@@ -9,6 +9,7 @@ import { inline } from '../../support/cids.ts'
 import type { TestHost } from '../../support/host.ts'
 import { TestHosts } from '../../support/hosts.ts'
 import { isLongRun } from '../../support/long-run.ts'
+import { settled } from '../../support/settled.ts'
 import { until } from '../../support/until.ts'
 
 const fileOf = (host: TestHost) => join(host.folder, 'service.json')
@@ -25,7 +26,7 @@ async function found(world: TestHosts): Promise<readonly [TestHost, TestHost, Te
     await host.run('flotilla init --join -', { stdin: out })
     await host.start()
   }
-  await until('all three vote', async () => (await voters(a)) === 3)
+  await settled([a, b, c], { ignoresKubos: true })
   return [a, b, c, d]
 }
 
@@ -100,7 +101,7 @@ test('the secret is replaced while pins are added and peers restart, and then th
     await host.kill()
     await host.start()
   }
-  await until('all four are there, each started again', async () => (await voters(d)) === 4)
+  await settled([a, b, c, d], { ignoresKubos: true })
 })
 
 test('a peer that is killed in the middle delays it, and loses nothing', { timeout: 120_000 }, async () => {
@@ -121,7 +122,7 @@ test('a peer that is killed in the middle delays it, and loses nothing', { timeo
       await c.start()
       const again = await b.run('flotilla secret replace')
       assert.equal(again.code, 0, again.err)
-      await until('all are there', async () => (await voters(c)) === 3)
+      await settled([a, b, c], { ignoresKubos: true })
       assert.deepEqual(new Set([await secretOf(a), await secretOf(b), await secretOf(c)]).size, 1)
     }
   }
@@ -156,7 +157,7 @@ test('where the variable has to stay, three rounds of restarts replace the secre
   for (const host of [a, b]) await host.run('flotilla init')
   await a.start({ CLUSTER_SECRET: old })
   await b.start('--bootstrap', a.address, { CLUSTER_SECRET: old })
-  await until('both vote', async () => (await voters(a)) === 2)
+  await settled([a, b], { ignoresKubos: true })
   for (const round of [
     { CLUSTER_SECRET: old, CLUSTER_FLOTILLA_NEXTSECRET: news },
     { CLUSTER_SECRET: news, CLUSTER_FLOTILLA_PREVIOUSSECRET: old },
@@ -165,6 +166,6 @@ test('where the variable has to stay, three rounds of restarts replace the secre
     for (const host of [a, b]) {
       await host.kill()
       await host.start(round)
-      await until('both are there', async () => (await voters(host)) === 2)
+      await settled([a, b], { ignoresKubos: true })
     }
 })

@@ -7,6 +7,7 @@ import { TestDaemon } from '../../support/daemon.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
 import type { TestHost } from '../../support/host.ts'
 import { TestHosts } from '../../support/hosts.ts'
+import { settled } from '../../support/settled.ts'
 import { until } from '../../support/until.ts'
 
 /** Limits the files that a running process writes. Only the soft limit, which can be raised again. */
@@ -62,7 +63,7 @@ test('the others learn why a peer has stepped aside, with its folder, though nob
   await b.run('flotilla init --join -', { stdin: (await a.run('flotilla peers add')).out })
   await b.start()
   await using client = a.client()
-  await until('both vote', async () => (await client.overview()).peers.filter(({ isVoter }) => isVoter).length === 2)
+  await settled([a, b], { ignoresKubos: true })
   limitFiles(b.pid, 20_000)
   const full = /^b does not answer a.*, because it had to stop: the disk of .*data is full/
   for (let number = 0; !b.log.includes('this peer steps aside'); number++) await client.pin(inline(`a ${number}`)).catch(() => {})

@@ -170,9 +170,7 @@ describe('one proxy of three', () => {
     assert.deepEqual(said.trailers, [])
     assert.equal(String(said.body).trim().split('\n').at(-1), `{"Pins":["${cid}"]}`)
     cluster.restart(leader)
-    // Others may reach it before its ports are open.
-    await using back = cluster.client(leader)
-    await until('all three are back', async () => (await back.overview().catch(() => undefined))?.votersReached === 3, 30_000)
+    await cluster.settled()
   })
 
   test('a peer that is down is named in the trailer of a collection, and missing in a sum', { timeout: 60_000 }, async () => {

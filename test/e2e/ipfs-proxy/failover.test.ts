@@ -10,6 +10,7 @@ import { parseCid } from '../../../src/text/codec.ts'
 import { type Daemon, Daemons } from '../../support/daemons.ts'
 import { call } from '../../support/ipfs-proxy.ts'
 import { type KuboConfig, kuboProgram, TestKubo } from '../../support/kubo.ts'
+import { settled } from '../../support/settled.ts'
 import { until } from '../../support/until.ts'
 
 const otherImport = {
@@ -63,9 +64,9 @@ describe('a proxy whose Kubo is down', { timeout: 300_000 }, () => {
     await peer(number).process.logs('ready')
   }
 
-  const untilWorking = (count: number, seenBy = 0) =>
+  const untilWorking = (count: number) =>
     until(`${count} Kubos work`, async () => {
-      const overview = await peer(seenBy).client.overview()
+      const overview = await peer(0).client.overview()
       const working = overview.peers.filter(({ kuboError, freeBytes }) => kuboError === '' && freeBytes !== null)
       return overview.leader !== null && overview.votersReached === 3 && working.length === count
     })
@@ -80,7 +81,7 @@ describe('a proxy whose Kubo is down', { timeout: 300_000 }, () => {
     for (const _ of [1, 2]) kubos.push(held.use(await TestKubo.start({ configure, authorization: 'Bearer peer' })))
     await startPeer(0)
     await Promise.all([1, 2].map(startPeer))
-    await untilWorking(3)
+    await settled(peers)
     folder = daemons.folderOf(9)
     await mkdir(join(folder, 'tree', 'inner'), { recursive: true })
     for (const name of ['a', 'b', 'inner/c', 'inner/d', 'inner/e']) await writeFile(join(folder, 'tree', name), name)
@@ -119,7 +120,7 @@ describe('a proxy whose Kubo is down', { timeout: 300_000 }, () => {
   })
 
   test('if only its Kubo could check a client, a peer serves only tokens', async () => {
-    await untilWorking(3, 1)
+    await settled(peers)
     const cid = rootOf(await call(proxy(), 'add', { body: form('private') }))
     const { token } = await peer(1).client.addToken('reader', { may: 'read' })
     await kubo(1).kill()
@@ -133,7 +134,7 @@ describe('a proxy whose Kubo is down', { timeout: 300_000 }, () => {
     } finally {
       await kubo(1).run()
     }
-    await untilWorking(3)
+    await settled(peers)
   })
 
   describe('because it is stopped', () => {
