@@ -9,6 +9,8 @@ import { test } from 'node:test'
 import { parse } from 'yaml'
 import { z } from 'zod'
 import { configKeys } from '../cli/config/config.ts'
+import { declarationsOf, namesOf } from '../cli/declarations.ts'
+import { allCommands } from '../cli/main.ts'
 import { socketAddressOf } from '../src/text/address.ts'
 
 const root = resolve(import.meta.dirname, '..')
@@ -33,7 +35,7 @@ const compose = z.object({ services: z.record(z.string(), service), configs, vol
 const file = compose.parse(parse(readFileSync(resolve(root, 'docker-compose.yml'), 'utf8'), { merge: true }))
 const services = Object.entries(file.services)
 const dockerfile = readFileSync(resolve(root, 'Dockerfile'), 'utf8')
-const commands = readFileSync(resolve(root, 'cli/main.ts'), 'utf8')
+const commands = (await declarationsOf(allCommands)).commands.flatMap(namesOf)
 const entrypoint = readFileSync(resolve(root, 'docker-entrypoint.sh'), 'utf8')
 
 test('three Kubos and three peers, each peer waiting for its own healthy Kubo', () => {
@@ -90,7 +92,7 @@ test('published ports are those the peers listen on, on this machine only, and n
 test('commands and files that the containers run exist', () => {
   for (const [, { command, healthcheck }] of services) {
     for (const name of [command?.[0], healthcheck.test[1] === 'flotilla' ? healthcheck.test[2] : undefined]) {
-      if (name !== undefined) assert.match(commands, new RegExp(`lazy\\(\\s*'${name}[ ']`), `there is no command ${name}`)
+      if (name !== undefined) assert.ok(commands.includes(name), `there is no command ${name}`)
     }
   }
   for (const [, copied = ''] of dockerfile.matchAll(/^COPY (docker-[\w.-]+|package\.json)/gm))

@@ -31,7 +31,7 @@ export const swarmProtocol = '/flotilla/kubo-swarm'
 
 const connectMs = 3_000
 /** Connections through this peer at the same time, in both directions. */
-const socketsMax = 256
+export const socketsMax = 256
 /**
  * A tunnel that has carried less than this in this time is closed, so that a direct dial is tried again: it may work by now. Idle Kubos
  * exchange only a few bytes a second.

@@ -36,7 +36,7 @@ const refusalsMax = 1_000
 /** Streams of each protocol on one connection: one in use, and some that are ending. */
 const streamsMax = { maxInboundStreams: 16, maxOutboundStreams: 16 } as const
 /** Limits on sockets over streams: per connection, and in total. */
-const socketsMax = { perConnection: 32, total: 256 } as const
+export const socketsMax = { perConnection: 32, total: 256 } as const
 
 export type NetworkSettings = HostSettings & {
   /** The peer's name, for display; at most 1,000 characters. */

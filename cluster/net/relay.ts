@@ -25,7 +25,7 @@ const triedMax = 4
 /** Timeout of one relay. It only has to open a stream on an existing connection. */
 const hopMs = 1_500
 /** Connections that this peer relays at the same time. */
-const circuitsMax = 256
+export const circuitsMax = 256
 const streamsMax = { maxInboundStreams: 64, maxOutboundStreams: 64 } as const
 /** Limit of a handshake message, which is a peer id or the reason for a refusal. */
 const lineMax = { maxDataLength: 1_000 } as const

@@ -25,7 +25,7 @@ export interface ListLimiterSettings {
 export const listLimits: ListLimiterSettings = { activeMax: 32, waitingMax: 4_000, waitMs: 10_000, stallTimeoutMs: 5_000 }
 
 /** A list with at most this many items needs no slot. */
-const smallListMax = 100
+export const smallListMax = 100
 
 /** Whether the query itself bounds the list, however many pins there are. */
 export function isSmallList({

@@ -25,7 +25,7 @@ export interface GcSessionsParts {
   readonly tasks: Pick<Tasks, 'run'>
 }
 
-const sessionsMax = 4
+export const sessionsMax = 4
 const itemsMax = 1_000
 /** A collection is stopped after this time without a call. */
 const abandonedMs = 20_000

@@ -28,7 +28,7 @@ export interface RepositoriesParts {
 type Size = Omit<RepositorySize, 'peer' | 'error'>
 
 /** Default time limit. Counting the objects of a large repository takes long. */
-const sizeMs = 60_000
+export const sizeMs = 60_000
 /** The longest time that a timer of Node can wait. */
 const sizeMsMax = 2 ** 31 - 1
 /**

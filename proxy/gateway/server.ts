@@ -42,7 +42,7 @@ interface GatewayParts extends ApiServerParts, AdmissionParts {
   readonly content: ContentApi
 }
 
-const limits = {
+export const limits = {
   // Paths contain file names.
   maxHeaderBytes: 12 << 10,
   readTimeoutMs: 30_000,

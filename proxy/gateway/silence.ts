@@ -14,7 +14,7 @@ export interface SilenceWatch {
 /** While a gateway sends nothing, it gets a health check at this interval. */
 const intervalMs = 3_000
 /** Longer than Kubo's own timeout, which gives up after 30 s without a block. */
-const idleTimeoutMs = 120_000
+export const idleTimeoutMs = 120_000
 
 export function watchSilence(
   gateway: Pick<KuboGateway, 'checkHealth'>,

@@ -32,12 +32,12 @@ interface SlotsParts {
 /** Concurrent requests of all clients. Each has a connection to a Kubo, and buffers. */
 export const requestsMax = 256
 /** With the open requests, fewer than the connections of the port: behind a reverse proxy each request has one. */
-const waitingMax = 512
+export const waitingMax = 512
 /** More than the streams of one HTTP/2 connection, which is 250 in Go's server. */
-const clientWaitingMax = 256
-const waitMs = 10_000
+export const clientWaitingMax = 256
+export const waitMs = 10_000
 /** A reader that has taken nothing for this long has stalled. Younger responses are never cut off. */
-const stallMs = 5_000
+export const stallMs = 5_000
 /** A client keeps this many running requests, whoever waits. */
 const shareMin = 8
 /** A client that was quiet may send the requests of this many seconds at once. */

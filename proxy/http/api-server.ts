@@ -90,9 +90,9 @@ export interface ApiServerParts {
 }
 
 /** Accepted beyond `maxHeaderBytes`, as in Go. */
-const graceBytes = 4_096
+export const graceBytes = 4_096
 /** Limit of a body that a route ignores. */
-const bodyMaxBytes = 64 * 1024
+export const bodyMaxBytes = 64 * 1024
 /** Interval at which Node checks the timeouts of requests. */
 const timeoutPrecisionMs = 1_000
 

@@ -4,8 +4,8 @@ import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 
 /** Time and bytes for which the rest of a request is read after the response. */
-const lingerMs = 2_000
-const lingerBytesMax = 64 << 20
+export const lingerMs = 2_000
+export const lingerBytesMax = 64 << 20
 /** Time for a truncated response to reach the client before the reset, plus more for each MiB that the kernel may still have to send. */
 const resetMs = 500
 const resetMsPerMiB = 1_000

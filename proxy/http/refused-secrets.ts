@@ -14,7 +14,7 @@ export interface SecretMetrics {
 
 const delayMs = 1_000
 /** Maximum of delayed refusals. Further ones are sent at once. */
-const waitingMax = 100
+export const waitingMax = 100
 const logIntervalMs = 60_000
 
 export class RefusedSecrets {

@@ -30,7 +30,7 @@ const events: Format = {
 const encodedChanges = new WeakMap<Change, string>()
 
 /** The feed ends for a client that reads nothing for this long. Its connection is reset after the same time again. */
-const defaultStallTimeoutMs = 30_000
+export const defaultStallTimeoutMs = 30_000
 
 /** @throws an error before the first page, so that the caller can send it with a status. An `EventSource` gets it as an event instead */
 export async function sendFeed(

@@ -74,7 +74,7 @@ const addCommand = command({
 })
 
 /** Most pins that `--wait` accepts, because they are kept in memory. */
-const awaitedMax = 10_000
+export const awaitedMax = 10_000
 
 const listCommand = command({
   command: ['ls [cids..]', 'list [cids..]'],

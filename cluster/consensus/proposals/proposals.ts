@@ -33,7 +33,7 @@ interface Waiting extends Unsent {
 }
 
 /** Distance between the newest and the oldest waiting proposal. It limits what the sessions of all peers have to remember. */
-const windowMax = 16_384
+export const windowMax = 16_384
 
 export class Proposals {
   readonly #origin: string

@@ -61,9 +61,9 @@ interface Item {
 
 const pageMax = 500
 /** Changes are collected for this long. It is also the shortest time from one round of measuring to the next. */
-const roundMs = 500
+export const roundMs = 500
 /** Pins that a round measures. While many pins change, it takes fewer, and leaves Kubo to them. */
-const roundPins = { idle: 100, busy: 10 }
+export const roundPins = { idle: 100, busy: 10 }
 const busyChanges = 100
 const pauseMsMax = 60_000
 /** The pause while no Kubo answers. */

@@ -36,7 +36,7 @@ export async function allArguments(kind: Arguments, args: readonly string[], exc
 }
 
 /** Limit of a body with arguments. Enough for about 300,000 CIDs. */
-const bodyBytesMax = 16 << 20
+export const bodyBytesMax = 16 << 20
 
 /** Whether a request has a multipart form. `broken`: it names no boundary in the usual way. */
 export function formOf(headers: readonly string[]): { readonly boundary: string } | 'none' | 'broken' {

@@ -47,7 +47,7 @@ export interface CommandContext extends CallContext {
 /** Pairs are needed if an option occurs twice. */
 type Query = Readonly<Record<string, string>> | Iterable<[string, string]>
 
-const nameBytesMax = 255
+export const nameBytesMax = 255
 /** Interval between two checks of a pin that Kubo should remove. */
 const checkMs = 10
 /** After this many checks the call answers, and Kubo removes the pin later. */

@@ -26,7 +26,7 @@ import { jsonBody } from '../json-body.ts'
 import { type RestRoute, route } from '../route.ts'
 
 /** Room for 200,000 CIDs or entries. */
-const trashFilterBytesMax = 16 << 20
+export const trashFilterBytesMax = 16 << 20
 const filterLimit = {
   bytesMax: trashFilterBytesMax,
   tooLong: `the filter is longer than ${trashFilterBytesMax >> 20} MiB: make several calls`

@@ -1,0 +1,130 @@
+/** The figures of `docs/reference/limits.md`, generated from the code. */
+import assert from 'node:assert/strict'
+import { awaitedMax } from '../../cli/commands/pin/pin.ts'
+import { configKeys } from '../../cli/config/config.ts'
+import { windowMax } from '../../cluster/consensus/proposals/proposals.ts'
+import { blocksPerSecondMax } from '../../cluster/features/block-index/indexer.ts'
+import { indexWaitMs, lookupsMax } from '../../cluster/features/block-index/locator.ts'
+import { missesPerSecondMax } from '../../cluster/features/block-index/lookup-queues.ts'
+import { leakMs, unpinnedQuotasMax } from '../../cluster/features/customers/upload-limits.ts'
+import { roundMs, roundPins } from '../../cluster/features/customers/usage.ts'
+import { heldRowsMax } from '../../cluster/features/trash/removals.ts'
+import { trashKeepMs, trashRowsMax } from '../../cluster/features/trash/trash.ts'
+import { socketsMax as tunnelsMax } from '../../cluster/kubo/swarm-tunnels.ts'
+import { carrierStreamsMax } from '../../cluster/net/carrier.ts'
+import { socketsMax as httpSocketsMax } from '../../cluster/net/network.ts'
+import { circuitsMax } from '../../cluster/net/relay.ts'
+import { listLimits, smallListMax } from '../../cluster/pins/list-limits.ts'
+import { ownerBytesMax, pinBytesMax } from '../../cluster/pins/request-edits.ts'
+import { sessionsMax } from '../../cluster/repositories/gc-sessions.ts'
+import { sizeMs } from '../../cluster/repositories/repositories.ts'
+import { operationBytesMax } from '../../cluster/state/state-machine.ts'
+import { limits as gatewayLimits } from '../../proxy/gateway/server.ts'
+import { idleTimeoutMs } from '../../proxy/gateway/silence.ts'
+import { clientWaitingMax, requestsMax, stallMs, waitingMax, waitMs } from '../../proxy/gateway/slots.ts'
+import { catchUpMs } from '../../proxy/gateway/versions.ts'
+import { bodyMaxBytes, graceBytes } from '../../proxy/http/api-server.ts'
+import { lingerBytesMax, lingerMs } from '../../proxy/http/closing.ts'
+import { waitingMax as delayedRefusalsMax } from '../../proxy/http/refused-secrets.ts'
+import { bodyBytesMax as argumentsBytesMax } from '../../proxy/kubo/commands/arguments.ts'
+import { nameBytesMax } from '../../proxy/kubo/commands/context.ts'
+import { headBytesMax } from '../../proxy/kubo/http/head.ts'
+import { listLimits as pageLimits } from '../../proxy/pinning/listing.ts'
+import { defaultStallTimeoutMs } from '../../proxy/rest/feed-response.ts'
+import { readAheadLimits } from '../../proxy/rest/read-ahead.ts'
+import { trashFilterBytesMax } from '../../proxy/rest/routes/trash.ts'
+import { domainsMax, keepMax, labelMax, namesMax, ownerNamesMax, versionTextMax } from '../../src/api/names.ts'
+import { denyReasonMax, denyRulesMax } from '../../src/api/takedown.ts'
+import { lineBytesMax } from '../../src/pin-files/lines.ts'
+
+function defaultOf(key: string): number {
+  return Number(configKeys.find(({ row }) => row.path === key)?.row.default)
+}
+
+const kib = (bytes: number) => `${bytes / 1_024} KiB`
+const mib = (bytes: number) => `${Math.floor(bytes / 2 ** 20)} MiB`
+const seconds = (ms: number) => `${ms / 1_000} s`
+
+const rows: readonly (readonly [beginning: string, value: string])[] = [
+  ['head of a REST request', kib(defaultOf('api.restapi.max_header_bytes') + graceBytes)],
+  ['body of a REST request', kib(bodyMaxBytes)],
+  ['pin that a client of the pinning service', kib(bodyMaxBytes)],
+  ['requests of one owner for one CID', `${kib(ownerBytesMax)}, or a few hundred`],
+  [
+    'requests of all owners for one CID',
+    `${pinBytesMax >> 20} MiB. Above half of that, an owner gets 512 bytes, so a thousand owners always fit`
+  ],
+  [
+    'removals in the trash',
+    `${trashKeepMs / 86_400_000} days, and ${trashRowsMax.toLocaleString('en')}; those whose content is held stay longer, and do not count`
+  ],
+  ['connections on which other members', `${carrierStreamsMax.perPeer} of one member, ${carrierStreamsMax.total} together`],
+  ['deny rules', `${denyRulesMax.toLocaleString('en')}, each with a reason of ${denyReasonMax} characters`],
+  [
+    '[names]',
+    `${namesMax.toLocaleString('en')}, and ${ownerNamesMax.toLocaleString('en')} of one customer; each with ${keepMax} versions and ${domainsMax} domains`
+  ],
+  ['label of a name', `${labelMax} characters; ${versionTextMax} bytes for the message and for the path of a version`],
+  ['removals whose content is held', heldRowsMax.toLocaleString('en')],
+  ['results of the pinning service', `${pageLimits.countedMax}, or ${pageLimits.beyondMax} beyond the page`],
+  ['results beyond', `${pageLimits.tiedMax}`],
+  ['requests that the pinning service looks at', `${pageLimits.scannedMax}`],
+  ['filter in the body', `${mib(trashFilterBytesMax)}, or about 200,000 CIDs or entries`],
+  ['its recent uploads', `${unpinnedQuotasMax} quotas, of which one is forgotten in ${seconds(leakMs)}`],
+  ['pins of customers', `${(roundPins.idle * 1_000) / roundMs} a second`],
+  ['line of an import', mib(lineBytesMax)],
+  [
+    'body of `POST /pins/changes`',
+    `${mib(readAheadLimits.bytesMax)}, which is about 900,000 unpins; ${mib(readAheadLimits.totalBytesMax)} of all calls`
+  ],
+  ['pin, with its name', mib(operationBytesMax)],
+  ['head of a request to the IPFS proxy', mib(headBytesMax)],
+  ['name of a pin through', `${nameBytesMax} bytes`],
+  ['head of a request to the gateway', kib(gatewayLimits.maxHeaderBytes + graceBytes)],
+  ['connections between other members', `${circuitsMax}`],
+  ['connections between Kubos', `${tunnelsMax}`],
+  ['requests through the gateway', `${requestsMax}`],
+  [
+    'requests of one client of the gateway',
+    `${defaultOf('api.gateway.client_requests_max')} at a time, ${defaultOf('api.gateway.client_requests_per_second')} a second`
+  ],
+  ['how long a request waits at the gateway', seconds(waitMs)],
+  ['requests that wait at the gateway', `${clientWaitingMax} of one client, ${waitingMax} together`],
+  ['how long a reader of the gateway', seconds(stallMs)],
+  ['connections to the gateway', `${gatewayLimits.connectionsMax}`],
+  ['lookups of blocks', `${lookupsMax}`],
+  ['blocks that one gateway', `${missesPerSecondMax} a second`],
+  ['blocks that a peer adds', `${blocksPerSecondMax} a second`],
+  ['how long a lookup waits', seconds(indexWaitMs)],
+  ['silence of Kubo', seconds(idleTimeoutMs)],
+  ['how long the gateway waits for a version', seconds(catchUpMs)],
+  ['arguments in the body', mib(argumentsBytesMax)],
+  ['pins that one `pin add --wait`', `${awaitedMax}`],
+  ['lists at a time', `${listLimits.activeMax}`],
+  ['how long a list waits', seconds(listLimits.waitMs)],
+  ['lists that wait', `${listLimits.waitingMax}`],
+  ['how long a client may stall', seconds(listLimits.stallTimeoutMs)],
+  ['how long a reader of `GET', seconds(defaultStallTimeoutMs)],
+  ['largest list that skips the queue', `${smallListMax}`],
+  ['changes that wait', `${windowMax}`],
+  ['garbage collections', `${sessionsMax}`],
+  ['refusals of wrong passwords', `${delayedRefusalsMax}`],
+  ['requests by HTTP over libp2p', `${httpSocketsMax.perConnection} of one connection, ${httpSocketsMax.total} together`],
+  ['until the head of a REST request', seconds(defaultOf('api.restapi.read_header_timeout'))],
+  ['a REST connection', seconds(defaultOf('api.restapi.idle_timeout'))],
+  ['how long an upload waits', seconds(defaultOf('ipfs_connector.ipfshttp.pin_timeout'))],
+  ['until the size of a repository', seconds(sizeMs)]
+]
+
+/** Fills in the column of values, and the figures of a lingering connection. */
+export function limitsPage(present: string): string {
+  const lines = present.split('\n')
+  for (const [beginning, value] of rows) {
+    const at = lines.findIndex(line => line.startsWith(`| ${beginning}`))
+    const line = lines[at] ?? assert.fail(`no row of the limits begins with "${beginning}"`)
+    lines[at] = line.split('|').with(2, ` ${value} `).join('|')
+  }
+  const lingering = /for [\d.]+ s, in which up to \d+ MiB/
+  assert.match(present, lingering)
+  return lines.join('\n').replace(lingering, `for ${seconds(lingerMs)}, in which up to ${mib(lingerBytesMax)}`)
+}
