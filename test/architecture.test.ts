@@ -56,6 +56,7 @@ const modules: readonly Module[] = topFolders.flatMap(topFolder =>
 const isLocal = (target: string) => topFolders.some(topFolder => target.startsWith(`${topFolder}/`))
 const topFolderOf = (path: string) => path.split('/')[0] ?? ''
 
+// Evidence for: RS56
 test('each top-level folder imports only those below it, and only their entry points', () => {
   const wrong = modules.flatMap(({ path, imports }) =>
     imports

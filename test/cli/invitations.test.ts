@@ -33,6 +33,7 @@ async function votersSeenBy(host: TestHost): Promise<number> {
   return (await client.overview()).peers.filter(({ isVoter }) => isVoter).length
 }
 
+// Evidence for: RS31
 test('a running peer that is removed stays out, though it comes back empty with its identity and the secret, until it is invited again', async () => {
   await using world = await TestHosts.open('a', 'b', 'c')
   const [a, b, c] = world.hosts as [TestHost, TestHost, TestHost]

@@ -61,6 +61,7 @@ test('what is no invitation is refused before anything is written, and an invita
   await assert.rejects(readFile(join(a.folder, 'service.json')), /ENOENT/)
 })
 
+// Evidence for: RS15
 test('an invitation leads into the cluster it is from and into no other one, though secret and address fit', async () => {
   await using world = await TestHosts.open('a', 'b')
   const [a, b] = world.hosts as [TestHost, TestHost]
@@ -74,6 +75,7 @@ test('an invitation leads into the cluster it is from and into no other one, tho
   assert.equal((await client.overview()).peers.length, 1)
 })
 
+// Evidence for: A lost majority; RS29
 test('members of a cluster that was recovered from are not mixed into the new one, whatever they remember', async t => {
   await using world = await TestHosts.open('a', 'b', 'c')
   const [a, b, c] = world.hosts as [TestHost, TestHost, TestHost]
@@ -107,6 +109,7 @@ test('members of a cluster that was recovered from are not mixed into the new on
   await until('it is said', () => /belongs to cluster [0-9a-f]{32}, this peer to cluster/.test(b.log + c.log))
 })
 
+// Evidence for: RS14
 test('a bootstrap address that stays in the unit file does a member no harm', async () => {
   await using world = await TestHosts.open('a', 'b')
   const [a, b] = world.hosts as [TestHost, TestHost]

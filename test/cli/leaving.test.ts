@@ -57,6 +57,7 @@ async function leaderOf(hosts: readonly TestHost[]): Promise<TestHost> {
   })
 }
 
+// Evidence for: Leave; RS26; RS31
 test('the leader leaves: it hands over, its pins go to others, its process ends with 0, and it stands by when it is started again', async () => {
   await using world = await TestHosts.open('a', 'b', 'c')
   await clusterOf(world.hosts)
@@ -86,6 +87,7 @@ test('the leader leaves: it hands over, its pins go to others, its process ends 
   assert.equal(await leader.ended(), 0, 'who is out already only ends')
 })
 
+// Evidence for: Leave
 test('a peer that would leave no majority behind stays, and runs on; the last one also by force', async () => {
   await using world = await TestHosts.open('a', 'b', 'c')
   await clusterOf(world.hosts)
@@ -110,6 +112,7 @@ test('a peer that would leave no majority behind stays, and runs on; the last on
   await client.pin(inline('alone'))
 })
 
+// Evidence for: RS23
 test('with leave_on_shutdown a peer that gets SIGTERM leaves first, and the last one stays a member', async () => {
   await using world = await TestHosts.open('a', 'b')
   await clusterOf(world.hosts, { CLUSTER_LEAVEONSHUTDOWN: 'true' })

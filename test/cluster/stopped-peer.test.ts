@@ -49,6 +49,7 @@ async function stoppedThree(peers: TestPeers): Promise<void> {
   for (const number of [1, 2, 3]) await peers.get(number).kill()
 }
 
+// Evidence for: RS44
 test('the folder of a peer that was killed is exported with everything that is known to be committed, and says where its log ends', async () => {
   await using peers = await TestPeers.open()
   await stoppedThree(peers)
@@ -59,6 +60,7 @@ test('the folder of a peer that was killed is exported with everything that is k
   assert.ok(log.lastTerm >= 1 && log.applied === log.commit && log.commit <= log.lastIndex)
 })
 
+// Evidence for: RS30
 test('a folder of several voters is not imported into', async () => {
   await using peers = await TestPeers.open()
   await stoppedThree(peers)
@@ -71,6 +73,7 @@ test('a folder of several voters is not imported into', async () => {
   assert.deepEqual(await cids(stopped), ['a', 'b', 'c'])
 })
 
+// Evidence for: A lost majority; RS29
 test('a survivor goes on alone with all it has, in another cluster, and others join it', async () => {
   await using peers = await TestPeers.open()
   await stoppedThree(peers)

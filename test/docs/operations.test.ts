@@ -34,6 +34,7 @@ async function blocksOf(page: string): Promise<readonly Block[]> {
   }))
 }
 
+// Evidence for: RS11
 test('the pages for operators work as they stand', { timeout: 400_000 }, async () => {
   const blocks = (await Promise.all(pages.map(blocksOf))).flat()
   assert.ok(blocks.length > 40)

@@ -64,6 +64,7 @@ test('files and folders have the CIDs of ipfs add with the same options', async 
   }
 })
 
+// Evidence for: Upload
 test('a garbage collection right behind the answer leaves the content, also while another peer is to fetch it', async () => {
   const [first, second] = cluster.peers.map(({ id }) => id)
   for (const holder of [first, second]) {
@@ -77,6 +78,7 @@ test('a garbage collection right behind the answer leaves the content, also whil
   }
 })
 
+// Evidence for: Upload
 test('content whose pin is refused does not stay pinned in Kubo', async () => {
   const bytes = randomBytes(100)
   const { status, answer } = await add('replication-min=5&replication-max=5', { x: bytes })

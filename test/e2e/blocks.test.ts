@@ -44,6 +44,7 @@ const exists = (path: string) =>
     () => false
   )
 
+// Evidence for: Recover
 test('asked to recover a pin, the peer that lacks a block gets it from the other, under a pin that stays', async () => {
   const { cid, leaves } = await added('one')
   const lost = [leaves[3], leaves[8]].map(leaf => fileOf(leaf as Cid))
@@ -55,6 +56,7 @@ test('asked to recover a pin, the peer that lacks a block gets it from the other
   await until('two copies', async () => [...(await client.status(cid)).peers.values()].every(({ status }) => status === 'pinned'))
 })
 
+// Evidence for: Recover
 test('asked to recover everything, each peer finds what it lacks by itself', async () => {
   const { leaves } = await added('two')
   const lost = fileOf(leaves[5] as Cid)

@@ -7,6 +7,7 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Evidence for: Copies that keep failing
 test('copies leave a Kubo whose folder of blocks is gone, and it stays in health and gets no new pins until it can write', async () => {
   await using world = await KuboWorld.open({ peers: 3 })
   const { client } = world.peer(0)

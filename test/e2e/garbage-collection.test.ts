@@ -13,6 +13,7 @@ const callsMin = 4
 const collectionsMin = 30
 const kinds = ['again', 'change', 'cancel', 'update', 'add']
 
+// Evidence for: Pin; Collect garbage
 test('no block of an agreed pin is ever collected', { timeout: 400_000 }, async () => {
   await using cluster = await LocalCluster.start()
   const httpOf = (address: string) => address.replace(/^\/ip4\/([^/]+)\/tcp\/(\d+).*$/, 'http://$1:$2')

@@ -18,6 +18,7 @@ async function folderAt(world: KuboWorld, number: number): Promise<Cid> {
   return parseCid((JSON.parse(lines.at(-1) ?? '') as { Hash: string }).Hash)
 }
 
+// Evidence for: Kubos that lose their repositories
 test('a pin that no peer has whole any more is named at once, and before that the Kubos that are not full again', {
   timeout: 240_000
 }, async () => {

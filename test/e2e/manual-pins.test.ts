@@ -56,6 +56,7 @@ async function wantedForAWhile(cid: Cid, mode: PinMode): Promise<readonly [strin
 for (const version of [0, 1] as const) {
   const kind = version === 1 ? 'a raw block' : 'a node'
 
+  // Evidence for: Unpin
   test(`${kind} that was pinned by hand stays pinned, with its name, and is not renamed meanwhile`, async () => {
     for (const wanted of ['recursive', 'direct'] as const) {
       const cid = await file(`by hand, then wanted as ${wanted}, ${version}`, version)

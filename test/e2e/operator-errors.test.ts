@@ -72,6 +72,7 @@ describe('mistakes', () => {
   const secretOf = async () => JSON.parse(await readFile(join(cluster.peer(0).dir, 'service.json'), 'utf8')).cluster.secret as string
   const bootstrap = () => `/ip4/127.0.0.1/tcp/${cluster.basePort + 2}`
 
+  // Evidence for: A wrong secret; RS12
   test('a wrong secret: the newcomer ends with a sentence that says so, and shows no secret', async () => {
     const wrong = '11'.repeat(32)
     const { code, said } = await flotilla(['daemon', '--bootstrap', bootstrap()], await init('wrong-secret', wrong))
@@ -149,6 +150,7 @@ describe('mistakes', () => {
     assert.equal(await readFile(join(variables.FLOTILLA_PATH ?? '', 'service.json'), 'utf8'), before)
   })
 
+  // Evidence for: RS13
   test('a data folder of another cluster is not joined to this one', async () => {
     const variables = await init('other-cluster', await secretOf())
     await using alone = daemon(variables)
@@ -163,6 +165,7 @@ describe('mistakes', () => {
     assert.match(said, /the data folder belongs to cluster .* is a member of another one/)
   })
 
+  // Evidence for: A full disk; RS40
   test('a peer whose disk is full steps aside with a sentence, and with free space again comes back by itself with all it acknowledged', {
     skip: cannotMount
   }, async () => {
@@ -209,6 +212,7 @@ describe('mistakes', () => {
     }
   })
 
+  // Evidence for: A full disk
   test('a peer that waits for free space stops on a signal, and one that is started on a full disk waits as well', {
     skip: cannotMount
   }, async () => {

@@ -120,6 +120,7 @@ test('a tree comes from a member whose Bitswap sends nothing', async () => {
   await untilWhole(root)
 })
 
+// Evidence for: Holders
 test('big blocks in both versions arrive while the Kubo of a third member is frozen', async () => {
   const root = await putNode([await put(randomBytes(5e6)), await put(encode({ Data: randomBytes(5e6), Links: [] }), 'format=v0')])
   mute.freeze()

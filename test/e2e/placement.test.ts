@@ -18,6 +18,7 @@ describe('three daemons', () => {
   })
   after(() => world[Symbol.asyncDispose]())
 
+  // Evidence for: RS52
   test('no pin moves by itself while a peer is killed, frozen and back, again and again', async () => {
     const before = await world.placements(0)
     assert.equal(before.length, pins)
@@ -42,6 +43,7 @@ describe('three daemons', () => {
     }
   })
 
+  // Evidence for: RS53
   test('a peer that reaches nobody moves no pin, even on request; the same call moves them once it has a majority', async () => {
     await settled(world.peers)
     const before = await world.placements(0)
@@ -64,6 +66,7 @@ describe('three daemons', () => {
   })
 })
 
+// Evidence for: Remove a peer
 test('a peer that is being removed gets no new pins, through whichever peer they come', async () => {
   const cluster = await testCluster({ peers: 3 })
   const { id: third } = await cluster.member(2).peer.id()

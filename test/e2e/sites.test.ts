@@ -97,6 +97,7 @@ describe('a site under a name', { skip: program === undefined && 'no Chromium is
     await page.close()
   })
 
+  // Evidence for: Deploy
   test(`reloads throughout ${steps} deploys and rollbacks, while the leader is killed, have no error and no mixed page`, async () => {
     const leader = await cluster.leader()
     const others = [0, 1, 2].filter(number => number !== leader)

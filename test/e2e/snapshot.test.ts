@@ -26,6 +26,7 @@ async function outgrowLog(): Promise<void> {
   for (let made = 0; made < pinsPerTest; made += clients) await Promise.all(Array.from({ length: clients }, pin))
 }
 
+// Evidence for: RS34
 test('pins that arrive inside a state go to the Kubo of that peer at once, as none of them comes to its tracker one by one', async () => {
   const [{ process }, id] = [world.peer(2), await world.idOf(2)]
   process.signal('SIGSTOP')

@@ -12,6 +12,7 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Evidence for: Copies that are lost with a peer
 test('a copy that Kubo cannot read does not replace a good one, health names it, and its advice repairs it', async () => {
   await using world = await KuboWorld.open({ peers: 2 })
   const { client } = world.peer(0)

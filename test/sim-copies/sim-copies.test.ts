@@ -14,6 +14,7 @@ const correct = await loadWorld()
 const { sicknesses } = await import('./sick-members.ts')
 const { corruptions } = await import('./corruption.ts')
 
+// Evidence for: Unpin; Held content; Restore; Status; Collect garbage; Copies that are lost with a peer; Copies that keep failing
 test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every kind of call and fault`, async () => {
   const happened = new Set<string>()
   for (let seed = 1; seed <= cleanSeeds; seed++) {

@@ -14,6 +14,7 @@ import { type Outcome, simulate } from './world.ts'
 const seeds = Number(process.env.FLOTILLA_SIM_SEEDS ?? 200)
 const first = Number(process.env.FLOTILLA_SIM_FIRST ?? 1)
 
+// Evidence for: Power cut of all; A one-way or partial partition; A frozen process; A failing disk; RS7; RS32; RS63
 test(`nothing goes wrong in ${seeds} seeds from ${first} on, and everything heals`, { timeout: 600_000 }, async t => {
   const outcomes: Outcome[] = []
   for (let seed = first; seed < first + seeds; seed++) outcomes.push(await simulate(seed))
@@ -80,6 +81,7 @@ test('every planted bug has a name of its own', () => {
 
 // The rarest bugs show in about one of 300 seeds.
 if (givenSeed !== undefined)
+  // Evidence for: Pin
   for (const { name } of mutations)
     test(`the simulation finds a cluster that ${name.replaceAll('-', ' ')}`, t => requireFound(name, { loadWorld, seedsMax }, t))
 

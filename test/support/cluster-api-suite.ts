@@ -181,6 +181,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       assert.deepEqual({ name, metadata }, { name: 'second', metadata: {} })
     })
 
+    // Evidence for: Unpin
     test('unpinning gives back the pin; a second time it is not pinned', async () => {
       await using subject = await open()
       const cid = await subject.nextCid()
@@ -190,6 +191,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       await assert.rejects(subject.api.allocation(cid), error => isFault(error, 'not_pinned'))
     })
 
+    // Evidence for: Unpin
     test('a pin that was renewed meanwhile is not unpinned for the one before', async () => {
       await using subject = await open()
       const cid = await subject.nextCid()
@@ -294,6 +296,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       assert.deepEqual(shown.toSorted(order), expected.toSorted(order))
     })
 
+    // Evidence for: Get and list
     test('a linearizable read has what was agreed before it', async () => {
       await using subject = await open()
       const cid = await subject.nextCid()

@@ -60,6 +60,7 @@ function load(hosts: readonly TestHost[]) {
   }
 }
 
+// Evidence for: Replacing the secret
 test('the secret is replaced while pins are added and peers restart, and then the old one opens nothing', {
   timeout: 120_000
 }, async () => {
@@ -104,6 +105,7 @@ test('the secret is replaced while pins are added and peers restart, and then th
   await settled([a, b, c, d], { ignoresKubos: true })
 })
 
+// Evidence for: Replacing the secret
 test('a peer that is killed in the middle delays it, and loses nothing', { timeout: 120_000 }, async () => {
   await using world = await TestHosts.open('a', 'b', 'c')
   const [a, b, c] = await found(world)

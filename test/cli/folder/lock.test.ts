@@ -33,6 +33,7 @@ test('a folder has one holder, a second one is refused with its number, and disp
   await using _reload = await lockFolder(folder.path)
 })
 
+// Evidence for: RS10
 test('the lock of a killed process is taken over', async () => {
   await using folder = await temporaryFolder()
   const { child } = await ownerIn(folder.path)
@@ -56,6 +57,7 @@ test('a process that only has the number of the holder is not the holder', async
   await using _lock = await lockFolder(folder.path)
 })
 
+// Evidence for: RS10
 test('a killed process whose parent never asks how it ended does not hold the folder', async () => {
   await using folder = await temporaryFolder()
   const { pid, parent } = await orphanHolderIn(folder.path)

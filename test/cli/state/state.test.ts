@@ -24,6 +24,7 @@ import { testCluster } from '../../support/test-cluster.ts'
 
 const goExport = resolve(import.meta.dirname, '../../support/go-export.ndjson')
 
+// Evidence for: RS30
 test('an export of ipfs-cluster goes into an empty folder and comes out again, but for peers that are no members', async () => {
   await using folder = await peerFolder()
   const first = await folder.run('state', 'import', '--offline', '--file', goExport)
@@ -61,12 +62,14 @@ test('the folder of a daemon that runs is left alone', async () => {
   }
 })
 
+// Evidence for: RS44
 test('an empty folder has nothing to export', async () => {
   await using folder = await peerFolder()
   const { code, err } = await folder.run('state', 'export', '--offline')
   assert.deepEqual([code, err], [1, 'flotilla: the folder is empty: there is nothing in it\n'])
 })
 
+// Evidence for: RS28
 test('recovery takes two calls: the first shows what can be lost, the second confirms the folder', async () => {
   await using folder = await peerFolder()
   await folder.run('state', 'import', '--offline', '--file', goExport)
@@ -100,6 +103,7 @@ test('through a peer: out to a file that is whole, and in again from stdin', asy
   assert.deepEqual(JSON.parse(json.out), { pins: 3, added: 0, replaced: 0, unchanged: 3, done: true })
 })
 
+// Evidence for: Export
 test('an export that is cut off leaves no file', async () => {
   await using folder = await peerFolder()
   const cluster = await testCluster()
@@ -122,6 +126,7 @@ test('an export without pins does not replace a backup', async () => {
   assert.match(err, /there are no pins to export, so .* was not replaced/)
 })
 
+// Evidence for: Import
 test('a mistake in the file is reported with its line, and how to go on', async () => {
   await using folder = await peerFolder()
   const cluster = await testCluster()

@@ -86,6 +86,7 @@ test('an entry is encoded once: the bytes for the disk are the bytes for the pee
   assert.equal(stored[21], 9, 'the data is a view of the stored bytes')
 })
 
+// Evidence for: RS36
 test('any bytes are either a message or one error, never anything else', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 120 }), bytes => {
@@ -112,6 +113,7 @@ test('a message that is cut off or longer than it should be is refused', () => {
   )
 })
 
+// Evidence for: A bit that flips on disk; RS42
 test('one flipped bit in an entry is noticed', () => {
   fc.assert(
     fc.property(entry, fc.nat(), (one, at) => {

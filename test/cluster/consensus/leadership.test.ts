@@ -42,6 +42,7 @@ test('a leader without anybody to hand over to, and a peer that does not lead, r
   assert.equal(peers.get(leader).consensus.status().role, 'leader')
 })
 
+// Evidence for: RS4
 test('what was given to a leader that nobody hears is given to the next one, and applied once', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
@@ -78,6 +79,7 @@ test('when a partition without a majority heals, the peers elect a leader withou
   assert.deepEqual(peers.fatal, [])
 })
 
+// Evidence for: A hung disk
 test('a leader whose disk takes no writes gives leadership away: the others go on, and it follows when the disk is back', async () => {
   await using peers = await TestPeers.open()
   const disks = new Map<number, StallingStore>()

@@ -6,6 +6,7 @@ import { hasAll, pin, three } from '../../support/consensus-pins.ts'
 import { newcomer } from '../../support/newcomer.ts'
 import { until } from '../../support/until.ts'
 
+// Evidence for: Get and list; RS46
 test('behind a read barrier every peer has what was acknowledged by another, and the log does not grow', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
@@ -34,6 +35,7 @@ test('a barrier outlives its leader', async () => {
   assert.ok(await hasAll(peers.get(follower), ['before']))
 })
 
+// Evidence for: RS5
 test('a leader that nobody hears confirms nothing, and says who is missing', async () => {
   await using peers = await TestPeers.open()
   await three(peers)

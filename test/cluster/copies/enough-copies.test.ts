@@ -24,6 +24,7 @@ function outcomeOf(level: WaitLevel, [replicationMin, replicationMax]: readonly 
   return progress.done ? 'done' : isStuck && !awaitsCollection ? 'fails' : 'waits'
 }
 
+// Evidence for: Pin
 test('a wait for all never succeeds while a holder lacks its copy, and fails only once the others have theirs', () => {
   for (const factors of [
     [-1, -1],

@@ -28,6 +28,7 @@ function two() {
   return { world, peer, find }
 }
 
+// Evidence for: Status
 test('failed pins and unpins are found without asking about each pin', async () => {
   const { world, peer, find } = two()
   assert.deepEqual(await find(errors), troubles)

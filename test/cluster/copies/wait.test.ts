@@ -109,6 +109,7 @@ test('a wait finds a pin that another peer has just acknowledged, as behind a lo
   assert.equal(barriers, 2, 'a peer that has the pin asks no other')
 })
 
+// Evidence for: One sick member
 test('a slow member is awaited only briefly once a majority has a pin on every peer, unless more was asked for', async () => {
   const secondsOf = async ({ pinned = 2, members = 3, replicationMin = -1, until = 'min' as 'min' | 'all', status = 'pinning' }) => {
     const clock = new ManualClock()

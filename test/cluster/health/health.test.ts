@@ -50,6 +50,7 @@ function spawned(clock: ManualClock, worker: Worker): Tasks {
   return tasks
 }
 
+// Evidence for: RS59
 test('the informer tracks free space, an outage and the recovery, and calls back on changes only', async () => {
   const [clock, { state, kubo }] = [new ManualClock(), stubKubo()]
   let changes = 0
@@ -119,6 +120,7 @@ test('a disk is nearly full below a GiB, or below a tenth of a small disk', asyn
   }
 })
 
+// Evidence for: RS58
 test('the last report of a silent peer is kept with its age, and that of a former member is dropped', async () => {
   const clock = new ManualClock()
   const monitor = new Monitor({ clock })

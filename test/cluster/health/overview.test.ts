@@ -180,6 +180,7 @@ test('problems of the state rank above pins that only wait', () => {
   assert.equal(problems.length, 2)
 })
 
+// Evidence for: RS2
 test('without a quorum the sentence counts, and a peer that is not reached adds no copies', () => {
   const seen = overviewOf({ connected: [], status: { leader: null, isAvailable: false, role: 'candidate' } })
   assert.match(seen.problems[0] ?? '', /1 of 3 voters are reached, 2 are needed/)

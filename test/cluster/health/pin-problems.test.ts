@@ -21,6 +21,7 @@ test('a pin whose only holder is down is a problem that needs a person, and one 
   assert.deepEqual([text, urgency, peers], [`1 pin cannot be read, because no Kubo that answers has a copy: ${cid}.`, 'act', [peerIds[1]]])
 })
 
+// Evidence for: Upload
 test('an upload whose receiver stops before the holder has it is lost, and that peer is removed only by force', async () => {
   const cluster = await testCluster({ peers: 2 })
   const receiver = cluster.member(1)

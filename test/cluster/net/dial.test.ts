@@ -37,6 +37,7 @@ async function server(onSocket: (socket: Socket) => void): Promise<AsyncDisposab
   }
 }
 
+// Evidence for: RS12
 test('nothing listens there', async () => {
   await using a = await openNetwork()
   await assert.rejects(a.dialAny(at('/ip4/127.0.0.1/tcp/1')), says(/^\/ip4\/127\.0\.0\.1\/tcp\/1: nothing listens there/))
@@ -47,6 +48,7 @@ test('a name that does not exist', async () => {
   await assert.rejects(a.dialAny(at('/dns4/no-such-host.invalid/tcp/9096')), says(/name cannot be resolved/))
 })
 
+// Evidence for: RS22
 test('a name is resolved by the system, and dialled', async () => {
   await using a = await openNetwork()
   await using b = await openNetwork()
@@ -66,6 +68,7 @@ test('another secret is reported on the dialling side; a peer without a secret c
   assert.equal(await open.dialAny(placeOf(second).bare), second.self)
 })
 
+// Evidence for: RS12
 test('something that is no peer at all: a web server, one that says nothing, one that hangs up', async () => {
   await using a = await openNetwork()
   await using web = await server(socket => socket.on('data', () => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n')))

@@ -120,6 +120,7 @@ test('an end that is said is clean, and what was sent before it arrives; an end 
   assert.deepEqual(receiver.seen, [])
 })
 
+// Evidence for: RS63
 test('a length beyond the limit breaks the stream, and claims no memory', async () => {
   const [near, far] = await streamPair()
   const receiver = reading(far)
@@ -154,6 +155,7 @@ const wireFrame = fc.oneof(
   fc.constantFrom(faultFrame(1, new ClusterError({ code: 'not_ready' }, 'x'))).map(frame => framed(Buffer.from(frame)))
 )
 
+// Evidence for: RS63
 test('a serving end survives any bytes: it serves, or breaks the stream off', { timeout: 60_000 }, async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(wireFrame, { maxLength: 12 }), fc.boolean(), pieces, async (frames, isGreeted, sizes) => {
@@ -255,6 +257,7 @@ test('a stream that does not greet is closed', async () => {
   }
 })
 
+// Evidence for: RS12; RS60
 test('another version of the protocol is refused with a sentence', async () => {
   const [[calls, far], [messages]] = await Promise.all([streamPair(), streamPair()])
   const opening = OutboundLink.open({ peer, calls, messages }, hello, AbortSignal.timeout(5_000))

@@ -67,6 +67,7 @@ test('a call ends with a fault as soon as its peer is killed, and the loss is re
   )
 })
 
+// Evidence for: A network partition
 test('a silent partition is noticed on both sides, and after its heal the peers link again by themselves', async () => {
   await using a = await openNetwork()
   await using b = await openNetwork()
@@ -142,6 +143,7 @@ test('two peers that dialled each other at the same time end up with one connect
   assert.deepEqual(changes, [])
 })
 
+// Evidence for: A frozen process; RS8; RS64
 test('a frozen peer is noticed, takes no memory meanwhile, and is linked again when it thaws', async () => {
   await using a = await openNetwork()
   await using b = await neighbour(a)
@@ -186,6 +188,7 @@ test('among thirty members each is asked less often, and a frozen one is still n
   assert.ok(beats - since > 6 && beats - since <= 21, `after ${beats - since} beats`)
 })
 
+// Evidence for: A clock that jumps; RS8
 test('a pause of this process is not taken for silence of its peers', async () => {
   let beats = 0
   const counting: Clock = {
@@ -235,6 +238,7 @@ test('a peer that has moved is dialled at its new address as soon as that is kno
   await a.call(b.self, 'open', nothing)
 })
 
+// Evidence for: RS20
 test('a peer that has moved and calls is answered over its own connection, at once', async () => {
   await using a = await openNetwork({ clock: endless })
   await using b = await openNetwork()
@@ -246,6 +250,7 @@ test('a peer that has moved and calls is answered over its own connection, at on
   await a.call(b.self, 'echo', nothing)
 })
 
+// Evidence for: RS20
 test('a member whose known addresses are all out of date is found through a bootstrap address, with or without its id', async () => {
   await using b = await openNetwork()
   const { address, bare } = placeOf(b)

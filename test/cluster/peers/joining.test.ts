@@ -15,6 +15,7 @@ function begin(self: number, initPeerset: readonly PeerId[]) {
   return chooseBootstrap(parts, { self: newcomer(self), invitedBy: undefined, bootstrap: [], initPeerset, peerAddresses: [] })
 }
 
+// Evidence for: RS24
 test('founders that were given the same list come to the same cluster, those with another list to another, which refuses them', async () => {
   const clusterOf = async (self: number, ...numbers: number[]) => {
     const start = await begin(self, numbers.map(peerId))

@@ -13,6 +13,7 @@ import { until } from '../../support/until.ts'
 const cid = inline('departure')
 const refused = (words: RegExp) => (error: unknown) => isFault(error, 'refused') && words.test(error.message)
 
+// Evidence for: Remove a peer; RS25
 test('the only peer whose Kubo has a pin stays, whatever the records of others claim, and the refusal says how to go on', async () => {
   await using members = await Members.open()
   const [first, second, third] = members.all.map(({ id }) => id) as [PeerId, PeerId, PeerId]
@@ -72,6 +73,7 @@ test('a peer goes when others have as many copies as the pin asks for, and by fo
   assert.equal(first.peer.consensus.members.length, 2)
 })
 
+// Evidence for: Remove a peer
 test('a pin that a peer is given in the moment in which it is removed belongs to a member soon', async () => {
   await using members = await Members.open()
   const third = members.get(3)
@@ -90,6 +92,7 @@ test('a pin that a peer is given in the moment in which it is removed belongs to
   }
 })
 
+// Evidence for: RS25
 test('a pin that no peer has does not keep a dead peer, and belongs to a living member afterwards; one that it may have does', async () => {
   await using members = await Members.open()
   const { id, peer } = members.get(3)
@@ -146,6 +149,7 @@ test('a peer is marked, and kept out, before it is removed; a non-member is kept
   assert.deepEqual(done, ['marked', 'removed a', 'unmarked', 'left'], 'a peer that leaves voluntarily may come back')
 })
 
+// Evidence for: Remove a peer
 test('without a majority among those who are left it takes force, unless it is the peer that is missing', async () => {
   const { removal, done } = voters({ connected: ['c'] })
   await assert.rejects(removal.remove(c), refused(/only 1 of the 2 voters that would be left can be reached, 2 are needed.*--force c/))
@@ -157,6 +161,7 @@ test('without a majority among those who are left it takes force, unless it is t
   )
 })
 
+// Evidence for: Remove a peer
 test('the last peer with a vote stays, also by force', async () => {
   const { removal } = voters({ connected: [], all: ['a'] })
   await assert.rejects(removal.remove(a, { force: true }), refused(/last peer with a vote/))

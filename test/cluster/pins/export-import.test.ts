@@ -57,6 +57,7 @@ async function imported(transfer: ExportImport, given: Iterable<Pin>, options: I
   return (await collect(transfer.import(streamOf(given), options))).at(-1)
 }
 
+// Evidence for: RS57
 test('thousands of pins take a few entries, are on every peer, and come out as they went in', async () => {
   await using peers = await three()
   const given = pins(0, 5_000, { metadata: { k: 'v' } })
@@ -84,6 +85,7 @@ test('a pin stays marked as placed by hand if a file without the mark replaces i
   assert.deepEqual([pin?.name, pin && isPlacedByHand(pin)], ['other', true])
 })
 
+// Evidence for: Import
 test('a repeated import resumes where it was cut off, and does not touch existing pins', async () => {
   await using peers = await three()
   const peer = peers.get(1)
@@ -112,6 +114,7 @@ test('a dry run reports what an import would do, and proposes nothing', async ()
   assert.deepEqual(await imported(transferOf(peer), given), outcome)
 })
 
+// Evidence for: Import
 test('the leader may die in between: nothing is lost, nothing comes twice', async () => {
   await using peers = await three()
   const leader = peers.leader() ?? 0

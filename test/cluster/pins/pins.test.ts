@@ -160,6 +160,7 @@ test('an upload goes to the peers that its client prefers, and to the one that h
   assert.deepEqual([await place(1), [...(await place(2))].sort()], [['peer-3'], ['peer-1', 'peer-3']])
 })
 
+// Evidence for: Pin; RS48
 test('after a concurrent change the pin is read and decided again', async () => {
   const agreed = new Agreed()
   await agreed.verbs.pin(cid, { name: 'first' })
@@ -170,6 +171,7 @@ test('after a concurrent change the pin is read and decided again', async () => 
   assert.equal(agreed.proposals, 4)
 })
 
+// Evidence for: C6
 test('a pin that is changed concurrently on every attempt fails with a conflict', async () => {
   const agreed = new Agreed()
   await agreed.verbs.pin(cid)
@@ -229,6 +231,7 @@ test('a pin by update takes the options and the peers of its source', async () =
   assert.deepEqual([pin.name, pin.allocations, pin.metadata, pin.pinUpdate], ['v2', source.allocations, { a: 'b' }, from])
 })
 
+// Evidence for: RS51
 test('what has expired goes; what was renewed meanwhile stays and is not counted', async () => {
   const agreed = new Agreed()
   const cids = ['a', 'b', 'c'].map(inline)

@@ -58,6 +58,7 @@ test('E3: a peer that comes back with a higher term is taken in again', () => {
   assert.equal(group.raft('c').status().commit, group.raft(group.leader).status().commit)
 })
 
+// Evidence for: A one-way or partial partition; RS62
 test('E4: peers that do not hear the leader disturb nobody who does', () => {
   const group = new Group(configuration(['p1', 'p2', 'p3', 'p4', 'p5']))
   const links = new Set(['p1p2', 'p1p3', 'p2p3', 'p2p4', 'p3p5'])
@@ -68,6 +69,7 @@ test('E4: peers that do not hear the leader disturb nobody who does', () => {
   assert.equal(group.raft('p3').status().term, 1)
 })
 
+// Evidence for: A one-way or partial partition; RS62
 test('E5: a leader that reaches only one peer steps down for one that reaches all', () => {
   const group = new Group(configuration(['l', 'p', 'q', 'r', 'x']))
   group.elect('l')
@@ -183,6 +185,7 @@ test('E13: a removed peer that does not know it campaigns in vain', () => {
   assert.deepEqual([group.leader, group.raft('a').status().term, group.raft('b').status().term], ['a', 1, 1])
 })
 
+// Evidence for: RS31
 test('E14: an old removal in the log does not keep out a peer that was added again', () => {
   const change = (index: number, ids: string[]) => ({ index, term: 1, type: 'configuration', configuration: configuration(ids) }) as const
   const a = createRaft('a', { founding: three, log: [change(1, ['b', 'c']), change(2, ['a', 'b', 'c'])], hardState: { commit: 1 } })
@@ -249,6 +252,7 @@ test('a follower ignores candidates for one election timeout, but not once it ha
   assert.equal(single(flush(c), 'vote_reply').rejected, false)
 })
 
+// Evidence for: RS5
 test('a leader that hears no majority for an election timeout steps down', () => {
   const a = createRaft('a', { founding: configuration(['a', 'b', 'c', 'd', 'e'], ['learner']) })
   lead(a, ['b', 'c'])

@@ -65,6 +65,7 @@ class World {
   }
 }
 
+// Evidence for: RS6
 test('over round trips of 300 ms and more, with packets lost and lines that stand still, the profile "wan" elects once and stays with its leader', () => {
   const seeds = Array.from({ length: 10 }, (_, seed) => seed)
   const reigns = (profile: keyof typeof profiles) =>

@@ -18,6 +18,7 @@ function crowd(): Group {
   return group
 }
 
+// Evidence for: RS64
 test('entries are committed by the voters, and what is sent to a learner that does not answer is bounded by messages and bytes', () => {
   for (const [size, messages] of [
     [10, inflightMax],
@@ -35,6 +36,7 @@ test('entries are committed by the voters, and what is sent to a learner that do
   }
 })
 
+// Evidence for: RS64
 test('the voters elect without them, and they catch up when they are heard again', () => {
   const group = crowd()
   group.tick(3 * electionTicks)

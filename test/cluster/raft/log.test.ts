@@ -6,6 +6,7 @@ import { configuration, createRaft, entries, flush, restored, single } from '../
 
 const three = configuration(['a', 'b', 'c'])
 
+// Evidence for: RS55
 test('nothing rolls back: what is committed stays whatever a later leader sends, and code that would drop it stops the peer', () => {
   const log = entries([1, 1, 1, 1])
   const b = createRaft('b', { founding: three, log, hardState: { commit: 3 } })

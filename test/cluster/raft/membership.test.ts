@@ -6,6 +6,7 @@ import { configuration, createRaft, electionTicks, entries, flush, Group, lead, 
 
 const three = configuration(['a', 'b', 'c'])
 
+// Evidence for: RS32
 test('M1: nobody changes the members before an entry of its own term is committed', () => {
   const a = createRaft('a', { founding: three })
   lead(a, ['b', 'c'])
@@ -153,6 +154,7 @@ test('M18: a peer that was just added is not blamed for its silence', () => {
   assert.equal(group.leader, 'a')
 })
 
+// Evidence for: RS27
 test('M20: a peer that was removed while it was cut off moves no term when it is back', () => {
   const group = new Group(three)
   group.elect('a')

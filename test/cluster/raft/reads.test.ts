@@ -80,6 +80,7 @@ test('R1: a new leader holds reads back until it has committed an entry of its o
   assert.deepEqual(a.released(), [{ id: 1, index: 1 }])
 })
 
+// Evidence for: A frozen process
 test('R2: late and repeated answers of an earlier round never confirm a later read', () => {
   const a = leader()
   a.read(1)
@@ -136,6 +137,7 @@ test('R6: there is no lease: a leader that was confirmed a moment ago asks a maj
   assert.equal(a.read(3), 'not_leader')
 })
 
+// Evidence for: RS17
 test('R7: learners do not count, and a majority is of the voters of now', () => {
   const a = leader(configuration(['a', 'b', 'c'], ['d', 'e']))
   a.read(1)
@@ -146,6 +148,7 @@ test('R7: learners do not count, and a majority is of the voters of now', () => 
   assert.deepEqual(a.released(), [{ id: 1, index: 1 }])
 })
 
+// Evidence for: RS61
 test('R7: four voters need three', () => {
   const a = leader(configuration(['a', 'b', 'c', 'd']))
   a.read(1)

@@ -41,6 +41,7 @@ test('E16: an entry of an earlier term is never committed by counting, only toge
   assert.equal(a.status().commit, 3)
 })
 
+// Evidence for: RS63
 test('D1: an append that was overtaken drops nothing, a real conflict drops the rest', () => {
   const b = createRaft('b', { founding: three, log: entries(Array(10).fill(1)) })
   b.step(append(1, [3, 1], entries([1, 1, 1], 4)))
@@ -98,6 +99,7 @@ test('D16: an append from before what is compacted matches', () => {
   assert.deepEqual([reply.rejected, reply.index, b.status().lastIndex], [false, 5, 7])
 })
 
+// Evidence for: A hung disk; RS7
 test('D19: a leader sends what it has not written, does not count itself, and commits by the followers alone', () => {
   const a = createRaft('a', { founding: three })
   lead(a, ['b'])
@@ -344,6 +346,7 @@ test('no more is on the way to a follower than the limits say', () => {
   assert.equal(only(flush(a), 'append', 'b').length, 2, 'two were answered, two may follow')
 })
 
+// Evidence for: RS19
 test('entries that are not in memory are asked for, one read a follower, and a late answer is harmless', () => {
   const a = createRaft('a', { founding: three, log: entries([1, 1, 1, 1]) })
   lead(a, ['b'])

@@ -138,6 +138,7 @@ test('S10: a lost announcement or link ends nothing: the snapshot is offered aga
   assert.deepEqual([single(flush(a), 'snapshot', 'c').index, progress(a)?.match, progress(a)?.next], [5, 3, 4])
 })
 
+// Evidence for: RS35
 test('S12: an older state with a later term beside a newer one is of no use: what counts is how far it goes', () => {
   for (const log of [entries([2, 2], 21), []]) {
     const b = createRaft('b', { founding: three, truncated: { index: 20, term: 2 }, log, applied: 20, hardState: { commit: 20 } })

@@ -81,6 +81,7 @@ function readBack(pin: Pin): readonly Pin[] {
   return [one.pin, many.records[0].pin]
 }
 
+// Evidence for: RS36
 test('a pin that is accepted comes back from its bytes and from an export as the same, and any other is refused with its field', () => {
   let accepted = 0
   const holds = fc.property(anyPins, pin => {

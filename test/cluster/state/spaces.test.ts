@@ -18,6 +18,7 @@ async function listed(state: Pick<Rows, 'rows'>, prefix: string): Promise<string
   return found.join(' ')
 }
 
+// Evidence for: RS33; RS35
 test('a snapshot is written to the spare space unseen, replaces the state by one row, and stays after a restart', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-spaces-'))
   try {

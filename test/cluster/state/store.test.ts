@@ -79,6 +79,7 @@ for (const { engine, skip } of engines) {
       assert.equal(text(await store.get(bytes('k'))), '1999')
     })
 
+    // Evidence for: RS42
     test('everything acknowledged is there after opening again', async () => {
       const name = `again-${engine}`
       {
@@ -89,6 +90,7 @@ for (const { engine, skip } of engines) {
       assert.deepEqual(await rows(store), ['x=y'])
     })
 
+    // Evidence for: Get and list
     test('a listing shows the rows as they were when it began', async () => {
       await using store = await open()
       await store.write([put('a', '1'), put('b', '1')], { sync: false })
@@ -108,6 +110,7 @@ for (const { engine, skip } of engines) {
       assert.deepEqual(await rows(store), ['k/=before', 'm/=behind'])
     })
 
+    // Evidence for: RS39
     test('deleted rows free their disk space while others are written, as in a compacted log', async () => {
       const name = String(opened++)
       await using store = await open(name)
@@ -232,6 +235,7 @@ for (const { engine, skip } of engines) {
       await chmod(join(folder, made, engine), 0o700)
     })
 
+    // Evidence for: RS40
     test('on a full disk a write fails for good, what was acknowledged stays, and a new store is refused', async context => {
       const disk = join(folder, `disk-${engine}`)
       await mkdir(disk)

@@ -74,6 +74,7 @@ test('a damaged entry is skipped and reported until its pins are changed again, 
   }
 })
 
+// Evidence for: RS36
 test('an operation that only a later version knows stops the peer, as the others go on with it', async () => {
   await using world = await PinsetWorld.open()
   const record = decode(encodePin(a)) as unknown[]
@@ -144,6 +145,7 @@ interface Released {
 }
 
 /** Peers of several versions run side by side while a cluster is upgraded: these were applied by one that was released, and nothing may change of them. */
+// Evidence for: RS36
 test('operations of released versions lead to the state that those versions made of them', async () => {
   await using world = await PinsetWorld.open()
   const file = resolve(import.meta.dirname, '../../support/released-operations.json')

@@ -42,6 +42,7 @@ test('a waiter is notified of progress until it unsubscribes', async () => {
   assert.equal(notified, before)
 })
 
+// Evidence for: RS50
 test('a fetch that makes progress goes on when the pin changes, and the newest version is met by it', async () => {
   await using world = await TrackerWorld.open()
   const enough = Promise.withResolvers<void>()
@@ -132,6 +133,7 @@ test('a deferred unpin is still ours if a sweep ends meanwhile', async () => {
   await until('the copy to go', () => !world.fake.pins.has(cid))
 })
 
+// Evidence for: RS50
 test('unpinning while it pins ends the fetch and leaves nothing, also when Kubo finishes the pin all the same', async () => {
   await using world = await TrackerWorld.open({ tracker: { recoverIntervalMs: 20_000 } })
   world.tracker.start()
@@ -154,6 +156,7 @@ test('unpinning while it pins ends the fetch and leaves nothing, also when Kubo 
   assert.ok(world.fake.pins.has(cid))
 })
 
+// Evidence for: RS59
 test('a failed pin says why, goes to the back and is tried again, and does not starve the others', async () => {
   await using world = await TrackerWorld.open({ tracker: { concurrentPins: 1 } })
   world.tracker.start()
@@ -234,6 +237,7 @@ test('a pin during which Kubo disconnects again and again fails, and the others 
   assert.equal(world.fake.lists, 2)
 })
 
+// Evidence for: Kubo is gone, frozen or starts again
 test('what Kubo lost is pinned again when it comes back', async () => {
   await using world = await TrackerWorld.open()
   world.tracker.start()
@@ -397,6 +401,7 @@ test('recover finds a lost block also while the pin is being renewed', async () 
   assert.equal(world.fake.lost.size, 0)
 })
 
+// Evidence for: Unpin
 test('pins made by hand stay, with their names, before, while and after the cluster wants them', async () => {
   await using world = await TrackerWorld.open()
   const [never, first, late] = ['never wanted', 'wanted already', 'wanted later'].map(inline) as [Cid, Cid, Cid]
@@ -753,6 +758,7 @@ test('stopping waits for running attempts, and may be repeated', async () => {
   assert.equal(world.fake.count('pin/add'), 4)
 })
 
+// Evidence for: An uncaught error; RS41
 test('a store that takes nothing any more fails no pin, and no promise is left to end the process', async () => {
   await using world = await TrackerWorld.open()
   world.tracker.start()

@@ -9,6 +9,7 @@ const many = (count: number, name = 'pin'): Cid[] => Array.from({ length: count 
 const small = { tracker: { windowMax: 40 } }
 const inMemory = (world: TrackerWorld) => [...world.tracker.operations()].length
 
+// Evidence for: Overload; RS57
 test('with Kubo gone, memory holds a window of what waits, statuses and sums speak of all of it, and all of it is done later', async () => {
   await using world = await TrackerWorld.open(small)
   world.tracker.start()
@@ -269,6 +270,7 @@ test('more failed unpins than fit are reported and retried', async () => {
   assert.equal(world.tracker.counts().pinned, 0)
 })
 
+// Evidence for: RS49
 test('changes in any order, with Kubo coming and going, end as agreed, and the sum is exact', async () => {
   await using world = await TrackerWorld.open({ tracker: { windowMax: 40, recoverIntervalMs: 20_000 } })
   world.tracker.start()

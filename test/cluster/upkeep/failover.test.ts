@@ -159,6 +159,7 @@ test('a call moves the pin that it has just made, but watching an older pin move
   }
 })
 
+// Evidence for: One sick member
 test('a pin on every peer waits briefly for a slow or starting member, but not for an unavailable one, unless its minimum needs that', async () => {
   for (const [state, replicationMin, outcome] of [
     [{}, -1, /still waiting/],

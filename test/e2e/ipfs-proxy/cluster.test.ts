@@ -90,6 +90,7 @@ describe('one proxy of three', () => {
     assert.ok(!(await cluster.hasPin(0, root)))
   })
 
+  // Evidence for: IPFS proxy, `pin/add`
   test('a pin whose client leaves is taken back on every peer, and fetched nowhere', { timeout: 60_000 }, async () => {
     const { root } = await unknownFile('nobody waits')
     const leaving = new AbortController()
@@ -144,6 +145,7 @@ describe('one proxy of three', () => {
     for (const peer of [0, 1, 2]) assert.ok(await cluster.hasPin(peer, Hash))
   })
 
+  // Evidence for: RS56
   test('the leader is killed during pin add --progress: the call goes on, and ends when the content is there', async () => {
     const leader = await cluster.leader()
     const asked = [0, 1, 2].find(number => number !== leader) ?? 0

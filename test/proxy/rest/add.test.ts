@@ -137,6 +137,7 @@ test('an archive whose root Kubo cannot pin, and a file that is none, are report
   assert.deepEqual([text.status, await messageOf(text)], [400, 'the file cannot be read as a CAR file: unexpected EOF'])
 })
 
+// Evidence for: Upload
 test('an upload to a Kubo that has frozen ends with an error, and one to a busy Kubo goes on', async () => {
   let isFrozen = false
   let asked = 0
@@ -165,6 +166,7 @@ test('two files of one name in one folder get an error that says so', async () =
   assert.deepEqual([answer.status, /two files in one folder/.test(await messageOf(answer))], [400, true])
 })
 
+// Evidence for: Upload
 test('an archive that lacks a block is answered with the block, once nobody has had it for the time of a pin', async () => {
   let answers = [a, b, b]
   const cutOff = Promise.withResolvers<void>()
@@ -213,6 +215,7 @@ test('an archive whose missing block comes by another upload is pinned, although
   await cutOff.promise
 })
 
+// Evidence for: Upload
 test('when the cluster refuses one of several roots, the others are taken back, and what was pinned before stays', async () => {
   await using world = await open({ add: reads(...[a, b, c].map(Hash => ({ Name: Hash, Hash, Size: '1' }))) })
   await world.cluster.pin(a, { name: 'before' })
@@ -242,6 +245,7 @@ test('a failure behind the first line is in the trailer, and nothing is pinned',
   assert.equal((await world.cluster.pinset()).size, 0)
 })
 
+// Evidence for: Upload
 test('a client that leaves half-way ends the call to Kubo, and nothing is pinned', async () => {
   let isReading = false
   let hasEnded = false
@@ -264,6 +268,7 @@ test('a client that leaves half-way ends the call to Kubo, and nothing is pinned
   assert.equal((await world.cluster.pinset()).size, 0)
 })
 
+// Evidence for: Upload
 test('a client that leaves when all is sent lets Kubo finish, and nothing stays pinned', async () => {
   const { promise: isOver, resolve: finish } = Promise.withResolvers<void>()
   let isRead = false

@@ -43,6 +43,7 @@ suite('documents', () => {
     assert.deepEqual((await cluster.pinset()).get(cid)?.metadata, { k: 'v' })
   })
 
+  // Evidence for: RS46
   test('a read is as fresh as the query or the header asks, and another value is refused', async () => {
     const cluster = await testCluster()
     const reads = (['allocation', 'status', 'allocations', 'statuses'] as const).map(name => mock.method(cluster, name))
@@ -232,6 +233,7 @@ suite('documents', () => {
 })
 
 suite('failures', () => {
+  // Evidence for: Overload; RS57
   test('each kind has its status, Retry-After where asking again helps', async () => {
     const cluster = await testCluster()
     await using server = await openTestServer(cluster)
@@ -376,6 +378,7 @@ suite('streams', () => {
     assert.equal(text.split('\n').filter(line => line.startsWith('{')).length, 3_000)
   })
 
+  // Evidence for: RS37
   test('go no faster than the client reads, and end when it leaves', async () => {
     const cluster = await testCluster()
     await using server = await openTestServer(cluster)
@@ -561,6 +564,7 @@ suite('opening and closing', () => {
     })
   })
 
+  // Evidence for: Stop
   test('a call in flight is finished, idle connections are not waited for, twice is once', async () => {
     const cluster = await testCluster()
     const server = await openTestServer(cluster, { closeTimeoutMs: 30_000 })

@@ -73,6 +73,7 @@ test('the timeout for repositories is sent with the request', async () => {
   assert.equal(limitMs, undefined)
 })
 
+// Evidence for: Pin or unpin without success
 test('every fault of a peer is thrown by the client as it was', async () => {
   await using subject = await open()
   for (const fault of faults) {
@@ -208,6 +209,7 @@ test('a certificate that is not trusted fails a read and a write alike, and the 
   await assert.rejects(client.pin(cid), { ...expected, message: /is not valid: certificate has expired/ })
 })
 
+// Evidence for: Pin or unpin without success; RS3
 test('a connection that breaks before the answer leaves a write unknown, a read failed', async () => {
   await using server = await serve(request => request.socket.destroy())
   await using client = new FlotillaClient({ address: server.url })
@@ -231,6 +233,7 @@ test('a stream that is cut in the middle is a failure, not an end', async () => 
   assert.deepEqual(seen, [cid])
 })
 
+// Evidence for: Get and list
 test('a list whose trailers were lost is refused, unless its last item marks its end', async () => {
   const items: Readonly<Record<string, object>> = {
     '/allocations': { cid },
@@ -250,6 +253,7 @@ test('a list whose trailers were lost is refused, unless its last item marks its
   assert.equal((await collect(client.follow(cid))).length, 1)
 })
 
+// Evidence for: Get and list
 test('through nginx a complete list is accepted, and a late failure is reported', { skip: !nginx && 'nginx is not installed' }, async t => {
   await using subject = await open()
   await subject.client.pin(cid)

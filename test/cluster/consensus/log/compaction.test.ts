@@ -12,6 +12,7 @@ for (const [name, limit] of [
   ['bytes', { bytesMax: 2_000 }],
   ['age', { ageMsMax: 50 }]
 ] as const) {
+  // Evidence for: RS38
   test(`the log is cut by its ${name} alone, and what is cut is there in the state`, async () => {
     await using peers = await TestPeers.open()
     const alone = await peers.start(1, peers.found(1), { snapshots: { log: { ...unbounded, ...limit } } })
@@ -23,6 +24,7 @@ for (const [name, limit] of [
   })
 }
 
+// Evidence for: RS38
 test('few writes between one restart and the next never fill the disk: the log is cut by the number of its entries', async () => {
   await using peers = await TestPeers.open()
   const snapshots = { log: { ...unbounded, entriesMax: 20 } }
@@ -35,6 +37,7 @@ test('few writes between one restart and the next never fill the disk: the log i
   }
 })
 
+// Evidence for: RS39
 test('rows of what was cut away go at the next start, where a kill came in between', async () => {
   await using peers = await TestPeers.open()
   const first = await peers.start(1, peers.found(1))

@@ -11,6 +11,7 @@ import { pin, pinAll } from '../../../support/consensus-pins.ts'
 import { examplePin } from '../../../support/pins.ts'
 import { until } from '../../../support/until.ts'
 
+// Evidence for: RS36
 test('a damaged entry stops no peer; it is also reported after a snapshot and after a restart', async () => {
   await using peers = await TestPeers.open()
   const snapshots = { log: { entriesMax: 20, bytesMax: 1e9, ageMsMax: 1e9 } }

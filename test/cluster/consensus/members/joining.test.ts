@@ -11,6 +11,7 @@ import { until } from '../../../support/until.ts'
 
 const notAgreed = (error: unknown) => isFault(error, 'no_leader') || isFault(error, 'outcome_unknown')
 
+// Evidence for: RS1; RS22
 test('peers that come back one by one wait for each other, and go on once a majority is there', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
@@ -27,6 +28,7 @@ test('peers that come back one by one wait for each other, and go on once a majo
   assert.deepEqual(peers.fatal, [])
 })
 
+// Evidence for: RS16
 test('a newcomer that comes while there is no leader waits, and is admitted once there is one', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
@@ -58,6 +60,7 @@ test('a newcomer that first meets a peer without a leader is let in by the next 
   assert.match(refusals[0] ?? '', /^no leader: 1 of 3 voters are reached/)
 })
 
+// Evidence for: RS31
 test('a peer that was a member before gets its vote again, though it first reads of the one it had', async () => {
   await using peers = await TestPeers.open()
   // Thousands of pins are proposed at once, so the last one waits for all others.
@@ -87,6 +90,7 @@ test('a peer that was a member before gets its vote again, though it first reads
   assert.deepEqual(peers.fatal, [])
 })
 
+// Evidence for: Add a peer; RS17
 test('a peer that was added and never comes costs no majority, and can be taken out again', async () => {
   await using peers = await TestPeers.open()
   const founder = await peers.start(1, peers.found(1))
@@ -100,6 +104,7 @@ test('a peer that was added and never comes costs no majority, and can be taken 
   assert.equal(founder.consensus.status().members.length, 1)
 })
 
+// Evidence for: A lost volume; RS21
 test('a peer that lost its data is not let in under its old name, and the error says how to come back', async () => {
   await using peers = await TestPeers.open()
   await three(peers)

@@ -11,6 +11,7 @@ for (const whom of [
   'the leader, through a follower',
   'the leader, through itself'
 ]) {
+  // Evidence for: RS26
   test(`a peer is removed, ${whom}: the others go on, and it learns so and stands by`, async () => {
     await using peers = await TestPeers.open()
     await three(peers)
@@ -39,6 +40,7 @@ for (const whom of [
   })
 }
 
+// Evidence for: RS27
 test('a peer that was away when it was removed learns so when it is back', async () => {
   await using peers = await TestPeers.open()
   await three(peers)

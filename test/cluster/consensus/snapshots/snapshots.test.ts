@@ -27,6 +27,7 @@ async function three(peers: TestPeers, snapshots = shortLog): Promise<TestPeer> 
   return peers.get(await until('a leader', () => peers.leader()))
 }
 
+// Evidence for: RS19
 test('a newcomer gets the state that no log has any more, while writes go on, and answers nothing before', async () => {
   await using peers = await TestPeers.open()
   const leader = await three(peers)
@@ -45,6 +46,7 @@ test('a newcomer gets the state that no log has any more, while writes go on, an
   assert.deepEqual(peers.fatal, [])
 })
 
+// Evidence for: RS33
 test('a follower that was away for long gets the state, and what it remembered of the old one is forgotten', async () => {
   await using peers = await TestPeers.open()
   const leader = await three(peers)
@@ -80,6 +82,7 @@ test('a follower that was away for long gets the state, and what it remembered o
   assert.deepEqual(peers.fatal, [])
 })
 
+// Evidence for: RS37
 test('a transfer is one at a time, in order, and a chunk whose answer was lost is given again', async () => {
   await using peers = await TestPeers.open()
   // The log stays whole, because a follower that lags behind a short one would begin a transfer of its own.
@@ -106,6 +109,7 @@ test('a transfer is one at a time, in order, and a chunk whose answer was lost i
   await until('the transfer is over', () => ask(other, '', 0).catch(() => undefined))
 })
 
+// Evidence for: RS35
 test('chunks that are damaged or missing are never taken for the state: it is fetched again', async () => {
   await using peers = await TestPeers.open()
   const leader = await three(peers)
@@ -143,6 +147,7 @@ async function damagedLeader(peers: TestPeers): Promise<TestPeer> {
   return leader
 }
 
+// Evidence for: A bit that flips on disk
 test('a damaged leader stops before the last chunk of its snapshot, and the receiver goes on', async () => {
   await using peers = await TestPeers.open()
   await damagedLeader(peers)

@@ -52,6 +52,7 @@ test('the proxy applies the option silent itself, so that it sees the roots', as
   assert.deepEqual([pinned, text], [[a], ''])
 })
 
+// Evidence for: IPFS proxy, `add`
 test('the line that names a root waits for the cluster', async () => {
   const cluster = await testCluster({ peers: 2 })
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
@@ -75,6 +76,7 @@ const upload = (path: string) => {
   return `POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Type: multipart/form-data; boundary=B\r\nContent-Length: ${body.length}\r\n\r\n${body}`
 }
 
+// Evidence for: IPFS proxy, `add`
 test('a root that the cluster does not take gets no line, and the client gets an error status', async () => {
   const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
@@ -119,6 +121,7 @@ test('an import reports a root that the cluster refuses in its line, and goes on
   )
 })
 
+// Evidence for: IPFS proxy, `add`
 test('if Kubo aborts, the upload fails and its root is not pinned', async () => {
   const breaks: Scripted = async (request, response) => {
     for await (const _ of request);

@@ -27,6 +27,7 @@ const indirect: Scripted = (request, response, query) => {
   response.end(`{"Message":"path '${arg}' is not pinned","Code":0,"Type":"error"}\n`)
 }
 
+// Evidence for: IPFS proxy, `pin/ls`
 test('recursive and direct pins are those of the cluster, indirect ones those of Kubo, and each is listed once', async () => {
   await using kubo = await ScriptedKubo.start({ 'pin/ls': indirect })
   await using proxy = await openTestIpfsProxy(await cluster(), kubo)

@@ -52,6 +52,7 @@ test('a recursive pin is not ended as a direct one', async () => {
   assert.ok((await cluster.pinset()).has(a))
 })
 
+// Evidence for: IPFS proxy, `pin/rm`
 test('the answer waits until the Kubo behind the proxy has dropped it', () => assertWaitsForKubo(`pin/rm?arg=${a}`))
 
 test('pin/update waits until the Kubo behind the proxy has dropped the old pin', () => assertWaitsForKubo(`pin/update?arg=${a}&arg=${b}`))

@@ -70,6 +70,7 @@ test('behind a body that nobody read nothing can follow', async () => {
   assert.deepEqual(ends, [true])
 })
 
+// Evidence for: IPFS proxy, `pin/ls`
 test('a broken answer never looks finished', async () => {
   const begun = await replyTo(response => {
     response.begin(200, [])
