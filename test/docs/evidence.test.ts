@@ -1,4 +1,4 @@
-/** What the pages of promises name as their evidence exists: each file, and each title in it. A promise without any says that it has none. */
+/** Each guarantee and each scenario has a test, which names it in a comment. */
 import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -7,56 +7,23 @@ import { test } from 'node:test'
 const root = resolve(import.meta.dirname, '../..')
 const text = (path: string) => readFileSync(join(root, path), 'utf8')
 
-interface Evidence {
-  readonly line: number
-  /** `undefined` where the page says that there is none. */
-  readonly file: string | undefined
-  readonly title: string
-}
+const captures = (path: string, pattern: RegExp) => [...text(path).matchAll(pattern)].map(([, captured = '']) => captured)
 
-/** The items of the lists of a page that are evidence. */
-function evidenceOf(page: string): readonly Evidence[] {
-  return [...page.matchAll(/^- (?:`(test\/[\w/.-]+)`|none): (.+(?:\n {2}.+)*)/gm)].map(({ 1: file, 2: title = '', index }) => ({
-    line: page.slice(0, index).split('\n').length,
-    file,
-    title: title.replace(/\n {2}/g, ' ')
-  }))
-}
+const promised = new Set(['docs/reference/guarantees.md', 'test/scenarios.md'].flatMap(page => captures(page, /^\*\*(.+?)\*\*/gm)))
+/** Only a comment above a test or its loop counts, so one that outlives its test is no evidence. */
+const evidenceComment = /^ *\/\/ Evidence for: (.+)(?=(?:\n *(?:\/\/|for |if ).*)*\n *(?:await t\.)?(?:test|suite|describe)\()/gm
+const tested = new Set(
+  globSync('test/**/*.ts', { cwd: root })
+    .flatMap(file => captures(file, evidenceComment))
+    .flatMap(names => names.split('; '))
+)
 
-/** Titles as patterns: what a template fills in may be anything. */
-function titlesOf(file: string): readonly RegExp[] {
-  return [...text(file).matchAll(/\b(?:test|suite|describe)\(\s*(['"`])((?:\\.|(?!\1)[\s\S])*)\1/g)].map(({ 1: quote, 2: source = '' }) => {
-    const parts = quote === '`' ? source.split(/\$\{(?:[^{}]|\{[^{}]*\})*\}/) : [source]
-    return new RegExp(`^${parts.map(part => RegExp.escape(part.replace(/\\(.)/g, '$1'))).join('.+')}$`)
-  })
-}
+test('every guarantee and scenario has a test', () => {
+  assert.deepEqual([...promised.difference(tested)], [])
+})
 
-for (const path of ['test/scenarios.md', 'test/guarantees.md']) {
-  test(`every test that ${path} names exists`, () => {
-    const evidence = evidenceOf(text(path))
-    assert.ok(evidence.length > 20)
-    const missing = evidence.filter(({ file, title }) => {
-      if (file === undefined) return title === ''
-      return globSync(file, { cwd: root }).length === 0 || !titlesOf(file).some(pattern => pattern.test(title))
-    })
-    assert.deepEqual(
-      missing.map(({ line, file, title }) => `${path}:${line}: ${file}: ${title}`),
-      []
-    )
-  })
-
-  test(`every promise of ${path} names its evidence, or says that it has none`, () => {
-    const promises = text(path)
-      .split(/^(?=\*\*)/m)
-      .slice(1)
-    const bare = promises.filter(promise => evidenceOf(promise).length === 0).map(promise => promise.split('\n')[0])
-    assert.deepEqual(bare, [])
-  })
-}
-
-test('what is promised to users has its evidence under the same name, and nothing else has', () => {
-  const names = (path: string) => [...text(path).matchAll(/^(?:\*\*(.+?)\*\*|## .+)/gm)].map(([heading, name]) => name ?? heading)
-  assert.deepEqual(names('test/guarantees.md'), names('docs/reference/guarantees.md'))
+test('every guarantee and scenario that a test names exists', () => {
+  assert.deepEqual([...tested.difference(promised)], [])
 })
 
 test('each scenario is on its page once, in order', () => {
