@@ -12,9 +12,11 @@ import { nemeses } from './chaos/nemeses.ts'
 import { whyNoChaos } from './chaos/requirements.ts'
 import { type Check, root, runChecks, testFile } from './support/checks.ts'
 import { withoutEtcd } from './support/etcd.ts'
+import { clockFor } from './support/test-kinds.ts'
 
-const parts = ['sim', 'sim:copies', 'properties', 'durations', 'chaos:raft', 'chaos:etcd'] as const
-const timedParts: readonly string[] = ['durations', 'chaos:raft', 'chaos:etcd']
+const parts = ['sim', 'sim:copies', 'properties', 'freeze', 'lag', 'durations', 'chaos:raft', 'chaos:etcd'] as const
+/** These measure time, or are whole runs that fill the processors by themselves. */
+const exclusiveParts: readonly string[] = ['freeze', 'lag', 'durations', 'chaos:raft', 'chaos:etcd']
 const usage = `npm run test:long -- [--short] [--seed N] [PART...]
 
   --short   fewer seeds, runs and nemeses
@@ -54,7 +56,15 @@ function testFiles(pattern: RegExp, variables: Readonly<Record<string, string>>)
   return globSync('test/**/*.test.ts', { cwd: root })
     .filter(file => pattern.test(readFileSync(resolve(root, file), 'utf8')))
     .sort()
-    .map(file => ({ ...testFile(file, { ...variables, KUBO_BIN: kubo }), name: [...prefix, 'npm test --', file].join(' ') }))
+    .map(file => ({
+      ...testFile(file, { TEST_CLOCK: clockFor(file), ...variables, KUBO_BIN: kubo }),
+      name: [...prefix, 'npm test --', file].join(' ')
+    }))
+}
+
+function partOfGate(part: string, flag: string): Check[] {
+  const args = ['--part', part, flag]
+  return [{ name: `npm run test:all -- ${args.join(' ')}`, command: process.execPath, args: ['test/run.ts', '--all', ...args] }]
 }
 
 function chaos(engine: 'raft' | 'etcd'): Check[] {
@@ -81,7 +91,10 @@ const checksOf: Record<(typeof parts)[number], () => Check[]> = {
       TEST_SEED: `${seed}`,
       TEST_RUNS_FACTOR: `${amounts.runsFactor}`
     }),
-  durations: () => testFiles(/^import .*\b((checkDuration|timed|isLongRun)\b.*\/long-run\.ts'|consensusSuite)/m, { TEST_TIMED: '1' }),
+  freeze: () => partOfGate('deterministic', '--freeze'),
+  lag: () => partOfGate('daemons', '--lag'),
+  durations: () =>
+    testFiles(/^import .*\b((checkDuration|timed|isLongRun)\b.*\/long-run\.ts'|consensusSuite)/m, { TEST_TIMED: '1', TEST_CLOCK: 'real' }),
   'chaos:raft': () => chaos('raft'),
   'chaos:etcd': () => chaos('etcd')
 }
@@ -94,7 +107,7 @@ const checks = parts
     checksOf[part]().map(
       (check): Check => ({
         ...check,
-        phase: timedParts.includes(part) ? 'exclusive' : part === 'properties' ? 'spare' : 'busy',
+        phase: exclusiveParts.includes(part) ? 'exclusive' : part === 'properties' ? 'spare' : 'busy',
         limitMs: checkMs
       })
     )

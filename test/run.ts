@@ -139,7 +139,7 @@ const tests = files.map(file => {
   const source = readFileSync(resolve(root, file), 'utf8')
   const after = programs.filter(({ usedBy }) => usedBy.test(source)).map(({ name }) => `build of ${name}`)
   const group = groupOf(file)
-  const variables = { TEST_CLOCK: clockFor(file, source) }
+  const variables = { TEST_CLOCK: process.env.TEST_CLOCK ?? clockFor(file) }
   if (group !== undefined && after.length === 0 && !needsOwnProcess.test(source))
     return { ...groupedTestFile(file, `${group} on ${variables.TEST_CLOCK} time`), variables }
   return { ...testFile(file, kubo !== undefined && file.startsWith('test/e2e/') ? { ...variables, KUBO_BIN: kubo } : variables), after }

@@ -1,6 +1,6 @@
 /**
- * Virtual time for a whole test process: its timers and clocks advance only while it is idle. Computing, files, LevelDB and loopback sockets
- * take no time on these clocks, so a slow or frozen machine cannot fire a timeout.
+ * Virtual time for a whole test process: its timers and clocks advance while it is idle, and hardly at all while it works.
+ * How long computing, files and LevelDB take has no effect on them, so a slow or frozen machine cannot fire a timeout.
  *
  * Time advances in steps, each up to the next timer and at most `stepMsMax` long. A step first waits for as long in real time, then until
  * the process is idle, and then fires the timers that are due. It does not skip the wait, because some work cannot be seen from here: a
@@ -17,6 +17,8 @@ import timers from 'node:timers/promises'
 const stepMsMax = 20
 /** Closing a socket takes a turn of the event loop that shows no event. */
 const quietTurnsMin = 2
+/** A test may load its peers without a pause until a timer fires. Time then passes with the work that is done, however long that takes. */
+const operationsPerMs = 20
 const real = { setTimeout, clearTimeout, setImmediate, sleep: timers.setTimeout, wallMs: Date.now }
 
 let nowMs = Math.ceil(performance.now())
@@ -33,6 +35,8 @@ const keepAlive = setInterval(() => {}, 1_000).unref()
 let step: { endMs: number; wait: NodeJS.Timeout | undefined }
 /** The async ids of jobs in the thread pool that `getActiveResourcesInfo` does not list. */
 const jobs = new Set<number>()
+/** The asynchronous operations that were begun so far, such as writes, immediates and ticks. */
+let operations = 0
 
 /** Replaces the timers and clocks for the rest of the process. */
 export function useIdleTime(): void {
@@ -52,7 +56,10 @@ export function useIdleTime(): void {
   Object.assign(timers, { setTimeout: sleep })
   syncBuiltinESMExports()
   createHook({
-    init: (id, type) => void ((type.startsWith('classic_level') || type === 'SCRYPTREQUEST') && jobs.add(id)),
+    init(id, type) {
+      operations++
+      if (type.startsWith('classic_level') || type === 'SCRYPTREQUEST') jobs.add(id)
+    },
     before: id => void jobs.delete(id),
     trackPromises: false
   }).enable()
@@ -93,14 +100,22 @@ function shortenStep(endMs: number): void {
 }
 
 /** Looks at the process once in each turn of the event loop. */
-function endStepWhenIdle(quietTurns = 0, eventsBefore = performance.nodeTiming.uvMetricsInfo.events): void {
-  const { events } = performance.nodeTiming.uvMetricsInfo
-  const active = process.getActiveResourcesInfo()
-  // An immediate without a reference lets the event loop sleep until the thread pool wakes it.
-  if (jobs.size > 0 || active.some(type => /^(FSReq|CloseReq)/.test(type))) real.setImmediate(endStepWhenIdle, 0, events).unref()
-  else if (events !== eventsBefore || active.includes('Immediate')) real.setImmediate(endStepWhenIdle, 0, events)
-  else if (quietTurns < quietTurnsMin) real.setImmediate(endStepWhenIdle, quietTurns + 1, events)
-  else advanceTo(step.endMs)
+function endStepWhenIdle(): void {
+  const operationsBefore = operations
+  let [quietTurns, eventsBefore] = [0, -1]
+  const look = () => {
+    const { events } = performance.nodeTiming.uvMetricsInfo
+    const active = process.getActiveResourcesInfo()
+    const isPoolBusy = jobs.size > 0 || active.some(type => /^(FSReq|CloseReq)/.test(type))
+    quietTurns = isPoolBusy || events !== eventsBefore || active.includes('Immediate') ? 0 : quietTurns + 1
+    eventsBefore = events
+    const workedMs = (operations - operationsBefore) / operationsPerMs
+    if (quietTurns >= quietTurnsMin || nowMs + workedMs >= step.endMs) return advanceTo(step.endMs)
+    const next = real.setImmediate(look)
+    // Without a reference, it lets the event loop sleep until the thread pool wakes it.
+    if (isPoolBusy) next.unref()
+  }
+  look()
 }
 
 function advanceTo(endMs: number): void {

@@ -1,5 +1,6 @@
 /** Which test files run real daemons, and which run on virtual time. */
-import { matchesGlob } from 'node:path'
+import { readFileSync } from 'node:fs'
+import { matchesGlob, resolve } from 'node:path'
 
 /** These run real daemons or a browser. In a run of all tests they come last, and get processor time to spare. */
 export const withDaemons = [
@@ -17,6 +18,7 @@ export const withDaemons = [
  * The value of `TEST_CLOCK` for a test file. Daemons and browsers cannot share the virtual time of a test. Any other file opts out of it by
  * a comment that gives the reason.
  */
-export function clockFor(file: string, source: string): 'real' | 'virtual' {
+export function clockFor(file: string): 'real' | 'virtual' {
+  const source = readFileSync(resolve(import.meta.dirname, '../..', file), 'utf8')
   return /^\/\/ Real time: \S/m.test(source) || withDaemons.some(glob => matchesGlob(file, glob)) ? 'real' : 'virtual'
 }

@@ -1,6 +1,7 @@
 /** Feeds of peers in one process, with their pins and copies in memory. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { CopiesView } from '../../../../cluster/copies/view.ts'
 import { ChangeRecorder } from '../../../../cluster/features/feed/change-recorder.ts'
 import { Feed } from '../../../../cluster/features/feed/feed.ts'
@@ -176,7 +177,8 @@ test('a reader whose changes are not all known gets a reset', async () => {
   const { place } = await read(peer, {}, () => true)
   for (const since of ['nonsense', place.replace(/^./, 'x'), `${place}_12D3`])
     assert.deepEqual(summarize((await read(peer, { since }, () => true)).changes), ['read pins and copies'], since)
-  // The other peer has started again, and has lost its change log.
+  // The other peer has started again, and has lost its change log. A log is numbered by the wall clock, so a restart has to take time.
+  await sleep(2)
   other.restart()
   const after = await read(peer, { since: place }, changes => summarize(changes).length > 0)
   assert.deepEqual(summarize(after.changes), [`read copies of ${b}`])

@@ -1,0 +1,48 @@
+/** These tests need the virtual time that the runner starts. */
+import assert from 'node:assert/strict'
+import { scrypt } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
+import { test } from 'node:test'
+import { setImmediate as nextTask, setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
+import { followRealTime } from './idle-time.ts'
+
+const stall = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+
+test('neither a stall nor work in the thread pool fires a timeout', async () => {
+  const timeout = AbortSignal.timeout(20)
+  stall(100)
+  await readFile(import.meta.filename)
+  await promisify(scrypt)('password', 'salt', 64)
+  assert.equal(timeout.aborted, false)
+  await sleep(20)
+  assert.equal(timeout.reason.name, 'TimeoutError')
+})
+
+test('timers fire exactly when they are due, on both clocks', async () => {
+  const [beganMs, began] = [performance.now(), new Date()]
+  const fired: string[] = []
+  const note = (name: string) => fired.push(`${name} ${performance.now() - beganMs}`)
+  using _interval = setInterval(note, 20, 'interval')
+  const [refreshed, cleared] = [setTimeout(note, 25, 'refreshed'), setTimeout(note, 10, 'cleared')]
+  clearTimeout(cleared)
+  await sleep(5)
+  for (const timer of [refreshed, cleared]) timer.refresh()
+  await sleep(45)
+  assert.deepEqual(fired, ['interval 20', 'refreshed 30', 'interval 40'])
+  assert.equal(Date.now() - began.getTime(), 50)
+})
+
+test('a timer also fires in a process that is never idle', async () => {
+  const timeout = AbortSignal.timeout(10)
+  for (let turns = 0; turns < 1_000_000 && !timeout.aborted; turns++) await nextTask()
+  assert.ok(timeout.aborted)
+})
+
+test('a stall counts while a fixture needs real time', async () => {
+  using _realTime = followRealTime()
+  const beganMs = performance.now()
+  stall(100)
+  await sleep(1)
+  assert.ok(performance.now() - beganMs >= 100)
+})
