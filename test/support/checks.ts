@@ -18,7 +18,7 @@ export interface Check {
   readonly phase?: keyof typeof phases
   /** It is killed after this time. Default: 20 minutes. */
   readonly limitMs?: number
-  /** Its processes are stopped for 0.7 s in every 2 s, as on an overloaded machine. */
+  /** Its process is stopped for 0.7 s in every 2 s, as on an overloaded machine. */
   readonly isFrozen?: boolean
   /** Makes it optional: if it fails, the run still passes, and this sentence is listed with the skipped tests. */
   readonly skippedOnFailure?: string
@@ -205,8 +205,9 @@ function run(first: Check, others: readonly Check[], report: (result: Result) =>
   }
   running.add(end)
   const freeze = () => {
-    signalGroup('SIGSTOP')
-    setTimeout(signalGroup, freezes.forMs, 'SIGCONT')
+    // A signal to the whole group would also resume the children that a test has stopped.
+    child.kill('SIGSTOP')
+    setTimeout(() => child.kill('SIGCONT'), freezes.forMs)
   }
   const freezer = first.isFrozen ? setInterval(freeze, freezes.everyMs) : undefined
   const { limitMs = checkMs } = first

@@ -19,8 +19,8 @@ test('neither a stall nor work in the thread pool fires a timeout', async () => 
   assert.equal(timeout.reason.name, 'TimeoutError')
 })
 
-test('timers fire exactly when they are due, on both clocks', async () => {
-  const [beganMs, began] = [performance.now(), new Date()]
+test('timers fire exactly when they are due', async () => {
+  const beganMs = performance.now()
   const fired: string[] = []
   const note = (name: string) => fired.push(`${name} ${performance.now() - beganMs}`)
   using _interval = setInterval(note, 20, 'interval')
@@ -30,7 +30,14 @@ test('timers fire exactly when they are due, on both clocks', async () => {
   for (const timer of [refreshed, cleared]) timer.refresh()
   await sleep(45)
   assert.deepEqual(fired, ['interval 20', 'refreshed 30', 'interval 40'])
-  assert.equal(Date.now() - began.getTime(), 50)
+})
+
+test('the wall clock tells two steps of a test apart, but does not count a stall', async () => {
+  const began = new Date()
+  stall(100)
+  await nextTask()
+  const passedMs = Date.now() - began.getTime()
+  assert.ok(passedMs > 0 && passedMs < 100, `${passedMs} ms`)
 })
 
 test('a timer also fires in a process that is never idle', async () => {

@@ -37,6 +37,7 @@ let step: { endMs: number; wait: NodeJS.Timeout | undefined }
 const jobs = new Set<number>()
 /** The asynchronous operations that were begun so far, such as writes, immediates and ticks. */
 let operations = 0
+let operationsAtWallRead = 0
 
 /** Replaces the timers and clocks for the rest of the process. */
 export function useIdleTime(): void {
@@ -50,7 +51,7 @@ export function useIdleTime(): void {
       construct: (date, values, target) => Reflect.construct(date, values.length > 0 ? values : [Date.now()], target)
     })
   })
-  Date.now = () => nowMs + wallOffsetMs
+  Date.now = wallMs
   performance.now = () => nowMs
   AbortSignal.timeout = timeoutSignal
   Object.assign(timers, { setTimeout: sleep })
@@ -77,6 +78,16 @@ export function followRealTime(): Disposable {
   const user: Disposable = { [Symbol.dispose]: () => void realTimeUsers.delete(user) }
   realTimeUsers.add(user)
   return user
+}
+
+/**
+ * Requests, rules and events are ordered by their timestamps, and ties by random ids. So that two calls in a row do not tie, the wall clock
+ * gains a millisecond if any operation has begun since it was last read, unless it would overtake the real one.
+ */
+function wallMs(): number {
+  if (operations > operationsAtWallRead && nowMs + wallOffsetMs < real.wallMs()) wallOffsetMs++
+  operationsAtWallRead = operations
+  return nowMs + wallOffsetMs
 }
 
 function beginStep(): void {

@@ -6,6 +6,7 @@ import { matchesGlob, resolve } from 'node:path'
 export const withDaemons = [
   'test/e2e/**',
   'test/cli/*.test.ts',
+  'test/cli/{commands/secret,daemon/disk-space,daemon/timing,daemon/uncaught-errors}.test.ts',
   'test/cli/{install,state,up}/**',
   'test/docs/{backup-unit,client,https,import,operations,serving,sites}.test.ts',
   'test/{docker-entrypoint,package}.test.ts',

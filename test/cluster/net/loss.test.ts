@@ -13,6 +13,7 @@ import { type Clock, systemClock } from '../../../src/runtime/clock.ts'
 import { aborted } from '../../../src/runtime/lifetime.ts'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
 import type { PeerId } from '../../../src/types.ts'
+import { followRealTime } from '../../support/idle-time.ts'
 import { introduce, memberOf, openNetwork, placeOf } from '../../support/network.ts'
 import { Relay, unresponsiveHost } from '../../support/relay.ts'
 import { sendSignal } from '../../support/send-signal.ts'
@@ -206,6 +207,8 @@ test('a pause of this process is not taken for silence of its peers', async () =
   using _listening = a.onConnection((_peer, isUp) => {
     if (!isUp) losses++
   })
+  // On virtual time the network would not see the pause.
+  using _realTime = followRealTime()
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_500)
   const before = beats
   await until('a few beats', () => beats >= before + 4)

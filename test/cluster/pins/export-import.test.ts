@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { ExportImport } from '../../../cluster/pins/export-import.ts'
 import { ClusterError, type Fault, isFault } from '../../../src/errors.ts'
 import { isPlacedByHand, withPlacedMark } from '../../../src/pin-requests.ts'
-import { systemClock } from '../../../src/runtime/clock.ts'
+import { type Clock, systemClock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { ImportOptions, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -22,7 +22,10 @@ async function three(): Promise<TestPeers> {
   return peers
 }
 
-function transferOf({ consensus, pinset }: TestPeer, { full = [] }: { full?: readonly PeerId[] } = {}): ExportImport {
+function transferOf(
+  { consensus, pinset }: TestPeer,
+  { full = [], clock = systemClock }: { full?: readonly PeerId[]; clock?: Clock } = {}
+): ExportImport {
   const candidates = () => consensus.status().members.map(({ id }) => ({ id, isAlive: true, freeBytes: full.includes(id) ? 0 : 1_000 }))
   return new ExportImport(
     {
@@ -31,7 +34,7 @@ function transferOf({ consensus, pinset }: TestPeer, { full = [] }: { full?: rea
       canBatch: () => false,
       consensus,
       pinset,
-      clock: systemClock,
+      clock,
       candidates,
       requireState: () => {}
     },
@@ -317,7 +320,8 @@ test('an entry that is refused, or whose outcome is unknown, is proposed again',
 
 test('an import stops when its caller leaves the loop', async () => {
   await using peers = await three()
-  const transfer = transferOf(peers.get(1))
+  // Progress comes sooner than usual, because virtual time passes slowly during an endless import.
+  const transfer = transferOf(peers.get(1), { clock: { ...systemClock, sleep: (_ms, options) => systemClock.sleep(5, options) } })
   let given = 0
   const endless = async function* () {
     for (;;) yield* pins(given, ++given)
