@@ -19,7 +19,7 @@ export interface SettledOptions {
 }
 
 /**
- * Waits until every member has applied all agreed changes, and has a report that each other member made after applying them. By these
+ * Waits until every member has applied the changes agreed so far, and has a report that each other member made after applying them. By these
  * reports every Kubo works, and no copy is queued or being fetched.
  *
  * @param members all members of the cluster. They may still be starting
@@ -31,9 +31,10 @@ export async function settled(
 ): Promise<void> {
   await using opened = new AsyncDisposableStack()
   const clients = members.map(member => (typeof member.client === 'function' ? opened.use(member.client()) : member.client))
+  const checks = clients.map(client => checkOf(client, { count: clients.length, ignoresKubos }))
   let reasons: (string | undefined)[] = []
   const isSettled = async () => {
-    reasons = await Promise.all(clients.map(client => whyUnsettled(client, { count: clients.length, ignoresKubos }).catch(messageOf)))
+    reasons = await Promise.all(checks.map(check => check().catch(messageOf)))
     return reasons.every(reason => reason === undefined)
   }
   await until('the cluster settles', isSettled, timeoutMs).catch(error => {
@@ -41,21 +42,24 @@ export async function settled(
   })
 }
 
-async function whyUnsettled(
-  client: FlotillaClient,
-  { count, ignoresKubos }: { count: number; ignoresKubos: boolean }
-): Promise<string | undefined> {
-  // A member measures lag against the commit index that it knows, and this read brings that up to date.
-  await Array.fromAsync(client.allocations({ consistency: 'linearizable', limit: 1 }))
-  const { peers, voters } = await client.overview()
-  if (peers.length !== count) return `it knows ${peers.length} members, not ${count}`
-  for (const { name, isVoter, lagEntries, kuboError, freeBytes, queued, pinning } of peers) {
+/** @returns a function that says why this member is not settled, or `undefined` once it is */
+function checkOf(client: FlotillaClient, { count, ignoresKubos }: { count: number; ignoresKubos: boolean }) {
+  // It is read only once, because reports never catch up with a test that keeps writing.
+  let wantedIndex: number | undefined
+  return async (): Promise<string | undefined> => {
+    // A linearizable read returns once this member has applied all that is agreed.
+    await Array.fromAsync(client.allocations({ consistency: 'linearizable', limit: 1 }))
+    const { peers, voters } = await client.overview()
+    if (peers.length !== count) return `it knows ${peers.length} members, not ${count}`
     // With etcd no peer votes.
-    if (voters > 0 && !isVoter) return `${name} does not vote`
-    if (lagEntries !== 0) return `it has no current report of ${name}`
-    if (ignoresKubos) continue
-    if (kuboError !== '' || freeBytes === null) return `the Kubo of ${name} has not answered. ${kuboError}`
-    if (queued + pinning > 0) return `${name} still has ${queued + pinning} copies to fetch`
+    if (voters > 0 && voters < count) return `only ${voters} members vote`
+    wantedIndex ??= Math.max(...peers.map(({ appliedIndex }) => appliedIndex ?? 0))
+    for (const { name, appliedIndex, kuboError, freeBytes, queued, pinning } of peers) {
+      if (appliedIndex === null || appliedIndex < wantedIndex) return `it has no current report of ${name}`
+      if (ignoresKubos) continue
+      if (kuboError !== '' || freeBytes === null) return `the Kubo of ${name} has not answered. ${kuboError}`
+      if (queued + pinning > 0) return `${name} still has ${queued + pinning} copies to fetch`
+    }
+    return undefined
   }
-  return undefined
 }
