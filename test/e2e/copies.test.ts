@@ -4,7 +4,7 @@ import { after, before, describe, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inline } from '../support/cids.ts'
 import { DaemonWorld, pins } from '../support/daemon-world.ts'
-import { untilCopiesAreReported } from '../support/reported.ts'
+import { settled } from '../support/settled.ts'
 import { testCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
@@ -31,6 +31,7 @@ describe('copies', () => {
   })
   after(() => world?.[Symbol.asyncDispose]())
 
+  // Evidence for: Copies that are lost with a peer
   test('a peer that is killed loses its pins to others after the delay; when it is back, surplus copies go, and no pin is under-replicated', async () => {
     const before = await world.placements(0)
     const lost = await world.idOf(3)
@@ -46,7 +47,7 @@ describe('copies', () => {
       )
     )
     await world.start(3)
-    await world.reaches(0, 4)
+    await settled(world.peers)
     assert.deepEqual(await world.placements(0), before)
 
     await world.kill(3)
@@ -76,7 +77,7 @@ describe('copies', () => {
     // The fourth peer could take this pin from either of the two.
     const { cid } = await client.pin(inline('on both'), { userAllocations: [slow, away] })
     await Array.fromAsync(client.follow(cid, { until: 'all' }))
-    await untilCopiesAreReported(world.peers)
+    await settled(world.peers)
     const before = await world.placements(0)
 
     world.kubos[0]?.faults.set('repo/stat', { type: 'hang' })

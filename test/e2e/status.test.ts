@@ -7,6 +7,7 @@ import type { Cid, PeerStatus } from '../../src/types.ts'
 import { start } from '../support/command.ts'
 import { type Daemon, Daemons } from '../support/daemons.ts'
 import { TestKubo } from '../support/kubo.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 describe('status', () => {
@@ -24,10 +25,7 @@ describe('status', () => {
     }
     for (const daemon of started) await daemon.process.logs('ready')
     asked = started[0] as Daemon
-    await until('two members, which have reported on their Kubos', async () => {
-      const { votersReached, peers } = await asked.client.overview()
-      return votersReached === 2 && peers.every(({ freeBytes }) => freeBytes !== null)
-    })
+    await settled(started)
   })
   after(() => stack.disposeAsync())
 
@@ -61,6 +59,7 @@ describe('status', () => {
     return cid
   }
 
+  // Evidence for: Status
   test('a pin that was removed in Kubo is not pinned, and comes back by itself', async () => {
     const [seen, unseen] = [await pinned(), await pinned()]
     for (const cid of [seen, unseen]) assert.equal((await kubo.call(`pin/rm?arg=${cid}`)).status, 200)
@@ -70,6 +69,7 @@ describe('status', () => {
     await isPinned(seen)
   })
 
+  // Evidence for: Status
   test('a copy in a frozen Kubo is not pinned, in a status and soon in lists, until Kubo goes on', async () => {
     const cid = await pinned()
     kubo.freeze()
@@ -87,6 +87,7 @@ describe('status', () => {
     await isPinned(cid)
   })
 
+  // Evidence for: Status
   test('a Kubo that comes back with an empty repository has no pinned copies, and gets them again', async () => {
     const cid = await pinned()
     await kubo.kill()
@@ -98,6 +99,7 @@ describe('status', () => {
     await isPinned(cid)
   })
 
+  // Evidence for: Status
   test('a pin whose content nobody has stays failed, with the reason, while it is tried again', async () => {
     const cid = parseCid('bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy')
     const { code, said } = await flotilla('pin', 'add', '--wait', cid)

@@ -18,6 +18,7 @@ import { otherVersionOf, parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 const chunkBytes = 262_144
@@ -106,6 +107,7 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
     )
   })
 
+  // Evidence for: Takedown
   test('the pins go to the trash without a hold, and a manual pin, MFS and a stopped Kubo are reported', async () => {
     await world.kubo(2).stop()
     await operator().deny(cids.file, { reason: 'complaint 7' })
@@ -124,9 +126,10 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
     assert.ok(await isWhole(world.kubo(1), cids.folder), 'what MFS has is whole')
   })
 
+  // Evidence for: Takedown
   test('both versions of the CID, and paths in its pins, get 410 on every peer, without the reason', async () => {
     // A gateway reads its local state, and the state "unknown" does not show that peer 2 has applied the takedown.
-    for (const { client } of world.daemons) await client.allocation(cids.unrelated, { consistency: 'linearizable' })
+    await settled(world.daemons, { ignoresKubos: true })
     for (const number of numbers)
       for (const path of [cids.file, otherVersionOf(cids.file), `${cids.folder}/file`, `${otherVersionOf(cids.folder)}/other`]) {
         const answer = await fetch(`http://${world.peer(number).gateway}/ipfs/${path}`)
@@ -135,6 +138,7 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
       }
   })
 
+  // Evidence for: Takedown
   test('the blocks go from a Kubo that was down, and once nothing keeps them; shared chunks stay', async () => {
     await world.kubo(2).run()
     await world.kubo(1).call(`pin/rm?arg=${otherVersionOf(cids.file)}`)

@@ -52,6 +52,7 @@ test('the proxy applies the option silent itself, so that it sees the roots', as
   assert.deepEqual([pinned, text], [[a], ''])
 })
 
+// Evidence for: IPFS proxy, `add`
 test('the line that names a root waits for the cluster', async () => {
   const cluster = await testCluster({ peers: 2 })
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
@@ -75,6 +76,7 @@ const upload = (path: string) => {
   return `POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Type: multipart/form-data; boundary=B\r\nContent-Length: ${body.length}\r\n\r\n${body}`
 }
 
+// Evidence for: IPFS proxy, `add`
 test('a root that the cluster does not take gets no line, and the client gets an error status', async () => {
   const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
@@ -119,6 +121,7 @@ test('an import reports a root that the cluster refuses in its line, and goes on
   )
 })
 
+// Evidence for: IPFS proxy, `add`
 test('if Kubo aborts, the upload fails and its root is not pinned', async () => {
   const breaks: Scripted = async (request, response) => {
     for await (const _ of request);
@@ -157,15 +160,7 @@ test("an upload renews the pin that is there, hands Kubo's own pin to the cluste
   )
 })
 
-test('an upload that Kubo has whole is brought to its end there, also when its client leaves or its time is over', async t => {
-  // The test fires the timer of the call itself, because a short timeout could end the call before Kubo has the upload.
-  const timeoutMs = 654_321
-  const timers = t.mock.method(globalThis, 'setTimeout')
-  const expire = () => {
-    const [callback] = (timers.mock.calls.find(({ arguments: [, ms] }) => ms === timeoutMs) ?? assert.fail('the call has no timer'))
-      .arguments
-    Reflect.apply(callback, undefined, [])
-  }
+test('an upload that Kubo has whole is brought to its end there, also when its client leaves or its time is over', async () => {
   for (const ending of ['leaves', 'timeout']) {
     const gate = Promise.withResolvers<void>()
     const state = { isWorking: false, isCutOff: false, isDone: false }
@@ -184,11 +179,10 @@ test('an upload that Kubo has whole is brought to its end there, also when its c
     await using kubo = await ScriptedKubo.start({ 'dag/import': works })
     await using proxy = await openTestIpfsProxy(cluster, kubo)
     const client = new AbortController()
-    const query = ending === 'timeout' ? `?timeout=${timeoutMs}ms` : ''
+    const query = ending === 'timeout' ? '?timeout=100ms' : ''
     const answer = call(proxy, `dag/import${query}`, { body: form('x'), signal: client.signal }).catch(error => error)
     await until('Kubo has the upload', () => state.isWorking)
     if (ending === 'leaves') client.abort()
-    else expire()
     await answer
     await new Promise(resolve => setTimeout(resolve, 50))
     assert.equal(state.isCutOff, false, ending)
