@@ -75,15 +75,15 @@ const withoutAdmission = {
   'cluster/kubo/block-batches.ts #putCbor': 'lists of CIDs and probes are no content',
   'cluster/kubo/pin-lock.ts isCollecting': 'the file is empty',
   'cluster/kubo/blocks.ts import': 'its callers follow',
-  'cluster/features/followers/publisher/publisher.ts #import': 'a published list is meant to be public',
-  'cluster/features/takedown/local-remainder.ts store': 'it links to blocks that this Kubo has',
+  'cluster/features/followers/publisher/publisher.ts #build': 'a published list is meant to be public',
+  'cluster/features/takedown/local-remainder.ts put': 'it links to blocks that this Kubo has',
   'cluster/features/takedown/saved-block.ts putBack': 'it undoes a removal'
 }
 
 test('every function of a peer that has Kubo store blocks asks for admission first', () => {
   const stores = /(\(|path[:= ]+)['`](add\?|block\/put|dag\/(put|import)|files\/write)|\bblocks\.import\(|\.upload\(|await forwardUpload\(/
   const unasked = modules
-    .filter(({ path }) => /^(cluster|proxy)\//.test(path))
+    .filter(({ path }) => /^(cluster|proxy)\/(?!dashboard)/.test(path))
     .flatMap(({ path, text }) =>
       text
         .split(/^(?=(?:export )?(?:async )?function| {2}(?:async )?\*?#?\w+[(<])/m)

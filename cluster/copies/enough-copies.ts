@@ -1,5 +1,5 @@
 /** Decides whether a pin has enough copies. Every pin needs at least one, and members that share a Kubo count as one copy. */
-import type { WaitLevel } from '../../src/api/core.ts'
+import type { CopyLevel } from '../../src/api/copy-levels.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { CopyProgress, PeerId, Pin, PinProgress } from '../../src/types.ts'
 import { reasons, type Unavailability } from '../health/availability.ts'
@@ -36,7 +36,7 @@ export interface WaitState {
  * @param copies may also have those of former holders, which do not count
  * @throws ClusterError `pin_failed` if too many holders have failed for a reason that lies in the content
  */
-export function waitStateOf(pin: Pin, holders: readonly KnownPeer[], copies: ReadonlyMap<PeerId, Copy>, waitFor: WaitLevel): WaitState {
+export function waitStateOf(pin: Pin, holders: readonly KnownPeer[], copies: ReadonlyMap<PeerId, Copy>, waitFor: CopyLevel): WaitState {
   const isEverywhere = pin.allocations.length === 0
   const statusOf = ({ id }: KnownPeer) => copies.get(id)?.status
   const faults = new Map<PeerId, string>()

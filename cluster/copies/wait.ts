@@ -1,4 +1,5 @@
 /** Waits until a pin has enough copies, or until it is certain that it will not get them, and reports the progress meanwhile. */
+import { copyLevelOf } from '../../src/api/copy-levels.ts'
 import type { FollowOptions } from '../../src/api/core.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { combinedFactors, hasRequests, ownRequests, requestsOf } from '../../src/pin-requests.ts'
@@ -52,7 +53,8 @@ const ended = new Error('the wait has ended')
 
 export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOptions = {}): AsyncIterable<PinProgress> {
   const { pinset, view, clock, members, requireState, failover } = parts
-  const { until = 'min', isBlind: ignoresProgress = false, signal } = options
+  const until = copyLevelOf(options)
+  const { isBlind: ignoresProgress = false, signal } = options
   requireState()
   using limit = new AbortScope([signal])
   const copies = new Map<PeerId, Copy>()

@@ -1,5 +1,4 @@
 /** Builds the view of the copies on all peers, the calls that serve it, and its readers, including garbage collection. */
-import type { WaitLevel } from '../../src/api/core.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { type MeasureOptions, sizesAtHolders } from '../copies/holder-sizes.ts'
@@ -45,8 +44,10 @@ export function buildCopies(
   const takedownOf = (cid: Cid) => features.parts.hooks.denials.takedownOf({ cid, mode: 'recursive' })
   const waitParts = { ...reader, readBarrier, failover, grace, takedownOf }
   // The other values of this setting apply only to the IPFS proxy, and programs that use the REST API rely on that.
-  const defaultLevel = (): WaitLevel =>
-    (features.parts.hooks.policy().pinWait ?? settings.policy.keys.pinWait.own) === 'available' ? 'available' : 'min'
+  const withDefaultLevel = (options: WaitOptions = {}): WaitOptions => {
+    const pinWait = features.parts.hooks.policy().pinWait ?? settings.policy.keys.pinWait.own
+    return { ...options, awaitsAvailable: options.awaitsAvailable ?? (options.until === undefined && pinWait === 'available') }
+  }
   const isReceiving = () => later.parts.pipelines.receiver.isBusy
   const collection = new GarbageCollector({
     admission: new GcAdmission({ pinLock: kubo.pinLock, tracker, isReceiving, clock }),
@@ -69,7 +70,7 @@ export function buildCopies(
     recovery,
     failover,
     grace,
-    wait: (cid: Cid, options?: WaitOptions) => waitForCopies(waitParts, cid, { ...options, until: options?.until ?? defaultLevel() }),
+    wait: (cid: Cid, options?: WaitOptions) => waitForCopies(waitParts, cid, withDefaultLevel(options)),
     measure: (some: readonly Pin[], options?: MeasureOptions) => sizesAtHolders({ rpc, members: reader.members }, some, options),
     lost: new LostPins({ ...reader, tracker, isLostCopy, members, onChange: () => later.parts.reporter.schedule() }),
     /** Begins to answer calls. */

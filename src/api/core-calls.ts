@@ -3,7 +3,6 @@
 import { wantedMax } from '../blocks/types.ts'
 import { parseCid, parsePeerId } from '../text/codec.ts'
 import type { CoreApi } from './core.ts'
-import { waitLevels } from './core.ts'
 import type { Declarations } from './declaration.ts'
 import { doc } from './descriptions.ts'
 import { blockCidsJson, blockFindingJson, blockListLimit } from './json/blocks.ts'
@@ -99,9 +98,13 @@ export const coreCalls: Declarations<CoreApi> = {
     options: {
       until: param.oneOf(
         'until',
-        waitLevels,
-        doc('`min` waits for the minimum of copies, `available` also for every holder that can take one now, `all` for every holder', {
-          absent: '`available` if `flotilla.pin_wait` says so, otherwise `min`'
+        ['min', 'all'],
+        doc('`min` waits for the minimum of copies, `all` for every holder', { absent: '`min`' })
+      ),
+      awaitsAvailable: param.flag(
+        'available',
+        doc('`true`: also waits for every holder that can take a copy now', {
+          absent: 'without `until`, whether `flotilla.pin_wait` is `available`'
         })
       )
     },

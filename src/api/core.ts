@@ -361,19 +361,19 @@ export interface AgreedPin extends Pin {
 }
 
 export interface FollowOptions extends Scoped, Abortable {
-  /** Default: `available` if `flotilla.pin_wait` says so, and otherwise `min`. */
   readonly until?: WaitLevel | undefined
+  /**
+   * Beyond the minimum, also waits for every holder that can take a copy now, however slow it is. Without `until`, the default is whether
+   * `flotilla.pin_wait` is `available`.
+   */
+  readonly awaitsAvailable?: boolean | undefined
   readonly isBlind?: boolean | undefined
   /** The key of the one request whose minimum counts. Not available over HTTP. */
   readonly request?: string | undefined
 }
 
-/**
- * The copies that a call waits for. `min` is the replication minimum of the caller's request. `available` adds those of all holders that
- * can take a copy now, however slow they are. `all` is one on every holder.
- */
-export const waitLevels = ['min', 'available', 'all'] as const
-export type WaitLevel = (typeof waitLevels)[number]
+/** The number of copies that a call waits for: `min` is the replication minimum of the caller's request, `all` every allocated peer. */
+export type WaitLevel = 'min' | 'all'
 
 export interface StatusesOptions extends ReadOptions {
   /** Only peers with one of these statuses. */

@@ -48,11 +48,12 @@ export function ipfsProxyPage(): string {
           '`min`',
           'the pin has its minimum of copies (`replication_factor_min`); with a maximum of -1, also every [available peer](../failures.md#a-peer-is-sick) has one, and at least one. Once a majority of the peers has it too, the others get 5 s more, and a client that leaves removes nothing.'
         ],
+        ['`available`', 'the pin has its minimum, and every available holder has its copy, however slow it is.'],
         ['`all`', 'all holders have their copies, also those that are sick or cordoned.']
       ]
     ),
     [
-      'Set the level by `flotilla.pin_wait`.',
+      'Set the level by `flotilla.pin_wait`. Its value `available` also applies to deploys, and to `--wait` and the REST API without a level.',
       'For a single call, use the header `X-Flotilla-Wait: <level>` or the option `flotilla-wait=<level>`; the option takes precedence.',
       'Any other value is refused with status 400.'
     ].join('\n'),

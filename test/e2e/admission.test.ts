@@ -20,7 +20,7 @@ import { Dags } from '../support/dags.ts'
 import { type KuboConfig, TestKubo } from '../support/kubo.ts'
 import { beginUpload } from '../support/open-upload.ts'
 import { Relay } from '../support/relay.ts'
-import { untilAllHaveReported } from '../support/reported.ts'
+import { settled } from '../support/settled.ts'
 import { smallDisk } from '../support/small-disk.ts'
 import { until } from '../support/until.ts'
 
@@ -218,7 +218,7 @@ async function openWorld({ disk, hidesKeys }: { disk?: string | undefined; hides
     return { kubo, peer }
   }
   const [donor, target] = [await startMember(0), await startMember(1)]
-  await untilAllHaveReported([donor.peer.client, target.peer.client])
+  await settled([donor.peer, target.peer])
   await donor.peer.process.says('"partners":1,"msg":"swarm of kubo changed"')
   return Object.assign(owned.move(), { laptop, origin, donor, target, disk })
 }

@@ -7,6 +7,7 @@ import { untilHealthy } from '../support/sicknesses.ts'
 import { smallDisk } from '../support/small-disk.ts'
 import { until } from '../support/until.ts'
 
+// Evidence for: A hung disk
 test('a Kubo whose disk hangs is named, its peer is not ready, and waiting pins go to other members', async t => {
   const disk = await smallDisk(t, { mebibytes: 2_000, canFreeze: true })
   if (disk === undefined) return
@@ -35,6 +36,7 @@ test('a Kubo whose disk hangs is named, its peer is not ready, and waiting pins 
   await until('it is ready again', async () => (await readiness()) < 300)
 })
 
+// Evidence for: A hung disk
 test('uploads alone reveal a hung disk: the IPFS proxy hands them to another member, and the REST API refuses them', async t => {
   const disk = await smallDisk(t, { mebibytes: 2_000, canFreeze: true })
   if (disk === undefined) return

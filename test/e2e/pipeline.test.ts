@@ -13,6 +13,7 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { beginUpload } from '../support/open-upload.ts'
 import { freeBase } from '../support/ports.ts'
 import { Relay } from '../support/relay.ts'
+import { settled } from '../support/settled.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -93,6 +94,7 @@ function storedLeaves(number: number, content: Buffer) {
 async function restart(number: number, variables = {}) {
   await world.kill(number)
   await world.start(number, variables)
+  await settled(world.daemons)
   await until('all is well', async () => (await world.peer(0).client.overview()).problems.length === 0, 60_000)
 }
 
@@ -114,7 +116,7 @@ test('a denied file that is uploaded again leaves every member before it counts 
   await until('it is removed', async () => (await state()) === 'removed', 90_000)
   assert.equal(storedLeaves(1, content), 0)
   await world.peer(0).client.removeDenyRule(cid)
-  await until('all is well', async () => (await world.peer(0).client.overview()).problems.length === 0, 60_000)
+  await settled(world.daemons)
 })
 
 const archive = async () => {
@@ -215,6 +217,7 @@ test('a file that is pinned already goes to no other member, whether a holder ta
   await assertWhole(cid, [0])
 })
 
+// Evidence for: One sick member
 test('a holder that is killed in mid-upload fails neither the call nor the other copies', async () => {
   const begun = await beginCopied(proxy('add'))
   await world.kill(1)

@@ -11,6 +11,7 @@ import { type Daemon, Daemons } from '../support/daemons.ts'
 import { type KuboOptions, TestKubo } from '../support/kubo.ts'
 import { kuboClient } from '../support/kubo-client.ts'
 import { beginUpload } from '../support/open-upload.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
 const owned = new AsyncDisposableStack()
@@ -31,6 +32,7 @@ before(async () => {
   daemons = owned.use(await Daemons.open({ peers: 2 }))
   first = await startPeer(0, source)
   second = await startPeer(1, other)
+  await settled([first, second])
 })
 after(() => owned.disposeAsync())
 
@@ -88,6 +90,7 @@ test('within a private swarm, blocks and relayed uploads pass', async () => {
   await source.run()
 })
 
+// Evidence for: A Kubo outside the private swarm
 test('a Kubo that comes back under its id without its key gets no copy, restore or upload, health names it, and a backup still reads', async () => {
   await other.kill()
   await other.empty()
@@ -109,6 +112,7 @@ test('a Kubo that comes back under its id without its key gets no copy, restore 
   await source.run()
 })
 
+// Evidence for: A Kubo outside the private swarm
 test('a Kubo with another key gets nothing either', async () => {
   await restart(other, 'b')
   await fetchAgain()

@@ -1,5 +1,5 @@
 /** What commands print about a new pin, immediately or after waiting for its copies. */
-import { type WaitLevel, waitLevels } from '../../../src/api/core.ts'
+import { type CopyLevel, copyLevels, followOptionsOf } from '../../../src/api/copy-levels.ts'
 import { pinToJson } from '../../../src/api/json/pins.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError } from '../../../src/errors.ts'
@@ -12,10 +12,10 @@ import { changedCopies, copyLines, fetchingCopies } from './progress.ts'
 const logMs = 30_000
 
 /** `default` stands for `--wait` without a value, which leaves the level to the peer. */
-type WaitChoice = WaitLevel | 'default'
+type WaitChoice = CopyLevel | 'default'
 
 export const waitOption = {
-  choices: ['default', ...waitLevels] as const,
+  choices: ['default', ...copyLevels] as const,
   // yargs checks the choices afterwards.
   coerce: (text: string) => (text === 'true' ? 'default' : text) as WaitChoice,
   describe:
@@ -56,7 +56,7 @@ export async function waitForCopies(
 ): Promise<PinProgress> {
   using display = new CopiesDisplay()
   let last: PinProgress | undefined
-  for await (const progress of client.follow(cid, { until: waitFor === 'default' ? undefined : waitFor })) {
+  for await (const progress of client.follow(cid, waitFor === 'default' ? {} : followOptionsOf(waitFor))) {
     last = progress
     if (!isQuiet) display.show(progress)
   }

@@ -1,6 +1,6 @@
 /** What the function of a command gets, and the steps that several commands share. */
 import type { ClusterApi } from '../../../src/api/cluster-api.ts'
-import type { WaitLevel } from '../../../src/api/core.ts'
+import { type CopyLevel, copyLevels, followOptionsOf } from '../../../src/api/copy-levels.ts'
 import { type ClusterError, ignoreNotPinned, isFault, messageOf, tryParse } from '../../../src/errors.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
@@ -11,9 +11,9 @@ import type { Call } from './call.ts'
 import type { CommandAnswer } from './command-answer.ts'
 import type { OwnNames } from './own-names.ts'
 
-/** When a pinning call returns: once the pin is agreed, or once it has the copies of a {@link WaitLevel}. */
-export type ProxyWaitLevel = 'committed' | WaitLevel
-export const waitLevels = ['committed', 'min', 'available', 'all'] as const satisfies readonly ProxyWaitLevel[]
+/** When a pinning call returns: once the pin is agreed, or once it has the copies of a {@link CopyLevel}. */
+export type ProxyWaitLevel = 'committed' | CopyLevel
+export const waitLevels = ['committed', ...copyLevels] as const satisfies readonly ProxyWaitLevel[]
 
 /** The context of every command. */
 export interface CallContext {
@@ -142,7 +142,7 @@ export async function waitForPeers(
   if (waitFor === 'committed') return
   let hasMajority = false
   try {
-    for await (const progress of api.follow(cid, { until: waitFor, isBlind: onProgress === undefined, signal })) {
+    for await (const progress of api.follow(cid, { ...followOptionsOf(waitFor), isBlind: onProgress === undefined, signal })) {
       hasMajority = progress.hasMajority ?? false
       onProgress?.(progress)
     }

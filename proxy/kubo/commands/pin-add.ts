@@ -1,4 +1,5 @@
 /** `pin/add` and `pin/update`, with Kubo's arguments and answers. The pins are made in the cluster. */
+import { followOptionsOf } from '../../../src/api/copy-levels.ts'
 import type { AgreedPin, PinCall } from '../../../src/api/core.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
 import { isVersion, primaryRequest, requestId } from '../../../src/pin-requests.ts'
@@ -61,7 +62,7 @@ async function waitForExisting(context: CommandContext, cid: Cid, onProgress?: (
   if (waitFor === 'committed') return
   let isFirst = true
   try {
-    for await (const progress of api.follow(cid, { until: waitFor, isBlind: onProgress === undefined, signal })) {
+    for await (const progress of api.follow(cid, { ...followOptionsOf(waitFor), isBlind: onProgress === undefined, signal })) {
       onProgress?.(progress)
       if (progress.hasMajority) return
       // Most pins are complete at the first progress, so the status is not read for it.

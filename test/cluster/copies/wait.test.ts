@@ -6,6 +6,7 @@ import { type WaitParts, waitForCopies } from '../../../cluster/copies/wait.ts'
 import { OwnPins, type OwnPinsParts } from '../../../cluster/features/customers/own-pins.ts'
 import { notPinned } from '../../../cluster/pins/request-edits.ts'
 import type { ClusterApi } from '../../../src/api/cluster-api.ts'
+import { followOptionsOf } from '../../../src/api/copy-levels.ts'
 import { requestsOf, withRequests } from '../../../src/pin-requests.ts'
 import type { PeerId, Pin } from '../../../src/types.ts'
 import { noFailover } from '../../support/copies-world.ts'
@@ -137,7 +138,7 @@ test('a slow member is awaited only briefly once a majority has a pin on every p
       ...noFailover,
       readBarrier: async () => {}
     }
-    const steps = await clock.settle(Array.fromAsync(waitForCopies(parts, pin.cid, { until })))
+    const steps = await clock.settle(Array.fromAsync(waitForCopies(parts, pin.cid, followOptionsOf(until))))
     assert.equal(steps.at(-1)?.wanted, members)
     return Math.floor(clock.monotonicMs() / 1_000)
   }

@@ -38,7 +38,8 @@ function open({ isFollower = false, walkMs = 0, obstacle }: { isFollower?: boole
         if (state.keepsWrites) for (const { cid } of blocks) bad.delete(cid)
         return new Map()
       },
-      refetch: async cids => cids.filter(cid => onNetwork.has(cid) && bad.delete(cid)),
+      // The real one passes the gate of Kubo's client.
+      refetch: async cids => cids.filter(cid => !denied.has(cid) && onNetwork.has(cid) && bad.delete(cid)),
       obstacle: async () => obstacle,
       count() {}
     }

@@ -71,7 +71,7 @@ test('an open IPFS proxy follows pin_wait', async () => {
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const levels: unknown[] = []
   cluster.follow = (_, options) => {
-    levels.push(options?.until)
+    levels.push(options?.awaitsAvailable ? 'available' : options?.until)
     return streamOf([])
   }
   for (const [number, level] of ['all', 'available', 'min'].entries()) {
@@ -91,7 +91,7 @@ test('pin_wait=available makes calls without a level wait for every holder that 
     return JSON.parse(lines.at(-1) ?? '').wanted
   }
   await cluster.changeConfig({ set: { pin_wait: 'all' } })
-  assert.deepEqual([await wanted(), await wanted('?until=available')], [1, 3])
+  assert.deepEqual([await wanted(), await wanted('?available=true')], [1, 3])
   await cluster.changeConfig({ set: { pin_wait: 'available' } })
   assert.deepEqual([await wanted(), await wanted('?until=min')], [3, 1])
   await cluster.member(2).stop()

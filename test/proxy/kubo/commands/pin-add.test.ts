@@ -38,7 +38,7 @@ test('a call says how long it waits, by a header or an option', async () => {
   assert.equal((await call(proxy, `pin/add?arg=${cid}`, { headers: { 'X-Flotilla-Wait': 'committed' } })).status, 200)
   assert.equal((await call(proxy, `pin/add?arg=${cid}&flotilla-wait=committed`)).status, 200)
   const wrong = await call(proxy, `pin/add?arg=${cid}`, { headers: { 'X-Flotilla-Wait': 'soon' } })
-  assert.deepEqual([wrong.status, wrong.text], [400, 'flotilla-wait must be one of committed, min, all\n'])
+  assert.deepEqual([wrong.status, wrong.text], [400, 'flotilla-wait must be one of committed, min, available, all\n'])
 })
 
 test('progress is reported twice a second, and its final counts before the pins', async () => {
