@@ -41,9 +41,9 @@ export class UploadPermits {
 
   /** See `UploadApi.admit`. */
   async admit(options: Abortable): Promise<UploadPermit> {
-    const { admission, space, tracker } = this.#parts
+    const { space, tracker } = this.#parts
     if (tracker.isKuboDiskHung) throw diskHangs()
-    await admission.requireSwarm('upload', options)
+    await this.#requireSwarm(options)
     const roomBytes = space.polledRoom(rules.upload.space)
     if (this.#refusal !== undefined || roomBytes < 0) await this.#check()
     if (this.#refusal !== undefined) throw this.#refusal
@@ -55,6 +55,17 @@ export class UploadPermits {
   refusal(): ClusterError | undefined {
     const { swarm, space } = this.#parts
     return swarm.refusal ?? space.polledRefusal
+  }
+
+  /** A Kubo that is busy or frozen has not restarted without its key, so its last answer counts. The upload then waits, or fails over. */
+  async #requireSwarm({ signal }: Abortable): Promise<void> {
+    const { admission, swarm } = this.#parts
+    try {
+      await admission.requireSwarm('upload', { signal })
+    } catch (error) {
+      if (signal?.aborted || isFault(error, 'refused') || isFault(error, 'kubo_unreachable')) throw error
+      if (swarm.refusal) throw swarm.refusal
+    }
   }
 
   #newPermit(): UploadPermit {

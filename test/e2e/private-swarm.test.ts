@@ -85,6 +85,8 @@ test('within a private swarm, blocks and relayed uploads pass', async () => {
   assert.equal(await baseVersionStatus(), 200)
   // An upload is relayed only to a Kubo that this peer has seen connected to its own. If the other one has dialled, that takes seconds.
   await first.process.says('"partners":1,"msg":"swarm of kubo changed"')
+  source.freeze()
+  assert.equal((await upload('relayed from a frozen Kubo')).status, 200)
   await source.kill()
   assert.equal((await upload('relayed')).status, 200)
   await source.run()
