@@ -74,17 +74,21 @@ export class HungDiskDetector {
     const { clock } = this.#parts
     let isAnswered = false
     const woken = lookup.then(() => void (isAnswered = true))
-    for (let sinceMs = clock.monotonicMs(); clock.monotonicMs() - sinceMs < hungLookupMs; ) {
+    const startMs = clock.monotonicMs()
+    for (let sinceMs = startMs; clock.monotonicMs() - sinceMs < hungLookupMs; ) {
       await sleepUnlessWoken(clock, listingPollMs, { woken, signal })
       if (isAnswered) return false
-      if (await this.#mayBeListing(signal).catch(() => true)) sinceMs = clock.monotonicMs()
+      if (await this.#mayBeListing(clock.monotonicMs() - startMs, signal).catch(() => true)) sinceMs = clock.monotonicMs()
     }
     return !isAnswered
   }
 
-  async #mayBeListing(signal: AbortSignal): Promise<boolean> {
+  async #mayBeListing(waitedMs: number, signal: AbortSignal): Promise<boolean> {
     const { kubo } = this.#parts
-    return isAtLeast(await kubo.version({ maxAgeMs: hungLookupMs, signal }), lookupKubo) !== true || kubo.pinLock.mayBeListing({ signal })
+    return (
+      isAtLeast(await kubo.version({ maxAgeMs: hungLookupMs, signal }), lookupKubo) !== true ||
+      kubo.pinLock.mayBeListing(waitedMs, { signal })
+    )
   }
 }
 

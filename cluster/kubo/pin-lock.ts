@@ -30,6 +30,7 @@ const loggedCommand = z.object({
 /** While the lock is free, Kubo answers the probe within milliseconds. */
 const probeMs = 1_000
 const answerBytesMax = 1 << 16
+const plainListMsMax = 120_000
 const listMs = 10_000
 
 type Calls = Pick<Transport, 'call' | 'bytes' | 'jsonIfAllowed'>
@@ -69,9 +70,16 @@ export class PinLock {
     await this.#transport.call({ path: `pin/ls?arg=${emptyCid}&type=recursive`, signal }).catch(() => {})
   }
 
-  /** Whether a command may be reading all pins. That keeps their mutex for long, however sound the disk is. */
-  async mayBeListing(options: Abortable): Promise<boolean> {
-    return (await this.#running(options))?.some(readsAllPins) ?? true
+  /**
+   * Whether {@link probeLookup} may be waiting for a command that reads all pins, which keeps their mutex however sound the disk is. One
+   * that began after the probe only waits too. A plain list keeps the mutex just while it copies the index, so it explains no long wait.
+   */
+  async mayBeListing(waitedMs: number, options: Abortable): Promise<boolean> {
+    const running = await this.#running(options)
+    const probe = running?.find(({ Command, Args }) => Command === 'pin/ls' && Args?.[0] === emptyCid)
+    if (running === undefined || probe === undefined) return true
+    const isPlainList = ({ Command, Args }: LoggedCommand): boolean => Command === 'pin/ls' && !Args?.length
+    return running.some(other => other.ID < probe.ID && (walksAllPins(other) || (isPlainList(other) && waitedMs < plainListMsMax)))
   }
 
   /** The commands of all clients that can keep the lock for long. None if Kubo does not reveal them. */
@@ -113,7 +121,7 @@ function usesLock({ Command, Args, Options }: LoggedCommand): boolean {
   return Command === 'pin/add' || /^files\/(?!(ls|read|stat)$)/.test(Command)
 }
 
-function readsAllPins({ Command, Args, Options }: LoggedCommand): boolean {
-  if (Command === 'pin/ls') return !Args?.length || (Options?.type !== 'recursive' && Options?.type !== 'direct')
+function walksAllPins({ Command, Options }: LoggedCommand): boolean {
+  if (Command === 'pin/ls') return Options?.type !== 'recursive' && Options?.type !== 'direct'
   return ['pin/verify', 'block/rm', 'repo/gc'].includes(Command)
 }
