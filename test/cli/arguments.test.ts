@@ -126,6 +126,6 @@ test('--wait without a value waits, and leaves the next word alone', async () =>
       .parseAsync()
       .catch(({ wait }) => wait)
   assert.equal(await waitOf('peers', 'balance', '--wait'), true)
-  assert.equal(await waitOf('pin', 'add', '--wait', a), 'min')
+  assert.equal(await waitOf('pin', 'add', '--wait', a), 'default')
   assert.equal(await waitOf('pin', 'add', '--wait=all', a), 'all')
 })

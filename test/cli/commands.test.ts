@@ -284,7 +284,7 @@ suite('a mistake in the call is exit code 2 and one sentence', () => {
     [['pin', 'add', '--rmin', '0', cid], /^flotilla: a replication factor is/],
     [['pin', 'add', '--meta', 'x', cid], /^flotilla: --meta takes key=value/],
     [['pin', 'add', '--expire-in', 'soon', cid], /^flotilla: "soon" is not a duration/],
-    [['pin', 'add', '--wait=some', cid], /^flotilla: --wait takes one of "min", "all", not "some"\n$/],
+    [['pin', 'add', '--wait=some', cid], /^flotilla: --wait takes one of "default", "min", "available", "all", not "some"\n$/],
     [['status', 'nope'], /^flotilla: "nope" is not a CID/],
     [['id', '--loud'], /^flotilla: unknown option --loud: see flotilla id --help\n$/],
     [['id', '--host', 'nope'], /^flotilla: "nope" is not a multiaddress, URL or host:port: expected text like 127.0.0.1:9094/],

@@ -22,7 +22,7 @@ test('a line is completed with commands, options, choices or paths, by the posit
     'pin ls --order ': 'oldest newest',
     'pin ls --name "a --order" ': '',
     'pin ls --name a\\ b --order=n': 'newest',
-    'pin add --wait=': 'min all',
+    'pin add --wait=': 'default min available all',
     'pin add --wait ': '',
     'pin add --name rm --mo': '--mode',
     'pin add -- --mo': '',
@@ -80,7 +80,7 @@ suite('in a real shell', () => {
   /** What is typed before Tab, and the last word afterwards. */
   const completed = {
     '--host 127.0.0.1:9094 pin exp': 'explain',
-    'pin add --wait=a': '--wait=all',
+    'pin add --wait=al': '--wait=all',
     'state import --file so': 'some pins.csv',
     'up --dir=s': '--dir=site',
     'add --name so': 'so',
