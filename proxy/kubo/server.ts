@@ -240,7 +240,7 @@ class IpfsProxy implements OpenServer {
       retry,
       connect: onread => this.#upstream.connect(onread),
       unreachable: (response, error) => sendFailure(response, this.#upstream.unreachable(error)),
-      onFailedCall: head => this.#onFailedCall(head),
+      onFailedCall: (head, isStalled) => this.#onFailedCall(head, isStalled),
       onFailure: error => this.#log.error({ err: error, reason: messageOf(error) }, 'kubo call failed')
     })
     this.#connections.add(connection)
@@ -248,9 +248,9 @@ class IpfsProxy implements OpenServer {
   }
 
   /** A call that has passed to Kubo has failed, or has stalled. */
-  #onFailedCall(head: string): void {
+  #onFailedCall(head: string, isStalled: boolean): void {
     const [, target = ''] = head.split(' ', 2)
-    if (storesContent(target)) this.#cluster.checkDisk()
+    if (isStalled && storesContent(target)) this.#cluster.checkDisk()
     if (!readsByPath(pathOf(target))) return
     for (const path of readQuery(splitTarget(target).query).get('arg') ?? []) this.#content.reportFailedRead(this.#content.self, path)
   }

@@ -25,7 +25,7 @@ export interface ConnectionParts {
   readonly unreachable: (response: ResponseWriter, error: unknown) => void
   readonly onFailure: (error: unknown) => void
   /** Gets the head, as Kubo got it, of a request that was passed on and has failed or stalled. */
-  readonly onFailedCall: (head: string) => void
+  readonly onFailedCall: (head: string, isStalled: boolean) => void
 }
 
 /** Receives the body of a request that the proxy answers. It has either `raw` or `content`. */

@@ -18,7 +18,7 @@ interface PassThroughParts {
   /** Runs when Kubo has closed its side. `error` if the connection broke. */
   readonly onEnd: (error: Error | null) => void
   /** Gets the head of a request whose command has failed or stalled. */
-  readonly onFailedCall: (head: string) => void
+  readonly onFailedCall: (head: string, isStalled: boolean) => void
 }
 
 export class PassThrough {
@@ -35,7 +35,7 @@ export class PassThrough {
 
   constructor({ client, connect, onIdle, onDrain, onEnd, onFailedCall }: PassThroughParts) {
     this.#client = client
-    this.#onFailed = request => onFailedCall(request?.text ?? '')
+    this.#onFailed = request => onFailedCall(request?.text ?? '', this.#silentChecks > 0)
     const take = (bytes: Buffer) => {
       this.#isUnanswered = false
       this.#silentChecks = 0
