@@ -92,6 +92,13 @@ export interface Consensus extends AsyncDisposable {
   /** Returns once this peer has applied everything that was agreed before the call. @throws ClusterError `no_leader`, `timeout` */
   readBarrier(options?: Abortable): Promise<void>
   /**
+   * Returns once no proposal that this process has abandoned can still be applied. A proposal is abandoned if its caller got
+   * `outcome_unknown`, or aborted it. A read barrier alone does not cover it, because it may be agreed after the barrier.
+   *
+   * @throws ClusterError as {@link propose}
+   */
+  fenceAbandoned(options?: Abortable): Promise<void>
+  /**
    * Removes a member, also this peer itself. Works on any member. Does nothing if `id` is no member.
    *
    * @throws ClusterError `no_leader`, `refused` for the last voter

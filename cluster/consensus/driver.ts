@@ -152,6 +152,13 @@ export class Driver implements AsyncDisposable {
     this.#wake()
   }
 
+  /** See `Consensus.fenceAbandoned`. The fence is an empty operation, which changes nothing but the session of this peer. */
+  async fenceAbandoned(options: Abortable): Promise<void> {
+    const { lastAbandoned } = this.#proposals
+    // An operation fences only what precedes the oldest proposal that still waits, so a second one may be needed.
+    while (!this.#proposals.isFenced(lastAbandoned)) await this.propose(new Uint8Array(), options)
+  }
+
   /** Gets `data` committed, through the leader wherever it is, and applied here. */
   propose(data: Uint8Array, options: Abortable): Promise<Proposed> {
     if (this.#stopError) return Promise.reject(this.#stopError)

@@ -104,6 +104,10 @@ export class RaftConsensus implements Consensus {
     return this.#driver.readBarrier(options)
   }
 
+  fenceAbandoned(options: Abortable = {}): Promise<void> {
+    return this.#driver.fenceAbandoned(options)
+  }
+
   /** Adds `member` as a learner, which later asks for its vote itself, or renews its name and addresses. Works on any member. */
   async addMember(member: Newcomer, options: Abortable = {}): Promise<void> {
     await this.#changes.renew(member, options)

@@ -38,7 +38,11 @@ export function buildTracker(
     pinset,
     storeCheck,
     clock,
-    readBarrier,
+    readBarrier: async options => {
+      // The pin of an upload may be agreed after its call has failed, and this Kubo may have its only copy.
+      await later.parts.consensus.fenceAbandoned(options)
+      await readBarrier(options)
+    },
     kuboId: () => informer.identity.id,
     kuboOf: peer => monitor.of(peer)?.report.ipfsId,
     isLost: peer => later.parts.roster.candidates.some(({ id, isLost }) => id === peer && isLost)

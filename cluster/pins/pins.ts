@@ -103,9 +103,6 @@ const sharedAttemptsMax = 2_000
 /** Pins that are changed in parallel, so that their entries share writes of the log. */
 const relocationsMax = 16
 
-/** How long the copy of an upload is kept if the outcome of its pin is unknown. */
-const undecidedMs = 60_000
-
 /** Expired pins that a call under a quota looks at. */
 const expiredMax = 200
 
@@ -133,10 +130,7 @@ export class Pins {
       // An unpin of the same CID has come in between, and a garbage collection may have too. So the upload fails unless Kubo pins it again.
       if (!isPinned && options.version !== -1) await tracker.keep({ cid, mode: 'recursive', name: options.name ?? '' }, options)
       if (options.isUnchecked) await uploads.requireDecodable(cid, options)
-      const pin = await this.#pin(cid, options).catch(error => {
-        if (isFault(error, 'outcome_unknown')) this.#retainUndecided(cid)
-        throw error
-      })
+      const pin = await this.#pin(cid, options)
       await uploads.noteArrival(pin)
       if (options.scope && pin.replaced) await this.#parts.hooks().quotas.repeated(options.scope, cid)
       return pin
@@ -144,17 +138,6 @@ export class Pins {
       // Other peers may have to hold the pin, or none: then this peer removes its copy.
       await tracker.reconcile(cid)
     }
-  }
-
-  /** The pin may still be agreed, and this Kubo may have its only copy. */
-  #retainUndecided(cid: Cid): void {
-    const retained = this.#parts.tracker.retain(cid)
-    const timer = this.#parts.clock.every(undecidedMs, () => {
-      timer[Symbol.dispose]()
-      retained[Symbol.dispose]()
-      // If this fails, as it does once the peer has stopped, the next sweep decides.
-      this.#parts.tracker.reconcile(cid).catch(() => {})
-    })
   }
 
   async #pin(cid: Cid, call: PinCall): Promise<AgreedPin> {

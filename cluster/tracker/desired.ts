@@ -23,7 +23,7 @@ export interface DesiredPinsParts {
   }
   readonly storeCheck: Pick<StoreCheck, 'hasPassed' | 'passedRecently'>
   readonly clock: Pick<Clock, 'sleep'>
-  /** Resolves once this peer has applied everything that was committed before the call. */
+  /** Resolves once this peer has applied everything that was committed before the call, and none of its failed proposals can follow. */
   readonly readBarrier: (options: Abortable) => Promise<void>
   /** The peer id of this peer's Kubo. `null` until it is known. */
   readonly kuboId: () => string | null

@@ -226,6 +226,9 @@ export class ModelConsensus implements Consensus {
       throw new ClusterError({ code: 'timeout' }, 'this peer is behind')
   }
 
+  /** A proposal is in the log or refused before its call ends. */
+  async fenceAbandoned(): Promise<void> {}
+
   async removeMember(id: PeerId, options: Abortable = {}): Promise<void> {
     await this.#reachLeader(options)
     this.#log.remove(id)

@@ -5,7 +5,7 @@
 import { setImmediate as endOfTurn } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { ClusterError, invalid, messageOf } from '../../../src/errors.ts'
-import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Plan, RowMachine } from '../../state/state-machine.ts'
 import type { Proposed } from '../consensus.ts'
 import type { ProposalLimits } from '../proposals/proposals.ts'
@@ -46,6 +46,10 @@ export class Changes {
   readonly #running = new Set<Promise<void>>()
   /** Slots that no group uses now. */
   #free: Slot[] = []
+  /** The groups in flight, each with the end of its attempts. */
+  readonly #committing = new Map<Group, Promise<void>>()
+  /** Slots whose last transaction got no answer, and may still be in transit. */
+  readonly #abandoned = new Set<Slot>()
   #isPlanning = false
 
   constructor(parts: ChangesParts, limits: ProposalLimits) {
@@ -58,6 +62,17 @@ export class Changes {
     const answer = this.#pending.add(data, { ...options, lease: this.#parts.lease.id })
     this.#wake()
     return answer
+  }
+
+  /** See `Consensus.fenceAbandoned`. @throws EtcdError */
+  async fenceAbandoned({ signal }: Abortable): Promise<void> {
+    // A group is sent again while any of its callers waits, together with the changes of those that have left.
+    for (const [group, ended] of [...this.#committing])
+      if (group.changes.some(({ isSettled }) => isSettled)) await unlessAborted(ended, signal)
+    for (const slot of [...this.#abandoned]) {
+      await this.#parts.slots.remove(slot, { signal })
+      this.#abandoned.delete(slot)
+    }
   }
 
   /** Whether any is not answered yet. */
@@ -117,17 +132,27 @@ export class Changes {
       this.#pending.requeue(group.changes)
       return
     }
+    const committing = this.#commitAndRelease(slot, group)
+    this.#committing.set(group, committing)
+    await committing
+    this.#committing.delete(group)
+  }
+
+  /** Never rejects. */
+  async #commitAndRelease(slot: Slot, group: Group): Promise<void> {
     try {
-      if (await this.#commit(slot, group)) this.#free.push(slot)
+      if (await this.#commit(slot, group)) return void this.#free.push(slot)
     } catch (error) {
       for (const change of group.changes) change.reject(error)
     }
+    this.#abandoned.add(slot)
   }
 
   /** @throws EtcdError */
   async #slot(): Promise<Slot> {
     const { lease, slots } = this.#parts
     this.#free = this.#free.filter(slot => slot.lease === lease.id)
+    for (const slot of this.#abandoned) if (lease.id !== null && slot.lease !== lease.id) this.#abandoned.delete(slot)
     return this.#free.pop() ?? slots.make()
   }
 

@@ -172,6 +172,15 @@ export class EtcdConsensus implements Consensus {
     }
   }
 
+  async fenceAbandoned({ signal }: Abortable = {}): Promise<void> {
+    try {
+      await this.#changes.fenceAbandoned({ signal })
+    } catch {
+      signal?.throwIfAborted()
+      throw this.#connectivity.unavailable()
+    }
+  }
+
   async removeMember(id: PeerId, { signal }: Abortable = {}): Promise<void> {
     const objection = this.objectionToRemoval(id)
     if (objection) throw new ClusterError({ code: 'refused' }, objection.reason)

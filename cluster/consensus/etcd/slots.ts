@@ -5,6 +5,7 @@
  * A slot is created before it is used, and expires with the lease of this peer. Then nothing that was sent with it can be carried out.
  */
 import { randomBytes } from 'node:crypto'
+import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { EtcdError } from './etcd-error.ts'
 import type { Lease } from './lease.ts'
 import type { Comparison, Step } from './messages.ts'
@@ -83,6 +84,11 @@ export class Slots {
       // In an etcd that was restored from a backup, it may be there already.
       if (isDone) return slot
     }
+  }
+
+  /** Makes every transaction of the slot fail from now on. Unlike a fence, it also works while etcd is full. @throws EtcdError */
+  async remove({ key }: Slot, options: Abortable): Promise<void> {
+    await transact(this.#parts.etcd, { when: [], steps: [{ type: 'delete', key }] }, options)
   }
 
   /** Increments the counter, so that a transaction still in transit fails. @returns false if the slot has changed, or is gone */

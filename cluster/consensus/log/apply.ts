@@ -87,7 +87,7 @@ export class Applier {
   }
 
   async #apply(fresh: readonly NewOperation[]): Promise<{ applied: Applied; outcomes: { stamp: Stamp; outcome: Outcome }[] }> {
-    // Older versions used empty operations as read barriers. They change nothing.
+    // Empty operations are fences, or read barriers of older versions. They change nothing.
     const real = fresh.filter(({ operation }) => operation.data.length > 0).map(({ operation }) => operation)
     const applied = real.length === 0 ? nothingApplied : await this.#parts.machine.apply(real)
     let next = 0

@@ -45,6 +45,10 @@ export class Proposals {
   #unsent: number[] = []
   #bytes = 0
   #deliveries = 0
+  /** The latest sequence number that was abandoned after it had been sent; 0 if none. */
+  #lastAbandoned = 0
+  /** The sessions no longer apply operations of this origin below this sequence number. */
+  #fencedBelow = 0
 
   constructor({ origin, clock }: { readonly origin: string; readonly clock: Clock }, limits: ProposalLimits) {
     this.#origin = origin
@@ -61,7 +65,7 @@ export class Proposals {
     if (isFull || (this.#bytes > 0 && this.#bytes + operation.length > this.#limits.bytesMax)) return Promise.reject(overloaded())
     const data = stamp({ origin: this.#origin, sequence, answeredBelow: oldest }, operation)
     const { promise, resolve, reject } = Promise.withResolvers<Proposed>()
-    const abort = () => this.#take(sequence)?.reject(signal?.reason)
+    const abort = () => this.#abandon(sequence)?.reject(signal?.reason)
     this.#waiting.add({ sequence, data, sinceMs: this.#clock.monotonicMs(), delivery: 0, resolve, reject, signal, abort })
     this.#bytes += data.length
     this.#unsent.push(sequence)
@@ -79,6 +83,15 @@ export class Proposals {
 
   get isEmpty(): boolean {
     return this.#waiting.size === 0
+  }
+
+  get lastAbandoned(): number {
+    return this.#lastAbandoned
+  }
+
+  /** Whether no proposal up to `sequence` can be applied from now on. Any later operation of this peer may bring that about. */
+  isFenced(sequence: number): boolean {
+    return sequence === 0 || sequence < this.#fencedBelow
   }
 
   get hasUnsent(): boolean {
@@ -137,8 +150,10 @@ export class Proposals {
   }
 
   /** An operation was applied. If this peer proposed it, the caller gets the result. */
-  answer({ origin, sequence }: Stamp, proposed: Proposed): void {
-    if (origin === this.#origin) this.#take(sequence)?.resolve(proposed)
+  answer({ origin, sequence, answeredBelow }: Stamp, proposed: Proposed): void {
+    if (origin !== this.#origin) return
+    this.#fencedBelow = Math.max(this.#fencedBelow, answeredBelow)
+    this.#take(sequence)?.resolve(proposed)
   }
 
   /** A snapshot replaced the state. Its sessions know the outcomes of proposals that were applied on the way. */
@@ -155,14 +170,20 @@ export class Proposals {
     for (;;) {
       const oldest = this.#waiting.get(this.#waiting.first)
       if (oldest === undefined || nowMs - oldest.sinceMs < timeoutMs) return
-      this.#take(oldest.sequence)?.reject(oldest.delivery > 0 ? unknown() : noLeader())
+      this.#abandon(oldest.sequence)?.reject(oldest.delivery > 0 ? unknown() : noLeader())
     }
   }
 
   /** Fails all proposals, because this peer stops or was removed: with `error` if they are in no log, else with `outcome_unknown`. */
   rejectAll(error: ClusterError): void {
-    for (const { sequence, delivery } of this.#waiting.all()) this.#take(sequence)?.reject(delivery > 0 ? unknown(error) : error)
+    for (const { sequence, delivery } of this.#waiting.all()) this.#abandon(sequence)?.reject(delivery > 0 ? unknown(error) : error)
     this.#unsent = []
+  }
+
+  #abandon(sequence: number): Waiting | undefined {
+    const waiting = this.#take(sequence)
+    if (waiting && waiting.delivery > 0) this.#lastAbandoned = Math.max(this.#lastAbandoned, sequence)
+    return waiting
   }
 
   #take(sequence: number): Waiting | undefined {

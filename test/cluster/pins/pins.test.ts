@@ -18,7 +18,6 @@ const peers = [1, 2, 3].map(number => ({ id: `peer-${number}` as PeerId, isAlive
 class Agreed {
   readonly pins = new Map<Cid, Pin>()
   proposals = 0
-  retained = 0
   isUploadPinned = true
   readonly reported: string[] = []
   timeMs: () => number | null = () => Date.now()
@@ -71,10 +70,6 @@ class Agreed {
       verifier: { among: async () => this.having },
       tracker: {
         ...idleTracker,
-        retain: () => {
-          this.retained++
-          return { [Symbol.dispose]: () => void this.retained-- }
-        },
         adopt: async () => {
           this.reported.push(`adopt before ${this.proposals + 1}`)
           return this.isUploadPinned
@@ -106,15 +101,6 @@ test('an existing pin moves to the named peers, as far as they have free space',
   // The full ones keep what they have and take nothing.
   assert.deepEqual(await pinned(three), [one, two])
   assert.deepEqual(await pinned(two), [one, two])
-})
-
-test('the copy of an upload is kept if the outcome of its pin is unknown', async () => {
-  const agreed = new Agreed()
-  agreed.meanwhile = () => {
-    throw new ClusterError({ code: 'outcome_unknown' }, 'etcd has not answered')
-  }
-  await assert.rejects(agreed.verbs.pin(cid, { isUploaded: true }), /has not answered/)
-  assert.equal(agreed.retained, 1)
 })
 
 test('a pin is marked as placed by hand', async () => {

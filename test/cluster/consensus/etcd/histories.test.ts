@@ -184,3 +184,30 @@ test('a change that etcd may still carry out is not said to have failed', { skip
   await assert.rejects(pin('meanwhile'), error => isFault(error, 'outcome_unknown'))
   await peers.servers.kill(0, 'SIGCONT')
 })
+
+test('a transaction that arrives after its call has failed is carried out, unless it was fenced', { skip: withoutEtcd }, async t => {
+  await using peers = await EtcdPeers.open()
+  const { consensus, pinset } = await peers.start(1)
+  const { call } = EtcdConnection.prototype
+  const arrivesLate = async (name: string, meanwhile: () => Promise<void>) => {
+    const client = new AbortController()
+    let deliver: (() => Promise<unknown>) | undefined
+    const held = t.mock.method(EtcdConnection.prototype, 'call', function (this: EtcdConnection, ...args: Parameters<typeof call>) {
+      const [method, request, options] = args
+      if (!Buffer.from(request).includes(name)) return call.apply(this, args)
+      options?.onSend?.()
+      deliver = () => call.call(this, method, request)
+      client.abort(new Error('the client has left'))
+      return Promise.reject(new EtcdError('no answer', { endpoint: '' }))
+    })
+    const operation: PinOperation = { type: 'pin', pin: { ...examplePin, cid: inline(name), name }, basedOn: 0 }
+    await assert.rejects(consensus.propose(encodeOperation(operation), { signal: client.signal }), /has left/)
+    held.mock.restore()
+    await meanwhile()
+    await deliver?.()
+    await consensus.readBarrier()
+    return (await pinset.get(inline(name))) !== undefined
+  }
+  assert.equal(await arrivesLate('after a barrier', () => consensus.readBarrier()), true)
+  assert.equal(await arrivesLate('after a fence', () => consensus.fenceAbandoned()), false)
+})
