@@ -107,6 +107,8 @@ export function ipfsProxyPage(): string {
       '  `pin/add` and `pin/update` apply only to the Kubo behind the proxy, if it holds the pin. `X-Flotilla-Unannounced` counts the pins that it does not hold.',
       '  `fast-provide-root=false` also applies only to that Kubo.',
       '- If a list fails half-way, the connection of an HTTP/1.0 client is reset. Kubo ends the list as if it were complete.',
+      '- Without `stream`, `pin/ls` sorts the keys of its object only within runs of about 20,000.',
+      '- `pin/ls` of a CID that is not pinned has Kubo search all its pins, which delays new ones. `--type=recursive` avoids that.',
       '- `pin/ls` with several arguments shows the type of each of them. Kubo mixes them up.',
       '- Pins that only the Kubo behind the proxy has are not in `pin/ls`, and `pin/rm` can remove them.'
     ].join('\n'),

@@ -16,6 +16,7 @@ const types = ['direct', 'indirect', 'recursive', 'all']
 const modes = ['recursive', 'direct'] as const satisfies readonly PinMode[]
 /** The answer is written in pieces of about this many characters. */
 const pieceLength = 64 << 10
+const sortedMax = 20_000
 
 interface ListOptions extends LineOptions {
   readonly type: string
@@ -51,12 +52,33 @@ async function writeLines(context: CommandContext, options: ListOptions): Promis
   for await (const item of others(context, options)) await answer.write(lineOf(item, options))
 }
 
-/** Writes one object with CIDs as keys. All entries must be in memory, because the keys are sorted. */
+/**
+ * Writes one object with CIDs as keys. Kubo sorts them, and so does this, but only {@link sortedMax} at a time: sorting millions would stop
+ * the peer for seconds. The order of keys has no meaning in JSON.
+ */
 async function writeMap(context: CommandContext, options: ListOptions): Promise<void> {
   const { args, answer, call } = context
   const entry = (type: string, name: string) => goJson({ Type: type, Name: options.showsNames ? name : '' }).trimEnd()
   const nameless = { recursive: entry('recursive', ''), direct: entry('direct', '') }
   const values = new Map<string, string>()
+  let isFirst = true
+  const writeValues = async (end = ''): Promise<void> => {
+    // Go cannot encode a map as XML. Kubo sends an empty answer and reports the error in a trailer.
+    if (call.format === 'xml') {
+      answer.begin()
+      throw kuboError('xml: unsupported type: map[string]pin.PinLsType')
+    }
+    let piece = ''
+    for (const cid of [...values.keys()].sort()) {
+      piece += `${isFirst ? '{"Keys":{' : ','}${goJson(cid).trimEnd()}:${values.get(cid)}`
+      isFirst = false
+      if (piece.length < pieceLength) continue
+      await answer.write(piece)
+      piece = ''
+    }
+    values.clear()
+    await answer.write(isFirst ? '{}\n' : `${piece}${end}`)
+  }
   if (args.length === 0 && options.type !== 'indirect') {
     for await (const page of pages(context)) {
       for (const cursor = new PinCursor(page); cursor.next(); ) {
@@ -66,23 +88,12 @@ async function writeMap(context: CommandContext, options: ListOptions): Promise<
       }
       for (const { cid, type, name } of await byOtherNames(context, page, options))
         values.set(cidText(cid, options.cidBase), entry(type, name))
+      if (values.size >= sortedMax) await writeValues()
     }
   }
-  for await (const { cid, type, name } of others(context, options)) values.set(cidText(cid, options.cidBase), entry(type, name))
-  // Go cannot encode a map as XML. Kubo sends an empty answer and reports the error in a trailer.
-  if (call.format === 'xml') {
-    answer.begin()
-    throw kuboError('xml: unsupported type: map[string]pin.PinLsType')
-  }
-  if (values.size === 0) return await answer.write('{}\n')
-  let piece = '{"Keys":{'
-  for (const [at, cid] of [...values.keys()].sort().entries()) {
-    piece += `${at === 0 ? '' : ','}${goJson(cid).trimEnd()}:${values.get(cid)}`
-    if (piece.length < pieceLength) continue
-    await answer.write(piece)
-    piece = ''
-  }
-  await answer.write(`${piece}}}\n`)
+  for await (const { cid, type, name } of others(context, options))
+    if (values.set(cidText(cid, options.cidBase), entry(type, name)).size >= sortedMax) await writeValues()
+  await writeValues('}}\n')
 }
 
 /** All pins of the cluster. */

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { test } from 'node:test'
 import { pagesOf } from '../../../../src/api/pin-page.ts'
-import { testCid } from '../../../support/cids.ts'
+import { inline, testCid } from '../../../support/cids.ts'
 import { call, openTestIpfsProxy, type Scripted, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { requestOf, sharedPin } from '../../../support/shared-pins.ts'
 import { streamOf } from '../../../support/stream.ts'
@@ -97,6 +97,25 @@ test('a list begins at once, and goes no faster than it is read', async () => {
   client.destroy()
   await until('it ends with its reader', () => isOver)
   assert.ok(produced < 1_000_000)
+})
+
+test('a long list without stream begins before all pins are read, and is one object', async () => {
+  const cluster = await testCluster()
+  const pin = await cluster.pin(recursive)
+  const cids = Array.from({ length: 45_000 }, (_, number) => inline(String(number)))
+  const begun = Promise.withResolvers<void>()
+  async function* pins() {
+    for (const [at, cid] of cids.entries()) {
+      if (at === 30_000) await begun.promise
+      yield { ...pin, cid }
+    }
+  }
+  cluster.pinPages = () => pagesOf(pins())
+  await using kubo = await ScriptedKubo.start()
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  const answer = await fetch(`http://127.0.0.1:${proxy.port}/api/v0/pin/ls?type=recursive`, { method: 'POST' })
+  begun.resolve()
+  assert.deepEqual(Object.keys(JSON.parse(await answer.text()).Keys).sort(), cids.sort())
 })
 
 test('a list that fails half-way gives a client of HTTP/1.0 its lines, and then does not look finished', async () => {
