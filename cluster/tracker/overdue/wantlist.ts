@@ -29,6 +29,11 @@ export interface Want {
 
 /** Bitswap repeats a want after a second, and usually needs a few round trips. */
 export const overdueMs = 1_000
+/**
+ * On a full link, the blocks of one sender can pause for seconds while those of others arrive, and a second transfer would only add to the
+ * load. So while Bitswap brings blocks that have waited for long, the others get twice as long, up to `msMax`. A wait counts for `validMs`.
+ */
+const congested = { msMax: 8_000, validMs: 5_000, silenceMs: 2_000 } as const
 /** A Kubo that was sending to a node when that froze sends to nobody for about this long, because all its workers wait for that node. */
 const stuckMs = 30_000
 /** An empty file in version 1, with the default hash function: the one empty block that ordinary uploads have. */
@@ -49,6 +54,9 @@ export class Wantlist {
   /** When a block last came by each way. */
   #byBitswapMs = Number.NEGATIVE_INFINITY
   #byMemberMs = Number.NEGATIVE_INFINITY
+  #readMs = Number.NEGATIVE_INFINITY
+  /** The longest that a block has been seen to wait lately, before Bitswap brought it. */
+  #longestWait = { ms: 0, atMs: Number.NEGATIVE_INFINITY }
 
   get all(): readonly Want[] {
     return [...this.#wants.values()]
@@ -67,6 +75,7 @@ export class Wantlist {
     const present = new Set(cids)
     this.#dropAbsent(present, nowMs)
     this.#updateLeaked(present, nowMs)
+    this.#readMs = nowMs
     for (const text of present) {
       const fits = this.#wants.size < wantsMax || text === emptyFile
       if (fits && !this.#wants.has(text) && !this.#leaked.has(text)) this.#add(text, nowMs)
@@ -90,7 +99,12 @@ export class Wantlist {
 
   /** The newest first: Bitswap serves the oldest first, and those that have waited longest are probably nowhere. */
   overdue(nowMs: number): readonly Want[] {
-    return this.all.filter(want => this.isStuck(nowMs) || nowMs - want.advancedMs >= overdueMs).reverse()
+    return this.all.filter(want => this.isStuck(nowMs) || nowMs - want.advancedMs >= this.#limitMs(nowMs)).reverse()
+  }
+
+  #limitMs(nowMs: number): number {
+    if (nowMs - this.#byBitswapMs >= congested.silenceMs) return overdueMs
+    return Math.max(overdueMs, Math.min(congested.msMax, 2 * this.#longestWait.ms))
   }
 
   #dropAbsent(present: ReadonlySet<string>, nowMs: number): void {
@@ -98,7 +112,10 @@ export class Wantlist {
     for (const [text, want] of this.#wants) {
       if (present.has(text)) continue
       this.#wants.delete(text)
-      if (hasComeByBitswap(want, nowMs)) arrivedSeenMs = Math.min(arrivedSeenMs, want.firstSeenMs)
+      if (!hasComeByBitswap(want, { nowMs, limitMs: this.#limitMs(nowMs) })) continue
+      arrivedSeenMs = Math.min(arrivedSeenMs, want.firstSeenMs)
+      const ms = this.#readMs - want.firstSeenMs
+      if (ms >= this.#longestWait.ms || nowMs - this.#longestWait.atMs >= congested.validMs) this.#longestWait = { ms, atMs: nowMs }
     }
     if (Number.isFinite(arrivedSeenMs)) this.#byBitswapMs = nowMs
     // On a slow link blocks queue for long, and a second transfer would only halve its speed. Later blocks that overtake one show no queue.
@@ -135,6 +152,6 @@ export class Wantlist {
 }
 
 /** A want also leaves the list if its pin gives up. That is assumed of one that has been overdue for long, and that no member is sending. */
-function hasComeByBitswap({ suppliedMs, senders, advancedMs }: Want, nowMs: number): boolean {
-  return suppliedMs === undefined && (senders.size > 0 || nowMs - advancedMs < 3 * overdueMs)
+function hasComeByBitswap({ suppliedMs, senders, advancedMs }: Want, { nowMs, limitMs }: { nowMs: number; limitMs: number }): boolean {
+  return suppliedMs === undefined && (senders.size > 0 || nowMs - advancedMs < 3 * limitMs)
 }

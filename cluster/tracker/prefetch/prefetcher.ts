@@ -13,7 +13,7 @@ import type { Cid, FetchProgress } from '../../../src/types.ts'
 import type { BlockBatches } from '../../kubo/block-batches.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import { isFetchable, Levels, type LevelsParts, linksIn, mayHaveLinks, roundBlocksMax, roundsMax } from './levels.ts'
-import { largeBlockBytes, type MemberBlocks, type StreamOptions, stream } from './stream.ts'
+import { gapBlocks, largeBlockBytes, type MemberBlocks, type StreamOptions, stream } from './stream.ts'
 
 /** Where blocks come from. */
 export interface PrefetchSources {
@@ -260,7 +260,7 @@ export class Prefetcher {
   #serve(fetch: SlowFetch): void {
     const { pin, levels, limit, hasLargeBlocks } = fetch
     if (fetch.running || fetch.hasFailed || limit.signal.aborted || !this.#mayFetch()) return
-    if (hasLargeBlocks && fetch.pace !== 'slow') return
+    if (hasLargeBlocks && (fetch.pace !== 'slow' || isAllRequested(fetch))) return
     const shape = hasLargeBlocks ? 'bulk' : levels.narrowLevels >= chainLevels && !levels.isDone ? 'chain' : null
     const members = shape !== null && !fetch.streamed.has(shape) ? this.#parts.members?.() : undefined
     const way = members ? 'streams' : 'levels'
@@ -450,4 +450,10 @@ function retryIfDue(fetch: SlowFetch, nowMs: number): void {
 function withStreamed({ progress, total, size }: SlowFetch): FetchProgress {
   if (total.nodes <= progress.nodes || progress.bytes === null) return progress
   return { nodes: total.nodes, bytes: Math.max(progress.bytes, Math.min(total.bytes, size() ?? total.bytes)) }
+}
+
+/** Whether so few large blocks are left that `pin/add` has already asked for them. A stream would send each a second time. */
+function isAllRequested({ size, progress: { nodes, bytes } }: SlowFetch): boolean {
+  const totalBytes = size()
+  return totalBytes != null && bytes !== null && totalBytes - bytes <= (gapBlocks * bytes) / nodes
 }

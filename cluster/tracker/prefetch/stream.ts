@@ -49,7 +49,7 @@ const knownMax = 128
 /** It then begins again where the known blocks end, this often in all. */
 const passesMax = 4
 /** About so many large blocks are under way, in a stream or by Bitswap. */
-const gapBlocks = 48
+export const gapBlocks = 48
 /** With larger blocks, Bitswap is limited by the bytes that a node has under way, so asking for more at once gains nothing. */
 export const largeBlockBytes = 64 << 10
 /** Large blocks in a row for which one is looked up. */
