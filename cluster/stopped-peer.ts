@@ -75,7 +75,7 @@ export class StoppedPeer implements AsyncDisposable {
     await using opened = new AsyncDisposableStack()
     const store = opened.use(await openFolder(settings.dataFolder, { self: settings.self.id, ...settings.store }))
     const state = await Spaces.open(store)
-    const pinset = new Pinset({ state, tables })
+    const pinset = new Pinset({ state, store, tables })
     await using check = new StoreCheck({ store, state, folder: settings.dataFolder, clock: systemClock, onDamage: () => {} })
     await check.passed()
     await pinset.start()

@@ -38,6 +38,8 @@ import {
 } from './kinds.ts'
 import { type ConfigKey, inert, keysIn, type Row, row, section } from './rows.ts'
 
+export const defaultPinsAtOnce = 20
+
 /** Most clusters do not need these keys. */
 const rare = { isTemporary: true } as const
 
@@ -82,7 +84,7 @@ export const rows = {
       'pin_recover_interval',
       duration({ leastMs: 1_000 }),
       720_000,
-      'How often the pins of this peer are compared with those in its Kubo.'
+      'How often the pins of this peer are compared with those in its Kubo. Above 100,000 pins in Kubo, the interval grows in proportion.'
     ),
     replicationFactorMin: row(
       'replication_factor_min',
@@ -392,8 +394,8 @@ export const rows = {
     repinPinsAtOnce: row(
       'repin_pins_at_once',
       integer({ least: 1, most: 1_000 }),
-      20,
-      'Number of pins that are copied at the same time to replace lost copies, drain peers or fill new ones.'
+      defaultPinsAtOnce,
+      'Number of pins that are copied at the same time to replace lost copies, drain peers or fill new ones. At the default, 50 pins of up to 256 KiB count as one, and a cluster gets at least 4 for each member. Any other number is kept exactly.'
     ),
     repinBytesPerSecond: row(
       'repin_bytes_per_second',

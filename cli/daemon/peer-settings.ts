@@ -5,7 +5,7 @@ import { tagsIn } from '../../src/policy.ts'
 import { authorizationOf } from '../../src/secret.ts'
 import { isLocalOnly } from '../../src/text/address.ts'
 import type { Multiaddr } from '../../src/types.ts'
-import type { Config } from '../config/config.ts'
+import { type Config, defaultPinsAtOnce } from '../config/config.ts'
 import { environment } from '../config/environment.ts'
 import type { JoinTarget } from '../folder/invitation-file.ts'
 import { ownVersion } from '../own-version.ts'
@@ -89,6 +89,8 @@ export function peerSettings(
     restoring: {
       delayMs: cluster.disableRepinning ? null : flotilla.repinDelayMs,
       pinsAtOnce: flotilla.repinPinsAtOnce,
+      // `flotilla init` writes the default into the file, so that number is nobody's choice.
+      isElastic: flotilla.repinPinsAtOnce === defaultPinsAtOnce,
       bytesPerSecond: flotilla.repinBytesPerSecond
     },
     publishing: publishingPace(flotilla.followerIntervalMs),

@@ -1,5 +1,5 @@
 /** Reads long lists of pins in batches, and serves lists of CIDs page by page, in the order of CID bytes. */
-import { batches } from '../../src/runtime/batches.ts'
+import { batches, slices } from '../../src/runtime/batches.ts'
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { namedMax } from '../health/name-lists.ts'
@@ -14,27 +14,26 @@ export interface CidPage {
   readonly total: number | null
 }
 
-/** Finds pins by reading the pinset. `select` gets them in batches of at most {@link pageMax}. */
+/** Finds pins among `candidates`, which are in the order of CID bytes. `select` gets them in batches of at most {@link pageMax}. */
 export interface Scan {
-  readonly pinset: Pick<Pinset, 'list'>
-  readonly select: (pins: readonly Pin[]) => readonly Pin[] | Promise<readonly Pin[]>
+  readonly candidates: (after: Cid | undefined) => AsyncIterable<Pin>
+  readonly select?: (pins: readonly Pin[]) => Promise<readonly Pin[]>
 }
 
 const pageMax = 1_000
 /** Batches that a scan reads for one page. */
 const scannedMax = 10
+/** Pins that are looked up in one turn of the event loop. */
+const lookupsMax = 200
 
-/** Counts the pins that a pass over the pinset finds. It keeps the first CIDs, so that a few pins among millions are listed without a scan. */
+/** Counts pins that are found in the order of CID bytes. It keeps the first CIDs, so that a few pins among millions are listed without a search. */
 export class PinTally {
   count = 0
   readonly #first = new Set<Cid>()
   readonly #keptMax: number
-  readonly #isSorted: boolean
 
-  /** @param options.isSorted the pass starts at the first pin, so the kept CIDs are the beginning of the list even if there are more */
-  constructor({ keptMax = 10_000, isSorted = false }: { readonly keptMax?: number | undefined; readonly isSorted?: boolean } = {}) {
+  constructor({ keptMax = 10_000 }: { readonly keptMax?: number | undefined } = {}) {
     this.#keptMax = keptMax
-    this.#isSorted = isSorted
   }
 
   /** For a report: the count and the first few CIDs. */
@@ -43,25 +42,24 @@ export class PinTally {
   }
 
   add(cid: Cid): void {
-    // A pass that starts over reads some pins twice.
-    if (!this.#first.has(cid) && ++this.count <= this.#keptMax) this.#first.add(cid)
+    if (++this.count <= this.#keptMax) this.#first.add(cid)
   }
 
   /** @param scan finds the counted pins beyond those that were kept */
   async page(after: Cid | null, scan: Scan): Promise<CidPage> {
     const total = this.count
     const hasAll = this.#first.size === total
-    const rest = hasAll || this.#isSorted ? sortedAfter(this.#first, after) : []
+    const rest = sortedAfter(this.#first, after)
     if (rest.length === 0 && !hasAll) return { ...(await scanPage(after, scan)), total }
     const cids = rest.slice(0, pageMax)
     return { cids, next: hasAll && rest.length <= pageMax ? null : (cids.at(-1) ?? null), total }
   }
 }
 
-export async function scanPage(after: Cid | null, { pinset, select }: Scan): Promise<CidPage> {
+export async function scanPage(after: Cid | null, { candidates, select = async pins => pins }: Scan): Promise<CidPage> {
   const cids: Cid[] = []
   let scanned = 0
-  for await (const batch of batches(pinset.list({ after: after ?? undefined }), pageMax)) {
+  for await (const batch of batches(candidates(after ?? undefined), pageMax)) {
     cids.push(...(await select(batch)).map(({ cid }) => cid))
     const next = cids[pageMax - 1] ?? (++scanned === scannedMax ? batch.at(-1)?.cid : undefined)
     if (next !== undefined) return { cids: cids.slice(0, pageMax), next, total: null }
@@ -80,6 +78,6 @@ export function sortedAfter(cids: Iterable<Cid>, after: Cid | null): Cid[] {
 
 /** Those of `cids` that are pinned, in the same order. */
 export async function* pinsOf(pinset: Pick<Pinset, 'get'>, cids: Iterable<Cid>): AsyncIterable<Pin> {
-  for await (const batch of batches(cids, pageMax))
+  for await (const batch of slices(cids, lookupsMax))
     yield* (await Promise.all(batch.map(cid => pinset.get(cid)))).filter(pin => pin !== undefined)
 }

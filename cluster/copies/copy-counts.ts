@@ -2,6 +2,7 @@
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin, ShortageKind } from '../../src/types.ts'
 import type { CopyErrorCode } from '../kubo/copy-errors.ts'
+import type { Allocation } from '../state/group-rows.ts'
 import type { Arrival, Arrivals } from './arrivals.ts'
 import type { Copy } from './copy.ts'
 import type { CopiesView, PeerCopies } from './view.ts'
@@ -44,10 +45,10 @@ export interface CopyCount {
   readonly lacking: readonly (readonly [PeerId, Copy])[]
 }
 
-interface Holders {
+interface Holders<Answer = PeerCopies> {
   readonly members: readonly CopyHolder[]
   /** The answers of the members that are not silent, with the detail `lack`. */
-  readonly peers: readonly PeerCopies[]
+  readonly peers: readonly Answer[]
 }
 
 /** @param pins at most `queryPinsMax` @returns their counts, in the same order */
@@ -82,9 +83,25 @@ export function isLostEverywhere(count: CopyCount): boolean {
 }
 
 /** Whether the pin gets another holder if its silent ones stay away: it needs one, has a source, and a member can take it. */
-export function isRepinnable({ pin: { allocations, replicationMin }, intact }: CopyCount, members: readonly CopyHolder[]): boolean {
+export function isRepinnable({ allocations, replicationMin }: Allocation, intact: number, members: readonly CopyHolder[]): boolean {
   if (allocations.length === 0 || intact === 0 || intact >= replicationMin) return false
   return members.some(({ id, isSilent, isUnavailable }) => !isSilent && !isUnavailable && !allocations.includes(id))
+}
+
+/** The copies that the pins of a group have, unless they are exceptions. @param peers the answers of the members that are not silent */
+export function groupCounter({
+  members,
+  peers
+}: Holders<Pick<PeerCopies, 'peer' | 'error'>>): (allocation: Allocation) => Pick<CopyCount, 'intact' | 'wanted'> {
+  const kubos = new Map(members.map(({ id, kubo }) => [id, kubo]))
+  const answering = new Set(peers.flatMap(({ peer, error }) => (error === '' ? [peer] : [])))
+  const kubosOf = (holders: readonly PeerId[]) => new Set(holders.map(id => kubos.get(id) ?? id)).size
+  return ({ type, allocations, replicationMin }) => {
+    if (type === 'meta-pin') return { intact: 0, wanted: 0 }
+    const holders = allocations.length === 0 ? [...kubos.keys()] : allocations
+    const wanted = Math.max(allocations.length === 0 ? 1 : replicationMin, kubosOf(holders))
+    return { intact: kubosOf(holders.filter(id => answering.has(id))), wanted }
+  }
 }
 
 export function membersKeyOf(members: readonly CopyHolder[]): string {

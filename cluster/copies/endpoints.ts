@@ -67,34 +67,51 @@ const exceptionsQuery = z.object({
   /** Lists only operations with one of these statuses. */
   statuses: z.array(z.string()).optional(),
   /** `lack` fills in that field. `size` does too, and also lists those of `pins` that are simply pinned. */
-  detail: z.enum(['lack', 'size']).optional()
+  detail: z.enum(['lack', 'size']).optional(),
+  /** Without `pins`: lists up to this many exceptions as `packed`, also failed copies that are not in memory. 0.5.0 ignores it. */
+  limit: z.number().optional()
 })
 
-const exception = tuple({
-  cid: binaryCid,
+/**
+ * Set if the peer should hold the pin and has no record of an intact copy: `lost` if its Kubo once had one. The status cannot say this,
+ * because an operation may only be renaming a pin.
+ */
+const lack = z.enum(['missing', 'lost']).nullable()
+
+/** `size` is in bytes. */
+const exception = tuple({ cid: binaryCid, status: compactStatus, lack, size: z.number().nullable() })
+
+/** Exceptions that differ only in their CIDs and times, as those of dead pins do. Checking each by itself would take seconds. */
+const packed = tuple({
   status: compactStatus,
-  /**
-   * Set if the peer should hold the pin and has no record of an intact copy: `lost` if its Kubo once had one. The status cannot say this,
-   * because an operation may only be renaming a pin.
-   */
-  lack: z.enum(['missing', 'lost']).nullable(),
-  /** In bytes. */
-  size: z.number().nullable()
+  lack,
+  /** Separated by spaces. */
+  cids: z.string(),
+  /** In the order of `cids`. Empty with the detail `lack`, whose statuses also have no text and no time of the next attempt. */
+  timestamps: z.array(z.number())
 })
 
-const exceptions = tuple({
+export interface Exceptions {
   /** Log index up to which the peer has applied. It does not know newer pins. */
-  applied: z.number(),
+  readonly applied: number
   /** Why the peer's Kubo does not answer. Empty if it does. */
-  kuboError: z.string(),
+  readonly kuboError: string
   /** Whether no exception is left out. If one is, ask by `pins`: that answer is always complete. */
-  isComplete: z.boolean(),
-  entries: z.array(exception)
+  readonly isComplete: boolean
+  readonly entries: readonly Exception[]
+  /** Only if the query has a `limit`, because 0.5.0 refuses an answer with this field. */
+  readonly packed?: readonly PackedExceptions[] | undefined
+}
+
+const exceptions = converted(z.tuple([z.number(), z.string(), z.boolean(), z.array(exception)]).rest(z.array(packed)), {
+  decode: ([applied, kuboError, isComplete, entries, packed]): Exceptions => ({ applied, kuboError, isComplete, entries, packed }),
+  encode: ({ applied, kuboError, isComplete, entries, packed }) =>
+    [applied, kuboError, isComplete, entries, ...(packed ? [packed] : [])] as const
 })
 
 export type ExceptionsQuery = Decoded<typeof exceptionsQuery>
 export type Exception = Decoded<typeof exception>
-export type Exceptions = Decoded<typeof exceptions>
+export type PackedExceptions = Decoded<typeof packed>
 
 /** The exceptions of a peer: every copy that is not simply pinned. Kubo is not asked for them. */
 export const listExceptions = endpoint('copies/exceptions', { request: exceptionsQuery, response: exceptions, timeoutMs: 5_000 })
@@ -184,6 +201,9 @@ const measurements = z.array(z.union([z.int().nonnegative(), z.literal('measurin
 export const measureCopies = endpoint('copies/sizes', { request: pinsToFind, response: measurements, timeoutMs: 5_000 })
 /** The same, but for a large pin the size that it states is enough. 0.4.0 does not serve it. */
 export const estimateCopies = endpoint('copies/stated-sizes', { request: pinsToFind, response: measurements, timeoutMs: 5_000 })
+
+/** The same, but any pin is read only if it states no size. 0.5.0 does not serve it. */
+export const statedSizes = endpoint('copies/root-sizes', { request: pinsToFind, response: measurements, timeoutMs: 5_000 })
 
 /** Those of the pins of which the peer has an intact copy by its records, holder or not. */
 export const listRecorded = endpoint('copies/recorded', {

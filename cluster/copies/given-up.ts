@@ -6,12 +6,13 @@ import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Arrivals } from './arrivals.ts'
 import { PinTally } from './cid-pages.ts'
-import { type CopyCountParts, type CopyHolder, countCopies, isLostEverywhere, kindOf } from './copy-counts.ts'
+import { type CopyCountParts, type CopyHolder, countCopies, groupCounter, isLostEverywhere, kindOf } from './copy-counts.ts'
+import { doubtfulPins } from './doubtful-pins.ts'
 import { queryPinsMax } from './endpoints.ts'
 import type { CopiesView } from './view.ts'
 
 export interface GivenUpParts extends CopyCountParts {
-  readonly pinset: Pick<Pinset, 'get' | 'list'>
+  readonly pinset: Pick<Pinset, 'get' | 'list' | 'index'>
   readonly view: Pick<CopiesView, 'snapshot' | 'recorded'>
   readonly arrivals: Pick<Arrivals, 'of' | 'assumeArrived'>
   readonly members: () => readonly CopyHolder[]
@@ -25,9 +26,11 @@ export async function giveUpCopiesOf(peer: PeerId, parts: GivenUpParts, options:
   const members = parts.members().filter(({ id }) => id !== peer)
   const answering = members.flatMap(({ id, isSilent }) => (isSilent ? [] : [id]))
   let isAnswering = parts.members().some(({ id, isSilent }) => id === peer && !isSilent)
-  const snapshot = await view.snapshot(answering, { detail: 'lack' }, options)
+  const snapshot = await view.snapshot(answering, { detail: 'lack' }, { ...options, applied: pinset.index })
   const tally = new PinTally()
-  for await (const pins of batches(pinset.list(), queryPinsMax)) {
+  const copiesOf = groupCounter({ members, peers: snapshot.peers })
+  const doubtful = doubtfulPins(pinset, snapshot.peers, { where: allocation => copiesOf(allocation).intact === 0 })
+  for await (const pins of batches(doubtful, queryPinsMax)) {
     options.signal?.throwIfAborted()
     const counts = await countCopies(parts, { members, peers: await snapshot.about(pins) }, pins, options)
     const withoutCopy = counts.filter(count => kindOf(count) === 'unreachable' || kindOf(count) === 'arriving')

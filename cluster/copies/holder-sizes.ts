@@ -3,7 +3,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Pin } from '../../src/types.ts'
 import type { Caller } from '../net/endpoint.ts'
 import { holds } from '../placement/allocator.ts'
-import { estimateCopies, measureCopies } from './endpoints.ts'
+import { estimateCopies, measureCopies, statedSizes } from './endpoints.ts'
 import type { KnownPeer } from './enough-copies.ts'
 
 export interface HolderSizesParts {
@@ -15,13 +15,15 @@ export interface MeasureOptions extends Abortable {
   readonly onMeasuring?: () => void
   /** `false`: a large pin is not read, and counts with the size that it states. */
   readonly isExact?: boolean
+  /** No pin is read if it states a size. Holders of 0.5.0 give none then. */
+  readonly isStated?: boolean
 }
 
 /** @param pins at most `findMax` @returns their bytes; `null` where no holder has measured them yet */
 export async function sizesAtHolders(
   { rpc, members }: HolderSizesParts,
   pins: readonly Pin[],
-  { signal, onMeasuring, isExact = true }: MeasureOptions = {}
+  { signal, onMeasuring, isExact = true, isStated = false }: MeasureOptions = {}
 ): Promise<readonly (number | null)[]> {
   const peers = members()
     .flatMap(({ id, isAlive }) => (isAlive || id === rpc.self ? [id] : []))
@@ -37,8 +39,9 @@ export async function sizesAtHolders(
     const rounds = [...Map.groupBy(open, ({ holders }) => holders.shift())].map(async ([peer, asked]) => {
       if (peer === undefined) return []
       const request = asked.map(({ pin: { cid, mode } }) => ({ cid, mode }))
+      const stated = isStated ? await statedSizes.callOr(rpc, peer, request, { signal, fallback: () => [] }) : undefined
       // COMPAT(0.4.0): such a holder only measures.
-      const estimates = isExact ? undefined : await estimateCopies.callOr(rpc, peer, request, { signal, fallback: () => undefined })
+      const estimates = isExact ? stated : await estimateCopies.callOr(rpc, peer, request, { signal, fallback: () => undefined })
       // A holder that does not answer, or does not know the call, is like one without a copy.
       const answers = estimates ?? (await measureCopies.callOr(rpc, peer, request, { signal, fallback: () => [] }))
       return asked.filter(({ at }, number) => {

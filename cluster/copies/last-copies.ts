@@ -1,6 +1,9 @@
 /**
  * Finds the pins that depend on one peer: its Kubo has them, and the Kubos of too few other holders do. A pin that no Kubo has cannot be
  * lost, and is not counted.
+ *
+ * The Kubos are asked about all pins of which the peer is a holder. It may also have others: an upload, or a copy that has moved away. Those
+ * are looked up only if a holder does not answer or lacks its copy, or if the peer still waits to remove its own.
  */
 
 import { requestedFactors } from '../../src/pin-requests.ts'
@@ -9,14 +12,18 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { namedMax } from '../health/name-lists.ts'
 import { holds } from '../placement/allocator.ts'
+import type { Allocation } from '../state/group-rows.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { pinOfRow } from '../state/trash.ts'
 import type { Arrivals } from './arrivals.ts'
-import { findMax } from './endpoints.ts'
+import { doubtfulPins } from './doubtful-pins.ts'
+import { findMax, queryPinsMax } from './endpoints.ts'
 import type { CopyVerifier } from './verify.ts'
+import type { CopiesView } from './view.ts'
 
 export interface LastCopiesParts {
-  readonly pinset: Pick<Pinset, 'list' | 'get' | 'trash'>
+  readonly pinset: Pick<Pinset, 'list' | 'get' | 'trash' | 'index'>
+  readonly view: Pick<CopiesView, 'snapshot'>
   readonly verifier: Pick<CopyVerifier, 'find'>
   readonly arrivals: Pick<Arrivals, 'of'>
   /** The members that stay. */
@@ -48,7 +55,7 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
   let isKnown = true
   // Any member may have received the upload of a pin that has arrived, and that none of its holders confirms.
   const mayHaveReceived = (pin: Pin): boolean => !options.isHeld && !holds(peer, pin) && parts.arrivals.of(pin) === 'arrived'
-  for await (const batch of batches(options.isHeld ? heldPins(parts.pinset) : parts.pinset.list(), findMax)) {
+  for await (const batch of batches(options.isHeld ? heldPins(parts.pinset) : exposedPins(peer, parts, options), findMax)) {
     options.signal?.throwIfAborted()
     // A meta-pin only refers to other pins and has no content.
     const pins = batch.filter(({ type }) => type !== 'meta-pin')
@@ -62,6 +69,20 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
     named.push(...last.slice(0, namedMax - named.length).map(({ cid }) => cid))
   }
   return { count, named, isKnown }
+}
+
+/** The pins that may depend on `peer`. */
+async function* exposedPins(peer: PeerId, { pinset, view, others }: LastCopiesParts, { signal }: Abortable): AsyncIterable<Pin> {
+  const snapshot = await view.snapshot([peer, ...others()], { detail: 'lack' }, { applied: pinset.index, signal })
+  const sound = new Set(snapshot.peers.flatMap(copies => (copies.peer !== peer && copies.error === '' ? [copies.peer] : [])))
+  const where = (allocation: Allocation): boolean => holds(peer, allocation) || allocation.allocations.some(id => !sound.has(id))
+  for await (const pins of batches(doubtfulPins(pinset, snapshot.peers, { where }), queryPinsMax)) {
+    // A member with a backlog has brought in all its pins. Its records say which of them it lacks.
+    const peers = await snapshot.about(pins)
+    const isListed = ({ cid }: Pin): boolean => snapshot.peers.some(({ exceptions }) => exceptions.has(cid))
+    const isLacking = (pin: Pin): boolean => peers.some(copies => holds(copies.peer, pin) && copies.lackOf(pin) !== null)
+    yield* pins.filter(pin => where(pin) || isListed(pin) || isLacking(pin))
+  }
 }
 
 /** For each held CID, a pin that keeps what all its removed pins kept, on all their holders. Left out if the present pin keeps as much. */

@@ -1,9 +1,11 @@
 /** Serves the copies of this peer to the view of every peer, including its own. */
+import { slices } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
+import { statusFromRecord } from '../tracker/local-status.ts'
 import { type CopyRecord, isLostCopy, type Records } from '../tracker/records.ts'
 import type { LocalStatus, Tracker } from '../tracker/tracker-api.ts'
 import { fingerprint, notStarted, plainCopy } from './copy.ts'
@@ -17,23 +19,28 @@ import {
   listExceptions,
   listManual,
   listRecorded,
-  measureCopies
+  measureCopies,
+  statedSizes
 } from './endpoints.ts'
+import { ExceptionPacker } from './packed-exceptions.ts'
 import type { Sizes } from './sizes.ts'
 
 export interface LocalCopiesParts {
   readonly rpc: Pick<Rpc, 'self' | 'handle'>
   readonly pinset: Pick<Pinset, 'get' | 'watch'>
-  readonly tracker: Pick<Tracker, 'status' | 'confirmed' | 'prioritize' | 'operations' | 'isPartial' | 'kuboError' | 'onReplaced'>
+  readonly tracker: Pick<Tracker, 'status' | 'confirmed' | 'prioritize' | 'kuboError' | 'onReplaced'> &
+    Pick<Tracker, 'operations' | 'isPartial' | 'failures' | 'deferred' | 'hasBacklog'>
   readonly records: Pick<Records, 'get'>
-  readonly sizes: Pick<Sizes, 'of' | 'measured'>
+  readonly sizes: Pick<Sizes, 'of' | 'measured' | 'stated'>
   /** Log index up to which this peer has applied. */
   readonly applied: () => number
   readonly clock: Clock
 }
 
-/** The most operations in one response. */
+/** The most operations in a response that is not packed. */
 const operationsMax = 2_000
+/** Exceptions that are looked up in one turn of the event loop. */
+const sliceMax = 500
 
 export function serveLocalCopies(parts: LocalCopiesParts): void {
   const { rpc, pinset, tracker, clock } = parts
@@ -78,6 +85,7 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
 
   listExceptions.serve(rpc, async (query): Promise<Exceptions> => {
     const [applied, { kuboError }] = [parts.applied(), tracker]
+    if (query.limit !== undefined && !query.pins) return { applied, kuboError, entries: [], ...(await everyException(query, query.limit)) }
     const { isComplete, entries } = query.pins ? await recorded(query.pins, applied, query) : operations(query)
     if (query.detail === 'size') return { applied, kuboError, isComplete, entries: await withSizes(entries) }
     if (query.detail === undefined) return { applied, kuboError, isComplete, entries }
@@ -98,6 +106,47 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
   copyReplaced.serve(rpc, error => tracker.onReplaced(error).then(() => null))
   measureCopies.serve(rpc, pins => parts.sizes.measured(pins))
   estimateCopies.serve(rpc, pins => parts.sizes.measured(pins, { isExact: false }))
+  statedSizes.serve(rpc, (pins, options) => parts.sizes.stated(pins, options))
+
+  async function everyException({ statuses, detail }: ExceptionsQuery, limit: number): Promise<Pick<Exceptions, 'isComplete' | 'packed'>> {
+    const isForCount = detail === 'lack'
+    const hadBacklog = tracker.hasBacklog
+    // An incomplete list is of no use for a count.
+    if (hadBacklog && isForCount) return { isComplete: false, packed: [] }
+    const packer = new ExceptionPacker({ isForCount })
+    const seen = new Set<Cid>()
+    const add = (entry: Exception): void => {
+      seen.add(entry.cid)
+      if (statuses?.includes(entry.status.status) ?? true) packer.add(entry)
+    }
+    const addInMemory = async (): Promise<void> => {
+      const deferred = isForCount ? Array.from(tracker.deferred(), cid => [cid, plainCopy('unpin_queued', 0)] as const) : []
+      const unseen = [...new Map([...deferred, ...tracker.operations()])].filter(([cid]) => !seen.has(cid))
+      for await (const slice of slices(unseen, sliceMax)) {
+        const entries = slice.map(([cid, status]): Exception => ({ cid, status, lack: null, size: null }))
+        for (const entry of isForCount ? await Promise.all(entries.map(withLack)) : entries) add(entry)
+      }
+    }
+    // The records are read between two readings of the operations, so a retry that begins or is evicted meanwhile is in one of them.
+    const first = addInMemory()
+    const failures: (readonly [Cid, CopyRecord])[] = []
+    const listFailures = async (): Promise<void> => {
+      for await (const failure of tracker.failures()) if (failures.push(failure) > limit) break
+    }
+    await Promise.all([first, listFailures()])
+    await addInMemory()
+    for await (const slice of slices(failures, sliceMax))
+      for (const [cid, record] of slice) if (!seen.has(cid)) add(await ofFailure(cid, record))
+    const fits = failures.length <= limit && packer.size <= limit
+    return { isComplete: fits && !hadBacklog && !tracker.hasBacklog, packed: fits ? packer.finish() : [] }
+  }
+
+  /** The pin of a failed fetch is not read, because there may be 100,000. The caller knows whether this peer should still hold it. */
+  async function ofFailure(cid: Cid, record: CopyRecord): Promise<Exception> {
+    if (record.isPinned) return withLack({ cid, status: await tracker.status(cid, await wanted(cid)), lack: null, size: null })
+    const status = statusFromRecord(record, record, { isBehind: true, wallMs: record.timestamp, fetched: null, kuboError: '' })
+    return { cid, status, lack: isLostCopy(record) ? 'lost' : 'missing', size: null }
+  }
 
   function operations({ statuses }: ExceptionsQuery) {
     const entries: Exception[] = []

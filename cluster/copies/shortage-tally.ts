@@ -9,6 +9,8 @@ export class ShortageTally {
   readonly byKind: Readonly<Record<ShortageKind, PinTally>>
   /** The pins that are not known to have arrived. */
   readonly pending = new PendingPinsBuilder()
+  /** Short pins that were counted by their groups. They are not in `byKind`. */
+  shortByGroup = 0
   readonly #lost = new PinTally()
   /** Those that a silent member may have. */
   readonly #unreachable = new PinTally()
@@ -17,14 +19,14 @@ export class ShortageTally {
 
   /** @param keptMax CIDs of each kind that are listed without a scan */
   constructor(keptMax: number | undefined) {
-    const tally = () => new PinTally({ keptMax, isSorted: true })
+    const tally = () => new PinTally({ keptMax })
     this.byKind = { short: tally(), unreachable: tally(), arriving: tally() }
   }
 
   get figures(): Omit<Shortage, 'pins' | 'ageMs'> {
     const { short, unreachable, arriving } = this.byKind
     return {
-      short: short.count,
+      short: short.count + this.shortByGroup,
       unreachable: unreachable.count,
       arriving: arriving.count,
       ...(this.#lost.count > 0 && { lost: this.#lost.count }),
@@ -43,11 +45,12 @@ export class ShortageTally {
     }
   }
 
-  add(count: CopyCount): void {
+  /** @param options.isInShortGroup the pin is part of {@link shortByGroup} */
+  add(count: CopyCount, { isInShortGroup }: { readonly isInShortGroup: boolean }): void {
     const { pin, arrival, notFoundBy } = count
     const kind = kindOf(count)
     if (kind === null) return
-    this.byKind.short.add(pin.cid)
+    if (!isInShortGroup) this.byKind.short.add(pin.cid)
     if (kind === 'short') return
     this.byKind[kind].add(pin.cid)
     if (arrival !== 'arrived') this.pending.add(pin.cid, arrival)

@@ -2,9 +2,9 @@
  * Counts the pins that have fewer copies than asked for at this moment, and those of which no copy can be reached. A copy counts if its peer
  * and its Kubo answer, and if the peer has reconciled its records with that Kubo since it came back.
  *
- * The leader counts for all; a peer counts itself only if no leader does. While every peer has all its pins this costs nothing, and while a
- * few are missing only those are looked up. Otherwise the whole pinset is scanned, slowly. Dead pins and absent members last for
- * days, so counts become rarer while nothing changes.
+ * The leader counts for all; a peer counts itself only if no leader does. The pins that a silent member leaves short are counted by their
+ * groups, without reading one. Only two kinds are looked up singly: the exceptions of the members, and pins whose holders are all silent.
+ * Dead pins and absent members last for days, so counts become rarer while nothing changes.
  */
 
 import { isDeepStrictEqual } from 'node:util'
@@ -16,17 +16,29 @@ import type { Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin, Shortage, ShortageFilter, ShortageKind } from '../../src/types.ts'
 import type { Report } from '../health/report.ts'
 import type { Rpc } from '../net/rpc.ts'
+import type { Allocation } from '../state/group-rows.ts'
+import type { PinGroups } from '../state/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Arrivals } from './arrivals.ts'
-import { type CidPage, pinsOf, type Scan, scanPage, sortedAfter } from './cid-pages.ts'
-import { type CopyCount, type CopyCountParts, type CopyHolder, countCopies, isRepinnable, kindOf, membersKeyOf } from './copy-counts.ts'
+import { type CidPage, type Scan, scanPage } from './cid-pages.ts'
+import {
+  type CopyCount,
+  type CopyCountParts,
+  type CopyHolder,
+  countCopies,
+  groupCounter,
+  isRepinnable,
+  kindOf,
+  membersKeyOf
+} from './copy-counts.ts'
+import { doubtfulPins } from './doubtful-pins.ts'
 import { listShortage, queryPinsMax } from './endpoints.ts'
 import { ShortageTally } from './shortage-tally.ts'
-import { type CopiesView, exceptionalCids, type Snapshot } from './view.ts'
+import type { CopiesView, Snapshot } from './view.ts'
 
 export interface ShortageCounterParts extends CopyCountParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
-  readonly pinset: Pick<Pinset, 'get' | 'list' | 'count' | 'index'>
+  readonly pinset: Pick<Pinset, 'get' | 'list' | 'count' | 'index'> & { readonly groups: Pick<PinGroups, 'all' | 'isReady'> }
   readonly view: Pick<CopiesView, 'snapshot' | 'recorded'>
   readonly arrivals: Pick<Arrivals, 'of' | 'isDue' | 'sequence' | 'commit'>
   readonly members: () => readonly CopyHolder[]
@@ -34,8 +46,6 @@ export interface ShortageCounterParts extends CopyCountParts {
   readonly reportsKey: () => string
   /** Changes with the lost copies and pins that the members report. */
   readonly lossesKey: () => string
-  /** Some pins have fewer holders than their minimum, whatever the Kubos have. */
-  readonly isAnyUnplaced: () => boolean
   /** Lists the pins for which this peer has found no holders. `undefined` if it does not lead. */
   readonly listUnplaced: (kind: Exclude<ShortageFilter, ShortageKind>, after: Cid | null) => Promise<CidPage> | undefined
   /** What the leader has counted: `null` while it is counting, `undefined` if there is no leader that counts. */
@@ -51,21 +61,21 @@ export interface ShortageCounterParts extends CopyCountParts {
 export interface CountObserver {
   /** It needs the next count soon, even if no figure changes. */
   readonly isWatching: boolean
-  /** Called at least for each pin that lacks a copy. */
+  /** Called at least for each pin of which a holder has said that it lacks its copy. */
   onCounted(count: CopyCount): void
   /** Called after each complete count. */
   onCountEnd(): void
 }
 
 const intervalMs = 1_000
-/** A scan takes at most this share of one processor. */
-const scanDutyCycle = 0.25
-/** Pins that a scan reads between two pauses, which takes some milliseconds. */
-const sliceMax = 200
+/** Once a count has taken this long, it pauses for as long as it works. */
+const unpausedMs = 10_000
 /** After a count, this peer rests this many times as long as the count took, unless the members change. */
 const restFactor = 2
 /** The factor grows with each count that finds nothing new. The rest has a limit, because two changes can cancel out in a report. */
 const idleRest = { growth: 8, factorMax: 128 }
+/** While no copy is at stake, the factor also grows by one for each `stepMs` that a count takes, or dead pins would keep the leader busy. */
+const costlyRest = { stepMs: 20, msMax: 600_000 }
 
 interface Count {
   /** The members at the start. The count is invalid as soon as one of them comes or goes. `null` once it is. */
@@ -76,6 +86,8 @@ interface Count {
   readonly tally: ShortageTally
   /** No report tells when a member that has missed a call answers again. */
   haveAllAnswered: boolean
+  /** No member had a backlog. */
+  haveAllListed: boolean
   isAnyRepinnable: boolean
 }
 
@@ -108,7 +120,8 @@ export class ShortageCounter {
     const count = this.#validCount()
     if (count === null) return null
     const ageMs = Math.round(this.#parts.clock.monotonicMs() - count.atMs)
-    return { pins: count.pins, ...count.tally.figures, ageMs }
+    const { figures } = count.tally
+    return { pins: count.pins, ...figures, short: Math.min(figures.short, count.pins), ageMs }
   }
 
   /** For the report. It outlasts a change of the members until the next count has ended, so that its problem does not come and go. */
@@ -147,8 +160,8 @@ export class ShortageCounter {
   }
 
   async #countIfDue(rest: Rest, stop: AbortSignal): Promise<void> {
-    const { clock, ofLeader, observer } = this.#parts
-    if (ofLeader() !== undefined) {
+    const { pinset, clock, ofLeader, observer } = this.#parts
+    if (ofLeader() !== undefined || !pinset.groups.isReady) {
       this.#last = null
       return
     }
@@ -156,7 +169,7 @@ export class ShortageCounter {
     const previous = this.#validCount()
     const inputsKey = this.#inputsKey()
     if (inputsKey !== rest.inputsKey || observer.isWatching) rest.idleFactor = restFactor
-    if (previous !== null && startMs < rest.endMs + rest.idleFactor * rest.tookMs) return
+    if (previous !== null && startMs < rest.endMs + Math.max(rest.idleFactor * rest.tookMs, this.#costlyRestMs(previous, rest))) return
 
     const reported = () => [this.withoutCopy, this.isAnyRepinnable]
     const before = reported()
@@ -172,10 +185,17 @@ export class ShortageCounter {
     rest.tookMs = rest.endMs - startMs
   }
 
+  #costlyRestMs({ lossesKey, haveAllAnswered, haveAllListed }: Count, { tookMs }: Rest): number {
+    const { members, observer } = this.#parts
+    const isAnyAtStake = lossesKey !== this.#parts.lossesKey() || observer.isWatching || members().some(({ isSilent }) => isSilent)
+    if (isAnyAtStake || !haveAllAnswered || !haveAllListed) return 0
+    return Math.min(costlyRest.msMax, tookMs * (tookMs / costlyRest.stepMs))
+  }
+
   /** A fingerprint of what a count and its checkpoint depend on, besides the members. */
   #inputsKey(): string {
-    const { pinset, reportsKey, lossesKey, arrivals, leader, isAnyUnplaced } = this.#parts
-    return [pinset.index, reportsKey(), lossesKey(), arrivals.sequence, arrivals.isDue, leader(), isAnyUnplaced()].join()
+    const { pinset, reportsKey, lossesKey, arrivals, leader } = this.#parts
+    return [pinset.index, reportsKey(), lossesKey(), arrivals.sequence, arrivals.isDue, leader()].join()
   }
 
   #validCount(): Count | null {
@@ -183,70 +203,132 @@ export class ShortageCounter {
   }
 
   async #listHere(kind: ShortageFilter, after: Cid | null, options: Abortable): Promise<CidPage> {
-    const { pinset, listUnplaced } = this.#parts
+    const { listUnplaced } = this.#parts
     if (kind === 'stuck' || kind === 'unplaced') {
       const page = listUnplaced(kind, after)
       if (page !== undefined) return page
       throw new ClusterError({ code: 'not_ready' }, 'only the leader lists these pins, from version 0.3.0 on: try again, or upgrade it')
     }
-    const members = this.#parts.members()
-    let snapshot: Snapshot | undefined
-    const select: Scan['select'] = async pins => {
-      snapshot ??= await this.#snapshot(members, options)
-      const counts = await countCopies(this.#parts, { members, peers: await snapshot.about(pins) }, pins, options)
-      return counts.filter(count => (kind === 'short' ? kindOf(count) !== null : kindOf(count) === kind)).map(({ pin }) => pin)
-    }
     const count = this.#validCount()
+    const scan = this.#scanFor(kind, options)
     // Health reports a loss before the next count, and advises a restore of exactly this list.
-    const isOutdated = count === null || (kind === 'unreachable' && count.lossesKey !== this.#parts.lossesKey())
-    return isOutdated ? scanPage(after, { pinset, select }) : count.tally.byKind[kind].page(after, { pinset, select })
+    if (count === null || (kind === 'unreachable' && count.lossesKey !== this.#parts.lossesKey())) return scanPage(after, scan)
+    const { byKind, shortByGroup, figures } = count.tally
+    return kind === 'short' && shortByGroup > 0
+      ? { ...(await scanPage(after, scan)), total: figures.short }
+      : byKind[kind].page(after, scan)
+  }
+
+  /** Finds the pins of one kind as they are now. The members are asked only once it is used. */
+  #scanFor(kind: ShortageKind, options: Abortable): Scan {
+    const { pinset } = this.#parts
+    const members = this.#parts.members()
+    let asked: Promise<Snapshot> | undefined
+    const snapshot = () => (asked ??= this.#snapshot(members, options))
+    return {
+      async *candidates(after) {
+        const { peers } = await snapshot()
+        const copiesOf = groupCounter({ members, peers })
+        const where = (allocation: Allocation): boolean => {
+          const { intact, wanted } = copiesOf(allocation)
+          return intact < wanted && (kind === 'short' || intact === 0)
+        }
+        yield* doubtfulPins(pinset, peers, { where, after })
+      },
+      select: async pins => {
+        const counts = await countCopies(this.#parts, { members, peers: await (await snapshot()).about(pins) }, pins, options)
+        return counts.filter(count => (kind === 'short' ? kindOf(count) !== null : kindOf(count) === kind)).map(({ pin }) => pin)
+      }
+    }
   }
 
   /** @returns `null` if the members have changed meanwhile */
   async #count(options: Abortable): Promise<Count | null> {
-    const { rpc, pinset, arrivals, leader, isAnyUnplaced, clock } = this.#parts
+    const { rpc, pinset, arrivals, leader, clock } = this.#parts
     const members = this.#parts.members()
     const tally = new ShortageTally(this.#keptMax)
     const keys = { membersKey: membersKeyOf(members), lossesKey: this.#parts.lossesKey() }
-    const count = { ...keys, atMs: clock.monotonicMs(), pins: pinset.count, tally, haveAllAnswered: true, isAnyRepinnable: false }
+    const count = {
+      ...keys,
+      atMs: clock.monotonicMs(),
+      pins: pinset.count,
+      tally,
+      haveAllAnswered: true,
+      haveAllListed: true,
+      isAnyRepinnable: false
+    }
     const makesCheckpoint = leader() === rpc.self && arrivals.isDue
     const checkpoint = { sequence: arrivals.sequence + 1, index: pinset.index, startedAt: clock.wallMs() }
-    const needsScan = members.some(({ isSilent }) => isSilent) || isAnyUnplaced()
-    if (!needsScan && !makesCheckpoint && !members.some(({ isBusy }) => isBusy)) return count
+    // The sizes are taken before the exceptions. A pin that moves in between is then counted twice, and not as complete.
+    const groups = Array.from(pinset.groups.all, group => [group, group.count] as const)
+    if (!makesCheckpoint && areAllComplete(members, groups)) return count
+
     const snapshot = await this.#snapshot(members, options)
-    const areAllListed = !needsScan && snapshot.peers.every(({ isComplete, error }) => isComplete && error === '')
-    const pins = areAllListed ? pinsOf(pinset, sortedAfter(exceptionalCids(snapshot.peers), null)) : this.#scan(options)
-    for await (const batch of batches(pins, queryPinsMax)) {
+    count.haveAllAnswered = snapshot.peers.every(({ error }) => error === '')
+    count.haveAllListed = snapshot.peers.every(({ isComplete }) => isComplete)
+    const copiesOf = groupCounter({ members, peers: snapshot.peers })
+    for (const [group, pins] of groups) {
+      const copies = copiesOf(group)
+      if (!isShortOnly(copies)) continue
+      tally.shortByGroup += pins
+      count.isAnyRepinnable ||= isRepinnable(group, copies.intact, members)
+    }
+    const where = (allocation: Allocation): boolean => hasNoCopy(copiesOf(allocation))
+    let askedMs = clock.monotonicMs()
+    for await (const batch of this.#paced(doubtfulPins(pinset, snapshot.peers, { where }), options)) {
       if (membersKeyOf(this.#parts.members()) !== count.membersKey) return null
+      if (!count.haveAllListed && batch.length === queryPinsMax && clock.monotonicMs() - askedMs > unpausedMs) {
+        // A backlog is often gone long before all pins of its member are read. A new count is then much quicker.
+        if ((await this.#snapshot(members, options)).peers.every(({ isComplete }) => isComplete)) return this.#count(options)
+        askedMs = clock.monotonicMs()
+      }
       const peers = await snapshot.about(batch)
       count.haveAllAnswered &&= peers.every(({ error }) => error === '')
       for (const copies of await countCopies(this.#parts, { members, peers }, batch, options)) {
-        tally.add(copies)
-        count.isAnyRepinnable ||= isRepinnable(copies, members)
+        tally.add(copies, { isInShortGroup: isShortOnly(copiesOf(copies.pin)) })
+        count.isAnyRepinnable ||= isRepinnable(copies.pin, copies.intact, members)
         this.#parts.observer.onCounted(copies)
       }
     }
     // A member has no exception for a pin that it has not applied.
-    if (areAllListed) checkpoint.index = Math.min(checkpoint.index, ...snapshot.peers.map(({ applied }) => applied))
+    checkpoint.index = Math.min(checkpoint.index, ...snapshot.peers.map(({ applied }) => applied))
     const pending = tally.pending.finish()
     if (makesCheckpoint && pending) await arrivals.commit({ ...checkpoint, pending }, options)
     return count
   }
 
-  #snapshot(members: readonly CopyHolder[], options: Abortable): Promise<Snapshot> {
-    const ids = members.flatMap(({ id, isSilent }) => (isSilent ? [] : [id]))
-    return this.#parts.view.snapshot(ids, { detail: 'lack' }, options)
-  }
-
-  async *#scan({ signal }: Abortable): AsyncIterable<Pin> {
-    const { pinset, clock } = this.#parts
-    let read = 0
-    let startMs = clock.monotonicMs()
-    for await (const pin of pinset.list()) {
-      yield pin
-      if (++read % sliceMax !== 0) continue
-      await clock.sleep((clock.monotonicMs() - startMs) * (1 / scanDutyCycle - 1), { signal })
-      startMs = clock.monotonicMs()
+  async *#paced(pins: AsyncIterable<Pin>, options: Abortable): AsyncIterable<readonly Pin[]> {
+    const { clock } = this.#parts
+    const startMs = clock.monotonicMs()
+    let batchStartMs = startMs
+    for await (const batch of batches(pins, queryPinsMax)) {
+      yield batch
+      if (batchStartMs - startMs > unpausedMs) await clock.sleep(clock.monotonicMs() - batchStartMs, options)
+      batchStartMs = clock.monotonicMs()
     }
   }
+
+  #snapshot(members: readonly CopyHolder[], options: Abortable): Promise<Snapshot> {
+    const ids = members.flatMap(({ id, isSilent }) => (isSilent ? [] : [id]))
+    // While a member is silent, a copy on one that lags must not count: it may be the only other one.
+    const applied = ids.length < members.length ? this.#parts.pinset.index : 0
+    return this.#parts.view.snapshot(ids, { detail: 'lack' }, { ...options, applied })
+  }
+}
+
+type GroupCopies = Pick<CopyCount, 'intact' | 'wanted'>
+
+function isShortOnly({ intact, wanted }: GroupCopies): boolean {
+  return intact > 0 && intact < wanted
+}
+
+function hasNoCopy({ intact, wanted }: GroupCopies): boolean {
+  return intact === 0 && wanted > 0
+}
+
+/** Whether the reports alone show that every pin has its copies, so that no member has to be asked. */
+function areAllComplete(members: readonly CopyHolder[], groups: readonly (readonly [Allocation, number])[]): boolean {
+  if (members.some(({ isSilent, isBusy }) => isSilent || isBusy)) return false
+  const copiesOf = groupCounter({ members, peers: members.map(({ id }) => ({ peer: id, error: '' })) })
+  return groups.map(([group]) => copiesOf(group)).every(({ intact, wanted }) => intact >= wanted)
 }

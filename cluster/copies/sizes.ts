@@ -6,6 +6,7 @@
  */
 import { ClusterError, isFault } from '../../src/errors.ts'
 import { type Abortable, AbortScope, deadline, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { inParallel } from '../../src/runtime/pool.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
@@ -90,6 +91,22 @@ export class Sizes {
     await this.#enqueue(missing, { isExact, waitMs: measureWaitMs })
     const isRunning = pins.map(pin => this.#jobs.has(nameOf(pin)))
     return (await read()).map((size, at) => size ?? (isRunning[at] ? 'measuring' : null))
+  }
+
+  /** Like {@link measured}, but only the root block of a pin is read, if that states a size. */
+  async stated(pins: readonly KuboPin[], { signal }: Abortable): Promise<readonly Measurement[]> {
+    const sizes: Measurement[] = [...(await this.#known(pins))]
+    const unstated: number[] = []
+    const lookUp = async ([at, { cid, mode }]: readonly [number, KuboPin]): Promise<void> => {
+      if (sizes[at] !== null || !(await this.#parts.isRecorded(cid))) return
+      const bytes = mode === 'direct' ? null : await this.#statedHere(cid, { signal })
+      if (bytes === null) unstated.push(at)
+      else sizes[at] = Math.min(bytes, Number.MAX_SAFE_INTEGER)
+    }
+    await inParallel([...pins.entries()], lookUp, { concurrency: this.#quick.callsMax, afterError: 'await' })
+    const measured = await this.measured(unstated.flatMap(at => pins[at] ?? []))
+    for (const [number, at] of unstated.entries()) sizes[at] = measured[number] ?? null
+    return sizes
   }
 
   /**

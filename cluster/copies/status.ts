@@ -6,17 +6,18 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, PeerStatus, Pin, PinStatus, Status } from '../../src/types.ts'
 import { holds, isUnderReplicated } from '../placement/allocator.ts'
+import type { Allocation } from '../state/group-rows.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { pinsOf } from './cid-pages.ts'
 import { type Copy, operationStatuses, plainCopy } from './copy.ts'
+import { doubtfulPins } from './doubtful-pins.ts'
 import { queryPinsMax } from './endpoints.ts'
 import { faultOf, isAwaited, type KnownPeer, kubosOf, tooFewHolders } from './enough-copies.ts'
-import { FormerHolders } from './former-holders.ts'
-import { type CopiesView, exceptionalCids } from './view.ts'
+import { type CopiesView, exceptionalCids, type PeerCopies, type Snapshot } from './view.ts'
 
 export interface StatusParts {
   readonly self: PeerId
-  readonly pinset: Pick<Pinset, 'get' | 'list' | 'onChange' | 'onReplaced' | 'trashCounts'> & {
+  readonly pinset: Pick<Pinset, 'get' | 'list' | 'trashCounts'> & {
     readonly trash: Pick<Pinset['trash'], 'held'>
   }
   readonly view: Pick<CopiesView, 'copy' | 'snapshot'>
@@ -43,11 +44,9 @@ const noPin: Pick<Pin, 'name' | 'allocations' | 'origins' | 'metadata'> = { name
 
 export class PinStatuses {
   readonly #parts: StatusParts
-  readonly #formerHolders: FormerHolders
 
   constructor(parts: StatusParts) {
     this.#parts = parts
-    this.#formerHolders = new FormerHolders(parts.pinset)
   }
 
   /** Each holder asks its Kubo. */
@@ -77,8 +76,11 @@ export class PinStatuses {
       return
     }
     const scope = this.#scope(local, isRecorded ? undefined : filter)
-    if (scope.filter?.isDisjointFrom(settled) && (yield* this.#exceptions(scope.filter, scope, { signal }))) return
-    const snapshot = await view.snapshot(idsOf(scope), {}, { signal })
+    const isFew = scope.filter?.isDisjointFrom(settled) ?? false
+    // A peer whose Kubo is down must list all its exceptions, because its other copies are `cluster_error`.
+    const statuses = isFew && scope.filter?.has('cluster_error') === false ? [...scope.filter] : undefined
+    const snapshot = await view.snapshot(idsOf(scope), statuses ? { statuses } : {}, { signal })
+    if (isFew) return yield* this.#exceptions(snapshot, scope)
     const pins = isRecorded ? pinsOf(pinset, cids ?? exceptionalCids(snapshot.peers)) : pinset.list()
     const remote = plainCopy('remote', clock.wallMs())
     for await (const batch of batches(pins, queryPinsMax)) {
@@ -91,28 +93,31 @@ export class PinStatuses {
     }
   }
 
-  /**
-   * Lists the matching exceptions without reading the pinset. If they do not cover all matches, lists only those of CIDs that are not in
-   * the pinset, such as failed unpins.
-   *
-   * @returns whether all matches were listed
-   */
-  async *#exceptions(filter: ReadonlySet<Status>, scope: Scope, { signal }: Abortable): AsyncGenerator<PinStatus, boolean> {
-    const { pinset, view } = this.#parts
-    const { peers } = await view.snapshot(idsOf(scope), { statuses: [...filter] }, { signal })
-    const wantsUnknown = filter.has('cluster_error')
+  /** Lists the statuses that only exceptions have, and those of copies that are unknown. It reads no other pins. */
+  async *#exceptions(snapshot: Snapshot, scope: Scope): AsyncIterable<PinStatus> {
+    const { pinset } = this.#parts
     // If a peer or its Kubo does not answer, every copy on it is a `cluster_error`.
-    const isAll = peers.every(({ isKnown, isComplete, error }) => (isComplete || !isKnown) && !(wantsUnknown && error !== ''))
-    const cids = exceptionalCids(peers)
-    for (const cid of cids) {
-      const pin = await pinset.get(cid)
-      const copies = peers.map(({ exceptions }) => exceptions.get(cid)?.status)
-      if (isAll || pin === undefined) yield this.#status(cid, pin, scope, copies)
+    const wantsUnknown = scope.filter?.has('cluster_error') === true
+    const unknown = snapshot.peers.filter(({ error }) => error !== '')
+    const where = (allocation: Allocation): boolean =>
+      wantsUnknown &&
+      (unknown.some(({ peer }) => holds(peer, allocation)) ||
+        (scope.members === scope.all && allocation.allocations.some(id => !scope.kubos.has(id))))
+    const unpinned = new Set(exceptionalCids(snapshot.peers))
+    for await (const batch of batches(doubtfulPins(pinset, snapshot.peers, { where }), queryPinsMax)) {
+      const peers = await snapshot.about(batch)
+      for (const pin of batch) {
+        unpinned.delete(pin.cid)
+        const copies = peers.map((copies, at) => (holds(copies.peer, pin) ? copies.statusOf(pin) : removalOf(pin.cid, snapshot.peers[at])))
+        const status = this.#status(pin.cid, pin, scope, copies)
+        if (status.peers.size > 0) yield status
+      }
     }
-    if (isAll && wantsUnknown && scope.members === scope.all)
-      for await (const pin of this.#formerHolders.pins(scope.kubos, { signal }))
-        if (!cids.has(pin.cid)) yield this.#status(pin.cid, pin, scope, [])
-    return isAll
+    for (const cid of unpinned) {
+      const copies = snapshot.peers.map(copies => removalOf(cid, copies))
+      const status = this.#status(cid, undefined, scope, copies)
+      if (status.peers.size > 0) yield status
+    }
   }
 
   #scope(local: boolean, filter?: readonly Status[]): Scope {
@@ -142,6 +147,12 @@ export class PinStatuses {
     }
     return { cid, name, allocations, origins, metadata, created: pin?.timestamp ?? clock.wallMs(), peers }
   }
+}
+
+/** The status of a copy that its peer should not hold. A failed fetch stays in the records for a while after its pin has gone. */
+function removalOf(cid: Cid, copies: PeerCopies | undefined): Copy | undefined {
+  const copy = copies?.exceptions.get(cid)?.status
+  return copy?.status === 'pin_error' ? undefined : copy
 }
 
 function availabilityOf(member: KnownPeer, copy: Copy): Pick<PeerStatus, 'isUnavailable' | 'fault'> | undefined {

@@ -66,11 +66,21 @@ export class CopyVerifier {
     return findings?.length === pins.length ? findings : undefined
   }
 
-  /** Those of `peers` whose Kubo may have the pin. Asks only the first {@link amongMax}, because this runs for every pin that moves. */
-  async among(peers: readonly PeerId[], pin: KuboPin, options: Abortable = {}): Promise<readonly PeerId[]> {
-    const asked = peers.slice(0, amongMax)
-    const answers = await Promise.all(asked.map(peer => this.find(peer, [pin], options)))
-    return asked.filter((_, at) => answers[at]?.[0] === 'yes' || answers[at]?.[0] === 'unsure')
+  /**
+   * For each pin, those of its `peers` whose Kubo may have it. Only the first {@link amongMax} are asked, because this runs for pins that move.
+   * @param asked at most `findMax`
+   */
+  async among(asked: ReadonlyMap<KuboPin, readonly PeerId[]>, options: Abortable = {}): Promise<ReadonlyMap<Cid, readonly PeerId[]>> {
+    const questions = [...asked].flatMap(([pin, peers]) => peers.slice(0, amongMax).map(peer => ({ pin, peer, mayHave: false })))
+    const answered = [...Map.groupBy(questions, ({ peer }) => peer)].map(async ([peer, own]) => {
+      const pins = own.map(({ pin }) => pin)
+      const findings = await this.find(peer, pins, options)
+      for (const [at, question] of own.entries()) question.mayHave = findings !== undefined && findings[at] !== 'no'
+    })
+    await Promise.all(answered)
+    const found = new Map<Cid, readonly PeerId[]>()
+    for (const { pin, peer, mayHave } of questions) if (mayHave) found.set(pin.cid, [...(found.get(pin.cid) ?? []), peer])
+    return found
   }
 
   async #findAll(pins: readonly KuboPin[], readMs: number, signal: AbortSignal): Promise<readonly Finding[]> {

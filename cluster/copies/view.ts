@@ -23,6 +23,7 @@ import {
   listRecorded
 } from './endpoints.ts'
 import type { KnownPeer } from './enough-copies.ts'
+import { type ExceptionDetail, unpacked } from './packed-exceptions.ts'
 
 /** The exceptions of several peers, for one list or count. */
 export interface Snapshot {
@@ -42,6 +43,10 @@ export interface PollOptions extends Abortable {
 /** A snapshot does not ask a peer again until its failure is this old, or each page of a list would wait for the time limit. */
 const retryMs = 60_000
 const quickMs = 1_000
+/** How long a snapshot waits for a peer to apply a change. */
+const catchUp = { attempts: 5, pauseMs: 200 } as const
+/** Exceptions in a snapshot. Those of one peer must fit into a message, and all take about 100 bytes of memory each. */
+export const listedMax = { ofPeer: 100_000, ofAll: 600_000 } as const
 
 export class CopiesView {
   readonly #rpc: Caller
@@ -93,8 +98,14 @@ export class CopiesView {
     }
   }
 
-  async snapshot(ids: readonly PeerId[], query: Omit<ExceptionsQuery, 'pins'>, options: Abortable = {}): Promise<Snapshot> {
-    const peers = await Promise.all(ids.map(peer => this.read(peer, query, options)))
+  /** @param options.applied a peer has no exceptions for changes that it has not applied, so its list is complete only from this index on */
+  async snapshot(
+    ids: readonly PeerId[],
+    query: Omit<ExceptionsQuery, 'pins'>,
+    options: Abortable & { readonly applied?: number } = {}
+  ): Promise<Snapshot> {
+    const limit = Math.min(listedMax.ofPeer, Math.floor(listedMax.ofAll / ids.length))
+    const peers = await Promise.all(ids.map(peer => this.#readFrom(peer, { limit, ...query }, options)))
     const failures = new Map(peers.flatMap(copies => (copies.isKnown ? [] : [[copies.peer, copies]])))
     const about = async (copies: PeerCopies, pins: readonly Pin[]) => {
       // A pin that has changed since the snapshot, as each does in a repair, would seem to have lost the copies that it has.
@@ -111,6 +122,20 @@ export class CopiesView {
     return { peers, about: pins => Promise.all(peers.map(copies => about(copies, pins))) }
   }
 
+  async #readFrom(
+    peer: PeerId,
+    query: ExceptionsQuery,
+    { applied = 0, signal }: Abortable & { readonly applied?: number }
+  ): Promise<PeerCopies> {
+    for (let attempt = 1; ; attempt++) {
+      const copies = await this.read(peer, query, { signal })
+      if (copies.applied >= applied) return copies
+      const incomplete = { applied: copies.applied, kuboError: copies.error, isComplete: false, entries: [] }
+      if (attempt === catchUp.attempts) return new PeerCopies(peer, incomplete, this.#clock)
+      await this.#clock.sleep(catchUp.pauseMs, { signal })
+    }
+  }
+
   /** The copies that have changed on `peer`; see {@link copyChanges}. @throws if the peer does not answer */
   changes(peer: PeerId, request: { readonly after: number; readonly isWaiting: boolean }, options: Abortable): Promise<Changes> {
     return copyChanges.call(this.#rpc, peer, request, options)
@@ -120,7 +145,7 @@ export class CopiesView {
 /** One peer's answer to a query. Its methods take pins that the peer should hold, and that the query covers. */
 export class PeerCopies {
   readonly peer: PeerId
-  readonly exceptions: ReadonlyMap<Cid, Exception>
+  readonly exceptions: ReadonlyMap<Cid, ExceptionDetail>
   /** Whether the peer has answered. */
   readonly isKnown: boolean
   /** Whether {@link exceptions} leaves none out. */
@@ -136,7 +161,9 @@ export class PeerCopies {
   constructor(peer: PeerId, answer: Exceptions | string, clock: Clock) {
     const known = typeof answer === 'string' ? undefined : answer
     this.peer = peer
-    this.exceptions = new Map(known?.entries.map(entry => [entry.cid, entry]))
+    const exceptions = new Map<Cid, ExceptionDetail>(unpacked(known?.packed ?? []))
+    for (const entry of known?.entries ?? []) exceptions.set(entry.cid, entry)
+    this.exceptions = exceptions
     this.isKnown = known !== undefined
     this.isComplete = known?.isComplete ?? false
     this.error = typeof answer === 'string' ? answer : answer.kuboError
@@ -178,5 +205,7 @@ export class PeerCopies {
 
 /** The CIDs that are an exception on any of the peers. */
 export function exceptionalCids(peers: readonly PeerCopies[]): ReadonlySet<Cid> {
-  return new Set(peers.flatMap(({ exceptions }) => [...exceptions.keys()]))
+  const cids = new Set<Cid>()
+  for (const { exceptions } of peers) for (const cid of exceptions.keys()) cids.add(cid)
+  return cids
 }

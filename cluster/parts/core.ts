@@ -47,7 +47,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
   const kubo = opened.use(new Kubo(settings.kubo, { admit: (blocks, options) => later.parts.admission.gate.admit(blocks, options) }))
   const state = await Spaces.open(store)
   const storeCheck = opened.use(new StoreCheck({ store, state, folder: settings.dataFolder, clock, log, onDamage: onFatal }))
-  const pinset = new Pinset({ state, tables, onDamage: damage => storeCheck.noteError(damage) })
+  const pinset = new Pinset({ state, store, tables, log, onDamage: damage => storeCheck.noteError(damage) })
   await storeCheck.load(pinset)
 
   const file = opened.use(new EventFile({ folder: settings.dataFolder, log }))
@@ -65,11 +65,11 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
   const { neighbours, swarmGuard } = kubos
   const admission = buildAdmission(lower, swarmGuard)
   const peers = buildPeers(lower, { neighbours, swarmGuard, onLeft })
-  const { pins, owners, changes, transfer } = buildPins(lower, peers)
+  const { pins, relocator, owners, changes, transfer } = buildPins(lower, peers)
   const copies = buildCopies(lower, peers, pins)
   const content = buildContent(lower, peers, admission)
   const pipelines = buildPipelines(lower, { peers, pins, content, admission })
-  const upkeep = buildUpkeep(lower, { peers, pins, copies })
+  const upkeep = buildUpkeep(lower, { peers, pins, relocator, copies })
   const health = buildHealth(lower, { entrance, neighbours, swarmGuard, peers, copies, upkeep, strayError, notify })
   const hasSwarmKey = () => swarmGuard.kind === 'private'
   const networkCheck = new NetworkCheck({ rpc: network, kubo, members: () => peers.roster.peers, hasSwarmKey })
@@ -83,6 +83,8 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
     consensus: agreed.consensus,
     invitations: peers.invitations,
     pins,
+    relocator,
+    view: copies.view,
     roster: peers.roster,
     reporter: health.reporter,
     arrivals: health.arrivals,

@@ -64,7 +64,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
     wasWithout: (peer: PeerId, cid: Cid) => missing.wasWithout(peer, cid),
     areAllPlaced() {
       const { leader } = status()
-      if (leader === self) return upkeep.repinner.short.count === 0
+      if (leader === self) return pinset.groups.isReady && upkeep.repinner.short.count === 0
       const report = leader === null ? undefined : monitor.of(leader)?.report
       return report !== undefined && report.short === undefined
     }
@@ -78,8 +78,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
     reportsKey: () => roster.peers.map(({ id }) => countsKeyOf(copiesReportOf(id))).join(),
     lossesKey: () => roster.peers.map(({ id }) => lossesKeyOf(copiesReportOf(id))).join(),
     onChange: scheduleReport,
-    observer: upkeep.repinner.failing,
-    isAnyUnplaced: () => upkeep.repinner.short.count > 0,
+    observer: upkeep.repinner,
     listUnplaced: (kind, after) => (isLeader() ? upkeep.repinner.list(kind, after) : undefined),
     ofLeader() {
       const { leader } = status()

@@ -7,6 +7,7 @@ import type { Admission } from '../admission/admission.ts'
 import type { Fragments } from '../admission/fragments.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { Arrivals } from '../copies/arrivals.ts'
+import type { CopiesView } from '../copies/view.ts'
 import type { FeatureHealth } from '../health/feature-health.ts'
 import type { SectionSource } from '../health/report-section.ts'
 import type { ReportSender } from '../health/report-sender.ts'
@@ -24,11 +25,14 @@ export interface LaterParts {
   /** The client of Kubo asks the gate, which needs that client and the tracker to know the free space. */
   readonly admission: { readonly gate: Admission; readonly fragments: Pick<Fragments, 'onSpaceNeeded'> }
   /** The network and the tracker are built before consensus. */
-  readonly consensus: Pick<Consensus, 'members' | 'removedAt' | 'readBarrier'>
+  readonly consensus: Pick<Consensus, 'members' | 'removedAt' | 'readBarrier' | 'fenceAbandoned'>
   /** Consensus asks `Invitations` whether a peer may join, and `Invitations` proposes its changes to consensus. */
   readonly invitations: Pick<Invitations, 'admit' | 'objection'>
-  /** The tracker reallocates a pin if its Kubo is full, and a removal reallocates all pins of a peer. `Pins` needs both. */
-  readonly pins: Pick<Pins, 'giveAway' | 'relocate'>
+  /** The tracker reallocates a pin if its Kubo is full, and `Pins` needs the tracker. */
+  readonly pins: Pick<Pins, 'giveAway'>
+  /** A removal reads the copies and reallocates pins. Both need the roster, which needs the removals. */
+  readonly relocator: PeerRemovalParts['relocator']
+  readonly view: Pick<CopiesView, 'snapshot'>
   /** Events contain the names of the members, and the roster's own dependencies emit events. */
   readonly roster: Pick<Roster, 'peers' | 'candidates'>
   /** Many parts schedule a report, and the report has a section of each. */

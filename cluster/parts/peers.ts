@@ -85,14 +85,15 @@ export function buildPeers(
   const removal = new PeerRemoval({
     self,
     consensus,
-    pins: { relocate: (cids, options) => later.parts.pins.relocate(cids, options) },
+    relocator: { relocate: (cids, options) => later.parts.relocator.relocate(cids, options) },
+    storeCheck: lower.storeCheck,
     pinset,
     lastCopies: (peer, options) => {
       const gone = roster.leaving
       // An unreachable peer is not fetching anything.
       const others = () => members().filter(id => id !== peer && !gone.has(id) && (options.copies !== 'minimum' || roster.isAlive(id)))
-      const { arrivals } = later.parts
-      return lastCopiesOf(peer, { pinset, verifier, others, arrivals, mayHave: (gone, pin) => missing.mayHave(gone, pin) }, options)
+      const { arrivals, view } = later.parts
+      return lastCopiesOf(peer, { pinset, view, verifier, others, arrivals, mayHave: (gone, pin) => missing.mayHave(gone, pin) }, options)
     },
     giveUpCopiesOf: (peer, options) => later.parts.giveUpCopiesOf(peer, options),
     isConnected,

@@ -7,6 +7,7 @@ import { BulkChanges } from '../pins/bulk-changes.ts'
 import { ExportImport } from '../pins/export-import.ts'
 import { Owners } from '../pins/owners.ts'
 import { Pins } from '../pins/pins.ts'
+import { Relocator } from '../pins/relocator.ts'
 import { expiryWorker } from '../upkeep/expiry.ts'
 import { Repinner } from '../upkeep/repinning.ts'
 import type { CopiesParts } from './copies.ts'
@@ -31,20 +32,25 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, feature
     noteArrival: (pin: Pin) => later.parts.arrivals.noteUpload(pin),
     receiversOf: (cid: Cid) => later.parts.pipelines.source.receiversOf(cid)
   }
-  const pins = new Pins({ ...shared, self, uploads, resolve, isUnder: owners.isUnder, tracker, verifier }, settings.pins)
+  const pins = new Pins({ ...shared, self, uploads, resolve, isUnder: owners.isUnder, tracker }, settings.pins)
   const rowsMax = settings.etcd === null ? Number.POSITIVE_INFINITY : etcdRowsMax
   const defaults = liveFactors(settings)
+  const canBatch = () => capabilities.has('changes')
   return {
     pins,
+    relocator: new Relocator({ ...shared, pins, verifier, canBatch, rowsMax }),
     owners,
     changes: new BulkChanges({ ...shared, pins, capabilities, isLeader, rowsMax }),
-    transfer: new ExportImport({ ...shared, canBatch: () => capabilities.has('changes') }, defaults)
+    transfer: new ExportImport({ ...shared, canBatch }, defaults)
   }
 }
 
 export type UpkeepParts = ReturnType<typeof buildUpkeep>
 
-export function buildUpkeep(lower: LowerLayers, { peers, pins, copies }: { peers: PeersParts; pins: Pins; copies: CopiesParts }) {
+export function buildUpkeep(
+  lower: LowerLayers,
+  { peers, pins, relocator, copies }: { peers: PeersParts; pins: Pins; relocator: Relocator; copies: CopiesParts }
+) {
   const { clock, log, settings, pinset, agreed, emit, features } = lower
   const { candidates, roster, absences } = peers
   const shared = { pinset, pins, candidates, isLeader: agreed.isLeader, emit, clock, log }
@@ -53,6 +59,7 @@ export function buildUpkeep(lower: LowerLayers, { peers, pins, copies }: { peers
     repinner: new Repinner(
       {
         ...shared,
+        relocator,
         view: copies.view,
         measure: copies.measure,
         rpc: lower.network,

@@ -9,22 +9,26 @@
 
 import type { Signed } from '../../src/api/call-options.ts'
 import { refused } from '../../src/errors.ts'
+import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { LastCopies, LastCopiesOptions } from '../copies/last-copies.ts'
 import type { EmitEvent } from '../health/events.ts'
 import { nameOf, namesOf } from '../health/name-lists.ts'
-import { PinSearch, type PinSearchParts } from '../pins/pin-search.ts'
-import type { Pins } from '../pins/pins.ts'
+import type { Relocator } from '../pins/relocator.ts'
+import type { Allocation } from '../state/group-rows.ts'
+import type { PinGroups } from '../state/pin-groups.ts'
+import type { StoreCheck } from '../state/store-check.ts'
 
 export interface PeerRemovalParts {
   readonly self: PeerId
   readonly consensus: Pick<Consensus, 'status' | 'removeMember' | 'readBarrier' | 'objectionToRemoval'>
-  readonly pins: Pick<Pins, 'relocate'>
-  readonly pinset: PinSearchParts['pinset']
+  readonly relocator: Pick<Relocator, 'relocate'>
+  readonly pinset: { readonly groups: Pick<PinGroups, 'select' | 'count' | 'ready' | 'verify'> }
+  readonly storeCheck: Pick<StoreCheck, 'passed'>
   /** The pins that would be lost with a peer. */
   readonly lastCopies: (peer: PeerId, options: LastCopiesOptions) => Promise<LastCopies>
   /** The pins that no other member has, for a forced removal. */
@@ -46,7 +50,8 @@ export interface PeerRemovalParts {
 
 /** If the other peers complete no pin in this time, they may need hours. The call then fails with the reason, and can be repeated. */
 const stalledMs = 15_000
-/** Time between two checks, which ask the Kubos for every pin. */
+const vacatedAtOnce = 200
+/** Time between two checks, which ask the Kubos for every pin that is not copied yet. */
 const pollMs = 1_000
 /** For this long, other Kubos verify a copy by reading it before it counts. Reading all copies could take days. */
 const readingMs = 3_000
@@ -105,6 +110,8 @@ export class PeerRemoval {
     const objection = consensus.objectionToRemoval(peer)
     if (objection && !objection.isForceable) throw refused(objection.reason)
     if (objection && !force) throw refused(`${objection.reason}. If they are lost for good: ${byForce(peer)}`)
+    // The index says which pins depend on the peer, and the check covers it.
+    await unlessAborted(this.#parts.storeCheck.passed(), signal)
     using _marked = this.#mark(peer)
     if (!force) await this.#awaitCopies(peer, { signal })
     if (!force) await this.#requireHeldCopies(peer, { signal })
@@ -128,21 +135,23 @@ export class PeerRemoval {
     return { [Symbol.dispose]: () => change(-1) }
   }
 
-  /** Reallocates the pins of `peer`, until it holds none. The last search includes everything that was committed before it began. */
+  /** Reallocates the pins of `peer`, until it holds none, also by everything that was committed meanwhile. */
   async #vacate(peer: PeerId, { signal }: Abortable): Promise<void> {
-    const { consensus, pins, pinset } = this.#parts
-    using search = new PinSearch({ pinset, matches: ({ allocations }) => allocations.includes(peer) })
-    for (let isFresh = false; ; ) {
-      signal?.throwIfAborted()
-      const cids = await search.next()
-      if (cids === undefined) {
-        if (isFresh) return
-        await consensus.readBarrier({ signal })
-        isFresh = true
-      } else if (cids.length > 0) {
-        await pins.relocate(cids, { signal })
-        isFresh = false
+    const { consensus, relocator, pinset } = this.#parts
+    const { groups } = pinset
+    const where = ({ allocations }: Allocation): boolean => allocations.includes(peer)
+    for (;;) {
+      await consensus.readBarrier({ signal })
+      await groups.ready({ signal })
+      if (groups.count(where) === 0) return
+      let listed = 0
+      for await (const pins of batches(groups.select({ where }), vacatedAtOnce)) {
+        listed += pins.length
+        const cids = pins.map(({ cid }) => cid)
+        await relocator.relocate(cids, { signal })
       }
+      // Rows that the disk has lost since the last check would make this an endless loop.
+      if (listed === 0) await groups.verify()
     }
   }
 

@@ -19,13 +19,11 @@ import {
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../src/runtime/mutexes.ts'
-import { inParallel } from '../../src/runtime/pool.ts'
 import { isPath } from '../../src/text/codec.ts'
 import type { Author, Cid, IpfsPath, PeerId, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
-import type { CopyVerifier } from '../copies/verify.ts'
 import type { DeadlineTime } from '../health/cluster-time.ts'
-import { allocate, asPresent, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
+import { allocate, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
 import { factorsOf, requirePeers } from '../placement/replication.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange, tableOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -64,7 +62,6 @@ export interface PinsParts {
   /** All members, as placement sees them. */
   readonly candidates: () => readonly Candidate[]
   readonly tracker: Pick<Tracker, 'adopt' | 'reconcile' | 'skipProvide' | 'retain' | 'keep'>
-  readonly verifier: Pick<CopyVerifier, 'among'>
   readonly uploads: {
     /** See `kubo/decodable.ts`. */
     requireDecodable(cid: Cid, options: Abortable): Promise<void>
@@ -100,8 +97,6 @@ export interface PinsSettings {
 const attemptsMax = 8
 /** A pin with several owners gets more attempts. Each conflict means that the change of another peer was agreed. */
 const sharedAttemptsMax = 2_000
-/** Pins that are changed in parallel, so that their entries share writes of the log. */
-const relocationsMax = 16
 
 /** Expired pins that a call under a quota looks at. */
 const expiredMax = 200
@@ -321,25 +316,6 @@ export class Pins {
   }
 
   /**
-   * Gives pins new holders if they need any: for peers that are no members or are leaving, and if there are fewer holders than the minimum.
-   * Other pins stay as they are.
-   *
-   * @param options.cause `lost` also replaces holders that are lost or drained; `filling` gives pins as many holders as their maximum
-   * allows
-   * @returns how many pins were changed
-   * @throws ClusterError as {@link pin}
-   */
-  async relocate(cids: readonly Cid[], { cause = 'gone', signal }: Abortable & { readonly cause?: Cause } = {}): Promise<number> {
-    let moved = 0
-    const move = async (cid: Cid): Promise<void> => {
-      signal?.throwIfAborted()
-      if (await this.#relocate(cid, { cause, signal })) moved++
-    }
-    await inParallel(cids.toReversed(), move, { concurrency: relocationsMax, afterError: 'await' })
-    return moved
-  }
-
-  /**
    * Replaces this peer as a holder by another one that has `bytes` of free space beyond its reserve.
    *
    * @returns `false` if there is none, or if the pin is on every peer
@@ -369,23 +345,6 @@ export class Pins {
       const allocations = before && holdersOf(before)?.toSorted()
       if (before === undefined || allocations === undefined) return unchanged
       return { operation: { type: 'pin', pin: { ...before, allocations }, basedOn: before.version }, answer: () => true }
-    })
-  }
-
-  #relocate(cid: Cid, { cause, signal }: Abortable & { readonly cause: Cause }): Promise<boolean> {
-    return this.#change<boolean>(cid, { signal }, async before => {
-      // The pin was removed meanwhile.
-      if (before === undefined) return unchanged
-      const { allocations: current, replicationMin, replicationMax } = before
-      const candidates = cause === 'gone' ? this.#parts.candidates().map(asPresent) : this.#parts.candidates()
-      const placement = { cid, replicationMin, replicationMax, current, preferred: [], candidates }
-      const isFilling = cause === 'filling'
-      if (relocate(placement, { isFilling }) === current) return unchanged
-      const free = candidates.filter(candidate => !current.includes(candidate.id) && canTake(candidate)).map(({ id }) => id)
-      // Prefer peers that already have a copy: nothing has to be fetched, and it may be the only one.
-      const preferred = free.length < 2 ? [] : await this.#parts.verifier.among(free, before, { signal })
-      const pin = { ...before, allocations: relocate({ ...placement, preferred }, { isFilling }) }
-      return { operation: { type: 'pin', pin, basedOn: before.version }, answer: () => true }
     })
   }
 
@@ -544,12 +503,6 @@ export class Pins {
     return seen
   }
 }
-
-/**
- * Why pins get other holders: `gone`, a holder is not a member or is leaving; `lost`, it has been down for too long or is drained;
- * `filling`, more copies are possible, up to the maximum.
- */
-export type Cause = 'gone' | 'lost' | 'filling'
 
 interface Decision<Answer> {
   /** `null` if the pin needs no change. */

@@ -125,6 +125,15 @@ export function relocate(placement: Omit<Placement, 'isUnchanged'>, { isFilling 
   return isSame(holders, current) ? current : holders.toSorted()
 }
 
+/** Whether {@link relocate} would change the holders. That does not depend on the CID, which only decides among the new ones. */
+export function wouldMove(
+  { allocations: current, replicationMin, replicationMax }: Pick<Pin, 'allocations' | 'replicationMin' | 'replicationMax'>,
+  candidates: readonly Candidate[],
+  options?: { readonly isFilling: boolean }
+): boolean {
+  return relocate({ cid: '' as Cid, replicationMin, replicationMax, current, preferred: [], candidates }, options) !== current
+}
+
 /**
  * Replaces the holders among `unfit` by members that can take the pin now. Those for which there is no replacement stay.
  *

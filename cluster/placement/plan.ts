@@ -5,11 +5,13 @@
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, PlannedPeer } from '../../src/types.ts'
 import { namedMax } from '../health/name-lists.ts'
+import type { Allocation } from '../state/group-rows.ts'
+import type { PinGroups } from '../state/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { type Candidate, relocate } from './allocator.ts'
+import { type Candidate, relocate, wouldMove } from './allocator.ts'
 
 export interface PlanParts {
-  readonly pinset: Pick<Pinset, 'list'>
+  readonly pinset: Pick<Pinset, 'list'> & { readonly groups: Pick<PinGroups, 'count' | 'ready'> }
   readonly candidates: readonly Candidate[]
   readonly nameOf: (peer: PeerId) => string
   /** Whether lost copies are restored, and pins get as many copies as their maximum. */
@@ -28,17 +30,17 @@ export async function planned(
   const stuck = new Map<PeerId, number>()
   const named = new Map<PeerId, readonly Cid[]>()
   const drained = new Set(candidates.filter(({ isDraining }) => isDraining).map(({ id }) => id))
-  let everywhere = 0
+  await pinset.groups.ready({ signal })
+  const everywhere = pinset.groups.count(({ type, allocations }) => allocations.length === 0 && type !== 'meta-pin')
   const count = (counts: Map<PeerId, number>, peer: PeerId) => counts.set(peer, (counts.get(peer) ?? 0) + 1)
   const isFilling = isOn && candidates.every(({ isAlive, isLost }) => isAlive && !isLost)
+  const where = (allocation: Allocation): boolean =>
+    allocation.allocations.some(id => drained.has(id)) ||
+    wouldMove(allocation, candidates, { isFilling: isFilling && allocation.type === 'pin' })
   let read = 0
-  for await (const { cid, type, allocations: current, replicationMin, replicationMax } of pinset.list()) {
+  for await (const { cid, type, allocations: current, replicationMin, replicationMax } of pinset.list({ where })) {
     if (++read % sliceMax === 0) await new Promise(resolve => setImmediate(resolve))
     signal?.throwIfAborted()
-    if (current.length === 0) {
-      if (type !== 'meta-pin') everywhere++
-      continue
-    }
     const placement = { cid, replicationMin, replicationMax, current, preferred: [], candidates }
     const holders = relocate(placement, { isFilling: isFilling && type === 'pin' })
     for (const peer of holders) {

@@ -31,7 +31,7 @@ const checksumKeys = [checksumName, ...positionNames].map(name => key(name))
 /** The row to store in one batch with `writes`, which bring the state to the applied index `index`. Reads must see all earlier batches. */
 export async function checksumWrite(state: Pick<Rows, 'getMany'>, writes: readonly WriteOp[], index: number): Promise<WriteOp> {
   const lastWrites = new Map<string, WriteOp>()
-  for (const write of writes) if (!hasPrefix(write.key, pins)) lastWrites.set(keyText(write.key), write)
+  for (const write of writes) if (!write.isLocal && !hasPrefix(write.key, pins)) lastWrites.set(keyText(write.key), write)
   for (const name of sealedNames) lastWrites.delete(name)
   const summed = [...lastWrites.values()]
   const [stored, applied, revision, ...valuesBefore] = await state.getMany([...checksumKeys, ...summed.map(({ key }) => key)])

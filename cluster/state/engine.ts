@@ -183,10 +183,12 @@ export class GroupCommitStore implements Store {
   }
 
   async clear(range: Range): Promise<void> {
-    for (;;) {
+    // Each batch continues at the last one, because the engine would step over all deleted rows again.
+    for (let { gte } = range; ; ) {
       const keys: Uint8Array[] = []
-      for await (const [key] of this.rows(range, { limit: clearBatch })) keys.push(key)
+      for await (const [key] of this.rows({ ...range, gte }, { limit: clearBatch })) keys.push(key)
       if (keys.length === 0) return
+      gte = keys.at(-1) ?? gte
       const deletes = keys.map((key): WriteOp => ({ type: 'delete', key }))
       await this.write(deletes, { sync: false })
     }

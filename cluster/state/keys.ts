@@ -28,6 +28,8 @@
  * | `p/swarm` | whether this peer's Kubo is in a private swarm, and with which others | admission/swarm-guard.ts |
  * | `p/marks` | since when all members mark pins that are placed by hand | features/balance/marks.ts |
  * | `k/` cid bytes | the record of what this peer's Kubo holds | tracker/records.ts |
+ * | `j/f/` cid bytes | the same record again, if it has an error | tracker/records.ts |
+ * | `j/g/g/` group, `j/g/p/` group, cid bytes, `j/g/s` | the index of pins by their holders and factors, and the pins that it is of | state/group-rows.ts |
  * | `j/i/` pass, hash of a CID | empty: that pass has found the block intact, and all below it | tracker/scrub-marks.ts |
  * | `j/s/` cid bytes, mode | the size that this peer's Kubo has measured | copies/sizes.ts |
  * | `j/m/`, `j/u/` prefix, 0xfe, cid bytes | what a pin counts for a prefix: measured, or not yet | features/customers/usage-rows.ts |

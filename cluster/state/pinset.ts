@@ -10,6 +10,8 @@
 import type { PinPage } from '../../src/api/pin-page.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Requested, RequestFilter } from '../../src/pin-requests.ts'
+import { batches } from '../../src/runtime/batches.ts'
+import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinFilter, StateExport } from '../../src/types.ts'
@@ -24,6 +26,7 @@ import { entriesUnder, isOrdered, type ListingOptions, listed, type NameIndexEnt
 import { type Machines, readMachines } from './machines.ts'
 import { writeNote } from './notes.ts'
 import { coreTypes, decodeOperation, encodeResult, type OperationResult, type PinOperation } from './operations.ts'
+import { PinGroups, type Selection, scanPins } from './pin-groups.ts'
 import { PinPages } from './pin-pages.ts'
 import { cidOfTimeKey, expiries, pinKey, pins, writesFor } from './pin-rows.ts'
 import { agreedWrites, guardsOf } from './plan.ts'
@@ -32,7 +35,7 @@ import { requestExpiries, requested, requestWrites } from './request-rows.ts'
 import { describeSkipped, readSkipped, type SkippedEntry, skippedAfter, writeSkipped } from './skipped.ts'
 import type { Space, Spaces } from './spaces.ts'
 import type { AgreedRow, Applied, Operation, Plan, RowMachine, StateMachine, Step } from './state-machine.ts'
-import type { Rows, WriteOp } from './store.ts'
+import type { Rows, Store, WriteOp } from './store.ts'
 import {
   changed,
   countKey,
@@ -57,13 +60,21 @@ import { Watchers } from './watchers.ts'
 
 /** Size of the cache of recently read pins: a change is applied soon after its proposer has read the same pin. */
 const recentMax = 512
+/** Looking up a pin by its CID costs as much as reading this many in a scan. */
+const scannedPerLookup = 4
+/** Below this number of pins, both ways cost next to nothing. */
+const lookupsMin = 1_000
+const lookupsAtOnce = 200
 
 export interface PinsetParts {
   readonly state: Rows & Pick<Spaces, 'prefixedPages'>
+  /** For the index of groups. */
+  readonly store: Store
   /** All tables that this version knows. An operation or a row of any other one is an error. */
   readonly tables: readonly Table[]
   /** Called if an export finds that the pins are damaged. */
   readonly onDamage?: (damage: StoreDamage) => void
+  readonly log?: Log
 }
 
 interface TableListener {
@@ -72,9 +83,11 @@ interface TableListener {
 }
 
 export class Pinset implements StateMachine, RowMachine {
+  readonly groups: PinGroups
   readonly trash: TrashRows
   readonly tables: readonly Table[]
   readonly #state: Rows
+  readonly #store: Store
   readonly #onDamage: PinsetParts['onDamage']
   readonly #trashListeners = new Set<(changes: readonly TrashChange[]) => void>()
   readonly #tableListeners = new Set<TableListener>()
@@ -101,11 +114,13 @@ export class Pinset implements StateMachine, RowMachine {
   /** Index of the latest skipped entry that was in the state when this peer started. */
   #lastSkippedAtStart = 0
 
-  constructor({ state, tables, onDamage }: PinsetParts) {
+  constructor({ state, store, tables, onDamage, log }: PinsetParts) {
     requireDistinct(tables, coreTypes)
     this.tables = tables
     this.#views = new TableViews(tables)
     this.#state = state
+    this.#store = store
+    this.groups = new PinGroups({ state, store, summary: () => this.#summary, log })
     this.#onDamage = onDamage
     this.#pages = new PinPages({ state })
     this.trash = new TrashRows(state)
@@ -207,10 +222,18 @@ export class Pinset implements StateMachine, RowMachine {
     }
   }
 
-  /** All pins from one snapshot, in the order of CID bytes. `after`: only those after this CID, to continue a list. */
-  async *list({ after }: { after?: Cid | undefined } = {}): AsyncIterable<Pin> {
-    for await (const rows of this.#state.pages(prefixRange(pins, after && cidBytes(after)))) {
-      for (const [row, value] of rows) yield decodePin(cidFromBytes(row.subarray(pins.length)), value)
+  /** The pins in the order of CID bytes. Without `where` they are from one snapshot; with it, see {@link PinGroups.select}. */
+  list(selection: Partial<Selection> = {}): AsyncIterable<Pin> {
+    const { where, after } = selection
+    const { groups } = this
+    const isFew = where !== undefined && groups.isReady && groups.count(where) * scannedPerLookup <= Math.max(this.count, lookupsMin)
+    return isFew ? this.#lookUp({ where, after }) : scanPins(this.#state, selection)
+  }
+
+  async *#lookUp(selection: Selection): AsyncIterable<Pin> {
+    for await (const selected of batches(this.groups.select(selection), lookupsAtOnce)) {
+      const found = await this.#load(selected)
+      for (const pin of found.values()) if (pin && selection.where(pin)) yield pin
     }
   }
 
@@ -386,12 +409,13 @@ export class Pinset implements StateMachine, RowMachine {
     ]
     const summaries = summariesAfter(this.#summary, changes)
     const last = summaries.at(-1)
-    if (last !== undefined) writes.push(...writeSummary(last))
+    const indexed = last && (await this.groups.prepare(changes, last))
     return {
-      writes,
+      writes: writes.concat(last ? writeSummary(last) : [], indexed?.writes ?? []),
       results,
       skipped: draft.skipped,
       committed: () => {
+        indexed?.committed()
         this.#skipped = skipped
         this.#registry = draft.registry
         this.#hasCalls ||= draft.hasCalls
@@ -424,6 +448,7 @@ export class Pinset implements StateMachine, RowMachine {
     const registry = tokens ? { ...this.#registry, tokens } : await readRegistry(rowsAfter(this.#state, registryRows))
     const summaries = summariesAfter(this.#summary, changes)
     const last = summaries.at(-1)
+    const indexed = last && (await this.groups.prepare(changes, last))
     return {
       writes: [
         ...pinWrites(changes),
@@ -431,9 +456,11 @@ export class Pinset implements StateMachine, RowMachine {
         ...calls,
         ...tableRows.map(storedTableWrite),
         ...registryRows,
-        ...(last ? writeSummary(last) : [])
+        ...(last ? writeSummary(last) : []),
+        ...(indexed?.writes ?? [])
       ],
       committed: () => {
+        indexed?.committed()
         if (registryRows.length > 0) this.#registry = registry
         this.#hasCalls ||= calls.length > 0
         this.#trashCounts = trash.counts
@@ -451,8 +478,9 @@ export class Pinset implements StateMachine, RowMachine {
     return new StateTally()
   }
 
+  /** The result is never started, so it has no index of groups, and leaves that of this pinset alone. */
   within(space: Space): Pinset {
-    return new Pinset({ state: space, tables: this.tables })
+    return new Pinset({ state: space, store: this.#store, tables: this.tables })
   }
 
   /** @throws StoreDamage before the first row, because a damaged key would look like a row that the other state lacks */
@@ -471,6 +499,7 @@ export class Pinset implements StateMachine, RowMachine {
       // A new map, so that reads in flight do not cache outdated pins.
       this.#recent = new Recent(recentMax)
       this.#pages.forget()
+      this.groups.invalidate()
       for (const listener of this.#replacedListeners) listener()
       this.#watchers.notifyAll()
     }

@@ -60,6 +60,7 @@ export class Space implements Rows {
   writes(ops: readonly WriteOp[]): WriteOp[] {
     // Written out, because spreading every row takes noticeable time on a follower.
     return ops.map(op => {
+      if (op.isLocal) return op
       const row = key(this.#name, op.key)
       return op.type === 'put' ? { type: 'put', key: row, value: op.value } : { type: 'delete', key: row }
     })

@@ -37,6 +37,7 @@ export class StoreCheck implements AsyncDisposable {
     work: signal => unlessAborted(this.passedRecently(), signal)
   }
   readonly #parts: StoreCheckParts
+  #groups: Pinset['groups'] | undefined
   #running: Promise<void> | undefined
   #hasPassed = false
   #recentUntilMs = Number.NEGATIVE_INFINITY
@@ -53,8 +54,8 @@ export class StoreCheck implements AsyncDisposable {
     return this.#hasPassed && this.#damage === undefined
   }
 
-  /** Starts `pinset`, and checks a small state at once. @throws StoreDamage */
-  async load(pinset: Pick<Pinset, 'start' | 'count' | 'trashCounts' | 'onReplaced'>): Promise<void> {
+  /** Starts `pinset`. A small state is checked and indexed at once. @throws StoreDamage */
+  async load(pinset: Pick<Pinset, 'start' | 'count' | 'trashCounts' | 'onReplaced' | 'groups'>): Promise<void> {
     try {
       await pinset.start()
     } catch (error) {
@@ -67,7 +68,11 @@ export class StoreCheck implements AsyncDisposable {
       this.#recentUntilMs = Number.NEGATIVE_INFINITY
       this.#wakeup.wake()
     })
-    if (pinset.count + pinset.trashCounts.rows <= smallStateRows) await this.passed()
+    await pinset.groups.load()
+    this.#groups = pinset.groups
+    if (pinset.count + pinset.trashCounts.rows > smallStateRows) return
+    await this.passed()
+    await pinset.groups.build()
   }
 
   /** Returns once {@link hasPassed}. @throws StoreDamage, or the error of a read */
@@ -107,6 +112,7 @@ export class StoreCheck implements AsyncDisposable {
     try {
       await store.verifyFiles?.()
       await this.#scan()
+      await this.#groups?.verify()
     } catch (error) {
       if (this.noteError(error)) return
       throw error

@@ -4,9 +4,13 @@
  * write error is fatal.
  */
 
-export type WriteOp =
+export type WriteOp = (
   | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly type: 'delete'; readonly key: Uint8Array }
+) & {
+  /** Among the writes of the state: a row that changes in the same batch, but lies outside the state and its checksum. */
+  readonly isLocal?: true
+}
 
 /** Bounds on keys, compared bytewise: `gte` included, `lt` not. */
 export interface Range {

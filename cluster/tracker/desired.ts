@@ -8,17 +8,20 @@ import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
+import type { Allocation } from '../state/group-rows.ts'
+import type { PinGroups } from '../state/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { StoreCheck } from '../state/store-check.ts'
 import { cidOfRow, type TrashRows } from '../state/trash.ts'
-import type { Tracker, Wanted } from './tracker-api.ts'
+import type { Tracker, Wanted, WantedVersion } from './tracker-api.ts'
 
 export interface DesiredPinsParts {
   /** Whether this peer is a holder of the pin. */
-  readonly isHolder: (pin: Pin) => boolean
+  readonly isHolder: (pin: Allocation) => boolean
   /** Has another holder ask its Kubo for the copy. @returns the peer id of that Kubo; `null` unless the copy is confirmed */
   readonly confirm: (peer: PeerId, pin: Pin, options: { readsBlocks: boolean } & Abortable) => Promise<string | null>
-  readonly pinset: Pick<Pinset, 'get' | 'list' | 'onChange' | 'onExpected' | 'onReplaced' | 'onTrashChange' | 'trashCounts' | 'watch'> & {
+  readonly pinset: Pick<Pinset, 'get' | 'onChange' | 'onExpected' | 'onReplaced' | 'onTrashChange' | 'trashCounts' | 'watch'> & {
+    readonly groups: Pick<PinGroups, 'select'>
     readonly trash: Pick<TrashRows, 'held' | 'heldCids'>
   }
   readonly storeCheck: Pick<StoreCheck, 'hasPassed' | 'passedRecently'>
@@ -58,8 +61,8 @@ export class DesiredPins {
   }
 
   /** The pins that this peer should hold, in the order of CID bytes, after `after`. */
-  async *wanted(options: { after?: Cid | undefined }): AsyncIterable<Wanted> {
-    for await (const pin of this.#parts.pinset.list(options)) if (this.#parts.isHolder(pin)) yield pin
+  wanted({ after }: { after?: Cid | undefined }): AsyncIterable<WantedVersion> {
+    return this.#parts.pinset.groups.select({ where: this.#parts.isHolder, after })
   }
 
   async wantedPin(cid: Cid): Promise<Wanted | undefined> {

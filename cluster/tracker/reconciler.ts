@@ -1,12 +1,14 @@
 /**
  * Finds the CIDs that need an operation, by comparing three lists: the wanted pins, the records, and Kubo's pins.
  *
- * - A sweep compares all three, periodically and on request. It needs little memory: first Kubo's list is written into the records under a
- *   new generation, then records and wanted pins are merged in the order of CID bytes.
+ * - A sweep compares all three, periodically and on request. First the records of Kubo's pins are corrected where they differ, and their
+ *   CIDs are remembered as hashes. Then records and wanted pins are merged in the order of CID bytes.
  * - A refill compares only wanted pins and records, while there is a backlog: operations that did not fit into memory.
- * - A retry pass is a refill of the pins that had failed before the last sweep. Each dead pin takes minutes, so they get a small share of
+ * - A retry pass reads the records that had failed before the last sweep was due. Each dead pin takes minutes, so they get a small share of
  *   the memory and a cursor of their own. Otherwise each sweep would fill the memory with the same dead pins, and never reach the others.
- * - The removal check notices pins that were removed in Kubo by hand. It is cheaper than a sweep, because it writes nothing.
+ * - The removal check notices pins that were removed in Kubo by hand. It is cheaper than a sweep, because it looks up no record.
+ *
+ * Sweeps and removal checks cost the peer and its Kubo time for each pin, so their intervals grow with the number of Kubo's pins.
  *
  * A copy that the trash holds needs one operation, which records that. From then on it is no difference, until the hold ends.
  *
@@ -22,14 +24,15 @@ import { type Pause, Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
+import { ListedPins } from './listed-pins.ts'
 import type { History } from './operation.ts'
-import { type CopyRecord, hasMode, isCancelled, isHeldCopy, meets, type Records } from './records.ts'
-import type { Wanted } from './tracker-api.ts'
+import { type CopyRecord, hasMode, isCancelled, isHeldCopy, isSameRecord, meets, type Records } from './records.ts'
+import type { Wanted, WantedVersion } from './tracker-api.ts'
 
 export interface ReconcilerParts {
   readonly kubo: Pick<Kubo, 'hasPin' | 'pins'>
   readonly records: Records
-  readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
+  readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<WantedVersion>
   readonly wantedPin: (cid: Cid) => Promise<Wanted | undefined>
   /** The CIDs that the trash holds, in the same order. */
   readonly held: (options: { after?: Cid | undefined }) => AsyncIterable<Cid>
@@ -82,10 +85,8 @@ const spotCheckMs = 5_000
 const lookupMs = 10_000
 /** Records that one spot check reads while it searches for a wanted pin. Kubo may have many other pins. */
 const spotRecordsMax = 1_000
-/** After a list, Kubo rests this many times as long as the list took. Above about 100,000 pins, lists therefore come less often. */
-const listRestFactor = 20
-/** Upper bound for the time to list one pin. If a list takes longer, Kubo hung meanwhile, which must not prolong the rest. */
-const listedPinMsMax = 0.1
+/** Up to this many pins in Kubo, sweeps and the lists of the removal check keep their intervals. Beyond, these grow in proportion. */
+export const cheapChecks = { sweepPinsMax: 100_000, listPinsMax: 20_000 } as const
 /** If more pins were removed, a sweep is cheaper than a lookup for each. */
 const removedMax = 100
 /** CIDs that wait for a review. A refill finds the others. */
@@ -97,6 +98,16 @@ const reviewsAtOnce = 16
 interface NextSweep {
   dueMs: number
   earliestMs: number
+  /** When failed pins get their next turn without a sweep. */
+  retriesMs: number
+}
+
+type RecordEntry = readonly [cid: Uint8Array, CopyRecord]
+
+interface Sweep {
+  /** Records with a higher one were written after Kubo was asked for its pins. */
+  readonly generation: number
+  readonly listed: ListedPins
 }
 
 export class Reconciler {
@@ -124,6 +135,8 @@ export class Reconciler {
   #isSweepRequested = false
   #hasSwept = false
   #isCounting = false
+  /** The number of pins in the last list of Kubo. */
+  #kuboPins = 0
   #comparedMs = Number.NEGATIVE_INFINITY
   #spotCursor: Uint8Array | undefined
 
@@ -155,6 +168,11 @@ export class Reconciler {
   /** Whether there may be pins or unpins that are not in memory. */
   get isBehind(): boolean {
     return this.#isBehind || this.#hasRetries
+  }
+
+  /** Like {@link isBehind}, but without the failed pins, which their records name. */
+  get hasBacklog(): boolean {
+    return this.#isBehind
   }
 
   get #hasRetries(): boolean {
@@ -275,7 +293,7 @@ export class Reconciler {
     wakeup: this.#wakeup,
     setUp: async () => {
       await this.#parts.records.start()
-      return { dueMs: Number.NEGATIVE_INFINITY, earliestMs: Number.NEGATIVE_INFINITY }
+      return { dueMs: Number.NEGATIVE_INFINITY, earliestMs: Number.NEGATIVE_INFINITY, retriesMs: Number.POSITIVE_INFINITY }
     },
     work: (signal, next) => this.#sweepAndRefill(next, signal)
   }
@@ -294,44 +312,58 @@ export class Reconciler {
       const endMs = clock.monotonicMs()
       // Kubo rests at least as long as a sweep took, however often sweeps are requested.
       next.earliestMs = endMs + (endMs - startMs)
-      next.dueMs = isDone ? endMs + recoverIntervalMs : Math.max(next.earliestMs, endMs + Math.min(recoverIntervalMs, retryMs))
+      const intervalMs = recoverIntervalMs * Math.max(1, this.#kuboPins / cheapChecks.sweepPinsMax)
+      next.dueMs = isDone ? endMs + intervalMs : Math.max(next.earliestMs, endMs + Math.min(recoverIntervalMs, retryMs))
+      next.retriesMs = endMs + recoverIntervalMs
+    } else if (startMs >= next.retriesMs) {
+      await this.#renewRetries()
+      next.retriesMs = startMs + recoverIntervalMs
     }
     // An operation may be dropped during a refill. If none is running afterwards, nothing else would start the next refill.
     while (this.#isBehind ? hasCapacity() : this.#hasRetries && hasCapacity('retries'))
       if (!(await this.#succeeds(this.#isBehind ? this.#refill(signal) : this.#retry(signal), signal))) break
-    const nextMs = this.#isSweepRequested ? Math.min(next.dueMs, next.earliestMs) : next.dueMs
-    return Math.max(0, nextMs - clock.monotonicMs())
+    const sweepMs = this.#isSweepRequested ? Math.min(next.dueMs, next.earliestMs) : next.dueMs
+    return Math.max(0, Math.min(sweepMs, next.retriesMs) - clock.monotonicMs())
+  }
+
+  /** Gives the evicted failures another turn, as a sweep does. So they need not wait for the rarer sweeps of a large Kubo. */
+  async #renewRetries(): Promise<void> {
+    if (this.backlog.failures === 0) return
+    await this.#parts.records.nextSweep()
+    this.#retriesLeft += this.backlog.failures
+    this.backlog.failures = 0
+    this.#needsRetryPass = true
   }
 
   /** Looks up one pin every few seconds, and lists all of Kubo's pins about once a minute. */
-  readonly removalWorker: Worker<{ dueMs: number }> = {
+  readonly removalWorker: Worker<{ endMs: number }> = {
     name: 'removals',
     intervalMs: spotCheckMs,
     isDelayed: true,
-    setUp: () => ({ dueMs: this.#parts.clock.monotonicMs() + this.#listIntervalMs }),
+    setUp: () => ({ endMs: this.#parts.clock.monotonicMs() }),
     work: (signal, listing) => this.#checkForRemovals(listing, signal)
   }
 
   get #listIntervalMs(): number {
-    return this.#settings.listIntervalMs ?? 45_000
+    return (this.#settings.listIntervalMs ?? 45_000) * Math.max(1, this.#kuboPins / cheapChecks.listPinsMax)
   }
 
-  async #checkForRemovals(listing: { dueMs: number }, signal: AbortSignal): Promise<void> {
+  async #checkForRemovals(listing: { endMs: number }, signal: AbortSignal): Promise<void> {
     const { clock, log, isReady, onUnreachable } = this.#parts
     if (!isReady()) return
     const startMs = clock.monotonicMs()
     try {
-      if (startMs < listing.dueMs) await this.#spotCheck(signal)
+      if (startMs < listing.endMs + this.#listIntervalMs) await this.#spotCheck(signal)
       else {
         const { pins, isComplete } = await this.#findRemoved(signal)
+        this.#kuboPins = pins
         if (isComplete) this.#comparedMs = Math.max(this.#comparedMs, startMs)
         else {
           // The records are known to be wrong until the sweep, which may have to wait. No earlier comparison vouches for them.
           this.#comparedMs = Number.NEGATIVE_INFINITY
           this.requestSweep()
         }
-        const endMs = clock.monotonicMs()
-        listing.dueMs = endMs + Math.max(this.#listIntervalMs, listRestFactor * Math.min(endMs - startMs, pins * listedPinMsMax))
+        listing.endMs = clock.monotonicMs()
       }
     } catch (error) {
       signal.throwIfAborted()
@@ -355,8 +387,10 @@ export class Reconciler {
   /** @throws if Kubo's list is incomplete. Nothing is concluded from it then */
   async #sweep(signal: AbortSignal): Promise<void> {
     const { kubo, records, isOwned, hasCapacity } = this.#parts
-    const sweep = await records.nextSweep()
+    const generation = await records.nextSweep()
+    const sweep = { generation, listed: new ListedPins() }
     for (const mode of modes) await this.#recordKuboPins(mode, sweep, signal)
+    this.#kuboPins = sweep.listed.size
     // If the merge fails, a refill makes the whole pass.
     this.#refillCursor = null
     this.#needsAnotherPass = false
@@ -368,7 +402,7 @@ export class Reconciler {
       for (const { cid, change } of findings)
         if (change?.after === null && change.before.isOurs && change.before.isPinned)
           if (await kubo.hasPin({ cid, mode: change.before.mode }, { signal }))
-            await records.update([cid], (_, now) => (now && now.generation < sweep ? { ...now, generation: sweep } : undefined))
+            await records.update([cid], (_, now) => (now && now.generation < generation ? { ...now, generation } : undefined))
       await this.#correct(findings)
       for (const { cid, difference } of findings) {
         if (difference === undefined || isOwned(cid)) continue
@@ -380,7 +414,8 @@ export class Reconciler {
         }
       }
       // The rest of the merge may take minutes.
-      this.#isBehind ||= counted.pins + counted.failures > 0
+      this.#isBehind ||= counted.pins > 0
+      if (counted.failures > 0) this.backlog.failures ||= 1
       this.#needsRetryPass ||= counted.retries > 0
     }
     this.#hasSwept = true
@@ -427,11 +462,12 @@ export class Reconciler {
 
   /** Continues the retry pass until its share of the memory is full. A sweep does not move its cursor, so every pin gets a turn. */
   async #retry(signal: AbortSignal): Promise<void> {
-    const { isOwned, hasCapacity } = this.#parts
+    const { records, isOwned, hasCapacity } = this.#parts
     if (this.#retryPass === null) this.#needsRetryPass = false
     const pass = (this.#retryPass ??= {})
-    for await (const { cid, difference } of this.#merge({ after: pass.after, signal })) {
-      if (difference !== 'retries' || isOwned(cid)) continue
+    for await (const [cid, record] of records.failures(pass)) {
+      signal.throwIfAborted()
+      if (records.hasFailed(record) || isOwned(cid)) continue
       this.#retriesLeft--
       await this.reconcile(cid)
       pass.after = cid
@@ -441,35 +477,24 @@ export class Reconciler {
     if (!this.#needsRetryPass) this.#retriesLeft = Math.min(0, this.#retriesLeft)
   }
 
-  /** Writes Kubo's pins of one mode into the records, as generation `sweep`. */
-  async #recordKuboPins(mode: PinMode, sweep: number, signal: AbortSignal): Promise<void> {
+  /** Lists Kubo's pins of one mode, and writes the records that say something else. */
+  async #recordKuboPins(mode: PinMode, { generation, listed }: Sweep, signal: AbortSignal): Promise<void> {
     const { kubo, records, isOwned, clock } = this.#parts
     // Records of earlier versions have no names, so the first sweep adds them.
     const names = this.#hasSwept ? undefined : new Map<Cid, string>()
     for await (const cids of batches(kubo.pins(mode, { names, signal }), batchMax)) {
+      for (const bytes of cids.map(cidBytes)) listed.add(bytes)
       await records.update(cids, (cid, now) => {
-        // An operation has written the record since Kubo made the list, so the record is newer.
-        if (now && now.generation > sweep) return undefined
-        // The operation may end without another write. The merge would then take the old generation for a pin that Kubo no longer has.
-        if (isOwned(cid)) return now && { ...now, generation: sweep }
+        // An operation has written the record since Kubo made the list, or is about to.
+        if ((now && now.generation > generation) || isOwned(cid)) return undefined
         const timestamp = now?.isPinned && (now.mode === mode || !now.isOurs) ? now.timestamp : clock.wallMs()
         // A damaged copy stays damaged, because Kubo lists pins even if their blocks are missing.
         const { isDamaged = false, error = '', version = 0, name = names?.get(cid), heldBytes } = now ?? {}
         // The cluster never makes a direct pin recursive without an operation, so that was done by hand.
         const isOurs = (now?.isOurs ?? false) && !(now?.isPinned && now.mode === 'direct' && mode === 'recursive')
-        return {
-          isOurs,
-          isPinned: true,
-          isDamaged,
-          mode,
-          version,
-          generation: sweep,
-          timestamp,
-          error: isDamaged ? error : '',
-          errorCode: now?.errorCode,
-          name,
-          heldBytes
-        }
+        const failure = { isDamaged, error: isDamaged ? error : '', errorCode: now?.errorCode }
+        const found: CopyRecord = { isOurs, isPinned: true, mode, version, generation, timestamp, name, heldBytes, ...failure }
+        return now && isSameRecord(now, { ...found, generation: now.generation }) ? undefined : found
       })
       names?.clear()
     }
@@ -478,15 +503,14 @@ export class Reconciler {
   /**
    * Merges snapshots of the records, the wanted pins and the held CIDs.
    *
-   * @param options.sweep the generation of the running sweep: older records are pins that Kubo no longer has. Without it, all are trusted
+   * @param options.sweep older records that its list lacks are pins that Kubo no longer has. Without it, all are trusted
    */
-  async *#merge({ after, sweep, signal }: { after?: Cid | undefined; sweep?: number; signal: AbortSignal }): AsyncIterable<Finding> {
+  async *#merge({ after, sweep, signal }: { after?: Cid | undefined; sweep?: Sweep; signal: AbortSignal }): AsyncIterable<Finding> {
     const records = this.#parts.records.all({ after: after && cidBytes(after) })[Symbol.asyncIterator]()
     const held = new SortedCids(this.#parts.held({ after }))
-    const unwanted = async (entry: readonly [Uint8Array, CopyRecord]) => {
+    const unwanted = async (entry: RecordEntry) => {
       const [key, record] = entry
-      const isGoneFromKubo = sweep !== undefined && record.generation < sweep
-      return !isGoneFromKubo && isHeldCopy(record) && (await held.has(key)) ? [] : this.#unwanted(entry, sweep)
+      return !isGoneFromKubo(entry, sweep) && isHeldCopy(record) && (await held.has(key)) ? [] : this.#unwanted(entry, sweep)
     }
     try {
       let next = await records.next()
@@ -494,9 +518,10 @@ export class Reconciler {
         signal.throwIfAborted()
         const key = cidBytes(pin.cid)
         for (; !next.done && Buffer.compare(next.value[0], key) < 0; next = await records.next()) yield* await unwanted(next.value)
-        const record = !next.done && Buffer.compare(next.value[0], key) === 0 ? next.value[1] : undefined
-        if (record) next = await records.next()
-        yield* this.#wanted(pin, record, sweep)
+        const entry = !next.done && Buffer.compare(next.value[0], key) === 0 ? next.value : undefined
+        if (entry) next = await records.next()
+        const finding = this.#wanted(pin, entry, sweep)
+        if (finding) yield finding
       }
       for (; !next.done; next = await records.next()) yield* await unwanted(next.value)
     } finally {
@@ -504,9 +529,9 @@ export class Reconciler {
     }
   }
 
-  *#unwanted([key, before]: readonly [Uint8Array, CopyRecord], sweep: number | undefined): Iterable<Finding> {
+  *#unwanted([key, before]: RecordEntry, sweep: Sweep | undefined): Iterable<Finding> {
     const hasFailed = this.#parts.records.hasFailed(before)
-    if (sweep !== undefined && before.generation < sweep) yield { cid: cidFromBytes(key), change: { before, after: null } }
+    if (isGoneFromKubo([key, before], sweep)) yield { cid: cidFromBytes(key), change: { before, after: null } }
     else if (before.isOurs && before.isPinned) yield { cid: cidFromBytes(key), difference: hasFailed ? 'failures' : 'unpins' }
     else if (hasFailed ? sweep === undefined : before.version > 0) {
       const change = { before, after: { ...before, version: 0, error: '' } }
@@ -514,19 +539,18 @@ export class Reconciler {
     }
   }
 
-  *#wanted(pin: Wanted, before: CopyRecord | undefined, sweep: number | undefined): Iterable<Finding> {
+  #wanted(pin: WantedVersion, entry: RecordEntry | undefined, sweep: Sweep | undefined): Finding | undefined {
     const { cid, version } = pin
-    if (this.#parts.isOwned(cid)) return
-    if (sweep !== undefined && before?.isPinned && before.generation < sweep) {
-      yield { cid, change: { before, after: { ...before, isPinned: false } }, difference: 'pins' }
-    } else if (before && meets(before, pin)) {
-      return
-    } else if (before && before.generation === sweep && !before.isOurs && !before.isDamaged && hasMode(before, pin.mode)) {
-      // Kubo already has the pin, made by hand or by another cluster. It stays if this cluster removes the pin, except with `takesOver`.
-      yield { cid, change: { before, after: { ...before, isOurs: this.#settings.takesOver, version } } }
-    } else {
-      yield { cid, difference: this.#parts.records.hasFailed(before) ? 'failures' : isFailedFetch(before) ? 'retries' : 'pins' }
-    }
+    if (this.#parts.isOwned(cid)) return undefined
+    const before = entry?.[1]
+    if (entry && before?.isPinned && isGoneFromKubo(entry, sweep))
+      return { cid, change: { before, after: { ...before, isPinned: false } }, difference: 'pins' }
+    if (before && meets(before, pin)) return undefined
+    const wasListed = sweep !== undefined && before !== undefined && before.generation <= sweep.generation
+    // Kubo already has the pin, made by hand or by another cluster. It stays if this cluster removes the pin, except with `takesOver`.
+    if (wasListed && !before.isOurs && !before.isDamaged && hasMode(before, pin.mode))
+      return { cid, change: { before, after: { ...before, isOurs: this.#settings.takesOver, version } } }
+    return { cid, difference: this.#parts.records.hasFailed(before) ? 'failures' : isFailedFetch(before) ? 'retries' : 'pins' }
   }
 
   /** Writes the corrections of records that have not changed since the merge read them. Call it before {@link reconcile} reads them. */
@@ -562,7 +586,7 @@ export class Reconciler {
   async #findRemoved(signal: AbortSignal): Promise<{ pins: number; isComplete: boolean }> {
     const { kubo, records, clock } = this.#parts
     const startMs = clock.wallMs()
-    const listed = new BloomFilter()
+    const listed = new ListedPins()
     for (const mode of modes) for await (const cid of kubo.pins(mode, { signal })) listed.add(cidBytes(cid))
     let removed = 0
     for await (const [key, record] of records.all()) {
@@ -579,6 +603,10 @@ export class Reconciler {
     const { kubo, isOwned } = this.#parts
     return !isOwned(cid) && !(await kubo.hasPin({ cid, mode }, { signal: deadline(lookupMs, signal) })) && !isOwned(cid)
   }
+}
+
+function isGoneFromKubo([key, { generation }]: RecordEntry, sweep: Sweep | undefined): boolean {
+  return sweep !== undefined && generation < sweep.generation && !sweep.listed.has(key)
 }
 
 function isFailedFetch(record: CopyRecord | undefined): boolean {
@@ -609,32 +637,5 @@ class SortedCids {
 
   async close(): Promise<void> {
     await this.#cids.return?.()
-  }
-}
-
-/**
- * Always 2 MiB. False positives: one in 7,000 with 100,000 keys, one in 80 with a million. Each filter has a random seed, so the next list
- * finds what this one has missed.
- */
-class BloomFilter {
-  size = 0
-  readonly #bits = new Uint8Array(2 ** 24 / 8)
-  readonly #seed = Math.floor(Math.random() * 2 ** 32)
-
-  add(key: Uint8Array): void {
-    this.size++
-    for (const bit of this.#bitsOf(key)) this.#bits[bit >>> 3] = (this.#bits[bit >>> 3] ?? 0) | (1 << (bit & 7))
-  }
-
-  has(key: Uint8Array): boolean {
-    return this.#bitsOf(key).every(bit => ((this.#bits[bit >>> 3] ?? 0) & (1 << (bit & 7))) !== 0)
-  }
-
-  /** Two positions of 24 bits: the key's FNV-1a hash, and a second hash made from that. */
-  #bitsOf(key: Uint8Array): readonly [number, number] {
-    let hash = this.#seed
-    for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193)
-    const mixed = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d)
-    return [hash >>> 8, (mixed ^ (mixed >>> 13)) >>> 8]
   }
 }

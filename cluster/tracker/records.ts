@@ -2,10 +2,10 @@
  * What this peer's Kubo holds: one record on disk for each CID, so that a million pins need no memory. A record has one writer at a time: the
  * operation for its CID or, if there is none, the reconciler or the scrubber.
  */
-import { cidBytes } from '../../src/text/codec.ts'
+import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 import { type CopyErrorCode, codeOfLegacyText, copyErrorCodes } from '../kubo/copy-errors.ts'
-import { key, numberKey, numberOf, prefixRange } from '../state/keys.ts'
+import { isSameBytes, key, numberKey, numberOf, prefixRange } from '../state/keys.ts'
 import type { Store, WriteOp } from '../state/store.ts'
 
 export interface CopyRecord {
@@ -20,7 +20,7 @@ export interface CopyRecord {
   readonly mode: PinMode
   /** Log index of the version of the pin that Kubo has. 0 if it has none. */
   readonly version: number
-  /** The last sweep that saw the pin, an even number. An odd number means that the tracker wrote the record after the sweep below it began. */
+  /** When it was written: an even number is that of a sweep, and an odd one means the tracker, after the sweep below it began. */
   readonly generation: number
   /**
    * When the record last changed its meaning, in Unix milliseconds. For a manual pin, when it was first taken for one: that tells it from the
@@ -93,9 +93,12 @@ export type RecordListener = (changes: readonly RecordChange[], written: Promise
 type Updater = (cid: Cid, now: CopyRecord | undefined) => CopyRecord | null | undefined
 
 const prefix = 'k/'
+/** Each record with an error is stored here again, so that failed copies are listed without reading the others. */
+const failurePrefix = 'j/f/'
 const generationKey = key('p/generation')
 const errorBytesMax = 300
 const unwrittenMax = 64
+const rewrittenMax = 200
 
 export class Records {
   readonly #store: Store
@@ -124,9 +127,30 @@ export class Records {
     this.#sweeps = value === undefined ? 0 : numberOf('', value)
   }
 
-  /** Makes the counts exact. It takes a small part of the time of a sweep, and does not need Kubo. */
+  /**
+   * Makes the counts and {@link failures} exact, because an earlier release may have written records without its rows. It takes a small
+   * part of the time of a sweep, and does not need Kubo.
+   */
   async count(signal: AbortSignal): Promise<void> {
-    for await (const _ of this.all()) signal.throwIfAborted()
+    await this.#store.clear(prefixRange(failurePrefix))
+    const failed: Cid[] = []
+    const rewrite = () => this.update(failed.splice(0), (_, now) => now)
+    for await (const [cid, record] of this.all()) {
+      signal.throwIfAborted()
+      if (hasError(record) && failed.push(cidFromBytes(cid)) === rewrittenMax) await rewrite()
+    }
+    await rewrite()
+  }
+
+  /** The records with an error, by CID bytes, as they were at the first step. */
+  async *failures({ after }: { after?: Cid | undefined } = {}): AsyncIterable<readonly [Cid, CopyRecord]> {
+    for await (const page of this.#store.pages(prefixRange(failurePrefix, after && cidBytes(after))))
+      for (const [row, value] of page) yield [cidFromBytes(row.subarray(failurePrefix.length)), decode(value)]
+  }
+
+  /** The number of manual pins. As exact as {@link pinned}. */
+  get manual(): number {
+    return this.#counts.manual
   }
 
   /** The number of wanted pins that Kubo has. Exact once all records were listed from the beginning. */
@@ -186,13 +210,8 @@ export class Records {
       for (const changed of this.#updates) changed.add(cid)
       for (const opening of this.#openingLists) opening.set(latin1(cidBytes(cid)), after)
     }
-    const written = this.#store.write(
-      changes.map(({ cid, after }): WriteOp => {
-        return after === null ? { type: 'delete', key: recordKey(cid) } : { type: 'put', key: recordKey(cid), value: encode(after) }
-      }),
-      // Without `canWait`, reads see a write only once it has ended: an operation that begins before would write the old record back.
-      { sync: false, canWait: true }
-    )
+    // Without `canWait`, reads see a write only once it has ended: an operation that begins before would write the old record back.
+    const written = this.#store.write(changes.flatMap(writesOf), { sync: false, canWait: true })
     if (isHurried) this.#flush()
     for (const listener of this.#listeners) listener(changes, written)
     this.#writing++
@@ -292,6 +311,23 @@ export class Records {
   }
 }
 
+function writesOf({ cid, before, after }: RecordChange): WriteOp[] {
+  const value = after && encode(after)
+  const writes: WriteOp[] = [value ? { type: 'put', key: recordKey(cid), value } : { type: 'delete', key: recordKey(cid) }]
+  if (value && hasError(after)) writes.push({ type: 'put', key: key(failurePrefix, cidBytes(cid)), value })
+  else if (hasError(before)) writes.push({ type: 'delete', key: key(failurePrefix, cidBytes(cid)) })
+  return writes
+}
+
+function hasError(record: CopyRecord | null | undefined): boolean {
+  return record != null && (record.error !== '' || record.isDamaged)
+}
+
+/** Whether both would be stored as the same bytes. */
+export function isSameRecord(one: CopyRecord, other: CopyRecord): boolean {
+  return isSameBytes(encode(one), encode(other))
+}
+
 function latin1(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('latin1')
 }
@@ -322,7 +358,7 @@ export function isHeldCopy({ heldBytes, isOurs, isPinned, version }: CopyRecord)
   return heldBytes !== undefined && isOurs && isPinned && version === 0
 }
 
-/** Counts records with a wanted pin, and held copies. */
+/** Counts records with a wanted pin, held copies, and manual pins. */
 class Counts {
   pinned = 0
   held = 0
@@ -330,6 +366,7 @@ class Counts {
   unsized = 0
   lost = 0
   unreadable = 0
+  manual = 0
 
   correct({ by, from }: { readonly by: Counts; readonly from: Counts }): void {
     this.pinned += by.pinned - from.pinned
@@ -338,9 +375,11 @@ class Counts {
     this.unsized += by.unsized - from.unsized
     this.lost += by.lost - from.lost
     this.unreadable += by.unreadable - from.unreadable
+    this.manual += by.manual - from.manual
   }
 
   add(record: CopyRecord | null | undefined, step: 1 | -1 = 1): void {
+    if (record?.isPinned && !record.isOurs) this.manual += step
     if (record && isHeldCopy(record)) {
       this.held += step
       if (record.heldBytes == null) this.unsized += step

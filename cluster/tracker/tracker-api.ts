@@ -2,7 +2,7 @@
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, FetchProgress, Multiaddr, PinMode, Status } from '../../src/types.ts'
 import type { CopyErrorCode } from '../kubo/copy-errors.ts'
-import type { HeldCopies } from './records.ts'
+import type { CopyRecord, HeldCopies } from './records.ts'
 
 /** A pin that this peer should hold. */
 export interface Wanted {
@@ -133,6 +133,12 @@ export interface Tracker extends AsyncDisposable {
   operations(): Iterable<readonly [Cid, LocalStatus]>
   hasOperation(cid: Cid): boolean
   readonly isPartial: boolean
+  /** The CIDs whose last operation has failed, also if it is no longer in memory. The pins of a few may have been removed since. */
+  failures(): AsyncIterable<readonly [Cid, CopyRecord]>
+  /** Whether a copy may be missing that is neither among the {@link operations} nor the {@link failures}. */
+  readonly hasBacklog: boolean
+  /** Some of the copies that this peer would remove, and keeps because their holders have not confirmed theirs. */
+  deferred(): Iterable<Cid>
   /** Within this time every pin was scrubbed or fetched. `null` until the first scrub has ended. Named as in the peers' reports. */
   readonly inspectionAgeMs: number | null
   /** Why Kubo does not let this peer scrub its pins. Empty if it does. */
@@ -159,3 +165,6 @@ export interface Tracker extends AsyncDisposable {
   /** The text of that failure while this peer is to get no new pins. */
   readonly kuboPinError: string | undefined
 }
+
+/** What a comparison with the records needs of a wanted pin. */
+export type WantedVersion = Pick<Wanted, 'cid' | 'mode' | 'version'>

@@ -27,13 +27,13 @@ import { Prefetcher, type PrefetchSources } from './prefetch/prefetcher.ts'
 import { lookupSlots, ProviderLookups } from './provider-lookups.ts'
 import { Queue } from './queue.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
-import { isManualPin, meets, type RecordListener, Records } from './records.ts'
+import { type CopyRecord, isManualPin, meets, type RecordListener, Records } from './records.ts'
 import { Repairer, type RepairerParts } from './repairer.ts'
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
 import { Scrubber, type ScrubberParts } from './scrubber.ts'
 import { SpaceGuard, type SpaceGuardParts } from './space-guard.ts'
 import { StartGroups } from './start-groups.ts'
-import type { KuboFailure, LocalStatus, Tracker, TrackerCounts, Wanted } from './tracker-api.ts'
+import type { KuboFailure, LocalStatus, Tracker, TrackerCounts, Wanted, WantedVersion } from './tracker-api.ts'
 
 export interface TrackerParts
   extends Pick<FetchMonitorParts, 'onKuboChange'>,
@@ -51,7 +51,7 @@ export interface TrackerParts
     Pick<Kubo, 'id' | 'config' | 'version' | 'pins' | 'onDisconnect'>
   readonly store: Store
   /** The pins that this peer should hold, in the order of CID bytes, after `after`. */
-  readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<Wanted>
+  readonly wanted: (options: { after?: Cid | undefined }) => AsyncIterable<WantedVersion>
   /** The current pin of a CID, if this peer should hold it. */
   readonly wantedPin: (cid: Cid) => Promise<Wanted | undefined>
   /** The CIDs that the trash holds, in the same order as `wanted`. */
@@ -292,6 +292,10 @@ export class KuboTracker implements Tracker {
     return this.#reconciler.isPartial
   }
 
+  get hasBacklog(): boolean {
+    return this.#reconciler.hasBacklog
+  }
+
   get inspectionAgeMs(): number | null {
     return this.#scrubber.ageMs
   }
@@ -402,6 +406,7 @@ export class KuboTracker implements Tracker {
 
   /** The pins that Kubo had at the last sweep, and that the cluster has not made. */
   async *manualPins(signal: AbortSignal): AsyncIterable<Pick<Wanted, 'cid' | 'mode'>> {
+    if (this.#reconciler.hasSwept && this.#records.manual === 0) return
     for await (const [key, record] of this.#records.all()) {
       signal.throwIfAborted()
       if (isManualPin(record)) yield { cid: cidFromBytes(key), mode: record.mode }
@@ -507,6 +512,14 @@ export class KuboTracker implements Tracker {
     const nowMs = this.#parts.clock.monotonicMs()
     for (const [cid, operation] of this.#scheduler.operations)
       yield [cid, statusFromOperation(operation, nowMs, '', this.#scheduler.rates.get(cid))]
+  }
+
+  failures(): AsyncIterable<readonly [Cid, CopyRecord]> {
+    return this.#records.failures()
+  }
+
+  deferred(): Iterable<Cid> {
+    return this.#scheduler.deferred.keys()
   }
 
   hasOperation(cid: Cid): boolean {

@@ -1,6 +1,7 @@
-/** Says which pins need other holders, given the members at one moment. It must be fast, because it runs for every pin and every change. */
-import type { PeerId, Pin } from '../../src/types.ts'
-import { asPresent, type Candidate, canTake, isUnderReplicated, relocate } from '../placement/allocator.ts'
+/** Says which pins need other holders, given the members at one moment. The answers hold for all pins of a group. */
+import type { PeerId } from '../../src/types.ts'
+import { asPresent, type Candidate, canTake, isUnderReplicated, wouldMove } from '../placement/allocator.ts'
+import type { Allocation } from '../state/group-rows.ts'
 
 /**
  * Why a pin needs a copy on another member, the most urgent first. For the first three a holder is lost or drained, and one, several or
@@ -27,30 +28,26 @@ export class HolderRules {
     return this.candidates.some(({ isLost, isDraining }) => isLost || isDraining)
   }
 
-  /** A fingerprint of the members, and of which of them share a Kubo. */
-  get membersKey(): string {
-    const { candidates } = this
-    return candidates.map(({ id, kuboId }) => `${id} ${candidates.findIndex(other => kuboId != null && other.kuboId === kuboId)}`).join()
-  }
-
   /** A fingerprint of everything that decides which pins the members get. */
   get statesKey(): string {
-    return this.candidates.map(one => [one.id, one.kuboId, one.isLost, one.isDraining, one.isLeaving, canTake(one)].join(' ')).join()
+    return this.candidates
+      .map(one => [one.id, one.kuboId, one.isAlive, one.isLost, one.isDraining, one.isLeaving, canTake(one)].join(' '))
+      .join()
   }
 
   /** Whether a pin has holders that are no members, or fewer than its minimum, and can get others. */
-  isMisplaced(pin: Pin): boolean {
+  isMisplaced(pin: Allocation): boolean {
     const isPlaced = !isUnderReplicated(pin, this.#kubos) && pin.allocations.every(id => this.byId.has(id))
     return !isPlaced && wouldMove(pin, this.#present)
   }
 
   /** Whether a pin has fewer holders than its minimum, and no other member can take it. */
-  isUnplaced(pin: Pin): boolean {
+  isUnplaced(pin: Allocation): boolean {
     return isUnderReplicated(pin, this.#kubos) && !wouldMove(pin, this.#present)
   }
 
   /** Whether a pin should leave a drained or lost member, and no other member can take it. */
-  isStuck(pin: Pin): boolean {
+  isStuck(pin: Allocation): boolean {
     if (pin.allocations.length === 0) return false
     const holders = pin.allocations.map(id => this.byId.get(id))
     const eligible = holders.filter(holder => holder && !holder.isLost && !holder.isDraining).length
@@ -59,7 +56,7 @@ export class HolderRules {
   }
 
   /** `null` if the pin needs no other holder, or if no member can take it. */
-  needOf(pin: Pin, { mayFill }: { readonly mayFill: boolean }): Need | null {
+  needOf(pin: Allocation, { mayFill }: { readonly mayFill: boolean }): Need | null {
     const { allocations, replicationMax, type } = pin
     const holders = allocations.map(id => this.byId.get(id))
     if (holders.some(holder => holder?.isLost || holder?.isDraining) && wouldMove(pin, this.candidates)) {
@@ -71,9 +68,4 @@ export class HolderRules {
     const hasRoom = this.candidates.some(candidate => canTake(candidate) && !allocations.includes(candidate.id))
     return hasRoom && wouldMove(pin, this.candidates, { isFilling: true }) ? 'filling' : null
   }
-}
-
-function wouldMove(pin: Pin, candidates: readonly Candidate[], options?: { readonly isFilling: boolean }): boolean {
-  const { cid, allocations: current, replicationMin, replicationMax } = pin
-  return relocate({ cid, replicationMin, replicationMax, current, preferred: [], candidates }, options) !== current
 }

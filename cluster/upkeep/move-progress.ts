@@ -1,22 +1,18 @@
-/**
- * How far the leader is with moving pins. Only it can know: a new holder gets a few pins at a time, so its own queue is always short. The
- * pins that are left are counted by a scan beside the moves, and only if these take time.
- */
+/** How far the leader is with moving pins. Only it can know: a new holder gets a few pins at a time, so its own queue is always short. */
 import type { Clock } from '../../src/runtime/clock.ts'
-import { estimateAfterMs, type Remainder, rounded, TransferMeter } from '../../src/runtime/estimates.ts'
-import { cidBytes } from '../../src/text/codec.ts'
-import type { Cid, PeerId, Pin, Transfer } from '../../src/types.ts'
+import { type Remainder, rounded, TransferMeter } from '../../src/runtime/estimates.ts'
+import type { PeerId, Transfer } from '../../src/types.ts'
 import type { Copy } from '../copies/copy.ts'
-import type { Pinset } from '../state/pinset.ts'
 
 interface MoveProgressParts {
-  readonly pinset: Pick<Pinset, 'list'>
   readonly clock: Clock
 }
 
 export interface MoveLimits {
   /** The most pins that new holders are fetching at the same time. */
   readonly pinsAtOnce: number
+  /** The operator has not chosen {@link pinsAtOnce}. Then small pins count for less, and repairs in a large cluster get more. */
+  readonly isElastic?: boolean
   /** The average rate at which all peers together fetch content for this. 0 means no limit. */
   readonly bytesPerSecond: number
 }
@@ -27,28 +23,15 @@ export interface Move {
   readonly copies: Map<PeerId, Pick<Copy, 'status' | 'progress'>>
 }
 
-interface Count {
-  readonly key: string
-  readonly stop: AbortController
-  pins: number
-  /** The pin that was counted last. */
-  at: Cid | undefined
-  isComplete: boolean
-}
-
 /** Moves are still shown for this time after the last has ended, because the next ones may be about to begin. */
 const lingerMs = 2_000
 /** After a longer pause the figures begin anew. */
 const pauseMsMax = 60_000
-const pageMax = 500
-/** The share of one processor for counting. */
-const dutyCycle = 0.1
 
 export class MoveProgress {
   readonly #parts: MoveProgressParts
   readonly #limits: MoveLimits
   #meter: TransferMeter | undefined
-  #count: Count | undefined
   readonly #running = new Set<Move>()
   /** When the last move ended, or the next may begin, on the monotonic clock. */
   #idleSinceMs = Number.NEGATIVE_INFINITY
@@ -58,15 +41,16 @@ export class MoveProgress {
     this.#limits = limits
   }
 
-  /** `undefined` while nothing moves. @param balanceBytes what a running balance still has to move. It plans bytes, not pins */
-  read(balanceBytes?: number): Transfer | undefined {
-    const count = this.#count
+  /**
+   * @param queued the pins that have not begun to move
+   * @param balanceBytes what a running balance still has to move. It plans bytes, not pins
+   * @returns `undefined` while nothing moves
+   */
+  read(queued: number, balanceBytes?: number): Transfer | undefined {
     const running = this.#running.size
-    // A count that is used up while moves go on was too low.
-    const queued = count?.isComplete && count.pins >= 0 ? count.pins : undefined
-    const isBalance = balanceBytes !== undefined && (count === undefined || queued === 0)
+    const isBalance = balanceBytes !== undefined && queued === 0
     if (running === 0 && ((queued === 0 && !isBalance) || this.#idleMs >= lingerMs)) return undefined
-    const left = queued === undefined || balanceBytes !== undefined ? undefined : this.#remainder(queued)
+    const left = balanceBytes !== undefined ? undefined : this.#remainder(queued)
     const moves = this.#meter?.read(left)
     if (moves === undefined) return undefined
     if (isBalance && balanceBytes > 0) {
@@ -94,25 +78,6 @@ export class MoveProgress {
   end(move: Move, notBeforeMs: number): void {
     this.#running.delete(move)
     this.#idleSinceMs = Math.max(notBeforeMs, this.#parts.clock.monotonicMs())
-  }
-
-  /** `cid` no longer matches. Counts the pins that do, unless that was done for the same `key`. */
-  onMoved(cid: Cid, { key, matches }: { readonly key: string; readonly matches: (pin: Pin) => boolean }): void {
-    const count = this.#count
-    if (count?.key === key) {
-      if (count.isComplete || (count.at !== undefined && Buffer.compare(cidBytes(cid), cidBytes(count.at)) <= 0)) count.pins--
-      return
-    }
-    this.dropCount()
-    this.#count = { key, stop: new AbortController(), pins: 0, at: undefined, isComplete: false }
-    // After a failure the number stays unknown.
-    this.#scan(this.#count, matches).catch(() => {})
-  }
-
-  /** The search for pins to move has ended, or looks for others now. */
-  dropCount(): void {
-    this.#count?.stop.abort()
-    this.#count = undefined
   }
 
   get #idleMs(): number {
@@ -143,21 +108,5 @@ export class MoveProgress {
     const isPaused = pauseMs > 0 && this.#running.size === 0
     if (bytesPerSecond === 0 || (moves.leftMs === undefined && !isPaused)) return moves
     return { ...moves, ...rounded({ leftMs: Math.max(moves.leftMs ?? 0, pauseMs + (1_000 * bytes) / bytesPerSecond) }) }
-  }
-
-  async #scan(count: Count, matches: (pin: Pin) => boolean): Promise<void> {
-    const { pinset, clock } = this.#parts
-    for (let restMs = estimateAfterMs; !count.isComplete; ) {
-      await clock.sleep(restMs, { signal: count.stop.signal })
-      const startedMs = clock.monotonicMs()
-      let read = 0
-      for await (const pin of pinset.list({ after: count.at })) {
-        count.at = pin.cid
-        if (matches(pin)) count.pins++
-        if (++read === pageMax) break
-      }
-      count.isComplete = read < pageMax
-      restMs = (clock.monotonicMs() - startedMs) * (1 / dutyCycle - 1)
-    }
   }
 }

@@ -1,6 +1,9 @@
 /**
  * Limits the pins that are in flight to new holders, for repairs, drains and balances together. A pin counts until its new holders have
  * it, so a slow Kubo slows the moves down. Its size counts against the rate limit from its start, and is corrected at its end.
+ *
+ * A few large pins fill the links, but a small one costs only round trips. So unless the operator has chosen the limit, fifty small pins
+ * count as one.
  */
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -9,20 +12,35 @@ import type { PeerId, Pin } from '../../src/types.ts'
 import { fingerprint, notStarted } from '../copies/copy.ts'
 import type { MeasureOptions } from '../copies/holder-sizes.ts'
 import type { CopiesView } from '../copies/view.ts'
+import { type Candidate, canTake } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { type Move, type MoveLimits, MoveProgress } from './move-progress.ts'
+import { SharedPolls } from './shared-polls.ts'
 
 export interface MovesParts {
-  readonly pinset: Pick<Pinset, 'get' | 'list'>
-  readonly view: Pick<CopiesView, 'copy'>
+  readonly pinset: Pick<Pinset, 'get'>
+  readonly view: Pick<CopiesView, 'copy' | 'read'>
+  readonly candidates: () => readonly Candidate[]
   /** See `sizesAtHolders`. */
   readonly measure: (pins: readonly Pin[], options: MeasureOptions) => Promise<readonly (number | null)[]>
   readonly clock: Clock
 }
 
-interface MoveOptions extends Abortable {
-  readonly isBalance?: boolean
+/** What is known of a move before it begins. */
+export interface MoveWeight {
+  /** The size that the pin states. `null` if it is unknown. */
+  readonly bytes: number | null
+  /** Whether a holder may have a copy. If none has, the new one may wait for hours, and that must not hold up further moves. */
+  readonly hasSource: boolean
+  /** It waits for all other moves, but repairs do not wait for it. */
+  readonly isBackground: boolean
 }
+
+type MoveOptions = Abortable & Partial<MoveWeight>
+
+export const elastic = { smallBytesMax: 256 << 10, smallPerLarge: 50, pinsPerMember: 4 } as const
+/** Under a rate limit, small pins begin together with up to this much of it. */
+const burstMs = 1_000
 
 /** Time limit of one call to a new holder. */
 const waitMs = 5_000
@@ -36,8 +54,9 @@ export class Moves {
   readonly #parts: MovesParts
   readonly #settings: MoveLimits
   readonly #running = new Set<Promise<boolean>>()
-  /** Those among them that are moves of a balance. */
-  #balancing = 0
+  readonly #polls: SharedPolls
+  /** Of the running moves, in units of a small pin. */
+  readonly #load = { repairs: 0, background: 0 }
   #throttledUntilMs = 0
   /** Moves whose size is being looked up. The next one waits for that. */
   #unsized = 0
@@ -46,6 +65,7 @@ export class Moves {
   constructor(parts: MovesParts, settings: MoveLimits) {
     this.#parts = parts
     this.#settings = settings
+    this.#polls = new SharedPolls(parts)
     this.progress = new MoveProgress(parts, settings)
   }
 
@@ -65,27 +85,35 @@ export class Moves {
   }
 
   /**
-   * Waits until the limits allow another repair. That does not wait for the moves of a balance, whose peer may be off for maintenance.
+   * Waits until the limits allow the first of `next`.
    *
-   * @returns `false` once the monotonic clock has reached `untilMs`
+   * @returns how many of them may begin, from the first on. 0 once the monotonic clock has reached `untilMs`
    */
-  async admitsRepair({ untilMs, signal }: { readonly untilMs: number } & Abortable): Promise<boolean> {
+  async admit(next: readonly MoveWeight[], { untilMs, signal }: { readonly untilMs: number } & Abortable): Promise<number> {
     const { clock } = this.#parts
     for (let nowMs = clock.monotonicMs(); nowMs < untilMs; nowMs = clock.monotonicMs()) {
-      const isFull = this.#unsized > 0 || this.#running.size - this.#balancing >= this.#settings.pinsAtOnce
-      if (!isFull && nowMs >= this.#throttledUntilMs) return true
-      const nextMs = isFull ? untilMs : Math.min(untilMs, this.#throttledUntilMs)
+      const fitting = this.#unsized > 0 ? 0 : this.#fitting(next)
+      if (fitting > 0 && nowMs >= this.#throttledUntilMs) return fitting
+      const nextMs = fitting === 0 ? untilMs : Math.min(untilMs, this.#throttledUntilMs)
       await sleepUnlessWoken(clock, Math.ceil(nextMs - nowMs), { woken: this.#ended.reset(), signal })
+      // The moves of one round end one after another, and their successors should share a batch.
+      if (fitting === 0 && this.isSmall(next[0] ?? {})) await clock.sleep(1, { signal })
     }
-    return false
+    return 0
+  }
+
+  /** Whether the pin counts as a fraction of a move. */
+  isSmall({ bytes }: Partial<MoveWeight>): boolean {
+    return this.#settings.isElastic === true && bytes != null && bytes <= elastic.smallBytesMax
   }
 
   /** Counts the pin as in flight until the new holders have it, or have failed. Never rejects. @returns whether they all have it */
-  trackFetch(pin: Pin, before: Pin, { signal, isBalance }: MoveOptions): Promise<boolean> {
+  trackFetch(pin: Pin, before: Pin, options: MoveOptions): Promise<boolean> {
     const added = pin.allocations.filter(id => !before.allocations.includes(id))
     const move = this.progress.begin(added)
-    const fetches = Promise.all(added.map(peer => this.#fetched(peer, pin, { ...move, signal })))
-    const running = Promise.all([fetches, this.#chargeSize(before, added.length, { signal })])
+    const kind = options.isBackground ? 'background' : 'repairs'
+    const fetches = Promise.all(added.map(peer => this.#fetched(peer, pin, move, options)))
+    const running = Promise.all([fetches, this.#chargeSize(before, added.length, options)])
       .then(([copies, chargedBytes]) => {
         const isComplete = copies.every(({ isPinned }) => isPinned)
         if (isComplete) move.meter.add({ pins: 1 })
@@ -96,20 +124,42 @@ export class Moves {
       .catch(() => false)
       .finally(() => {
         this.#running.delete(running)
-        if (isBalance) this.#balancing--
+        this.#load[kind] -= this.#weightOf(options)
         this.progress.end(move, this.#throttledUntilMs)
         this.#ended.wake()
       })
     this.#running.add(running)
-    if (isBalance) this.#balancing++
+    this.#load[kind] += this.#weightOf(options)
     return running
   }
 
+  #fitting(next: readonly MoveWeight[]): number {
+    const { pinsAtOnce, isElastic, bytesPerSecond } = this.#settings
+    const members = isElastic ? this.#parts.candidates().filter(canTake).length : 0
+    const capacity = elastic.smallPerLarge * Math.max(pinsAtOnce, elastic.pinsPerMember * members)
+    let load = this.#load.repairs + (next[0]?.isBackground ? this.#load.background : 0)
+    let burstBytes = bytesPerSecond === 0 ? Number.POSITIVE_INFINITY : (bytesPerSecond * burstMs) / 1_000
+    let count = 0
+    for (const move of next) {
+      load += this.#weightOf(move)
+      // Any other pin is measured first, and may use up the rate for long.
+      if (bytesPerSecond > 0) burstBytes -= this.isSmall(move) ? (move.bytes ?? 0) : Number.POSITIVE_INFINITY
+      if (load > capacity || (count > 0 && burstBytes < 0)) break
+      count++
+    }
+    return count
+  }
+
+  #weightOf(move: Partial<MoveWeight>): number {
+    return this.isSmall(move) ? 1 : elastic.smallPerLarge
+  }
+
   /** @returns the bytes that were charged: 0 without a limit, or if no holder knows the size */
-  async #chargeSize(pin: Pin, copies: number, { signal }: Abortable): Promise<number> {
+  async #chargeSize(pin: Pin, copies: number, options: MoveOptions): Promise<number> {
     if (this.#settings.bytesPerSecond === 0) return 0
     this.#unsized++
-    const [size] = await this.#parts.measure([pin], { isExact: false, signal }).catch(() => [])
+    const measured = () => this.#parts.measure([pin], { isExact: false, signal: options.signal }).catch(() => [])
+    const [size] = this.isSmall(options) ? [options.bytes] : await measured()
     const bytes = copies * (size ?? 0)
     this.#throttle(bytes)
     this.#unsized--
@@ -124,31 +174,42 @@ export class Moves {
   }
 
   /** @returns how many bytes `peer` has fetched for the pin, as far as its Kubo says */
-  async #fetched(
-    peer: PeerId,
-    pin: Pin,
-    { meter, copies, signal }: Move & Abortable
-  ): Promise<{ readonly bytes: number; readonly isPinned: boolean }> {
+  async #fetched(peer: PeerId, pin: Pin, { meter, copies }: Move, options: MoveOptions): Promise<Fetched> {
     const { view, clock, pinset } = this.#parts
+    const { hasSource = true, signal } = options
+    const isSmall = this.isSmall(options)
     let known = notStarted
     let progressMs = clock.monotonicMs()
+    let checkedMs = progressMs
     let bytes = 0
     for (;;) {
+      const polled = isSmall
+        ? this.#polls.next(peer, pin, { isUrgent: hasSource, signal })
+        : view.copy(peer, pin, { known, waitMs, signal })
       // This fails only if `signal` aborts. The size of the pin must not stay charged then.
-      const copy = await view.copy(peer, pin, { known, waitMs, signal }).catch(() => undefined)
+      const copy = await polled.catch(() => undefined)
       if (copy === undefined) return { bytes, isPinned: false }
       copies.set(peer, copy)
-      const added = (copy.progress?.bytes ?? 0) - bytes
+      // A shared poll has no figures for a copy that is complete.
+      const added = (copy.progress?.bytes ?? (isSmall && copy.status === 'pinned' ? options.bytes : null) ?? 0) - bytes
       if (added > 0) meter.add({ bytes: added })
       bytes += Math.max(0, added)
       if (copy.status !== 'pinning' && copy.status !== 'pin_queued') return { bytes, isPinned: copy.status === 'pinned' }
       const now = fingerprint(copy)
       const nowMs = clock.monotonicMs()
-      // A pin that is still queued on the new holder does not count as stalled.
-      if (now !== known || copy.status === 'pin_queued') progressMs = nowMs
+      // A pin that is still queued on the new holder does not count as stalled, if there is a copy to fetch.
+      if (now !== known || (copy.status === 'pin_queued' && hasSource)) progressMs = nowMs
       known = now
       const limitMs = (copy.progress?.size ?? bytes) > starved.bytes ? starved.ms : stalledMs
-      if (nowMs - progressMs >= limitMs || (await pinset.get(pin.cid))?.version !== pin.version) return { bytes, isPinned: false }
+      if (nowMs - progressMs >= limitMs) return { bytes, isPinned: false }
+      if (isSmall && nowMs - checkedMs < waitMs) continue
+      checkedMs = nowMs
+      if ((await pinset.get(pin.cid))?.version !== pin.version) return { bytes, isPinned: false }
     }
   }
+}
+
+interface Fetched {
+  readonly bytes: number
+  readonly isPinned: boolean
 }

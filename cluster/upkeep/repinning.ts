@@ -3,35 +3,38 @@
  * keep to the limits of `moves.ts`: those away from lost and drained members, those of copies that keep failing, and those up to a pin's
  * maximum. A member that is away keeps its pins for a while, because most members come back. If it does, this stops.
  *
+ * Each run of the loop makes one batch of moves, the most urgent one that `repair-queue.ts` has. Then it looks at the members again.
+ *
  * The new holders fetch the content by themselves. A former holder removes its copy only after that (`desired.ts`), so no pin loses a copy.
  */
 
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { inParallel } from '../../src/runtime/pool.ts'
 import type { Pause, Worker } from '../../src/runtime/worker.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import { type CidPage, type PinTally, pinsOf } from '../copies/cid-pages.ts'
+import { type CidPage, type PinTally, pinsOf, scanPage } from '../copies/cid-pages.ts'
+import type { CopyCount } from '../copies/copy-counts.ts'
+import { findMax } from '../copies/endpoints.ts'
+import type { CountObserver } from '../copies/shortage.ts'
 import type { EmitEvent } from '../health/events.ts'
-import { namesOf } from '../health/name-lists.ts'
+import { namedMax, namesOf } from '../health/name-lists.ts'
 import type { Report } from '../health/report.ts'
-import type { PinSearchParts } from '../pins/pin-search.ts'
-import type { Pins } from '../pins/pins.ts'
-import type { Candidate } from '../placement/allocator.ts'
+import type { Relocator } from '../pins/relocator.ts'
+import type { Allocation } from '../state/group-rows.ts'
+import type { Pinset } from '../state/pinset.ts'
 import { FailingCopies, type FailingCopiesParts } from './failing-copies.ts'
-import { HolderRules } from './holder-rules.ts'
+import { HolderRules, type Need, needs } from './holder-rules.ts'
 import type { MoveLimits } from './move-progress.ts'
-import { Moves, type MovesParts } from './moves.ts'
-import { RepinSearch, type Situation } from './repin-search.ts'
+import { Moves, type MovesParts, type MoveWeight } from './moves.ts'
+import { notLeading, RepairQueue } from './repair-queue.ts'
 
-export interface RepinnerParts extends MovesParts, Pick<FailingCopiesParts, 'rpc' | 'dutyOf'> {
-  readonly pinset: PinSearchParts['pinset'] & MovesParts['pinset']
-  readonly pins: Pick<Pins, 'relocate' | 'setHolders'>
-  readonly view: MovesParts['view'] & FailingCopiesParts['view']
-  /** All members, as placement sees them. */
-  readonly candidates: () => readonly Candidate[]
+export interface RepinnerParts extends MovesParts, Pick<FailingCopiesParts, 'pins' | 'rpc' | 'dutyOf'> {
+  readonly pinset: Pick<Pinset, 'get' | 'list' | 'groups'>
+  readonly relocator: Pick<Relocator, 'relocate'>
   readonly isLeader: () => boolean
   /** How long a member has been away. 0 if it is there. */
   readonly awayMs: (peer: PeerId) => number
@@ -50,33 +53,32 @@ export interface RepinnerSettings extends MoveLimits {
   readonly delayMs: number | null
 }
 
+/** Pins that no member can take. `HolderRules` explains both kinds. */
+type Immovable = 'unplaced' | 'stuck'
+
 /** Time between two checks of the members, also while moves wait for the limits. */
 const idleMs = 1_000
-/** The most pins in one event. */
-const eventPinsMax = 100
-/** Reading all pins may use this share of one processor. A pass through a million pins then takes about a minute. */
-const dutyCycle = 0.2
 /** A new leader waits at most this long before it begins, because holders that the last leader has chosen are still fetching. */
 const settleMsMax = 30_000
-/** Another pass finds the pins beyond this number. */
-const waitingMax = 10_000
-const notLeading: Situation = { rules: new HolderRules([]), mayRepair: false, mayFill: false }
+const repairNeeds = needs.filter(need => need !== 'filling')
+const failingCopy: MoveWeight = { bytes: null, hasSource: true, isBackground: false }
+const none: PinTally['summary'] = { count: 0, named: [] }
 
-export class Repinner {
+export class Repinner implements CountObserver {
   readonly moves: Moves
   readonly failing: FailingCopies
   readonly #parts: RepinnerParts
   readonly #settings: RepinnerSettings
-  /** The pins that the search has found, and that wait for the limits. */
-  readonly #waiting = new Set<Cid>()
   /** The moved pins that are in no event yet, by reason. */
   readonly #unreported = new Map<string, Cid[]>()
-  /** Set while this peer leads. */
-  #search: RepinSearch | undefined
+  /** Set while this peer leads, and has its index. */
+  #queue: RepairQueue | undefined
+  #immovable: Readonly<Record<Immovable, PinTally['summary']>> = { unplaced: none, stuck: none }
   #situation = notLeading
   #ledSinceMs: number | null = null
   /** Since when all members have been running. `null` while one is down. */
   #stableSinceMs: number | null = null
+  #reportedMs = Number.NEGATIVE_INFINITY
   #moved = 0
 
   constructor(parts: RepinnerParts, settings: RepinnerSettings) {
@@ -88,13 +90,12 @@ export class Repinner {
 
   /** `undefined` while this peer does not lead. */
   get reportSection(): Report['restoring'] {
-    if (this.#search === undefined) return undefined
+    if (this.#situation === notLeading) return undefined
     const { rules } = this.#situation
     const lost = rules.candidates.filter(({ isLost }) => isLost).map(({ id }) => id)
-    const { summary } = this.#search.tallies.stuck
-    const stuck = rules.isDegraded && summary.count > 0 ? { stuck: summary } : {}
+    const stuck = rules.isDegraded && this.#immovable.stuck.count > 0 ? { stuck: this.#immovable.stuck } : {}
     const balanceBytes = this.#parts.balanceBytes()
-    const moves = this.moves.progress.read(balanceBytes)
+    const moves = this.moves.progress.read(this.#queue?.count(...needs) ?? 0, balanceBytes)
     const progress = { ...(moves && { moves }), ...((this.isRepairing || balanceBytes !== undefined) && { hasMore: true }) }
     return { delayMs: this.#settings.delayMs, lost, moved: this.#moved, running: this.moves.running.size, ...stuck, ...progress }
   }
@@ -102,21 +103,35 @@ export class Repinner {
   /** Whether failing copies, or pins of a lost or drained member, are getting new holders or are about to. */
   get isRepairing(): boolean {
     const { rules, mayRepair } = this.#situation
-    const isSearching = !mayRepair || this.#search?.pass !== undefined
-    return (rules.isDegraded && isSearching) || Object.values(this.failing.due).some(({ size }) => size > 0)
+    const mayHaveMore = !mayRepair || this.#queue === undefined || this.#queue.count(...repairNeeds) > 0
+    return (rules.isDegraded && mayHaveMore) || Object.values(this.failing.due).some(({ size }) => size > 0)
   }
 
   /** Pins with fewer holders than their minimum, which no other member can take. None are known if this peer does not lead. */
   get short(): PinTally['summary'] {
-    return this.#search?.tallies.unplaced.summary ?? { count: 0, named: [] }
+    return this.#immovable.unplaced
   }
 
   /** One page of the pins that {@link short} counts, or that {@link reportSection} counts as stuck. */
-  async list(kind: 'unplaced' | 'stuck', after: Cid | null): Promise<CidPage> {
+  async list(kind: Immovable, after: Cid | null): Promise<CidPage> {
     const { rules } = this.#situation
-    if (this.#search === undefined || (kind === 'stuck' && !rules.isDegraded)) return { cids: [], next: null, total: 0 }
-    const matches = (pin: Pin) => (kind === 'stuck' ? rules.isStuck(pin) : rules.isUnplaced(pin))
-    return this.#search.tallies[kind].page(after, { pinset: this.#parts.pinset, select: pins => pins.filter(matches) })
+    const total = this.#immovable[kind].count
+    if (total === 0 || (kind === 'stuck' && !rules.isDegraded)) return { cids: [], next: null, total: 0 }
+    const where = (allocation: Allocation): boolean => (kind === 'stuck' ? rules.isStuck(allocation) : rules.isUnplaced(allocation))
+    return { ...(await scanPage(after, { candidates: from => this.#parts.pinset.list({ where, after: from }) })), total }
+  }
+
+  get isWatching(): boolean {
+    return this.failing.isWatching
+  }
+
+  onCounted(count: CopyCount): void {
+    this.failing.onCounted(count)
+    this.#queue?.onCounted(count)
+  }
+
+  onCountEnd(): void {
+    this.failing.onCountEnd()
   }
 
   readonly worker: Worker = {
@@ -124,7 +139,8 @@ export class Repinner {
     intervalMs: idleMs,
     work: signal => this.#work({ signal }),
     tearDown: async () => {
-      this.#endSearch()
+      this.#situation = notLeading
+      this.#rest()
       await Promise.all(this.moves.running)
     }
   }
@@ -132,91 +148,83 @@ export class Repinner {
   async #work({ signal }: Abortable): Promise<Pause> {
     const { pinset, clock, log } = this.#parts
     this.#refresh()
-    if (this.#situation === notLeading) {
-      this.#endSearch()
+    if (this.#situation === notLeading || !pinset.groups.isReady) {
+      this.#rest()
       return idleMs
     }
-    const search = (this.#search ??= new RepinSearch({ pinset, clock, situation: () => this.#situation }))
-    if (search.restartIfDue()) this.#dropWaiting()
+    const queue = (this.#queue ??= new RepairQueue(this.#parts))
+    queue.refresh(this.#situation)
+    this.#immovable = { unplaced: await this.#summaryOf(queue, 'unplaced'), stuck: await this.#summaryOf(queue, 'stuck') }
+    let pause: Pause = idleMs
     try {
-      return await this.#step(search, { signal })
+      pause = await this.#step(queue, { signal })
     } catch (error) {
       signal?.throwIfAborted()
       if (!(error instanceof ClusterError)) throw error
       // There is no leader, or it is overloaded.
       log.info({ reason: messageOf(error) }, 'copies not restored yet')
-      search.again()
-      return idleMs
     }
+    if (pause !== 'none' || clock.monotonicMs() - this.#reportedMs >= idleMs) this.#reportMoves()
+    return pause
   }
 
-  async #step(search: RepinSearch, { signal }: Abortable): Promise<Pause> {
-    const { clock } = this.#parts
-    const startedMs = clock.monotonicMs()
-    const found = await search.next({ isBusy: this.#waiting.size > 0 })
-    const restMs = (clock.monotonicMs() - startedMs) * (1 / dutyCycle - 1)
-    await this.#sortOut(search, found, { signal })
-    // While the pass can go on, moves only use its rest.
-    const canSearch = search.pass === 'misplaced' || (search.pass !== undefined && this.#waiting.size === 0)
-    const untilMs = clock.monotonicMs() + (canSearch ? Math.max(1, restMs) : idleMs)
-    for (let queue = this.#nextQueue(search); queue !== undefined; queue = this.#nextQueue(search)) {
-      if (!(await this.moves.admitsRepair({ untilMs, signal }))) return 'none'
-      await this.#moveFirst(search, queue, { signal })
+  /** Pins with one copy left go first, whatever has cost them the others. */
+  async #step(queue: RepairQueue, options: Abortable): Promise<Pause> {
+    if (queue.count('misplaced') > 0 && (await this.#placeMisplaced(queue, options))) return 'none'
+    for (const need of needs) {
+      const failing = need === 'last copy' || need === 'short' ? this.failing.due[need] : undefined
+      if (failing?.size) return this.#replaceFailing(failing, options)
+      if (queue.ready[need].length > 0) return this.#repin(queue, need, options)
+      if (!queue.hasUnread(need)) continue
+      await queue.fill(need, options)
+      // A first pass ends by itself. Any other would repeat at once.
+      const hasAdvanced = failing !== undefined || needs.some(found => queue.ready[found].length > 0)
+      return hasAdvanced ? 'none' : idleMs
     }
-    this.#reportMoves()
-    if (search.pass !== undefined) return restMs
-    if (this.moves.running.size === 0) this.moves.progress.dropCount()
     return idleMs
   }
 
-  /** Gives the misplaced pins new holders, and queues the others. */
-  async #sortOut(search: RepinSearch, found: readonly Cid[], { signal }: Abortable): Promise<void> {
-    const { pinset, pins, emit } = this.#parts
-    const misplaced: Cid[] = []
-    for await (const pin of pinsOf(pinset, found)) {
-      if (this.#situation.rules.isMisplaced(pin)) misplaced.push(pin.cid)
-      else if (this.#waiting.size < waitingMax) this.#waiting.add(pin.cid)
-      // The pass for misplaced pins is followed by others anyway.
-      else if (search.pass !== 'misplaced') search.again()
-    }
-    const moved = misplaced.length === 0 ? 0 : await pins.relocate(misplaced, { signal })
-    if (moved > 0)
-      emit('pins given to members', `${counted(moved, 'pin')} got new holders, because some were missing: ${namesOf(misplaced)}`)
+  /** These wait for no limit. @returns whether any has moved */
+  async #placeMisplaced(queue: RepairQueue, options: Abortable): Promise<boolean> {
+    const { relocator, emit } = this.#parts
+    const moved = (await relocator.relocate(await queue.sample('misplaced', findMax), options)).map(({ after }) => after.cid)
+    if (moved.length > 0)
+      emit('pins given to members', `${counted(moved.length, 'pin')} got new holders, because some were missing: ${namesOf(moved)}`)
+    return moved.length > 0
   }
 
-  /** The pins whose turn it is. Those with one copy left go first, whatever has cost them the others. */
-  #nextQueue({ pass }: RepinSearch): Set<Cid> | undefined {
-    const { due } = this.failing
-    const findsLastCopies = pass === 'misplaced' || pass === 'last copy'
-    const queues = findsLastCopies ? [due['last copy'], this.#waiting, due.short] : [due['last copy'], due.short, this.#waiting]
-    return queues.find(({ size }) => size > 0)
-  }
-
-  async #moveFirst(search: RepinSearch, queue: Set<Cid>, options: Abortable): Promise<void> {
-    const [cid] = queue
-    if (cid === undefined) return
-    queue.delete(cid)
+  /** Moves as many of the ready pins as the limits allow. If that cannot be agreed, they stay ready. */
+  async #repin(queue: RepairQueue, need: Need, { signal }: Abortable): Promise<Pause> {
+    const { pinset, relocator } = this.#parts
+    const ready = queue.ready[need]
+    const admitted = await this.#admit(ready.slice(0, findMax), { signal })
+    if (admitted === 0) return 'none'
+    const repairs = new Map(ready.slice(0, admitted).map(repair => [repair.cid, repair]))
     // Lost members may be back, and another peer may lead.
-    this.#refresh()
-    const pin = await this.#parts.pinset.get(cid)
-    if (pin !== undefined) await (queue === this.#waiting ? this.#repin(search, pin, options) : this.#replaceFailing(pin, options))
+    queue.refresh(this.#situation)
+    const isDue = (now: Need | null): boolean => now !== null && (now === 'filling') === (need === 'filling')
+    const cids = (await Array.fromAsync(pinsOf(pinset, repairs.keys()))).filter(pin => isDue(queue.needOf(pin))).map(({ cid }) => cid)
+    const cheap = new Set(repairs.values().flatMap(repair => (repair.hasSource && this.moves.isSmall(repair) ? [repair.cid] : [])))
+    const moved = await relocator.relocate(cids, { cause: need === 'filling' ? need : 'lost', cheap, signal })
+    ready.splice(0, admitted)
+    for (const { before, after } of moved) {
+      this.#moved++
+      this.#noteMove(after.cid, need === 'filling' ? 'there is room for more copies' : this.#absencesOf(before))
+      void this.moves.trackFetch(after, before, { ...repairs.get(after.cid), signal })
+    }
+    return cids.length > 0 && moved.length === 0 ? idleMs : 'none'
   }
 
-  async #repin(search: RepinSearch, before: Pin, { signal }: Abortable): Promise<void> {
-    const { pinset, pins } = this.#parts
-    const { cid } = before
-    const need = search.needOf(before)
-    if (need === null || (await pins.relocate([cid], { cause: need === 'filling' ? need : 'lost', signal })) === 0) return
-    this.#moved++
-    // The pins that have a source are one piece of work to an operator.
-    const key = need === 'last copy' ? 'short' : need
-    this.moves.progress.onMoved(cid, { key, matches: pin => search.needOf(pin, key) !== null })
-    this.#noteMove(cid, need === 'filling' ? 'there is room for more copies' : this.#absencesOf(before))
-    const after = await pinset.get(cid)
-    if (after) void this.moves.trackFetch(after, before, { signal })
+  async #replaceFailing(due: Set<Cid>, options: Abortable): Promise<Pause> {
+    const next = Array.from(due.values().take(findMax), () => failingCopy)
+    const cids = [...due.values().take(await this.#admit(next, options))]
+    for (const cid of cids) due.delete(cid)
+    const pins = await Array.fromAsync(pinsOf(this.#parts.pinset, cids))
+    await inParallel(pins, pin => this.#replaceHolder(pin, options), { concurrency: pins.length, afterError: 'await' })
+    return 'none'
   }
 
-  async #replaceFailing(before: Pin, options: Abortable): Promise<void> {
+  async #replaceHolder(before: Pin, options: Abortable): Promise<void> {
     const { pinset, nameOf } = this.#parts
     const { cid } = before
     const replaced = await this.failing.replace(before, options)
@@ -225,6 +233,18 @@ export class Repinner {
     const after = await pinset.get(cid)
     const confirm = (isComplete: boolean) => (isComplete ? this.failing.confirm(cid, replaced, options) : undefined)
     if (after) void this.moves.trackFetch(after, before, options).then(confirm)
+  }
+
+  /** Waits for the limits, for a second at most, because more urgent pins may come. @returns how many of `next` may begin */
+  async #admit(next: readonly MoveWeight[], { signal }: Abortable): Promise<number> {
+    const admitted = await this.moves.admit(next, { untilMs: this.#parts.clock.monotonicMs() + idleMs, signal })
+    this.#refresh()
+    return this.#situation === notLeading ? 0 : admitted
+  }
+
+  async #summaryOf(queue: RepairQueue, kind: Immovable): Promise<PinTally['summary']> {
+    const count = queue.count(kind)
+    return count === 0 ? none : { count, named: await queue.sample(kind, namedMax) }
   }
 
   #refresh(): void {
@@ -242,29 +262,22 @@ export class Repinner {
     if (!rules.isDegraded) this.#moved = 0
   }
 
-  #endSearch(): void {
-    this.#search?.[Symbol.dispose]()
-    this.#search = undefined
+  #rest(): void {
+    this.#queue = undefined
+    this.#immovable = { unplaced: none, stuck: none }
     this.failing.clear()
-    this.#dropWaiting()
     this.#reportMoves()
   }
 
-  #dropWaiting(): void {
-    this.#waiting.clear()
-    this.moves.progress.dropCount()
-  }
-
   #noteMove(cid: Cid, reason: string): void {
-    const cids = this.#unreported.get(reason) ?? []
-    this.#unreported.set(reason, cids)
-    if (cids.push(cid) >= eventPinsMax) this.#reportMoves()
+    if (!this.#unreported.get(reason)?.push(cid)) this.#unreported.set(reason, [cid])
   }
 
   #reportMoves(): void {
     for (const [reason, cids] of this.#unreported)
       this.#parts.emit('pins given to new holders', `${counted(cids.length, 'pin')} got new holders, because ${reason}: ${namesOf(cids)}`)
     this.#unreported.clear()
+    this.#reportedMs = this.#parts.clock.monotonicMs()
   }
 
   #absencesOf({ allocations }: Pin): string {

@@ -129,7 +129,7 @@ export class AgreedLog {
 
   async #open(): Promise<{ state: Spaces; pinset: Pinset }> {
     const state = await Spaces.open(this.#store)
-    const pinset = new Pinset({ state, tables })
+    const pinset = new Pinset({ state, store: this.#store, tables })
     await pinset.start()
     pinset.onChange(changes => {
       for (const { cid, after } of changes) {

@@ -102,8 +102,8 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'leaves-pins-with-a-removed-peer',
-    file: 'upkeep/repin-search',
-    line: 'rules.isMisplaced(pin)',
+    file: 'upkeep/repair-queue',
+    line: 'rules.isMisplaced(group)',
     wrong: 'false'
   },
   {
@@ -163,8 +163,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'forgets-a-copy-whose-operation-ends-in-a-sweep',
     file: 'tracker/reconciler',
-    line: 'now && { ...now, generation: sweep }',
-    wrong: 'undefined'
+    line: 'cids.map(cidBytes)',
+    wrong: 'cids.filter(cid => !isOwned(cid)).map(cidBytes)'
   },
   {
     name: 'forgets-a-copy-whose-operation-ends-in-a-sweep',
@@ -260,7 +260,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'lists-a-backlog-as-pinned',
     file: 'copies/local-copies',
-    line: '!tracker.isPartial',
+    line: 'fits && !hadBacklog && !tracker.hasBacklog',
     wrong: 'true'
   },
   {

@@ -95,9 +95,11 @@ export class TestPeers implements AsyncDisposable {
     const id = peerId(number)
     const opened = store ?? (await openStore(this.folderOf(number), { engine: 'leveldb' }))
     const state = await Spaces.open(opened)
-    const pinset = new Pinset({ state, tables: this.tables })
+    const pinset = new Pinset({ state, store: opened, tables: this.tables })
     const rpc = this.network.open(id)
     await pinset.start()
+    await pinset.groups.load()
+    await pinset.groups.build()
     const invitations = new Invitations({
       self: id,
       consensus: {

@@ -6,6 +6,7 @@ import { serveLocalCopies } from '../../cluster/copies/local-copies.ts'
 import { PinStatuses } from '../../cluster/copies/status.ts'
 import { CopiesView } from '../../cluster/copies/view.ts'
 import { holds } from '../../cluster/placement/allocator.ts'
+import type { Selection } from '../../cluster/state/pin-groups.ts'
 import type { CopyRecord } from '../../cluster/tracker/records.ts'
 import type { LocalStatus } from '../../cluster/tracker/tracker-api.ts'
 import { ClusterError } from '../../src/errors.ts'
@@ -14,6 +15,7 @@ import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { ManualClock } from './manual-clock.ts'
 import { MemoryNetwork, type MemoryRpc } from './memory-rpc.ts'
 import { examplePin } from './pins.ts'
+import { streamOf } from './stream.ts'
 
 export const intact: CopyRecord = {
   isOurs: true,
@@ -45,7 +47,7 @@ export class CopiesWorld {
   /** Each call between peers as "callee method", followed by the number of pins if it asks about given ones. */
   readonly calls: string[] = []
   readonly listeners = new Set<() => void>()
-  /** How often the pinset was listed. */
+  /** How often pins were listed, and not looked up by their CIDs. */
   scans = 0
   isReady = true
   readonly pinset
@@ -59,11 +61,18 @@ export class CopiesWorld {
       index: 5,
       trashCounts: { rows: 0, held: 0 },
       get: async (cid: Cid) => this.pins.get(cid),
-      async *list({ after }: { readonly after?: Cid | undefined } = {}) {
-        world.scans++
+      groups: {
+        isReady: true,
+        /** Each pin is a group of its own. */
+        get all() {
+          return world.pins.values().map((pin, id) => ({ ...pin, id, count: 1 }))
+        }
+      },
+      async *list({ after, where }: Partial<Selection> = {}) {
         const start = after && cidBytes(after)
-        const all = Array.from(world.pins.values(), pin => ({ pin, bytes: cidBytes(pin.cid) }))
-        for (const { pin, bytes } of all.sort((a, b) => Buffer.compare(a.bytes, b.bytes)))
+        const selected = [...world.pins.values()].filter(pin => where?.(pin) ?? true).map(pin => ({ pin, bytes: cidBytes(pin.cid) }))
+        if (selected.length > 0) world.scans++
+        for (const { pin, bytes } of selected.sort((a, b) => Buffer.compare(a.bytes, b.bytes)))
           if (!start || Buffer.compare(bytes, start) > 0) yield pin
       },
       get count() {
@@ -107,6 +116,9 @@ export class CopiesPeer {
   status = copy('pinned')
   /** Records that are not {@link intact}. */
   readonly records = new Map<Cid, CopyRecord | undefined>()
+  /** The records of failed operations that are not in memory. */
+  readonly evicted = new Map<Cid, CopyRecord>()
+  /** It has a backlog. */
   isPartial = false
   kuboError = ''
   applied = 5
@@ -152,8 +164,13 @@ export class CopiesPeer {
       prioritize: pinset.watch,
       onReplaced: async () => {},
       operations: () => this.operations,
-      get isPartial() {
+      failures: () => streamOf([...this.evicted]),
+      deferred: () => [],
+      get hasBacklog() {
         return peer.isPartial
+      },
+      get isPartial() {
+        return peer.isPartial || peer.evicted.size > 0
       },
       get kuboError() {
         return peer.kuboError
@@ -166,7 +183,7 @@ export class CopiesPeer {
     }
     const records = { get: recordOf }
     const sizesOf = async (pins: readonly unknown[]) => pins.map(() => this.size)
-    const sizes = { of: sizesOf, measured: sizesOf }
+    const sizes = { of: sizesOf, measured: sizesOf, stated: sizesOf }
     serveLocalCopies({ rpc, pinset, tracker, records, sizes, applied: () => this.applied, clock })
     this.rpc = rpc
     this.view = new CopiesView({ rpc, clock })
@@ -175,6 +192,13 @@ export class CopiesPeer {
     }
     this.parts = { self, pinset, view: this.view, clock, members: () => world.members, requireState, ...noFailover }
     this.statuses = new PinStatuses(this.parts)
+  }
+
+  /** Nobody has sent the content, and the operation was evicted. */
+  fail(cid: Cid, timestamp = 1): void {
+    const record = { ...intact, isPinned: false, version: 0, error: 'no block arrived', errorCode: 'not_provided', timestamp } as const
+    this.records.set(cid, record)
+    this.evicted.set(cid, record)
   }
 
   /** Its Kubo has no intact copy, and it is fetching one. `record`: what is left of an earlier copy. */

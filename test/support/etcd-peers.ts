@@ -77,7 +77,7 @@ export class EtcdPeers implements AsyncDisposable {
     const id = peerId(number)
     const store = await openStore(this.folderOf(number), { engine: 'leveldb' })
     const state = await Spaces.open(store)
-    const pinset = new Pinset({ state, tables: this.tables })
+    const pinset = new Pinset({ state, store, tables: this.tables })
     await pinset.start()
     const rpc = this.network.open(id)
     const invitations = new Invitations({

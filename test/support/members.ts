@@ -4,12 +4,15 @@
  */
 
 import type { Bootstrap } from '../../cluster/consensus/raft-consensus.ts'
+import { plainCopy } from '../../cluster/copies/copy.ts'
+import { listExceptions } from '../../cluster/copies/endpoints.ts'
 import { lastCopiesOf } from '../../cluster/copies/last-copies.ts'
 import { CopyVerifier } from '../../cluster/copies/verify.ts'
 import { CopiesView } from '../../cluster/copies/view.ts'
 import { PeerRemoval } from '../../cluster/peers/removal.ts'
 import { ExportImport } from '../../cluster/pins/export-import.ts'
 import { Pins } from '../../cluster/pins/pins.ts'
+import { Relocator } from '../../cluster/pins/relocator.ts'
 import { type Candidate, holds } from '../../cluster/placement/allocator.ts'
 import { Repinner } from '../../cluster/upkeep/repinning.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
@@ -114,7 +117,6 @@ export class Members implements AsyncDisposable {
         resolve: async () => Promise.reject(new Error('no paths here')),
         candidates,
         tracker: idleTracker,
-        verifier,
         agreedTimeMs: () => Date.now(),
         time: timeOf(),
         uploads,
@@ -122,6 +124,19 @@ export class Members implements AsyncDisposable {
       },
       { replicationMin: 1, replicationMax: 1 }
     )
+    const relocator = new Relocator({ pins, pinset, verifier, candidates, canBatch: () => true, rowsMax: 124, requireState })
+    const view = new CopiesView({ rpc, clock })
+    // As a tracker would, the member lists each pin that its Kubo lacks, or has and should not.
+    listExceptions.serve(rpc, async () => {
+      const { applied } = consensus.status()
+      const differing = (await Array.fromAsync(pinset.list())).filter(pin => holds(id, pin) !== kubo.has(pin.cid))
+      const entries = differing.map(({ cid }) =>
+        kubo.has(cid)
+          ? { cid, status: plainCopy('unpin_queued', 0), lack: null, size: null }
+          : { cid, status: plainCopy('pin_queued', 0), lack: 'missing' as const, size: null }
+      )
+      return { applied, kuboError: '', isComplete: true, entries }
+    })
     const removal: PeerRemoval = new PeerRemoval({
       giveUpCopiesOf: async () => ({ count: 0, named: [] }),
       emit: () => {},
@@ -135,14 +150,16 @@ export class Members implements AsyncDisposable {
           await consensus.removeMember(member, options)
         }
       },
-      pins,
+      relocator,
       pinset,
+      storeCheck: { passed: async () => {} },
       lastCopies: (member, options) => {
         const others = () => members().filter(other => other !== member)
         return lastCopiesOf(
           member,
           {
             pinset,
+            view,
             verifier,
             others,
             arrivals: { of: () => 'unknown' },
@@ -163,7 +180,8 @@ export class Members implements AsyncDisposable {
     const upkeep = new Repinner(
       {
         rpc,
-        view: new CopiesView({ rpc, clock }),
+        view,
+        relocator,
         dutyOf: () => 'full',
         measure: async () => [],
         awayMs: () => 0,

@@ -50,7 +50,7 @@ export class PinsetWorld implements AsyncDisposable {
       return getMany(keys)
     }
     this.state = await Spaces.open(store)
-    this.pinset = new Pinset({ state: this.state, tables: this.tables })
+    this.pinset = new Pinset({ state: this.state, store, tables: this.tables })
     await this.pinset.start()
   }
 

@@ -19,6 +19,7 @@ import type { Kubo } from '../../cluster/kubo/kubo.ts'
 import { MachineDuties } from '../../cluster/peers/duties.ts'
 import { Roster } from '../../cluster/peers/roster.ts'
 import { Pins } from '../../cluster/pins/pins.ts'
+import { Relocator } from '../../cluster/pins/relocator.ts'
 import type { Candidate } from '../../cluster/placement/allocator.ts'
 import { holds } from '../../cluster/placement/allocator.ts'
 import { encodeOperation } from '../../cluster/state/operations.ts'
@@ -156,6 +157,11 @@ export class PlacementWorld implements Disposable {
     return this.members.find(member => this.#reachesMajority(member))
   }
 
+  /** The number of entries in the log. */
+  get entries(): number {
+    return this.#log.length
+  }
+
   /** The agreed pins, from the newest state of any member. */
   async pins(): Promise<readonly Pin[]> {
     return Array.fromAsync(this.#newest.pinset.list())
@@ -208,8 +214,10 @@ export class PlacementWorld implements Disposable {
     const members = () => this.members.map(one => ({ id: one.id, name: one.id, addresses: [], isVoter: true }))
     rpc.setMembers(members())
     const state = await Spaces.open(store)
-    const pinset = new Pinset({ state, tables })
+    const pinset = new Pinset({ state, store, tables })
     await pinset.start()
+    await pinset.groups.load()
+    await pinset.groups.build()
     const isConnected = (peer: PeerId) => rpc.isConnected(peer)
     const monitor = new Monitor({ clock })
     const absences = new Absences({
@@ -305,7 +313,7 @@ export class PlacementWorld implements Disposable {
     const isRecorded = async (cid: Cid) => (await holdings.get(cid))?.isPinned ?? false
     const verifier: CopyVerifier = new CopyVerifier({ rpc, pinset, tracker, kubo: client, kuboId: () => kubo.id, isRecorded })
     const view = new CopiesView({ rpc, clock })
-    const sizes = { of: async () => [], measured: async () => [] }
+    const sizes = { of: async () => [], measured: async () => [], stated: async () => [] }
     serveLocalCopies({ rpc, pinset, tracker, records: holdings, sizes, applied: () => pinset.index, clock })
     verifier.start()
     const pins = new Pins(
@@ -318,7 +326,6 @@ export class PlacementWorld implements Disposable {
         resolve: async () => Promise.reject(new Error('no paths here')),
         candidates,
         tracker,
-        verifier,
         agreedTimeMs: () => clock.wallMs(),
         time: timeOf(() => clock.wallMs()),
         uploads,
@@ -334,6 +341,7 @@ export class PlacementWorld implements Disposable {
         measure,
         pinset,
         pins,
+        relocator: new Relocator({ pins, pinset, verifier, candidates, canBatch: () => true, rowsMax: 124, requireState: () => {} }),
         view,
         rpc,
         dutyOf: peer => duties.of(peer),

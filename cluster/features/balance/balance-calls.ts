@@ -161,7 +161,7 @@ export class BalanceCalls {
     const ask = async (peer: PeerId | undefined, pins: readonly Pin[]) => {
       for (let at = 0; peer !== undefined && at < pins.length; at += sizesAtOnce) {
         const { exceptions } = await view.read(peer, { pins: pins.slice(at, at + sizesAtOnce), detail: 'size' }, { signal })
-        for (const { cid, size } of exceptions.values()) if (size !== null) sizes.set(cid, size)
+        for (const [cid, { size }] of exceptions) if (size !== null) sizes.set(cid, size)
       }
     }
     for (let attempt = 0; attempt < sizeAttempts && sizes.size < sample.length; attempt++) {

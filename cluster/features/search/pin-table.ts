@@ -63,6 +63,8 @@ interface Matches {
   /** Pins that are known to match, if the total is not. */
   readonly atLeast?: number
 }
+/** Exceptions that are read and sorted for one page. If there are more, a scan fills the page sooner. */
+const sortedMax = 20_000
 
 export class PinTable {
   readonly #parts: PinTableParts
@@ -224,9 +226,10 @@ export class PinTable {
     const { pinset, view } = this.#parts
     const { isByName, isReverse, indexKey, limit, signal } = options
     const asked = this.#parts.members().filter(({ id }) => criteria.peer === undefined || criteria.peer === id)
-    const peers = await Promise.all(asked.map(member => view.readQuickly(member, { statuses: [...wanted] }, { signal })))
-    if (peers.some(({ isKnown, isComplete }) => isKnown && !isComplete)) return undefined
-    const pins = (await Array.fromAsync(pinsOf(pinset, exceptionalCids(peers))))
+    const peers = await Promise.all(asked.map(member => view.readQuickly(member, { statuses: [...wanted], limit: sortedMax }, { signal })))
+    const cids = exceptionalCids(peers)
+    if (cids.size > sortedMax || peers.some(({ isKnown, isComplete }) => isKnown && !isComplete)) return undefined
+    const pins = (await Array.fromAsync(pinsOf(pinset, cids)))
       .flatMap(pin => options.show(pin, criteria) ?? [])
       .map(pin => ({ pin, indexKey: indexKeyOf(pin, cidBytes(pin.cid), isByName) }))
     const sorted = pins.sort((one, other) => compare(one.indexKey, other.indexKey, isReverse))

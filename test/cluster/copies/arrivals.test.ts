@@ -81,7 +81,6 @@ class World extends CopiesWorld {
       ...this.partsOf(leader),
       rpc: this.peer(leader).rpc,
       leader: () => leader,
-      isAnyUnplaced: () => false,
       listUnplaced: () => undefined,
       ofLeader: () => undefined,
       onChange: () => {}

@@ -17,20 +17,16 @@ for (const [step, isRead] of [
   test(`${cids.length / step} pins are listed in order, ${isRead ? 'by' : 'without'} reading the others`, async () => {
     const wanted = new Set(cids.filter((_, at) => at % step === 0))
     const found = new PinTally()
-    // A round begins anywhere, and may read a pin twice.
-    for (const cid of [...wanted].reverse()) found.add(cid)
-    found.add([...wanted].at(-1) as Cid)
+    for (const cid of wanted) found.add(cid)
     let hasRead = false
-    const pinset = {
-      async *list({ after }: { readonly after?: Cid | undefined } = {}) {
-        hasRead = true
-        for (const cid of cids.slice(after === undefined ? 0 : cids.indexOf(after) + 1)) yield { ...examplePin, cid }
-      }
+    async function* candidates(after: Cid | undefined) {
+      hasRead = true
+      for (const cid of cids.slice(after === undefined ? 0 : cids.indexOf(after) + 1)) yield { ...examplePin, cid }
     }
     const listed: Cid[] = []
     let after: Cid | null = null
     do {
-      const page: CidPage = await found.page(after, { pinset, select: pins => pins.filter(({ cid }) => wanted.has(cid)) })
+      const page: CidPage = await found.page(after, { candidates, select: async pins => pins.filter(({ cid }) => wanted.has(cid)) })
       assert.equal(page.total, wanted.size)
       listed.push(...page.cids)
       after = page.next

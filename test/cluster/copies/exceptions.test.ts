@@ -33,7 +33,7 @@ test('failed pins and unpins are found without asking about each pin', async () 
   const { world, peer, find } = two()
   assert.deepEqual(await find(errors), troubles)
   assert.deepEqual(await find(['pinning', 'pin_queued']), [`${busy} peer-b pinning`])
-  assert.deepEqual([peer.asked, world.scans], [[], 1], 'the one scan is for pins of former members')
+  assert.deepEqual([peer.asked, world.scans], [[], 0])
 })
 
 test('a peer with more operations than it has in memory is asked about all pins', async () => {
@@ -48,4 +48,19 @@ test('every copy on a Kubo that does not answer is found, and so is every copy o
   assert.deepEqual(await find(errors), [...troubles, `${fine} peer-b cluster_error`].sort())
   world.network.close(b)
   assert.deepEqual(await find(errors), [failed, busy, fine].map(cid => `${cid} peer-b cluster_error`).sort())
+})
+
+// Evidence for: Status
+test('thousands of failed pins are listed with their errors and times, without reading the others', async () => {
+  const world = new CopiesWorld([a, b])
+  const cids = Array.from({ length: 9_000 }, (_, number) => world.add(inline(`${number}`)).cid)
+  const dead = cids.filter((_, at) => at % 3 === 0)
+  for (const [at, cid] of dead.entries()) world.peer(b).fail(cid, at + 1)
+  world.peer(b).fail(inline('a pin that was removed since'))
+  const listed = await Array.fromAsync(world.peer(a).statuses.many({ filter: errors }))
+  assert.deepEqual(
+    new Map(listed.map(({ cid, peers }) => [cid, `${peers.get(b)?.error} ${peers.get(b)?.timestamp}`])),
+    new Map(dead.map((cid, at) => [cid, `no block arrived ${at + 1}`]))
+  )
+  assert.deepEqual([world.scans, world.calls], [0, ['peer-b copies/exceptions']])
 })

@@ -43,8 +43,7 @@ class World extends CopiesWorld implements AsyncDisposable {
       reportsKey: () => ids.map(id => this.peer(id).records.size).join(),
       lossesKey: () => this.lossesKey,
       onChange: () => {},
-      wasWithout: () => false,
-      isAnyUnplaced: () => false
+      wasWithout: () => false
     })
     const listUnplaced = async (kind: string) => ({ cids: [inline(kind)], next: null, total: 1 })
     this.short = new ShortageCounter({ ...partsOf(a), listUnplaced, ofLeader: () => this.ofLeader }, settings)
@@ -116,6 +115,7 @@ test('pins without enough copies are counted, also if thousands are missing or p
   world.silent.add(c)
   const away = await world.settles('a peer is silent')
   assert.equal(away.short, 2 + 3 * 1_200)
+  assert.equal(world.scans, 0, 'the pins of the silent peer were counted by their groups')
 
   // A Kubo that was emptied has more to fetch than fits into memory.
   world.peer(b).isPartial = true
@@ -127,7 +127,14 @@ test('pins without enough copies are counted, also if thousands are missing or p
   await world.settles('the silent peer is back')
 })
 
-/** One peer has more failures than it can list, so each count is a scan. A scan takes 10 s. */
+test('thousands of dead pins are counted without reading the others', async () => {
+  await using world = new World(Array.from({ length: 9_000 }, () => [a, b]))
+  for (const { cid } of world.sorted.slice(0, 3_000)) for (const id of [a, b]) world.peer(id).fail(cid)
+  await until('they are counted', () => world.clock.advance(1_000).then(() => world.short.current?.neverArrived === 3_000))
+  assert.deepEqual([world.short.current?.short, world.short.current?.unreachable, world.scans], [3_000, 0, 0])
+})
+
+/** One peer has a backlog, so each count reads all its pins. That takes 10 s. */
 function worldOfSlowScans(): World {
   const world = new World([[a, b], [b], [c]])
   world.peer(b).isPartial = true

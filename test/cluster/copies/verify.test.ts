@@ -41,7 +41,8 @@ test('a peer queries its Kubo, and falls back on its records if Kubo does not an
     assert.deepEqual(await verifier.find(peer, pins), ['no', 'no', 'unsure'])
   }
   isThere = true
-  assert.deepEqual(await verifier.among([a, b, c], { cid: busy, mode: 'recursive' }), [a, b])
+  const having = await verifier.among(new Map(pins.map(pin => [pin, pin.cid === held ? [b] : [a, b, c]])))
+  assert.deepEqual(Object.fromEntries(having), { [held]: [b], [busy]: [a, b] })
   parts.tracker.isUnchecked = () => true
   assert.deepEqual(await verifier.find(b, pins), ['unsure', 'unsure', 'no'], 'copies that cannot be checked')
   network.close(c)

@@ -83,9 +83,11 @@ test('a peer with too many exceptions lists a bounded number, and no other pin c
   const { world, view } = two()
   for (let number = 0; number < 2_500; number++) world.peer(other).lack(world.add(inline(`${number}`)).cid)
   const [last, pinned] = [world.add(inline('2499')), world.add(cid)]
-  const snapshot = await view.snapshot([other], {})
+  const forEarlierRelease = await view.read(other, {})
+  assert.deepEqual([forEarlierRelease.isComplete, forEarlierRelease.exceptions.size], [false, 2_000])
+  const snapshot = await view.snapshot([other], { limit: 2_499 })
   const [listed] = snapshot.peers
-  assert.deepEqual([listed?.isComplete, listed?.exceptions.size], [false, 2_000])
+  assert.deepEqual([listed?.isComplete, listed?.exceptions.size], [false, 0])
   assert.deepEqual([listed?.statusOf(last).status, listed?.statusOf(pinned).status], ['cluster_error', 'cluster_error'])
   const [asked] = await snapshot.about([last, pinned])
   assert.deepEqual([asked?.statusOf(last).status, asked?.statusOf(pinned).status], ['pinning', 'pinned'])

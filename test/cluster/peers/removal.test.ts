@@ -110,7 +110,6 @@ test('a pin that no peer has does not keep a dead peer, and belongs to a living 
 /** Three voters that hold nothing. */
 function voters({ connected, all = ['a', 'b', 'c'] }: { connected: readonly string[]; all?: readonly string[] }) {
   const done: string[] = []
-  const nothing = { [Symbol.dispose]: () => {} }
   const members = all.map(id => ({ id: id as PeerId, isVoter: true, name: id, addresses: [] }))
   const reach = new Reach({ self: 'a' as PeerId, isConnected: peer => connected.includes(peer) }, () => members)
   const removal = new PeerRemoval({
@@ -123,8 +122,9 @@ function voters({ connected, all = ['a', 'b', 'c'] }: { connected: readonly stri
       removeMember: async id => void done.push(`removed ${id}`),
       readBarrier: async () => {}
     },
-    pins: { relocate: async () => 0 },
-    pinset: { async *list() {}, onChange: () => nothing, onReplaced: () => nothing },
+    relocator: { relocate: async () => [] },
+    pinset: { groups: { async *select() {}, count: () => 0, ready: async () => {}, verify: async () => {} } },
+    storeCheck: { passed: async () => {} },
     lastCopies: async () => ({ count: 0, named: [], isKnown: true }),
     isConnected: peer => connected.includes(peer),
     exclude: async id => void done.push(`excluded ${id}`),

@@ -34,7 +34,6 @@ function changesOn(peers: TestPeers, number: number, { hasOlder = false } = {}):
       resolve: async () => testCid('path'),
       candidates: () => [],
       tracker: idleTracker,
-      verifier: { among: async () => [] },
       agreedTimeMs,
       time: timeOf(),
       uploads,

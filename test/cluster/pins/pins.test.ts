@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Pins } from '../../../cluster/pins/pins.ts'
+import { Relocator } from '../../../cluster/pins/relocator.ts'
 import type { Candidate } from '../../../cluster/placement/allocator.ts'
 import { decodeOperation, encodeResult } from '../../../cluster/state/operations.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
@@ -67,7 +68,6 @@ class Agreed {
       requireState: () => {
         if (!this.consensus.isReady) throw new ClusterError({ code: 'not_ready' }, 'it is catching up')
       },
-      verifier: { among: async () => this.having },
       tracker: {
         ...idleTracker,
         adopt: async () => {
@@ -80,6 +80,16 @@ class Agreed {
     },
     { replicationMin: 1, replicationMax: 2 }
   )
+
+  readonly relocator = new Relocator({
+    pins: this.verbs,
+    pinset: { get: async at => this.pins.get(at) },
+    verifier: { among: async asked => new Map(asked.keys().map(({ cid }) => [cid, this.having])) },
+    candidates: () => this.candidates,
+    canBatch: () => false,
+    rowsMax: 124,
+    requireState: () => {}
+  })
 
   /** Another client renews a pin. */
   touch(at: Cid, changes: Partial<Pin> = {}): void {
@@ -287,7 +297,7 @@ test('allocations of non-members and of leaving peers go to members, first to th
   const stranger = 'stranger' as PeerId
   const moved = async (allocations: readonly PeerId[], factors: readonly [number, number]) => {
     agreed.touch(cid, { allocations, replicationMin: factors[0], replicationMax: factors[1] })
-    const count = await agreed.verbs.relocate([cid])
+    const { length: count } = await agreed.relocator.relocate([cid])
     return [count, agreed.pins.get(cid)?.allocations]
   }
   await agreed.verbs.pin(cid)
@@ -301,7 +311,7 @@ test('allocations of non-members and of leaving peers go to members, first to th
   agreed.candidates = peers.map(peer => ({ ...peer, isLeaving: peer.id === third }))
   assert.deepEqual(await moved([third], [1, 1]), [1, [second]])
   agreed.pins.clear()
-  assert.equal(await agreed.verbs.relocate([cid]), 0)
+  assert.deepEqual(await agreed.relocator.relocate([cid]), [])
   assert.equal(agreed.pins.size, 0)
 })
 

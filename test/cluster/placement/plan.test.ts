@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { sortedAfter } from '../../../cluster/copies/cid-pages.ts'
 import type { Candidate } from '../../../cluster/placement/allocator.ts'
 import { explained } from '../../../cluster/placement/explanation.ts'
 import { planned } from '../../../cluster/placement/plan.ts'
@@ -10,7 +11,7 @@ import type { Pin } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
 import { peerIds } from '../../support/peer-ids.ts'
 import { examplePin } from '../../support/pins.ts'
-import { streamOf } from '../../support/stream.ts'
+import { PinsetWorld } from '../../support/pinset-world.ts'
 
 const [a, b, c] = peerIds
 const pinOn = (number: number, allocations: Pin['allocations']): Pin => {
@@ -30,7 +31,10 @@ function candidatesWith(third: Partial<Candidate> = {}): readonly Candidate[] {
 }
 
 async function plan(candidates: readonly Candidate[]) {
-  const pinset = { list: () => streamOf([onTwo, onThree, elsewhere, everywhere]) }
+  await using world = await PinsetWorld.open()
+  await world.merge(onTwo, onThree, elsewhere, everywhere)
+  const { pinset } = world
+  await pinset.groups.build()
   const peers = planJson.read(planJson.write(await planned({ pinset, candidates, nameOf: String, isOn: true })), 'answer')
   return peers.map(({ gains, losses, staying }) => [gains, losses, staying])
 }
@@ -42,7 +46,11 @@ test('each pin of a drained peer moves, cannot move, or is on every peer', async
     [1, 0, undefined]
   ])
   const [drained] = await plan(candidatesWith({ freeBytes: null }))
-  assert.deepEqual(drained, [0, 0, { stuck: 2, named: [onTwo.cid, onThree.cid], everywhere: 1 }], 'a dead Kubo takes nothing')
+  assert.deepEqual(
+    drained,
+    [0, 0, { stuck: 2, named: sortedAfter([onTwo.cid, onThree.cid], null), everywhere: 1 }],
+    'a dead Kubo takes nothing'
+  )
 })
 
 test('the explanation promises a replacement only if there is one, and says nothing of copies', () => {

@@ -68,7 +68,7 @@ test('an invitation admits one peer, within its time, until it is revoked; howev
       log.map(([, outcome]) => outcome)
     )
     assert.equal(world.pinset.hash, hash, 'peers of every version compare the pins alone')
-    const again = new Pinset({ state: world.state, tables })
+    const again = new Pinset({ state: world.state, store: world.store, tables })
     await again.start()
     assert.deepEqual(again.admission, world.pinset.admission)
     states.push(again.admission)
@@ -100,7 +100,7 @@ test('a removed peer is admitted by no invitation but one that names it and was 
     ),
     log.map(([, outcome]) => outcome)
   )
-  const restarted = new Pinset({ state: world.state, tables })
+  const restarted = new Pinset({ state: world.state, store: world.store, tables })
   await restarted.start()
   assert.deepEqual([...restarted.admission.removed.keys()], [one])
   assert.deepEqual(await outcomes(world, [admit('again', one)]), ['done'])

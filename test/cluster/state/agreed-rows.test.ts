@@ -147,7 +147,7 @@ for (const seed of [1, 2, 3]) {
     const { writes, committed } = await newcomer.applyRows(rows.all.toReversed())
     await second.store.write(second.state.spare.writes(writes), { sync: false })
     committed()
-    const late = new Pinset({ state: second.state.spare, tables })
+    const late = new Pinset({ state: second.state.spare, store: second.store, tables })
     await late.start()
 
     for (const pinset of [first.pinset, second.pinset, newcomer, late]) {

@@ -87,7 +87,7 @@ for (const [form, table, change] of [
     await assert.rejects(older.apply(operation), unknown)
     await assert.rejects(older.pinset.adopt(newer.state), unknown)
     await assert.rejects(older.pinset.applyRows(etcd.changes), unknown)
-    await assert.rejects(new Pinset({ state: newer.state, tables: [scratchTable] }).start(), unknown)
+    await assert.rejects(new Pinset({ state: newer.state, store: newer.store, tables: [scratchTable] }).start(), unknown)
   })
 }
 
@@ -108,7 +108,8 @@ test('an invalid change of a known table is refused by its proposer, and skipped
 
 test('a list of tables is refused if a name, a prefix or a type of operation is taken', async () => {
   await using world = await PinsetWorld.open([])
-  const adding = (table: Table) => () => new Pinset({ state: world.state, tables: [...tables, withOwnFormat('one', 'Q/', 21), table] })
+  const adding = (table: Table) => () =>
+    new Pinset({ state: world.state, store: world.store, tables: [...tables, withOwnFormat('one', 'Q/', 21), table] })
   assert.doesNotThrow(adding(withOwnFormat('two', 'R/', 22)))
   assert.throws(adding(defineTable(counterDeclaration)), /name counters .* is taken/)
   assert.throws(adding(withOwnFormat('two', 'Q/', 22)), /prefix Q\/ .* is taken/)

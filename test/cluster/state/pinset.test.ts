@@ -150,7 +150,7 @@ test('the hash is that of the pins, whatever order they came in; it is known of 
   assert.equal(one.pinset.hashAt(0), `1:${'0'.repeat(32)}`)
   await other.merge({ ...c, name: 'another' })
   assert.notEqual(one.pinset.hash, other.pinset.hash, 'one field of one pin')
-  const again = new Pinset({ state: one.state, tables })
+  const again = new Pinset({ state: one.state, store: one.store, tables })
   await again.start()
   assert.deepEqual([again.count, again.hash, again.hashAt(2), again.hashAt(1)], [3, one.pinset.hash, one.pinset.hash, undefined])
 })

@@ -82,7 +82,7 @@ test('the backfill indexes what a version without the request index has changed'
     { type: 'put', key: countKey, value: count.subarray(0, 8) } as const
   ]
   await world.store.write(world.state.current.writes(old), { sync: false })
-  world.pinset = new Pinset({ state: world.state, tables })
+  world.pinset = new Pinset({ state: world.state, store: world.store, tables })
   await world.pinset.start()
   await assert.rejects(namesOf(world), error => isFault(error, 'not_ready'))
   await backfillRequestIndex(world, AbortSignal.timeout(10_000))

@@ -62,7 +62,7 @@ test('tokens are there again after a start; a name is given once, and is free af
   assert.deepEqual(await world.pinset.dryRun(encodeOperation(add)), { status: 'done' })
   await world.apply(add)
   assert.equal((await world.pinset.dryRun(encodeOperation(add))).status, 'conflict')
-  const again = new Pinset({ state: world.state, tables })
+  const again = new Pinset({ state: world.state, store: world.store, tables })
   await again.start()
   assert.deepEqual([...again.tokens.byName.values()], [token])
   await world.apply({ type: 'token', change: { verb: 'remove', name: 'site' } })
@@ -78,7 +78,7 @@ test('only a swap carries the later fields, and a row has them only while they a
     ({ type: 'token', change: { verb: 'swap', name: 'site', basedOn: before && digestOf(before), token: after } }) as const
   // The second and the third are based on a token that is no longer there.
   await world.apply(swap(null, capped), swap(null, token), swap(token, token))
-  const again = new Pinset({ state: world.state, tables })
+  const again = new Pinset({ state: world.state, store: world.store, tables })
   await again.start()
   assert.deepEqual([...again.tokens.byName.values()], [capped])
   await world.apply(swap(capped, token))
@@ -93,7 +93,7 @@ test('of two pins that were decided on the same count, the second does nothing',
   assert.deepEqual(await world.names({}), ['site/a'])
   await world.apply(under('site/b', 1))
   assert.equal(world.pinset.count, 2)
-  const again = new Pinset({ state: world.state, tables })
+  const again = new Pinset({ state: world.state, store: world.store, tables })
   await again.start()
   assert.deepEqual(
     again.tokens.lastPins.flatMap(some => [...some]),

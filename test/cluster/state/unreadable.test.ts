@@ -61,7 +61,7 @@ test('a damaged entry is skipped and reported until its pins are changed again, 
     )
     assert.equal(world.pinset.problems.length, 3)
     // After a start, or in a state that came from another peer.
-    const again = new Pinset({ state: world.state, tables })
+    const again = new Pinset({ state: world.state, store: world.store, tables })
     await again.start()
     assert.deepEqual(again.skipped, world.pinset.skipped)
     assert.equal(again.problems.length, 2, 'of an entry that names no pin nothing can be done')
@@ -126,7 +126,7 @@ test('randomly corrupted entries are applied, skipped, or taken for a later vers
   })
   await fc.assert(damaged, { seed: 11, numRuns: 1_500 })
   for (const pin of await collect(world.pinset.list())) exportLine(pin)
-  const again = new Pinset({ state: world.state, tables })
+  const again = new Pinset({ state: world.state, store: world.store, tables })
   await again.start()
   assert.deepEqual([again.count, again.hash, again.skipped], [world.pinset.count, world.pinset.hash, world.pinset.skipped])
   // An entry of a later version is rare, and another seed may draw none.

@@ -38,7 +38,7 @@ class Member {
     rpc.setMembers([a, b, c].map(member => ({ id: member })))
     const pinset = {
       get: async (asked: Cid) => (asked === cid ? this.pin : this.successor),
-      list: async function* () {},
+      groups: { select: async function* () {} },
       onChange: (listener: (changes: readonly PinChange[]) => void) => {
         this.#listeners.add(listener)
         return { [Symbol.dispose]: () => this.#listeners.delete(listener) }

@@ -1,10 +1,12 @@
 /** The reconciler by itself, on a manual clock. `sweep.test.ts` and `removals.test.ts` run it inside a tracker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { key } from '../../../cluster/state/keys.ts'
 import { Reconciler, type ReconcilerParts } from '../../../cluster/tracker/reconciler.ts'
+import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
-import { detectorParts } from '../../support/detector-parts.ts'
+import { detectorParts, heldRecord } from '../../support/detector-parts.ts'
 import { streamOf } from '../../support/stream.ts'
 
 const many = (count: number): Cid[] => Array.from({ length: count }, (_, index) => inline(`pin ${index}`))
@@ -52,15 +54,13 @@ test('a surplus copy stays ours, and is unpinned after the next sweep, if Kubo e
   assert.deepEqual([lists, scheduled], [2, [`unpin ${cid}`]])
 })
 
-test('a list that lacks one pin has that one pinned again within a minute, and leaves the others alone', async t => {
+test('a list that lacks one pin has that one pinned again within a minute, and leaves the others alone', async () => {
   await using parts = await detectorParts(many(300))
   const kubo: ReconcilerParts['kubo'] = {
     hasPin: async pin => pin.cid !== cid,
     pins: mode => streamOf(mode === 'recursive' ? many(300).slice(1) : [])
   }
   const { reconciler, scheduled } = reconcilerOf({ ...parts, kubo })
-  // The Bloom filter may miss a pin, depending on its seed.
-  t.mock.method(Math, 'random', () => 0.5)
 
   parts.tasks.spawn(parts.clock, reconciler.removalWorker)
   await parts.clock.advance(60_000)
@@ -97,3 +97,38 @@ test('a list during which Kubo hung does not delay the next one', async () => {
 
   assert.deepEqual(listsMs, [45_000, 45_000 + 30_000 + 45_000])
 })
+
+test('a sweep writes only the records that differ', async () => {
+  await using parts = await detectorParts(many(300))
+  const manual = inline('manual')
+  let listed = many(300)
+  const kubo: ReconcilerParts['kubo'] = { hasPin: async () => false, pins: mode => streamOf(mode === 'recursive' ? listed : []) }
+  const { reconciler, scheduled } = reconcilerOf({ ...parts, kubo })
+  parts.tasks.spawn(parts.clock, reconciler.sweepWorker)
+  await parts.clock.advanceUntil('the sweep ends', () => reconciler.hasSwept)
+  const written: Cid[] = []
+  using _listening = parts.records.onChange(changes => written.push(...changes.map(({ cid }) => cid)))
+
+  listed = [manual, ...listed.slice(1)]
+  reconciler.requestSweep()
+  await parts.clock.advanceUntil('the lost pin is found', () => scheduled.length > 0)
+
+  assert.deepEqual([written, scheduled], [[manual, cid], [`pin ${cid}`]])
+})
+
+test('failed copies that an earlier release has recorded are listed after a start, and those that it has made are not', async () => {
+  await using parts = await detectorParts(many(3))
+  const { records, store } = parts
+  const [failedBefore, failedSince] = many(2) as [Cid, Cid]
+  const failure = { ...heldRecord, isPinned: false, error: 'no block arrived' }
+  await records.write([{ cid: failedBefore, before: heldRecord, after: failure }])
+  const [ofBefore, ofSince] = [failedBefore, failedSince].map(one => key('k/', cidBytes(one))) as [Uint8Array, Uint8Array]
+  const [failed = assert.fail(), intact = assert.fail()] = await store.getMany([ofBefore, ofSince])
+  await store.write([put(ofBefore, intact), put(ofSince, failed)], { sync: false })
+
+  await records.count(new AbortController().signal)
+
+  assert.deepEqual(await Array.fromAsync(records.failures(), ([one]) => one), [failedSince])
+})
+
+const put = (key: Uint8Array, value: Uint8Array) => ({ type: 'put', key, value }) as const

@@ -65,11 +65,11 @@ test('an emptied repository is filled again', async () => {
 
 test('another Kubo is swept at once', async () => {
   await using world = await pinned(1)
-  // Only a sweep writes records that are as they were.
-  const generation = async () => (await world.records().get(cid))?.generation
-  const before = await generation()
+  await until('the first sweep', () => world.tracker.recordsAgeMs !== null)
+  let sweeps = 0
+  world.onWantedListed = async () => void sweeps++
   world.fake.id = 'another'
-  await until('a sweep', async () => (await generation()) !== before)
+  await until('a sweep', () => sweeps > 0)
 })
 
 test('after a list that lacks many pins, the records count as unchecked until a sweep has corrected them', async () => {

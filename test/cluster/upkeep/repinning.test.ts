@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { PeerId } from '../../../src/types.ts'
+import { testCid } from '../../support/cids.ts'
 import { inputCount, runsFactor, testSeed } from '../../support/long-run.ts'
 import { faulty } from '../../support/placement-run.ts'
 import { PlacementWorld, type WorldSettings } from '../../support/placement-world.ts'
@@ -234,4 +235,67 @@ test('a drained peer keeps each copy until the new holder has one, also if the m
     for (const { cid } of pins) assert.ok(world.members.filter(({ kubo }) => kubo.pins.has(cid)).length >= 2, `after ${second} s`)
   }
   assert.equal(drained.kubo.pins.size, 0)
+})
+
+// Evidence for: Copies that are lost with a peer
+test('a pin that never had a copy moves after all others, and a last copy does not wait for it', async () => {
+  using world = await PlacementWorld.open({ ...settings, fetchMs: 5_000, delayMs: minute })
+  await world.fill(100, { min: 2 })
+  const [first, , , other, lost] = world.members
+  assert.ok(first?.life && other && lost)
+  const dead = Array.from({ length: 100 }, (_, number) => testCid(`dead ${number}`))
+  const options = { replicationMin: 2, replicationMax: 2, userAllocations: [first.id, lost.id], isPlacedByHand: false }
+  const { pins } = first.life
+  await Promise.all([...dead.map(cid => pins.pin(cid, options)), world.run(5_000)])
+  const left = async () => (await world.pins()).filter(({ allocations }) => allocations.includes(lost.id))
+  world.kill(lost)
+  await world.run(minute + 9_000)
+  assert.deepEqual(
+    (await left()).filter(({ cid }) => !dead.includes(cid)),
+    [],
+    'two rounds of twenty have begun'
+  )
+  assert.equal((await left()).length, dead.length)
+  await world.run(3 * minute)
+  assert.deepEqual(await left(), [])
+})
+
+test('repair goes on while the Kubo of another member restarts every few seconds', async () => {
+  using world = await PlacementWorld.open({ ...settings, delayMs: minute })
+  await world.fill(2_000, { min: 3 })
+  const [, flapping, , , lost] = world.members
+  assert.ok(flapping && lost)
+  world.kill(lost)
+  await world.run(minute - 5_000)
+  for (let restarts = 0; restarts < 2; restarts++) {
+    flapping.kubo.kill()
+    await world.run(2_000)
+    flapping.kubo.start()
+    await world.run(3_000)
+  }
+  assert.ok(world.moves >= settings.pinsAtOnce, `${world.moves} moves, 5 s after the delay`)
+})
+
+test('by default small pins move by the hundred, agreed in batches; a chosen limit holds for them too', async () => {
+  for (const isElastic of [true, false]) {
+    using world = await PlacementWorld.open({ ...settings, isElastic, fetchMs: 2_000, delayMs: minute })
+    world.measuredBytes = 2_048
+    await world.fill(1_000, { min: 2 })
+    world.kill(world.members[4] ?? assert.fail())
+    const { entries } = world
+    await world.run(minute + 1_900)
+    assert.equal(world.moves, isElastic ? 400 : settings.pinsAtOnce)
+    assert.ok(world.entries - entries <= 6, `${world.entries - entries} entries`)
+    await world.run(3 * minute)
+    assert.deepEqual([await world.short(), world.leader?.life?.repinner.reportSection?.running, world.violations], [0, 0, []])
+  }
+})
+
+test('small pins keep the limit of the rate', async () => {
+  using world = await PlacementWorld.open({ ...settings, isElastic: true, bytesPerSecond: 1_000_000, delayMs: minute })
+  world.measuredBytes = 250_000
+  await world.fill(1_000, { min: 2 })
+  world.kill(world.members[4] ?? assert.fail())
+  await world.run(minute + 20_000)
+  assert.ok(world.moves >= 10 && world.moves <= 84, `${world.moves} in 20 s`)
 })

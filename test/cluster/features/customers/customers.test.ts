@@ -90,10 +90,7 @@ class World {
     const hooks = pinHooks({ quotas, trash: trashHook(removals) })
     const tracker = idleTracker
     const defaults = { replicationMin: 3, replicationMax: 3 }
-    const pins = new Pins(
-      { ...parts, hooks, isUnder: owners.isUnder, tracker, resolve: () => assert.fail(), verifier: { among: async () => [] } },
-      defaults
-    )
+    const pins = new Pins({ ...parts, hooks, isUnder: owners.isUnder, tracker, resolve: () => assert.fail() }, defaults)
     const changes = new BulkChanges({ ...parts, hooks, pins, rowsMax: this.rowsMax })
     const contentOf = async (some: readonly unknown[]) => some.map(() => 'present' as const)
     const trash = new Trash({ ...parts, pins, changes, contentOf }, { intervalMs: hour })

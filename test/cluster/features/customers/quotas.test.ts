@@ -43,7 +43,7 @@ function partsOf({ id: self, consensus, pinset }: ReturnType<(TestPeers | EtcdPe
   }
   const removals = new Removals({ ...parts, delayMs: () => 3_600_000 })
   const hooks = pinHooks({ quotas, trash: trashHook(removals) })
-  const ipfs = { tracker: idleTracker, verifier: { among: async () => [] } }
+  const ipfs = { tracker: idleTracker }
   const pins = new Pins(
     { ...parts, ...ipfs, hooks, isUnder: owners.isUnder, resolve: () => assert.fail() },
     { replicationMin: -1, replicationMax: -1 }

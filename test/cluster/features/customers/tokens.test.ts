@@ -47,7 +47,6 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       ...parts,
       resolve: () => assert.fail(),
       candidates: () => [],
-      verifier: { among: async () => [] },
       agreedTimeMs: nowMs,
       time: timeOf(nowMs),
       uploads,

@@ -113,7 +113,7 @@ class World implements AsyncDisposable {
     await this.#running.disposeAsync()
     this.#running = new AsyncDisposableStack()
     this.#state = await Spaces.open(this.#store)
-    this.pinset = new Pinset({ state: this.#state, tables })
+    this.pinset = new Pinset({ state: this.#state, store: this.#store, tables })
     await this.pinset.start()
     this.#takedown = new Takedown(this.#parts())
     this.#running.use(this.#takedown.start())

@@ -79,10 +79,7 @@ class World {
     const hooks = pinHooks({ trash: trashHook(removals, (...removed) => void this.untrashed.push(removed)) })
     const tracker = idleTracker
     const defaults = { replicationMin: 2, replicationMax: 2 }
-    const pins = new Pins(
-      { ...parts, hooks, isUnder: owners.isUnder, tracker, resolve: () => assert.fail(), verifier: { among: async () => [] } },
-      defaults
-    )
+    const pins = new Pins({ ...parts, hooks, isUnder: owners.isUnder, tracker, resolve: () => assert.fail() }, defaults)
     const changes = new BulkChanges({ ...parts, hooks, pins, rowsMax: 124 })
     const contentOf = async (some: readonly unknown[]) => some.map(() => 'present' as const)
     const trash = new Trash({ ...parts, pins, changes, contentOf }, { intervalMs: day, rowsMax: 400 })
