@@ -24,6 +24,8 @@ interface MemberSettings {
   readonly storageMaxMiB?: number
   /** Of `flotilla init`. */
   readonly profile?: 'wan'
+  /** Of ipfs-cluster. Default: Raft. */
+  readonly consensus?: 'crdt'
 }
 
 export class Member implements AsyncDisposable {
@@ -44,7 +46,7 @@ export class Member implements AsyncDisposable {
   }
 
   async init(): Promise<void> {
-    const { system, isInMemory, storageMaxMiB, profile } = this.#settings
+    const { system, isInMemory, storageMaxMiB, profile, consensus = 'raft' } = this.#settings
     await mkdir(this.kuboFolder)
     if (isInMemory) shell('mount -t tmpfs tmpfs "$1"', this.kuboFolder)
     await prepareKubo(ipfs, this.kuboFolder, { rpc: 5001, gateway: 8080, swarm: 4001 })
@@ -56,7 +58,7 @@ export class Member implements AsyncDisposable {
     await writeFile(file, JSON.stringify(config))
     this.#kuboId = config.Identity.PeerID
     if (system === 'kubo') return
-    const options = system === 'ipfs-cluster' ? ['--consensus', 'raft'] : []
+    const options = system === 'ipfs-cluster' ? ['--consensus', consensus] : []
     if (profile) options.push('--profile', profile)
     await this.host.run([...this.#program, 'init', ...options], { env: this.#env })
     this.peerId = JSON.parse(await readFile(join(this.#peerFolder, 'identity.json'), 'utf8')).id

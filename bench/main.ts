@@ -24,6 +24,8 @@ const benchmarks: Readonly<Record<string, string>> = {
   owners: 'pages of one owner among many',
   proxy: 'the IPFS proxy, beside nginx and ipfs-cluster',
   'published-list': 'a published list of a million pins',
+  repair: 'the repair after a member dies, on limited links, beside ipfs-cluster',
+  'repair-scale': 'the start of a repair, the count of copies and an idle peer, with millions of pins',
   rest: 'an idle cluster, and the loss of its leader',
   restoring: 'a simulation of the repair after a lost peer',
   scale: 'up to a million agreed pins',
