@@ -212,6 +212,13 @@ export const listRecorded = endpoint('copies/recorded', {
   timeoutMs: 5_000
 })
 
+/** One page of the CIDs that the peer's Kubo has by its records, holder or not, in the order of their bytes. 0.5.0 does not serve it. */
+export const listCopies = endpoint('copies/all', {
+  request: binaryCid.nullable(),
+  response: tuple({ cids: z.array(binaryCid), next: binaryCid.nullable() }),
+  timeoutMs: 10_000
+})
+
 /** Those of the CIDs that are manual pins in the peer's Kubo. */
 export const listManual = endpoint('copies/manual', {
   request: z.array(binaryCid).max(queryPinsMax),

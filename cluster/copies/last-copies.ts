@@ -2,8 +2,9 @@
  * Finds the pins that depend on one peer: its Kubo has them, and the Kubos of too few other holders do. A pin that no Kubo has cannot be
  * lost, and is not counted.
  *
- * The Kubos are asked about all pins of which the peer is a holder. It may also have others: an upload, or a copy that has moved away. Those
- * are looked up only if a holder does not answer or lacks its copy, or if the peer still waits to remove its own.
+ * The Kubos are asked about every pin that the peer may have, whatever the records of the other holders say. Those are the pins of which it
+ * is a holder, and its other copies, such as those that have just moved away. If it does not answer, its other copies are unknown, so the
+ * pins are added whose holders lack theirs.
  */
 
 import { requestedFactors } from '../../src/pin-requests.ts'
@@ -16,14 +17,15 @@ import type { Allocation } from '../state/group-rows.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { pinOfRow } from '../state/trash.ts'
 import type { Arrivals } from './arrivals.ts'
+import { type CidPage, pinsOf } from './cid-pages.ts'
 import { doubtfulPins } from './doubtful-pins.ts'
 import { findMax, queryPinsMax } from './endpoints.ts'
 import type { CopyVerifier } from './verify.ts'
-import type { CopiesView } from './view.ts'
+import type { CopiesView, Snapshot } from './view.ts'
 
 export interface LastCopiesParts {
-  readonly pinset: Pick<Pinset, 'list' | 'get' | 'trash' | 'index'>
-  readonly view: Pick<CopiesView, 'snapshot'>
+  readonly pinset: Pick<Pinset, 'list' | 'get' | 'trash' | 'index' | 'onChange'>
+  readonly view: Pick<CopiesView, 'snapshot' | 'copiesAt'>
   readonly verifier: Pick<CopyVerifier, 'find'>
   readonly arrivals: Pick<Arrivals, 'of'>
   /** The members that stay. */
@@ -49,6 +51,9 @@ export interface LastCopiesOptions extends Abortable {
   readonly isHeld?: boolean
 }
 
+/** CIDs that one check remembers. If more pins move meanwhile, it reads all. */
+const movedMax = 100_000
+
 export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options: LastCopiesOptions): Promise<LastCopies> {
   const named: Cid[] = []
   let count = 0
@@ -71,17 +76,46 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
   return { count, named, isKnown }
 }
 
-/** The pins that may depend on `peer`. */
-async function* exposedPins(peer: PeerId, { pinset, view, others }: LastCopiesParts, { signal }: Abortable): AsyncIterable<Pin> {
+/** The pins that may depend on `peer`. One that moves meanwhile may come twice. */
+async function* exposedPins(peer: PeerId, parts: LastCopiesParts, { signal }: Abortable): AsyncIterable<Pin> {
+  const { pinset, view, others } = parts
+  // Such a pin is neither selected any more, nor among the exceptions that were read before its move.
+  const movedAway = new Set<Cid>()
+  using _moves = pinset.onChange(changes => {
+    for (const { cid, before, after } of changes)
+      if (before && after && holds(peer, before) && !holds(peer, after) && movedAway.size < movedMax) movedAway.add(cid)
+  })
   const snapshot = await view.snapshot([peer, ...others()], { detail: 'lack' }, { applied: pinset.index, signal })
+  const unheld = new Set<Cid>()
+  for await (const pin of doubtedPins(peer, snapshot, parts)) {
+    if (!holds(peer, pin) && unheld.size < movedMax) unheld.add(pin.cid)
+    yield pin
+  }
+  const isAnswering = snapshot.peers[0]?.isKnown === true
+  const rest = isAnswering || movedAway.size === movedMax ? pinsAt(peer, parts, { signal }) : pinsOf(pinset, movedAway)
+  for await (const pin of rest) if (!holds(peer, pin) && !unheld.has(pin.cid)) yield pin
+}
+
+/** The pins of which `peer` has a copy by its records. If it cannot list them, as 0.5.0 cannot, it may have any. */
+async function* pinsAt(peer: PeerId, { pinset, view }: LastCopiesParts, options: Abortable): AsyncIterable<Pin> {
+  let after: Cid | null = null
+  do {
+    const page: Omit<CidPage, 'total'> | undefined = await view.copiesAt(peer, after, options)
+    if (page === undefined) return yield* pinset.list({ after: after ?? undefined })
+    yield* pinsOf(pinset, page.cids)
+    after = page.next
+  } while (after !== null)
+}
+
+/** The pins of `peer`, and those of which another holder does not answer, or lacks its copy. */
+async function* doubtedPins(peer: PeerId, snapshot: Snapshot, { pinset }: LastCopiesParts): AsyncIterable<Pin> {
   const sound = new Set(snapshot.peers.flatMap(copies => (copies.peer !== peer && copies.error === '' ? [copies.peer] : [])))
   const where = (allocation: Allocation): boolean => holds(peer, allocation) || allocation.allocations.some(id => !sound.has(id))
   for await (const pins of batches(doubtfulPins(pinset, snapshot.peers, { where }), queryPinsMax)) {
     // A member with a backlog has brought in all its pins. Its records say which of them it lacks.
     const peers = await snapshot.about(pins)
-    const isListed = ({ cid }: Pin): boolean => snapshot.peers.some(({ exceptions }) => exceptions.has(cid))
     const isLacking = (pin: Pin): boolean => peers.some(copies => holds(copies.peer, pin) && copies.lackOf(pin) !== null)
-    yield* pins.filter(pin => where(pin) || isListed(pin) || isLacking(pin))
+    yield* pins.filter(pin => where(pin) || isLacking(pin))
   }
 }
 

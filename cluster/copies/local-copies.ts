@@ -1,6 +1,7 @@
 /** Serves the copies of this peer to the view of every peer, including its own. */
 import { slices } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
+import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { holds } from '../placement/allocator.ts'
@@ -16,10 +17,12 @@ import {
   type Exceptions,
   type ExceptionsQuery,
   estimateCopies,
+  listCopies,
   listExceptions,
   listManual,
   listRecorded,
   measureCopies,
+  queryPinsMax,
   statedSizes
 } from './endpoints.ts'
 import { ExceptionPacker } from './packed-exceptions.ts'
@@ -29,8 +32,8 @@ export interface LocalCopiesParts {
   readonly rpc: Pick<Rpc, 'self' | 'handle'>
   readonly pinset: Pick<Pinset, 'get' | 'watch'>
   readonly tracker: Pick<Tracker, 'status' | 'confirmed' | 'prioritize' | 'kuboError' | 'onReplaced'> &
-    Pick<Tracker, 'operations' | 'isPartial' | 'failures' | 'deferred' | 'hasBacklog'>
-  readonly records: Pick<Records, 'get'>
+    Pick<Tracker, 'operations' | 'isPartial' | 'failures' | 'hasBacklog'>
+  readonly records: Pick<Records, 'get' | 'all'>
   readonly sizes: Pick<Sizes, 'of' | 'measured' | 'stated'>
   /** Log index up to which this peer has applied. */
   readonly applied: () => number
@@ -103,6 +106,16 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
     return pins.filter(({ mode }, at) => isIntact(records[at], mode)).map(({ cid }) => cid)
   })
 
+  listCopies.serve(rpc, async after => {
+    const cids: Cid[] = []
+    let read = 0
+    for await (const [key, { isPinned }] of parts.records.all({ after: after === null ? undefined : cidBytes(after) })) {
+      if (isPinned) cids.push(cidFromBytes(key))
+      if (++read === queryPinsMax) return { cids, next: cidFromBytes(key) }
+    }
+    return { cids, next: null }
+  })
+
   copyReplaced.serve(rpc, error => tracker.onReplaced(error).then(() => null))
   measureCopies.serve(rpc, pins => parts.sizes.measured(pins))
   estimateCopies.serve(rpc, pins => parts.sizes.measured(pins, { isExact: false }))
@@ -120,8 +133,7 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
       if (statuses?.includes(entry.status.status) ?? true) packer.add(entry)
     }
     const addInMemory = async (): Promise<void> => {
-      const deferred = isForCount ? Array.from(tracker.deferred(), cid => [cid, plainCopy('unpin_queued', 0)] as const) : []
-      const unseen = [...new Map([...deferred, ...tracker.operations()])].filter(([cid]) => !seen.has(cid))
+      const unseen = [...tracker.operations()].filter(([cid]) => !seen.has(cid))
       for await (const slice of slices(unseen, sliceMax)) {
         const entries = slice.map(([cid, status]): Exception => ({ cid, status, lack: null, size: null }))
         for (const entry of isForCount ? await Promise.all(entries.map(withLack)) : entries) add(entry)

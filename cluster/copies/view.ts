@@ -10,6 +10,7 @@ import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { Caller } from '../net/endpoint.ts'
 import { holds } from '../placement/allocator.ts'
+import type { CidPage } from './cid-pages.ts'
 import { type Copy, plainCopy } from './copy.ts'
 import {
   type Changes,
@@ -18,6 +19,7 @@ import {
   type Exception,
   type Exceptions,
   type ExceptionsQuery,
+  listCopies,
   listExceptions,
   listManual,
   listRecorded
@@ -74,6 +76,11 @@ export class CopiesView {
   async recorded(peer: PeerId, pins: readonly Pin[], { signal }: Abortable = {}): Promise<ReadonlySet<Cid> | undefined> {
     const cids = await listRecorded.callOr(this.#rpc, peer, pins, { signal, fallback: () => undefined })
     return cids && new Set(cids)
+  }
+
+  /** See {@link listCopies}. `undefined` if `peer` does not answer, or does not know the call. */
+  copiesAt(peer: PeerId, after: Cid | null, { signal }: Abortable = {}): Promise<Omit<CidPage, 'total'> | undefined> {
+    return listCopies.callOr(this.#rpc, peer, after, { signal, fallback: () => undefined })
   }
 
   /** The exceptions of one peer. @throws only the reason of `signal` */

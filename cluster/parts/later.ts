@@ -32,7 +32,7 @@ export interface LaterParts {
   readonly pins: Pick<Pins, 'giveAway'>
   /** A removal reads the copies and reallocates pins. Both need the roster, which needs the removals. */
   readonly relocator: PeerRemovalParts['relocator']
-  readonly view: Pick<CopiesView, 'snapshot'>
+  readonly view: Pick<CopiesView, 'snapshot' | 'copiesAt'>
   /** Events contain the names of the members, and the roster's own dependencies emit events. */
   readonly roster: Pick<Roster, 'peers' | 'candidates'>
   /** Many parts schedule a report, and the report has a section of each. */

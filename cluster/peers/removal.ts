@@ -51,7 +51,7 @@ export interface PeerRemovalParts {
 /** If the other peers complete no pin in this time, they may need hours. The call then fails with the reason, and can be repeated. */
 const stalledMs = 15_000
 const vacatedAtOnce = 200
-/** Time between two checks, which ask the Kubos for every pin that is not copied yet. */
+/** Time between two checks, which ask the Kubos for every copy that the peer still has. */
 const pollMs = 1_000
 /** For this long, other Kubos verify a copy by reading it before it counts. Reading all copies could take days. */
 const readingMs = 3_000
@@ -148,7 +148,7 @@ export class PeerRemoval {
       for await (const pins of batches(groups.select({ where }), vacatedAtOnce)) {
         listed += pins.length
         const cids = pins.map(({ cid }) => cid)
-        await relocator.relocate(cids, { signal })
+        await Array.fromAsync(relocator.relocate(cids, { signal }))
       }
       // Rows that the disk has lost since the last check would make this an endless loop.
       if (listed === 0) await groups.verify()

@@ -1,5 +1,4 @@
 /** Gives pins the holders that they lack, many in one entry of the log. */
-import { ClusterError } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
@@ -50,20 +49,19 @@ export class Relocator {
     this.#parts = parts
   }
 
-  /** Pins that need no other holders stay as they are. @returns those that were changed @throws ClusterError as `Pins.pin` */
-  async relocate(cids: readonly Cid[], options: RelocateOptions = {}): Promise<readonly Relocated[]> {
+  /**
+   * Pins that need no other holders stay as they are, and so does one that others keep changing.
+   *
+   * @returns the moves, each as soon as it is agreed, because a later one may fail
+   * @throws ClusterError as `Pins.pin`
+   */
+  async *relocate(cids: readonly Cid[], options: RelocateOptions = {}): AsyncIterable<Relocated> {
     this.#parts.requireState()
-    const moved: Relocated[] = []
     for await (const batch of batches(new Set(cids), findMax)) {
       let open: readonly Cid[] = batch
-      for (let attempt = 1; open.length > 0; attempt++) {
-        if (attempt > attemptsMax) throw new ClusterError({ code: 'conflict' }, `pin ${open[0]} keeps changing while it is being moved`)
-        const { done, conflicts } = await this.#agree(await this.#plan(open, options), options)
-        moved.push(...done)
-        open = conflicts
-      }
+      for (let attempt = 1; open.length > 0 && attempt <= attemptsMax; attempt++)
+        open = yield* this.#agree(await this.#plan(open, options), options)
     }
-    return moved
   }
 
   async #plan(cids: readonly Cid[], { cause = 'gone', cheap, signal }: RelocateOptions): Promise<readonly Relocated[]> {
@@ -85,14 +83,14 @@ export class Relocator {
     })
   }
 
-  async #agree(planned: readonly Relocated[], { signal }: Abortable): Promise<{ done: readonly Relocated[]; conflicts: readonly Cid[] }> {
+  /** @returns the pins that were changed by others meanwhile */
+  async *#agree(planned: readonly Relocated[], { signal }: Abortable): AsyncGenerator<Relocated, readonly Cid[]> {
     const { pins, pinset, canBatch, rowsMax } = this.#parts
     const changes = planned.map(({ before, after }) => ({
       before,
       operation: { type: 'pin', pin: after, basedOn: before.version } as const
     }))
     const agree = async (operation: PinOperation) => (await pins.agree(operation, { signal })).result
-    const done: Relocated[] = []
     const conflicts: Cid[] = []
     for (const entry of inEntries(changes, { rowsMax })) {
       const operations = entry.map(({ operation }) => operation)
@@ -100,9 +98,9 @@ export class Relocator {
       for (const [at, { before }] of entry.entries()) {
         const after = outcomes[at] === 'done' ? await pinset.get(before.cid) : null
         if (after === null) conflicts.push(before.cid)
-        else if (after !== undefined) done.push({ before, after })
+        else if (after !== undefined) yield { before, after }
       }
     }
-    return { done, conflicts }
+    return conflicts
   }
 }

@@ -304,6 +304,8 @@ function ranking(
  */
 function score(cid: Cid, peer: PeerId, freeBytes: number | null): number {
   if (freeBytes === null || freeBytes <= 0) return -1
+  // Callers without a CID only ask whether there are enough peers.
+  if (cid === '') return freeBytes
   const random = hash('sha256', `${cid} ${peer}`, 'buffer').readUIntBE(0, 6)
   return freeBytes / -Math.log((random + 0.5) / 2 ** 48)
 }

@@ -132,6 +132,7 @@ export class Reconciler {
   /** Whether a retry was left out since the last retry pass began. */
   #needsRetryPass = false
   #retryPass: { after?: Cid } | null = null
+  #hasForgottenUnpins = false
   #isSweepRequested = false
   #hasSwept = false
   #isCounting = false
@@ -208,6 +209,11 @@ export class Reconciler {
   onReadmitted(): void {
     // A CID may be reported twice, or without having been counted. So only a pass can tell that no failure is left.
     if (this.backlog.failures > 0 && --this.backlog.failures === 0) this.#leaveToRefill()
+  }
+
+  /** Call it if an unpin has to be repeated, and cannot be remembered. It is found when failed pins next get their turn. */
+  onUnpinForgotten(): void {
+    this.#hasForgottenUnpins = true
   }
 
   requestSweep(): void {
@@ -326,8 +332,10 @@ export class Reconciler {
     return Math.max(0, Math.min(sweepMs, next.retriesMs) - clock.monotonicMs())
   }
 
-  /** Gives the evicted failures another turn, as a sweep does. So they need not wait for the rarer sweeps of a large Kubo. */
+  /** Gives evicted failures and forgotten unpins another turn, as a sweep does. So they need not wait for the rarer sweeps of a large Kubo. */
   async #renewRetries(): Promise<void> {
+    if (this.#hasForgottenUnpins) this.fallBehind()
+    this.#hasForgottenUnpins = false
     if (this.backlog.failures === 0) return
     await this.#parts.records.nextSweep()
     this.#retriesLeft += this.backlog.failures
@@ -492,6 +500,8 @@ export class Reconciler {
         const { isDamaged = false, error = '', version = 0, name = names?.get(cid), heldBytes } = now ?? {}
         // The cluster never makes a direct pin recursive without an operation, so that was done by hand.
         const isOurs = (now?.isOurs ?? false) && !(now?.isPinned && now.mode === 'direct' && mode === 'recursive')
+        // Without its error, only the merge finds a pin that Kubo has in another mode.
+        if (error !== '' && !isDamaged) this.#isBehind = true
         const failure = { isDamaged, error: isDamaged ? error : '', errorCode: now?.errorCode }
         const found: CopyRecord = { isOurs, isPinned: true, mode, version, generation, timestamp, name, heldBytes, ...failure }
         return now && isSameRecord(now, { ...found, generation: now.generation }) ? undefined : found

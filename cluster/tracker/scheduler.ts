@@ -42,7 +42,7 @@ export interface SchedulerParts {
   readonly spaceGuard: Pick<SpaceGuard, 'watch' | 'requireSpace'>
   readonly partial: Pick<PartialCopies, 'onProgress' | 'forget'>
   /** Counts what does not fit into memory, and finds it again later. */
-  readonly backlog: Pick<Reconciler, 'drop' | 'onEvicted' | 'wake' | 'review' | 'backlog' | 'isCounting'>
+  readonly backlog: Pick<Reconciler, 'drop' | 'onEvicted' | 'onUnpinForgotten' | 'wake' | 'review' | 'backlog' | 'isCounting'>
   readonly tasks: Tasks
   readonly onUnreachable: (reason: string) => void
   readonly failures: Pick<KuboFailures, 'diagnose' | 'onFailed'>
@@ -62,7 +62,7 @@ export interface SchedulerSettings {
   readonly windowMax?: number
 }
 
-/** The most entries in each cache of CIDs. A deferred unpin that does not fit is found by the next sweep. */
+/** The most entries in each cache of CIDs. A deferred unpin that does not fit is found by the reconciler. */
 const cacheMax = 1_000
 const noRate = new Rate(20_000)
 
@@ -391,8 +391,8 @@ export class Scheduler {
   /** The longer an unpin has been deferred, the later its next attempt. */
   #defer({ cid, sinceMs }: Operation): void {
     const nowMs = this.#parts.clock.monotonicMs()
-    if (this.#deferred.size < cacheMax)
-      this.#deferred.set(cid, { sinceMs, dueMs: nowMs + this.#backoffMs(Math.max(retryMinMs, nowMs - sinceMs)) })
+    if (this.#deferred.size >= cacheMax) this.#parts.backlog.onUnpinForgotten()
+    else this.#deferred.set(cid, { sinceMs, dueMs: nowMs + this.#backoffMs(Math.max(retryMinMs, nowMs - sinceMs)) })
   }
 
   #backoffMs(ms: number): number {

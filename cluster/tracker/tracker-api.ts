@@ -137,8 +137,6 @@ export interface Tracker extends AsyncDisposable {
   failures(): AsyncIterable<readonly [Cid, CopyRecord]>
   /** Whether a copy may be missing that is neither among the {@link operations} nor the {@link failures}. */
   readonly hasBacklog: boolean
-  /** Some of the copies that this peer would remove, and keeps because their holders have not confirmed theirs. */
-  deferred(): Iterable<Cid>
   /** Within this time every pin was scrubbed or fetched. `null` until the first scrub has ended. Named as in the peers' reports. */
   readonly inspectionAgeMs: number | null
   /** Why Kubo does not let this peer scrub its pins. Empty if it does. */

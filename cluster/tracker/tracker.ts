@@ -518,10 +518,6 @@ export class KuboTracker implements Tracker {
     return this.#records.failures()
   }
 
-  deferred(): Iterable<Cid> {
-    return this.#scheduler.deferred.keys()
-  }
-
   hasOperation(cid: Cid): boolean {
     return this.#scheduler.operations.has(cid)
   }

@@ -32,11 +32,13 @@ export interface MoveWeight {
   readonly bytes: number | null
   /** Whether a holder may have a copy. If none has, the new one may wait for hours, and that must not hold up further moves. */
   readonly hasSource: boolean
-  /** It waits for all other moves, but repairs do not wait for it. */
-  readonly isBackground: boolean
+  /** Every running holder has failed to fetch it. */
+  readonly isDead?: boolean
 }
 
-type MoveOptions = Abortable & Partial<MoveWeight>
+interface MoveOptions extends Abortable, Partial<MoveWeight> {
+  readonly isBalance?: boolean
+}
 
 export const elastic = { smallBytesMax: 256 << 10, smallPerLarge: 50, pinsPerMember: 4 } as const
 /** Under a rate limit, small pins begin together with up to this much of it. */
@@ -103,15 +105,17 @@ export class Moves {
   }
 
   /** Whether the pin counts as a fraction of a move. */
-  isSmall({ bytes }: Partial<MoveWeight>): boolean {
-    return this.#settings.isElastic === true && bytes != null && bytes <= elastic.smallBytesMax
+  isSmall({ bytes, isDead = false }: Partial<MoveWeight>): boolean {
+    const { isElastic = false, bytesPerSecond } = this.#settings
+    // A dead pin may come to life at its new holder, and then has any size.
+    return isElastic && (isDead ? bytesPerSecond === 0 : bytes != null && bytes <= elastic.smallBytesMax)
   }
 
   /** Counts the pin as in flight until the new holders have it, or have failed. Never rejects. @returns whether they all have it */
   trackFetch(pin: Pin, before: Pin, options: MoveOptions): Promise<boolean> {
     const added = pin.allocations.filter(id => !before.allocations.includes(id))
     const move = this.progress.begin(added)
-    const kind = options.isBackground ? 'background' : 'repairs'
+    const kind = this.#isBackground(options) ? 'background' : 'repairs'
     const fetches = Promise.all(added.map(peer => this.#fetched(peer, pin, move, options)))
     const running = Promise.all([fetches, this.#chargeSize(before, added.length, options)])
       .then(([copies, chargedBytes]) => {
@@ -137,7 +141,7 @@ export class Moves {
     const { pinsAtOnce, isElastic, bytesPerSecond } = this.#settings
     const members = isElastic ? this.#parts.candidates().filter(canTake).length : 0
     const capacity = elastic.smallPerLarge * Math.max(pinsAtOnce, elastic.pinsPerMember * members)
-    let load = this.#load.repairs + (next[0]?.isBackground ? this.#load.background : 0)
+    let load = this.#load.repairs + (this.#isBackground(next[0] ?? {}) ? this.#load.background : 0)
     let burstBytes = bytesPerSecond === 0 ? Number.POSITIVE_INFINITY : (bytesPerSecond * burstMs) / 1_000
     let count = 0
     for (const move of next) {
@@ -148,6 +152,14 @@ export class Moves {
       count++
     }
     return count
+  }
+
+  /**
+   * Such a move waits for all others, but repairs do not wait for it: the peer of a balance may be off for maintenance, and a pin without a
+   * copy must take no place from a last copy. A limit that the operator has chosen holds for both kinds of repair together.
+   */
+  #isBackground({ isBalance = false, hasSource = true }: MoveOptions): boolean {
+    return isBalance || (!hasSource && this.#settings.isElastic === true)
   }
 
   #weightOf(move: Partial<MoveWeight>): number {

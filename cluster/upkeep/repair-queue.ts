@@ -121,10 +121,9 @@ export class RepairQueue {
       // A holder that does not answer may have a copy.
       const sources = own.filter(copies => copies.lackingCopy(pin) === undefined).length
       if (sources === 0 && (need === 'last copy' || need === 'short')) continue
-      const hasFailed = own.length > 0 && own.every(copies => copies.lackingCopy(pin)?.status === 'pin_error')
+      const isDead = own.length > 0 && own.every(copies => copies.lackingCopy(pin)?.status === 'pin_error')
       const urgency = sources === 0 ? 'without source' : sources === 1 ? 'last copy' : 'short'
-      const repair = { cid: pin.cid, bytes: hasFailed ? 0 : (sizes[at] ?? null), hasSource: sources > 0 }
-      this.ready[need === 'filling' ? need : urgency].push({ ...repair, isBackground: need === 'filling' || sources === 0 })
+      this.ready[need === 'filling' ? need : urgency].push({ cid: pin.cid, bytes: sizes[at] ?? null, hasSource: sources > 0, isDead })
     }
   }
 

@@ -61,7 +61,7 @@ const idleMs = 1_000
 /** A new leader waits at most this long before it begins, because holders that the last leader has chosen are still fetching. */
 const settleMsMax = 30_000
 const repairNeeds = needs.filter(need => need !== 'filling')
-const failingCopy: MoveWeight = { bytes: null, hasSource: true, isBackground: false }
+const failingCopy: MoveWeight = { bytes: null, hasSource: true }
 const none: PinTally['summary'] = { count: 0, named: [] }
 
 export class Repinner implements CountObserver {
@@ -187,7 +187,7 @@ export class Repinner implements CountObserver {
   /** These wait for no limit. @returns whether any has moved */
   async #placeMisplaced(queue: RepairQueue, options: Abortable): Promise<boolean> {
     const { relocator, emit } = this.#parts
-    const moved = (await relocator.relocate(await queue.sample('misplaced', findMax), options)).map(({ after }) => after.cid)
+    const moved = await Array.fromAsync(relocator.relocate(await queue.sample('misplaced', findMax), options), ({ after }) => after.cid)
     if (moved.length > 0)
       emit('pins given to members', `${counted(moved.length, 'pin')} got new holders, because some were missing: ${namesOf(moved)}`)
     return moved.length > 0
@@ -205,14 +205,15 @@ export class Repinner implements CountObserver {
     const isDue = (now: Need | null): boolean => now !== null && (now === 'filling') === (need === 'filling')
     const cids = (await Array.fromAsync(pinsOf(pinset, repairs.keys()))).filter(pin => isDue(queue.needOf(pin))).map(({ cid }) => cid)
     const cheap = new Set(repairs.values().flatMap(repair => (repair.hasSource && this.moves.isSmall(repair) ? [repair.cid] : [])))
-    const moved = await relocator.relocate(cids, { cause: need === 'filling' ? need : 'lost', cheap, signal })
-    ready.splice(0, admitted)
-    for (const { before, after } of moved) {
+    let moved = 0
+    for await (const { before, after } of relocator.relocate(cids, { cause: need === 'filling' ? need : 'lost', cheap, signal })) {
+      moved++
       this.#moved++
       this.#noteMove(after.cid, need === 'filling' ? 'there is room for more copies' : this.#absencesOf(before))
       void this.moves.trackFetch(after, before, { ...repairs.get(after.cid), signal })
     }
-    return cids.length > 0 && moved.length === 0 ? idleMs : 'none'
+    ready.splice(0, admitted)
+    return cids.length > 0 && moved === 0 ? idleMs : 'none'
   }
 
   async #replaceFailing(due: Set<Cid>, options: Abortable): Promise<Pause> {

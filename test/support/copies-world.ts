@@ -165,7 +165,6 @@ export class CopiesPeer {
       onReplaced: async () => {},
       operations: () => this.operations,
       failures: () => streamOf([...this.evicted]),
-      deferred: () => [],
       get hasBacklog() {
         return peer.isPartial
       },
@@ -181,7 +180,7 @@ export class CopiesPeer {
       const pin = world.pins.get(cid)
       return pin && !holds(self, pin) ? undefined : intact
     }
-    const records = { get: recordOf }
+    const records = { get: recordOf, all: () => streamOf([]) }
     const sizesOf = async (pins: readonly unknown[]) => pins.map(() => this.size)
     const sizes = { of: sizesOf, measured: sizesOf, stated: sizesOf }
     serveLocalCopies({ rpc, pinset, tracker, records, sizes, applied: () => this.applied, clock })

@@ -5,7 +5,7 @@
 
 import type { Bootstrap } from '../../cluster/consensus/raft-consensus.ts'
 import { plainCopy } from '../../cluster/copies/copy.ts'
-import { listExceptions } from '../../cluster/copies/endpoints.ts'
+import { listCopies, listExceptions } from '../../cluster/copies/endpoints.ts'
 import { lastCopiesOf } from '../../cluster/copies/last-copies.ts'
 import { CopyVerifier } from '../../cluster/copies/verify.ts'
 import { CopiesView } from '../../cluster/copies/view.ts'
@@ -44,6 +44,9 @@ export class Members implements AsyncDisposable {
   readonly all: Member[] = []
   /** Pins that unreachable members have not fetched. */
   readonly without = new Set<Cid>()
+  /** Pins that a Kubo may lack although the records of its member say that it has them. */
+  readonly unnoticed = new Set<Cid>()
+  listsCopies = true
   /** Called just before a member is removed. */
   beforeRemoval: (() => Promise<unknown>) | undefined
   readonly #tasks = new Tasks(logFailures(log))
@@ -126,16 +129,17 @@ export class Members implements AsyncDisposable {
     )
     const relocator = new Relocator({ pins, pinset, verifier, candidates, canBatch: () => true, rowsMax: 124, requireState })
     const view = new CopiesView({ rpc, clock })
-    // As a tracker would, the member lists each pin that its Kubo lacks, or has and should not.
     listExceptions.serve(rpc, async () => {
       const { applied } = consensus.status()
-      const differing = (await Array.fromAsync(pinset.list())).filter(pin => holds(id, pin) !== kubo.has(pin.cid))
-      const entries = differing.map(({ cid }) =>
-        kubo.has(cid)
-          ? { cid, status: plainCopy('unpin_queued', 0), lack: null, size: null }
-          : { cid, status: plainCopy('pin_queued', 0), lack: 'missing' as const, size: null }
+      const lacking = (await Array.fromAsync(pinset.list())).filter(
+        pin => holds(id, pin) && !kubo.has(pin.cid) && !this.unnoticed.has(pin.cid)
       )
+      const entries = lacking.map(({ cid }) => ({ cid, status: plainCopy('pin_queued', 0), lack: 'missing' as const, size: null }))
       return { applied, kuboError: '', isComplete: true, entries }
+    })
+    listCopies.serve(rpc, () => {
+      if (this.listsCopies) return { cids: [...kubo], next: null }
+      throw new Error('0.5.0 does not serve this call')
     })
     const removal: PeerRemoval = new PeerRemoval({
       giveUpCopiesOf: async () => ({ count: 0, named: [] }),

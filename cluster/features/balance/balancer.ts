@@ -324,7 +324,7 @@ export class Balancer {
     return this.#parts.repinner.moves.trackFetch(
       pin,
       { ...pin, allocations: pin.allocations.filter(id => id !== to) },
-      { signal: cancelled, isBackground: true }
+      { signal: cancelled, isBalance: true }
     )
   }
 

@@ -46,6 +46,20 @@ test('a copy that no other peer has yet counts, also if others are to hold the p
   await members.get(1).removal.remove(third.id)
 })
 
+// Evidence for: Remove a peer
+test('a peer that is no holder any more stays, if the holder has lost its copy without knowing it', async () => {
+  await using members = await Members.open()
+  const [first, , third] = members.all
+  assert.ok(first && third)
+  await first.pins.pin(cid, { userAllocations: [first.id] })
+  third.kubo.add(cid)
+  members.unnoticed.add(cid)
+  for (const listsCopies of [true, false]) {
+    members.listsCopies = listsCopies
+    await assert.rejects(first.removal.remove(third.id), refused(/only copy of 1 pin/))
+  }
+})
+
 test('a peer hands on what only it has before it goes', async () => {
   await using members = await Members.open()
   const [first, , third] = members.all
@@ -122,7 +136,7 @@ function voters({ connected, all = ['a', 'b', 'c'] }: { connected: readonly stri
       removeMember: async id => void done.push(`removed ${id}`),
       readBarrier: async () => {}
     },
-    relocator: { relocate: async () => [] },
+    relocator: { async *relocate() {} },
     pinset: { groups: { async *select() {}, count: () => 0, ready: async () => {}, verify: async () => {} } },
     storeCheck: { passed: async () => {} },
     lastCopies: async () => ({ count: 0, named: [], isKnown: true }),

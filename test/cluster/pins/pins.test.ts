@@ -297,7 +297,7 @@ test('allocations of non-members and of leaving peers go to members, first to th
   const stranger = 'stranger' as PeerId
   const moved = async (allocations: readonly PeerId[], factors: readonly [number, number]) => {
     agreed.touch(cid, { allocations, replicationMin: factors[0], replicationMax: factors[1] })
-    const { length: count } = await agreed.relocator.relocate([cid])
+    const { length: count } = await Array.fromAsync(agreed.relocator.relocate([cid]))
     return [count, agreed.pins.get(cid)?.allocations]
   }
   await agreed.verbs.pin(cid)
@@ -311,7 +311,7 @@ test('allocations of non-members and of leaving peers go to members, first to th
   agreed.candidates = peers.map(peer => ({ ...peer, isLeaving: peer.id === third }))
   assert.deepEqual(await moved([third], [1, 1]), [1, [second]])
   agreed.pins.clear()
-  assert.deepEqual(await agreed.relocator.relocate([cid]), [])
+  assert.deepEqual(await Array.fromAsync(agreed.relocator.relocate([cid])), [])
   assert.equal(agreed.pins.size, 0)
 })
 

@@ -205,9 +205,7 @@ test('a repair does not wait for the moves of a balance to a peer whose Kubo is 
   const { repinner } = world.leader?.life ?? assert.fail()
   assert.equal(repinner.reportSection?.running, settings.pinsAtOnce)
   let mayBegin = false
-  void repinner.moves
-    .admit([{ bytes: null, hasSource: true, isBackground: false }], { untilMs: world.agenda.now + 500 })
-    .then(count => (mayBegin = count === 1))
+  void repinner.moves.admit([{ bytes: null, hasSource: true }], { untilMs: world.agenda.now + 500 }).then(count => (mayBegin = count === 1))
   await world.run(1_000)
   assert.ok(mayBegin)
 })

@@ -282,6 +282,21 @@ test('large blocks are streamed only from far members, from the end, and count a
   assert.deepEqual(fetch.onProgress({ nodes: 5, bytes: mib + 1_000 }), { nodes: 21, bytes: mib + 17_000 })
 })
 
+test('a file is not streamed if pin/add has already asked for all its blocks', async () => {
+  for (const [blocks, isStreamed] of [
+    [32, false],
+    [96, true]
+  ] as const) {
+    const { clock, dags, seen, prefetcher } = world({ isFar: true })
+    const root = dags.tree(blocks, 1)
+    using fetch = prefetcher.beside(root, { size: () => (blocks * mib) / 4 })
+    await clock.advance(500)
+    fetch.onProgress({ nodes: 4, bytes: mib })
+    await clock.advance(1_000)
+    assert.equal(seen.streamed.length > 0, isStreamed)
+  }
+})
+
 test('a stream passes over the blocks that pin/add fetches meanwhile, and ends when Kubo runs out of space', async () => {
   const { clock, dags, stored, seen, begin } = world({ isFar: true, spareBytes: (): number => (seen.streamed.length < 128 ? 1e12 : 0) })
   const leaves = Array.from({ length: 400 }, () => dags.leaf(64 << 10))
