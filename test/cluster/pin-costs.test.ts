@@ -26,8 +26,9 @@ const bounds: Counts = {
   'Kubo pin/add': 3,
   'synced write': 3,
   'deferred write': 9,
-  // Each peer writes one row and reads eight for the checksum of a batch. Under load, many pins share a batch.
-  'row written': 36,
+  // For each batch, a peer writes one row and reads eight for the checksum, and writes two for the totals and the stamp of its index.
+  // Under load, many pins share a batch.
+  'row written': 45,
   'row read': 30
 }
 
