@@ -75,6 +75,8 @@ export class FetchMonitor {
   readonly #parts: FetchMonitorParts
   readonly #queue: Queue
   readonly #attempts = new Set<Attempt>()
+  /** Those that were ever seen with a waiter, because a long poll has gaps. */
+  readonly #awaited = new WeakSet<Attempt>()
   #ticker: Disposable | null = null
   #lookups = 0
   /** How many probes in a row have found that a garbage collection blocks all pins. */
@@ -165,6 +167,7 @@ export class FetchMonitor {
     const operation = attempt.operation()
     const { cid, state, progress, providersAfterMs } = operation
     if (!isRunning(state)) return
+    if (attempt.waiter() !== null) this.#awaited.add(attempt)
     // A pin that has read a node may be what the garbage collection waits for.
     const isBlocked = this.#blockedProbes > 0 && !progress?.nodes
     if (isBlocked || state.isBlocked) attempt.report({ type: 'blocked', isBlocked })
@@ -202,8 +205,22 @@ export class FetchMonitor {
       if (ageMs - idleMs >= pauseMs) queue.move(cid, queue.isFull('long') ? 'main' : 'long')
     } else if (lane === 'main' && ageMs >= longMs) {
       if (!queue.isFull('long')) queue.move(cid, 'long')
-      else if (queue.hasWaiting('main') && !isLarge) attempt.abort(new Preempted())
+      else if (queue.hasWaiting('main') && !isLarge) this.#leaveMain(attempt)
     }
+  }
+
+  /**
+   * The lane `long` is full, and others wait for `main`. A pin that a client or a repair waits for must not go behind hours of other
+   * fetches, so it takes the slot of the one that nobody waits for, and that has begun last.
+   */
+  #leaveMain(attempt: Attempt): void {
+    const queue = this.#queue
+    const mayGiveWay = (other: Attempt): boolean =>
+      queue.laneOf(other.operation().cid) === 'long' && !this.#awaited.has(other) && !other.signal.aborted
+    const other = this.#awaited.has(attempt) ? [...this.#attempts].findLast(mayGiveWay) : undefined
+    if (other === undefined) return attempt.abort(new Preempted())
+    other.abort(new Preempted())
+    queue.move(attempt.operation().cid, 'long')
   }
 
   async #probeForCollection(): Promise<void> {

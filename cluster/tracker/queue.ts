@@ -47,10 +47,13 @@ export class Queue {
     postponed: new Map<Cid, Job>(),
     stalled: new Map<Cid, Job>(),
     lookup: new Map<Cid, Job>(),
+    awaitedLong: new Map<Cid, Job>(),
     long: new Map<Cid, Job>(),
     quick: new Map<Cid, Job>()
   }
   readonly #running = new Map<Cid, Lane>()
+  /** The jobs that have returned to `main` from another lane. They can exceed its limit many times, and stay for hours. */
+  readonly #returned = new Set<Cid>()
   /** The running jobs that had been postponed. */
   readonly #startedLate = new Set<Cid>()
   readonly #counts: Record<Lane, number> = { main: 0, stalled: 0, lookup: 0, long: 0, quick: 0 }
@@ -74,7 +77,9 @@ export class Queue {
   /** Adds a job. It replaces a waiting job of the same CID. */
   add(job: Job): void {
     this.remove(job.cid)
-    this.#waiting[job.lane !== 'main' ? job.lane : job.isAwaited ? 'awaited' : job.isPriority ? 'priority' : 'normal'].set(job.cid, job)
+    const { lane, isAwaited, isPriority } = job
+    if (lane === 'main') this.#waiting[isAwaited ? 'awaited' : isPriority ? 'priority' : 'normal'].set(job.cid, job)
+    else this.#waiting[lane === 'long' && isAwaited ? 'awaitedLong' : lane].set(job.cid, job)
     this.#startJobs()
   }
 
@@ -83,6 +88,8 @@ export class Queue {
     const { priority, normal, postponed, stalled, lookup } = this.#waiting
     const job = priority.get(cid) ?? normal.get(cid) ?? postponed.get(cid) ?? stalled.get(cid) ?? lookup.get(cid)
     if (job) this.add({ ...job, lane: 'main', isAwaited: true })
+    const large = this.#waiting.long.get(cid)
+    if (large) this.add({ ...large, isAwaited: true })
   }
 
   /** Lets the other jobs of `main` go first, unless this one runs already, or a client waits for it. */
@@ -161,6 +168,8 @@ export class Queue {
     const before = this.#running.get(cid)
     if (before === undefined || before === lane) return
     this.#running.set(cid, lane)
+    if (lane === 'main') this.#returned.add(cid)
+    else this.#returned.delete(cid)
     this.#counts[before]--
     this.#counts[lane]++
     this.#startJobs()
@@ -229,12 +238,18 @@ export class Queue {
         this.#start(job, lane)
       }
     }
+    // A job that a client or a repair waits for does not wait for those that have returned.
+    while (awaited.size > 0 && this.#counts.main - this.#returned.size < this.#limits.main) {
+      const job = this.#take('main', [awaited])
+      if (job === undefined) break
+      this.#start(job, 'main')
+    }
   }
 
   /** Takes the next job for `lane` whose CID has no running job. */
-  #take(lane: Lane): Job | undefined {
+  #take(lane: Lane, classes = this.#classesOf(lane)): Job | undefined {
     // The newest gets the next lookup, or a new pin would wait for all the dead ones of a list.
-    for (const jobs of lane === 'main' ? this.#mainOrder() : [this.#waiting[lane]])
+    for (const jobs of classes)
       for (const job of lane === 'lookup' ? [...jobs.values()].sort((a, b) => b.sinceMs - a.sinceMs) : jobs.values()) {
         const { cid } = job
         if (this.#running.has(cid)) continue
@@ -243,6 +258,11 @@ export class Queue {
         return job
       }
     return undefined
+  }
+
+  #classesOf(lane: Lane): readonly Map<Cid, Job>[] {
+    if (lane === 'main') return this.#mainOrder()
+    return lane === 'long' ? [this.#waiting.awaitedLong, this.#waiting.long] : [this.#waiting[lane]]
   }
 
   #mainOrder(): readonly Map<Cid, Job>[] {
@@ -270,6 +290,7 @@ export class Queue {
       this.#counts[this.#running.get(job.cid) ?? lane]--
       this.#running.delete(job.cid)
       this.#startedLate.delete(job.cid)
+      this.#returned.delete(job.cid)
       this.#startJobs()
     })
     this.#ends.add(end)

@@ -190,12 +190,14 @@ export class Moves {
     const { view, clock, pinset } = this.#parts
     const { hasSource = true, signal } = options
     const isSmall = this.isSmall(options)
+    // A long poll would put a pin without a source in front of the others.
+    const isShared = isSmall || !hasSource
     let known = notStarted
     let progressMs = clock.monotonicMs()
     let checkedMs = progressMs
     let bytes = 0
     for (;;) {
-      const polled = isSmall
+      const polled = isShared
         ? this.#polls.next(peer, pin, { isUrgent: hasSource, signal })
         : view.copy(peer, pin, { known, waitMs, signal })
       // This fails only if `signal` aborts. The size of the pin must not stay charged then.
@@ -214,7 +216,7 @@ export class Moves {
       known = now
       const limitMs = (copy.progress?.size ?? bytes) > starved.bytes ? starved.ms : stalledMs
       if (nowMs - progressMs >= limitMs) return { bytes, isPinned: false }
-      if (isSmall && nowMs - checkedMs < waitMs) continue
+      if (isShared && nowMs - checkedMs < waitMs) continue
       checkedMs = nowMs
       if ((await pinset.get(pin.cid))?.version !== pin.version) return { bytes, isPinned: false }
     }

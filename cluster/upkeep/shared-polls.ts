@@ -1,5 +1,5 @@
 /**
- * Asks a new holder about all its small moves in one call. A long poll for each would cost more than the move, and would put a thousand
+ * Asks a new holder about all its small moves, and those without a source, in one call. A long poll for each would cost more than the move, and would put a thousand
  * moves in front of the holder's new pins.
  *
  * If a round finds no pin finished, the moves are probably queued behind other work. Then the oldest few do get a long poll, which

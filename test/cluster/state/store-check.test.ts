@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { appliedWrite } from '../../../cluster/consensus/log/marker.ts'
 import { StateTally } from '../../../cluster/state/checksum.ts'
 import { StoreDamage } from '../../../cluster/state/damage.ts'
+import { allRows } from '../../../cluster/state/group-rows.ts'
 import { key, keyText } from '../../../cluster/state/keys.ts'
 import { openStore } from '../../../cluster/state/open-store.ts'
 import { Spaces } from '../../../cluster/state/spaces.ts'
@@ -71,7 +72,10 @@ test('a pin that is lost while the peer runs stays in Kubo, the verdict outlasts
   await peers.start(0)
   const copies = peers.copies()
   const value = (await peers.store(0).get(losePin.key)) ?? assert.fail()
-  await peers.store(0).write([losePin], { sync: false })
+  // A sweep reads the index, so the pin looks removed only if its row there is lost too.
+  const indexed = await collect(peers.store(0).rows(allRows))
+  const [indexKey] = indexed.find(([row]) => keyText(row).endsWith(keyText(losePin.key, '0/s/'.length))) ?? assert.fail()
+  await peers.store(0).write([losePin, { type: 'delete', key: indexKey }], { sync: false })
   peers.skippedMs += 600_000
   await peers.sweep(0)
   await until('the damage or an unpin is seen', () => peers.fatal.length > 0 || peers.copies()[0]?.length !== copies[0]?.length)

@@ -201,3 +201,12 @@ test('the next lookup goes to the pin that was scheduled last, not to the one th
   assert.deepEqual(bench.started, ['running', 'newest'])
   bench.endAll()
 })
+
+test('a pin that a client waits for does not wait for those that have returned from stalled', () => {
+  const bench = new Bench({ pins: 1 })
+  bench.add('returns', { lane: 'stalled' })
+  bench.queue.move(inline('returns'), 'main')
+  bench.add('other')
+  for (const name of ['awaited', 'next']) bench.add(name, { isAwaited: true })
+  assert.deepEqual(bench.started, ['returns', 'awaited'])
+})

@@ -746,6 +746,22 @@ test('large pins hold up no small ones, and each of them ends', async () => {
   for (const one of large) await world.untilStatus(one, 'pinned')
 })
 
+test('a large pin that a client or a repair waits for takes the slot of one that nobody waits for', async () => {
+  await using world = await TrackerWorld.open({ tracker: { concurrentPins: 1 } })
+  world.tracker.start()
+  const enough = Promise.withResolvers<void>()
+  using _ended = { [Symbol.dispose]: () => enough.resolve() }
+  const [first, awaited] = many(2, 'large') as [Cid, Cid]
+  for (const one of [first, awaited]) world.fake.faults.set(`pin/add ${one}`, { type: 'slow', until: enough.promise })
+  using _waiting = world.tracker.prioritize(awaited, () => {})
+  world.want(first)
+  await world.untilStatus(first, 'pinning')
+  for (const one of [awaited, cid]) world.want(one)
+  await world.untilStatus(cid, 'pinned')
+  await world.untilStatus(first, 'pin_queued')
+  assert.equal((await world.status(awaited)).status, 'pinning')
+})
+
 test('stopping waits for running attempts, and may be repeated', async () => {
   const world = await TrackerWorld.open()
   world.tracker.start()
