@@ -87,7 +87,7 @@ async function* exposedPins(peer: PeerId, parts: LastCopiesParts, { signal }: Ab
   })
   const snapshot = await view.snapshot([peer, ...others()], { detail: 'lack' }, { applied: pinset.index, signal })
   const unheld = new Set<Cid>()
-  for await (const pin of doubtedPins(peer, snapshot, parts)) {
+  for await (const pin of pinsAtRisk(peer, snapshot, parts)) {
     if (!holds(peer, pin) && unheld.size < movedMax) unheld.add(pin.cid)
     yield pin
   }
@@ -108,11 +108,11 @@ async function* pinsAt(peer: PeerId, { pinset, view }: LastCopiesParts, options:
 }
 
 /** The pins of `peer`, and those of which another holder does not answer, or lacks its copy. */
-async function* doubtedPins(peer: PeerId, snapshot: Snapshot, { pinset }: LastCopiesParts): AsyncIterable<Pin> {
+async function* pinsAtRisk(peer: PeerId, snapshot: Snapshot, { pinset }: LastCopiesParts): AsyncIterable<Pin> {
   const sound = new Set(snapshot.peers.flatMap(copies => (copies.peer !== peer && copies.error === '' ? [copies.peer] : [])))
   const where = (allocation: Allocation): boolean => holds(peer, allocation) || allocation.allocations.some(id => !sound.has(id))
   for await (const pins of batches(doubtfulPins(pinset, snapshot.peers, { where }), queryPinsMax)) {
-    // A member with a backlog has brought in all its pins. Its records say which of them it lacks.
+    // All pins of a member with a backlog are listed, so its records must say which of them it lacks.
     const peers = await snapshot.about(pins)
     const isLacking = (pin: Pin): boolean => peers.some(copies => holds(copies.peer, pin) && copies.lackOf(pin) !== null)
     yield* pins.filter(pin => where(pin) || isLacking(pin))

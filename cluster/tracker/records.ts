@@ -5,7 +5,7 @@
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 import { type CopyErrorCode, codeOfLegacyText, copyErrorCodes } from '../kubo/copy-errors.ts'
-import { isSameBytes, key, numberKey, numberOf, prefixRange } from '../state/keys.ts'
+import { isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from '../state/keys.ts'
 import type { Store, WriteOp } from '../state/store.ts'
 
 export interface CopyRecord {
@@ -208,7 +208,7 @@ export class Records {
       this.#counts.add(after)
       this.#counts.add(before, -1)
       for (const changed of this.#updates) changed.add(cid)
-      for (const opening of this.#openingLists) opening.set(latin1(cidBytes(cid)), after)
+      for (const opening of this.#openingLists) opening.set(keyText(cidBytes(cid)), after)
     }
     // Without `canWait`, reads see a write only once it has ended: an operation that begins before would write the old record back.
     const written = this.#store.write(changes.flatMap(writesOf), { sync: false, canWait: true })
@@ -299,7 +299,7 @@ export class Records {
         opened()
         const cid = storeKey.subarray(prefix.length)
         const record = decode(value)
-        if (unsure.size === 0 || !unsure.has(latin1(cid))) listed.add(record)
+        if (unsure.size === 0 || !unsure.has(keyText(cid))) listed.add(record)
         yield [cid, record]
       }
       opened()
@@ -326,10 +326,6 @@ function hasError(record: CopyRecord | null | undefined): boolean {
 /** Whether both would be stored as the same bytes. */
 export function isSameRecord(one: CopyRecord, other: CopyRecord): boolean {
   return isSameBytes(encode(one), encode(other))
-}
-
-function latin1(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString('latin1')
 }
 
 function recordKey(cid: Cid): Uint8Array {

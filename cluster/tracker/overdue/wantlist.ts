@@ -99,7 +99,8 @@ export class Wantlist {
 
   /** The newest first: Bitswap serves the oldest first, and those that have waited longest are probably nowhere. */
   overdue(nowMs: number): readonly Want[] {
-    return this.all.filter(want => this.isStuck(nowMs) || nowMs - want.advancedMs >= this.#limitMs(nowMs)).reverse()
+    const limitMs = this.#limitMs(nowMs)
+    return this.all.filter(want => this.isStuck(nowMs) || nowMs - want.advancedMs >= limitMs).reverse()
   }
 
   #limitMs(nowMs: number): number {

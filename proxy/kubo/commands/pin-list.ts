@@ -16,6 +16,7 @@ const types = ['direct', 'indirect', 'recursive', 'all']
 const modes = ['recursive', 'direct'] as const satisfies readonly PinMode[]
 /** The answer is written in pieces of about this many characters. */
 const pieceLength = 64 << 10
+/** Entries of an answer without `stream` that are sorted and written together. */
 const sortedMax = 20_000
 
 interface ListOptions extends LineOptions {
