@@ -40,3 +40,16 @@ test('a peer is removed by its name as well', async () => {
   assert.equal((await host.run(['peers', 'rm', 'peer'])).code, 2)
   assert.deepEqual((await cluster.id()).clusterPeers, [first])
 })
+
+test('peers that are chosen for a pin on every peer get a warning, whose remedy works', async () => {
+  const cluster = await testCluster({ peers: 2 })
+  await using server = await openTestServer(cluster)
+  await using host = new CommandHost({ FLOTILLA_HOST: server.url })
+  const warning = `${cid} is assigned to every peer, so --allocations has no effect: to choose its peers, also give --rmin 1 --rmax 1\n`
+  for (const verb of ['add', 'edit']) {
+    const { code, err } = await host.run(['pin', verb, cid, '--allocations', 'peer-1'])
+    assert.deepEqual([code, err, (await cluster.allocation(cid)).allocations], [0, warning, []])
+  }
+  const { err } = await host.run(['pin', 'add', cid, '--allocations', 'peer-1', '--rmin', '1', '--rmax', '1'])
+  assert.deepEqual([err, (await cluster.allocation(cid)).allocations], ['', [second]])
+})

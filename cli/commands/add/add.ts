@@ -3,12 +3,12 @@
 import { addedFileJson } from '../../../src/api/json/add.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { pinnedButNotCopied } from '../../../src/text/stored-upload.ts'
-import type { Cid } from '../../../src/types.ts'
+import type { Pin } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { noteLine, ProgressLine, printJson, printLine, sizeOf } from '../../output.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from '../pin/options.ts'
-import { waitForCopies, waitOption } from '../pin/wait.ts'
+import { waitForCopies, waitOption, warnIfNotAllocated } from '../pin/wait.ts'
 import { UploadForm } from './upload-form.ts'
 
 /** Interval of the progress display. */
@@ -52,7 +52,7 @@ export const addCommand = command({
     const asked = { ...wanted, ...(await allocationsOf(client, options)) }
     const { wrapWithDirectory, cidVersion, wait } = options
     const isQuiet = options.json || options.quieter
-    const pinned: Cid[] = []
+    const pinned: Pick<Pin, 'cid' | 'allocations'>[] = []
     using line = new ProgressLine()
     const showProgress = () => {
       const { sentBytes, totalBytes, isMeasured } = form
@@ -64,7 +64,7 @@ export const addCommand = command({
     try {
       for await (const file of client.add(form.bytes(), { type: form.type, ...asked, isWrapped: wrapWithDirectory, cidVersion })) {
         if (file.cid === null) continue
-        if (wrapWithDirectory ? file.name === '' : !file.name.includes('/')) pinned.push(file.cid)
+        if (wrapWithDirectory ? file.name === '' : !file.name.includes('/')) pinned.push({ cid: file.cid, allocations: file.allocations })
         line.clear()
         if (options.json) printJson(addedFileJson.write(file))
         if (isQuiet) continue
@@ -76,12 +76,13 @@ export const addCommand = command({
     }
     // After the list of files, which would scroll it out of sight.
     if (form.hiddenLeftOut > 0) noteLine(`${counted(form.hiddenLeftOut, 'hidden name')} left out: --hidden adds them`)
-    for (const cid of wait ? pinned : []) {
+    for (const pin of pinned) warnIfNotAllocated(pin, asked)
+    for (const { cid } of wait ? pinned : []) {
       const copies = await waitForCopies(client, { cid }, { waitFor: wait ?? 'min', isQuiet }).catch(error =>
         Promise.reject(pinnedButNotCopied(error, cid))
       )
       if (!isQuiet) printLine(`${cid}  pinned by ${counted(copies.pinned, 'peer')}`)
     }
-    if (options.quieter && !options.json) printLine(pinned.at(-1))
+    if (options.quieter && !options.json) printLine(pinned.at(-1)?.cid)
   }
 })

@@ -25,7 +25,8 @@ export function withPinOptions<T>(parser: Argv<T>) {
     .option('allocations', {
       type: 'string',
       alias: 'allocs',
-      describe: 'Peers that should hold the copies: names or ids, separated by commas. An unavailable or full peer is replaced by another'
+      describe:
+        'Peers that should hold the copies: names or ids, separated by commas. An unavailable or full peer is replaced by another. No effect on a pin that is on every peer: see --rmax'
     })
 }
 

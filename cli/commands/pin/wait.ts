@@ -28,10 +28,16 @@ export function printAgreed(pin: Pin, { json }: { readonly json: boolean }): voi
   else printLine(`${pin.cid}  agreed, assigned to ${holders}`)
 }
 
-/** Warns about peers in `--allocations` that were not allocated. Empty allocations mean every peer. */
-export function warnIfNotAllocated({ cid, allocations }: Pin, { userAllocations = [] }: PinOptions): void {
-  const missing = allocations.length === 0 ? [] : userAllocations.filter(peer => !allocations.includes(peer))
-  if (missing.length > 0) noteLine(`${cid} is not assigned to ${missing.join(', ')}: "flotilla pin explain ${cid}" shows why`)
+/** Warns if `--allocations` had no effect, or if a peer in it was not allocated. Empty allocations mean every peer. */
+export function warnIfNotAllocated({ cid, allocations }: Pick<Pin, 'cid' | 'allocations'>, { userAllocations = [] }: PinOptions): void {
+  const missing = userAllocations.filter(peer => !allocations.includes(peer))
+  if (missing.length === 0) return
+  const count = new Set(userAllocations).size
+  noteLine(
+    allocations.length === 0
+      ? `${cid} is assigned to every peer, so --allocations has no effect: to choose its peers, also give --rmin ${count} --rmax ${count}`
+      : `${cid} is not assigned to ${missing.join(', ')}: "flotilla pin explain ${cid}" shows why`
+  )
 }
 
 /** Waits for the copies, with progress on a terminal. */

@@ -80,6 +80,22 @@ test('a form has every file with its bytes, and no name can leave its header', a
   assert.deepEqual([form.totalBytes, form.sentBytes], [5, 5])
 })
 
+test('an upload warns if its chosen peers have no effect, or one of them is not assigned', async () => {
+  const cluster = await testCluster({ peers: 2 })
+  await using kubo = await ScriptedKubo.start({ add: reads(...reported) })
+  await using server = await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null, pinTimeoutMs: 120_000 } })
+  const warningOf = async (...words: string[]) => {
+    const { code, out, err } = await runner(server.url)('add', '-rHQ', at('site'), ...words)
+    assert.deepEqual([code, out], [0, `${b}\n`])
+    await cluster.unpin(b)
+    return err
+  }
+  const oneCopy = ['--rmin', '1', '--rmax', '1']
+  assert.match(await warningOf('--allocations', 'peer-1'), /^\w+ is assigned to every peer.* --rmin 1 --rmax 1\n$/)
+  assert.equal(await warningOf('--allocations', 'peer-1', ...oneCopy), '')
+  assert.match(await warningOf('--allocations', 'peer-0,peer-1', ...oneCopy), /^\w+ is not assigned to /)
+})
+
 test('a name that is no UTF-8 keeps its bytes', async () => {
   const old = Buffer.from('Zürich.txt', 'latin1')
   await mkdir(at('old'))
