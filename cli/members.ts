@@ -2,7 +2,7 @@
 import type { FlotillaClient } from '../src/client/node-client.ts'
 import { invalid } from '../src/errors.ts'
 import { tryPeerId } from '../src/text/codec.ts'
-import type { PeerId } from '../src/types.ts'
+import type { PeerId, PeerInfo } from '../src/types.ts'
 
 /** @throws ClusterError `invalid` if no member, or more than one, has the name */
 export async function memberNamed(client: FlotillaClient, text: string): Promise<PeerId> {
@@ -24,4 +24,9 @@ function idOf(name: string, peers: readonly { readonly id: PeerId; readonly name
   if (first !== undefined && found.length === 1) return first.id
   const why = found.length === 0 ? 'no peer has the name or id' : `${found.length} peers have the name`
   throw invalid(`${why} "${name}": "flotilla peers ls" lists them with their ids`)
+}
+
+/** Sorts members in the order of numbers: `peer-2` before `peer-10`. */
+export function byName(one: Pick<PeerInfo, 'id' | 'name'>, other: Pick<PeerInfo, 'id' | 'name'>): number {
+  return one.name.localeCompare(other.name, 'en', { numeric: true }) || (one.id < other.id ? -1 : 1)
 }

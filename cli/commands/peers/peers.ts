@@ -14,7 +14,7 @@ import { configFileOf, loadConfig } from '../../config/file.ts'
 import { hasOnlyIpv6 } from '../../config/ipv6.ts'
 import { connect } from '../../connection.ts'
 import { localPeer } from '../../folder/installed-folder.ts'
-import { memberNamed } from '../../members.ts'
+import { byName, memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
 import { momentOf, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
 import { transferText } from '../health/transfers.ts'
@@ -24,15 +24,21 @@ import { describePeer } from './id.ts'
 
 const listCommand = command({
   command: ['ls', 'list'],
-  describe: 'List the members; those that do not answer come last',
+  describe: 'List the members by name, with their addresses and tags',
   async handler(options) {
     await using client = connect(options)
+    if (options.json) {
+      for await (const info of client.peers()) printJson(peerInfoJson.write(info))
+      return
+    }
     // The list does not depend on these figures.
-    const overview = options.json ? undefined : await client.overview().catch(() => undefined)
-    for await (const info of client.peers()) {
-      const fetching = overview?.peers.find(({ id }) => id === info.id)?.fetching
-      if (options.json) printJson(peerInfoJson.write(info))
-      else printLines([...describePeer(info), ...(fetching ? [`  fetching: ${transferText(fetching)}`] : [])])
+    const overview = await client.overview().catch(() => undefined)
+    for (const info of (await Array.fromAsync(client.peers())).sort(byName)) {
+      const { fetching, tags = {} } = overview?.peers.find(({ id }) => id === info.id) ?? {}
+      const pairs = Object.entries(tags).map(([name, value]) => `${name}=${value}`)
+      printLines(describePeer(info))
+      if (pairs.length > 0) printLine(`  tags: ${pairs.sort().join(', ')}`)
+      if (fetching) printLine(`  fetching: ${transferText(fetching)}`)
     }
   }
 })

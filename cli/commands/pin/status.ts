@@ -25,6 +25,7 @@ import {
 } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
+import { byName } from '../../members.ts'
 import { momentOf, printJson, printLine, printLines, roleOf, roughly, sizeOf, tableOf } from '../../output.ts'
 import { copiesOutside, outsideCopies } from '../follower-copies.ts'
 import { describeHeld } from '../health/held.ts'
@@ -226,11 +227,6 @@ export function describeScrubs(
     running.push(`${name || id} is scrubbing: ${counted(pins, 'pin')} checked, ${counted(pinsLeft, 'pin')} left, ${sizeOf(bytes)} read`)
   }
   return ends.length === 0 ? running : [...running, `The last scrub ended ${ends.join(', ')}`]
-}
-
-/** In the order of numbers: `peer-2` before `peer-10`. */
-function byName(one: PeerHealth, other: PeerHealth): number {
-  return one.name.localeCompare(other.name, 'en', { numeric: true }) || (one.id < other.id ? -1 : 1)
 }
 
 function peerRow(peer: PeerHealth): readonly (string | number)[] {
