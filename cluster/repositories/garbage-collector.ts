@@ -6,6 +6,7 @@
 import { ClusterError, refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
+import { counted } from '../../src/text/counted.ts'
 import type { Cid, Collected, Pin, PinStatus } from '../../src/types.ts'
 import type { PinStatuses } from '../copies/status.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
@@ -15,9 +16,9 @@ import type { GcAdmission } from './gc-admission.ts'
 
 export interface GarbageCollectorParts {
   readonly kubo: Pick<Kubo, 'collect' | 'missing' | 'hasPin'>
-  readonly tracker: Pick<Tracker, 'keep' | 'recover' | 'prioritize' | 'hasPin' | 'kuboGoneMs'>
+  readonly tracker: Pick<Tracker, 'keep' | 'recover' | 'prioritize' | 'hasPin' | 'kuboGoneMs' | 'counts'>
   readonly admission: Pick<GcAdmission, 'requireNoLongFetch' | 'admit'>
-  readonly clock: Pick<Clock, 'every'>
+  readonly clock: Pick<Clock, 'every' | 'sleep'>
   readonly pinset: Pick<Pinset, 'get' | 'onChange'>
   readonly statuses: Pick<PinStatuses, 'many'>
   /** Whether this peer's Kubo once had the pin, and does not have it whole now. */
@@ -40,6 +41,9 @@ const pinMs = 60_000
 const lockMs = 1_000
 /** A collection has no time limit, but those of other members wait for it. */
 const frozenMs = 60_000
+/** The longest wait for queued unpins. While clients keep unpinning, the queue may never be empty. */
+const unpinsMs = 30_000
+const unpinsPollMs = 100
 
 export class GarbageCollector {
   readonly #parts: GarbageCollectorParts
@@ -50,28 +54,49 @@ export class GarbageCollector {
 
   /**
    * Like `Kubo.collect`, but first keeps what pins wait for. Whatever is agreed before the call is taken into account.
+   * If it has to begin before the queued unpins are done, its last item is an error that counts them.
    *
    * @throws ClusterError `refused` if parts of a pin are here that is whole nowhere, or as `GcAdmission` says; `no_leader` and others if
    * it cannot be found out what is agreed
    */
   async *collect({ signal }: Abortable = {}): AsyncIterable<Omit<Collected, 'peer'>> {
-    const { kubo, admission, tracker, clock } = this.#parts
+    const { kubo, admission, tracker, clock, readBarrier } = this.#parts
     using limit = new AbortScope([signal])
     using _watching = clock.every(lockMs, () => {
       if ((tracker.kuboGoneMs ?? 0) >= frozenMs) limit.abort(new ClusterError({ code: 'timeout' }, 'its Kubo does not answer'))
     })
     await admission.requireNoLongFetch()
-    await this.keepAwaited(limit)
+    await readBarrier(limit)
+    const pending = await this.#waitForUnpins(limit)
+    await this.#keepApplied(limit)
     using held = await admission.admit(limit)
     // Pins that wait for the lock are what tells the other peers to avoid this one.
     using _releasing = clock.every(lockMs, () => held[Symbol.dispose]())
     yield* kubo.collect(limit)
+    if (pending > 0)
+      yield { cid: null, error: `the collection began with ${counted(pending, 'unpin')} still pending: run it again to free the rest` }
   }
 
   /** Pins the content here that pins wait for. @throws ClusterError as {@link collect} */
   async keepAwaited({ signal }: Abortable = {}): Promise<void> {
-    const { pinset, readBarrier, statuses } = this.#parts
-    await readBarrier({ signal })
+    await this.#parts.readBarrier({ signal })
+    await this.#keepApplied({ signal })
+  }
+
+  /** An unpin returns once it is agreed, so Kubo may still have the pins whose space the caller wants. @returns how many are left */
+  async #waitForUnpins({ signal }: Abortable): Promise<number> {
+    const { tracker, clock } = this.#parts
+    for (let waitedMs = 0; ; waitedMs += unpinsPollMs) {
+      const { unpinning } = tracker.counts()
+      // The queue is paused while Kubo is down, so waiting would only delay the error.
+      if (unpinning === 0 || waitedMs >= unpinsMs || tracker.kuboGoneMs !== null) return unpinning
+      await clock.sleep(unpinsPollMs, { signal })
+    }
+  }
+
+  /** As {@link keepAwaited}, for the pins that this peer has applied. */
+  async #keepApplied({ signal }: Abortable): Promise<void> {
+    const { pinset, statuses } = this.#parts
     // Pins that are added or changed during the walk may be behind it.
     const changed = new Set<Cid>()
     using _changes = pinset.onChange(changes => {

@@ -21,18 +21,28 @@ interface WorldOptions {
   readonly refusal?: Error
   /** Whether another pin is agreed during each list of statuses. */
   readonly isBusy?: boolean
+  /** Queued unpins, of which Kubo completes one a second. */
+  readonly unpins?: number
+  readonly kuboGoneMs?: number | null
 }
 
-function world({ whole, parts = [], lost = [], refusal, isBusy = false }: WorldOptions) {
+function world({ whole, parts = [], lost = [], refusal, isBusy = false, unpins = 0, kuboGoneMs = null }: WorldOptions) {
   const calls: string[] = []
   const agreed = new Set([there, loose, own, ...lost])
   let change: (changes: readonly PinChange[]) => void = () => {}
   let isFirst = true
+  let sleptMs = 0
+  const unpinning = () => unpins - Math.floor(sleptMs / 1_000)
   const statusOf = (cid: Cid) =>
     ({ cid, peers: new Map([['other', { status: cid === there ? 'pinned' : 'pin_queued' }]]) }) as unknown as PinStatus
   const collection = new GarbageCollector({
     admission: { requireNoLongFetch: async () => {}, admit: async () => new DisposableStack() },
-    clock: { every: () => new DisposableStack() },
+    clock: {
+      every: () => new DisposableStack(),
+      async sleep(ms) {
+        sleptMs += ms
+      }
+    },
     isUndecodable: async () => false,
     kubo: {
       hasPin: async () => false,
@@ -41,12 +51,13 @@ function world({ whole, parts = [], lost = [], refusal, isBusy = false }: WorldO
         return { code: 'bad_block', text: 'block x is missing' }
       },
       async *collect() {
-        calls.push('collect')
+        calls.push(unpinning() === 0 ? 'collect' : `collect before ${unpinning()} unpins`)
         yield { cid: null, error: '' }
       }
     },
     tracker: {
-      kuboGoneMs: null,
+      kuboGoneMs,
+      counts: () => ({ queued: 0, pinning: 0, failed: 0, pinned: 0, lost: 0, unpinning: unpinning() }),
       keep: async ({ cid }) => {
         if (refusal) throw refusal
         calls.push(`keep ${cid}`)
@@ -110,4 +121,18 @@ test('Kubo collects although pins are agreed all the time', async () => {
   const { collection, calls } = world({ whole: [loose, late], isBusy: true })
   await collect(collection.collect())
   assert.deepEqual(calls, ['read', `keep ${loose}`, `keep ${late}`, 'collect'])
+})
+
+test('a collection waits up to 30 s for queued unpins, unless Kubo is down, and counts those that are left', async () => {
+  const outcome = async (options: Partial<WorldOptions>) => {
+    const { collection, calls } = world({ whole: [], ...options })
+    const items = await collect(collection.collect())
+    return [calls.at(-1), items.at(-1)?.error]
+  }
+  assert.deepEqual(await outcome({ unpins: 20 }), ['collect', ''])
+  assert.deepEqual(await outcome({ unpins: 100 }), [
+    'collect before 70 unpins',
+    'the collection began with 70 unpins still pending: run it again to free the rest'
+  ])
+  assert.equal((await outcome({ unpins: 20, kuboGoneMs: 0 }))[0], 'collect before 20 unpins')
 })
