@@ -168,6 +168,8 @@ export interface PinStatus {
   readonly peers: ReadonlyMap<PeerId, PeerStatus>
   /** The CID is not pinned, but the Kubos keep their copies until this time (`flotilla.unpin_delay`). Only in the status of one CID. */
   readonly heldUntil?: number | undefined
+  /** The CID is not pinned, but the Kubos of these peers have a manual pin of it. Only with the option `manual`. */
+  readonly manualPinPeers?: readonly PeerId[] | undefined
 }
 
 /** Progress of a pin over all its peers. */

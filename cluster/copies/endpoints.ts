@@ -226,6 +226,9 @@ export const listManual = endpoint('copies/manual', {
   timeoutMs: 5_000
 })
 
+/** Unlike {@link listManual}, it asks Kubo, because the records of manual pins are as old as the last sweep. 0.5.0 does not serve it. */
+export const confirmManual = endpoint('copies/confirm-manual', { request: binaryCid, response: z.boolean(), timeoutMs: 2_000 })
+
 /**
  * The id of the peer's Kubo if the peer is a holder of the pin at `version` or later and that Kubo has it; otherwise `null`. With
  * `readsBlocks`, Kubo must also read every block: only that answer permits the removal of another copy.

@@ -3,6 +3,7 @@ import { slices } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
+import { covers, type Kubo } from '../kubo/kubo.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -11,6 +12,7 @@ import { type CopyRecord, isLostCopy, type Records } from '../tracker/records.ts
 import type { LocalStatus, Tracker } from '../tracker/tracker-api.ts'
 import { fingerprint, notStarted, plainCopy } from './copy.ts'
 import {
+  confirmManual,
   copyReplaced,
   copyStatus,
   type Exception,
@@ -33,6 +35,7 @@ export interface LocalCopiesParts {
   readonly pinset: Pick<Pinset, 'get' | 'watch'>
   readonly tracker: Pick<Tracker, 'status' | 'confirmed' | 'prioritize' | 'kuboError' | 'onReplaced'> &
     Pick<Tracker, 'operations' | 'isPartial' | 'failures' | 'hasBacklog'>
+  readonly kubo: Pick<Kubo, 'hasPin'>
   readonly records: Pick<Records, 'get' | 'all'>
   readonly sizes: Pick<Sizes, 'of' | 'measured' | 'stated'>
   /** Log index up to which this peer has applied. */
@@ -99,6 +102,12 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
   listManual.serve(rpc, async cids => {
     const records = await Promise.all(cids.map(cid => parts.records.get(cid)))
     return cids.filter((_, at) => records[at]?.isPinned && !records[at].isOurs)
+  })
+
+  confirmManual.serve(rpc, async (cid, { signal }) => {
+    if (tracker.kuboError !== '' || (await parts.records.get(cid))?.isOurs) return false
+    // A recursive pin covers a direct one, so this finds both.
+    return covers(parts.kubo, { cid, mode: 'direct' }, { signal })
   })
 
   listRecorded.serve(rpc, async pins => {

@@ -20,7 +20,7 @@ export interface StatusParts {
   readonly pinset: Pick<Pinset, 'get' | 'list' | 'trashCounts'> & {
     readonly trash: Pick<Pinset['trash'], 'held'>
   }
-  readonly view: Pick<CopiesView, 'copy' | 'snapshot'>
+  readonly view: Pick<CopiesView, 'copy' | 'snapshot' | 'hasManualPin'>
   readonly clock: Clock
   /** All members, sorted by id. */
   readonly members: () => readonly KnownPeer[]
@@ -50,7 +50,10 @@ export class PinStatuses {
   }
 
   /** Each holder asks its Kubo. */
-  async one(cid: Cid, { local = false, signal }: { local?: boolean | undefined } & Abortable = {}): Promise<PinStatus> {
+  async one(
+    cid: Cid,
+    { local = false, manual = false, signal }: { local?: boolean | undefined; manual?: boolean | undefined } & Abortable = {}
+  ): Promise<PinStatus> {
     const { self, pinset, view, clock, requireState } = this.#parts
     requireState()
     const pin = await pinset.get(cid)
@@ -64,7 +67,11 @@ export class PinStatuses {
         return view.copy(id, pin ?? { cid, version: 0 }, { signal })
       })
     )
-    const status = this.#status(cid, pin, scope, copies)
+    let status = this.#status(cid, pin, scope, copies)
+    if (manual && pin === undefined) {
+      const answers = await Promise.all(idsOf(scope).map(id => view.hasManualPin(id, cid, { signal })))
+      status = { ...status, manualPinPeers: idsOf(scope).filter((_, at) => answers[at]) }
+    }
     return rows.length === 0 ? status : { ...status, heldUntil: rows.reduce((end, { heldUntil }) => Math.max(end, heldUntil ?? 0), 0) }
   }
 

@@ -14,6 +14,7 @@ import type { CidPage } from './cid-pages.ts'
 import { type Copy, plainCopy } from './copy.ts'
 import {
   type Changes,
+  confirmManual,
   copyChanges,
   copyStatus,
   type Exception,
@@ -70,6 +71,11 @@ export class CopiesView {
   /** Those of `cids` that are manual pins on `peer`. @throws ClusterError if it does not answer */
   manual(peer: PeerId, cids: readonly Cid[], { signal }: Abortable = {}): Promise<readonly Cid[]> {
     return listManual.call(this.#rpc, peer, [...cids], { signal })
+  }
+
+  /** Whether the Kubo of `peer` has a manual pin of `cid` now. `false` if `peer` does not answer, or does not know the call. */
+  hasManualPin(peer: PeerId, cid: Cid, { signal }: Abortable = {}): Promise<boolean> {
+    return confirmManual.callOr(this.#rpc, peer, cid, { signal, fallback: () => false })
   }
 
   /** Those of `pins` of which `peer` has an intact copy by its records, as a holder or not. `undefined` if it does not answer. */

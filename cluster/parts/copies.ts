@@ -75,7 +75,7 @@ export function buildCopies(
     lost: new LostPins({ ...reader, tracker, isLostCopy, members, onChange: () => later.parts.reporter.schedule() }),
     /** Begins to answer calls. */
     start() {
-      serveLocalCopies({ rpc, pinset, tracker, records, sizes: ipfs.sizes, applied: () => consensus.status().applied, clock })
+      serveLocalCopies({ rpc, pinset, tracker, kubo, records, sizes: ipfs.sizes, applied: () => consensus.status().applied, clock })
       verifier.start()
       recovery.start()
       repositories.start()

@@ -81,7 +81,14 @@ export const coreCalls: Declarations<CoreApi> = {
     right: 'read',
     customers: 'filtered',
     args: [cid],
-    options: { local: param.local, consistency: param.consistency },
+    options: {
+      local: param.local,
+      consistency: param.consistency,
+      manual: param.flag(
+        'manual',
+        doc('`true`: if the CID is not pinned, asks the Kubos for manual pins of it; ignored for a token with a prefix')
+      )
+    },
     returns: pinStatusJson,
     client: { isRecent: false }
   },

@@ -165,8 +165,11 @@ export interface CoreApi {
    */
   requested(options?: RequestFilter & Scoped & ReadOptions): AsyncIterable<Requested>
 
-  /** The status of `cid` on each peer; `unpinned` everywhere if the CID is not pinned. `local` asks only this peer. */
-  status(cid: Cid, options?: { local?: boolean | undefined } & ReadOptions): Promise<PinStatus>
+  /**
+   * The status of `cid` on each peer; `unpinned` everywhere if the CID is not pinned. `local` asks only this peer. `manual` asks the Kubos
+   * for manual pins of a CID that is not pinned, and is ignored for a token with a prefix.
+   */
+  status(cid: Cid, options?: { local?: boolean | undefined; manual?: boolean | undefined } & ReadOptions): Promise<PinStatus>
 
   /** As {@link status}, for many CIDs. */
   statuses(options?: StatusesOptions): AsyncIterable<PinStatus>

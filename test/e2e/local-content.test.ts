@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
@@ -21,6 +22,7 @@ test('MFS, an earlier pin and a key are in one note, whose commands end it', { t
   const note = async () => (await client.overview()).notes?.filter(text => text.includes('one machine only')).join('\n') ?? ''
 
   await until('all three are named', async () => /MFS on alone.* 1 manual pin on alone.* 1 IPNS key on alone/.test(await note()), 120_000)
+  assert.match(await note(), /set flotilla\.take_over_pins/)
   for (const [, command = ''] of (await note()).matchAll(/"([^"]+)"/g))
     await run(command.replaceAll('KEY', 'books').replace('CID', 'bafkqaaa'), daemon.rest)
   await until('the note has ended', async () => (await note()) === '', 120_000)

@@ -314,7 +314,16 @@ export class PlacementWorld implements Disposable {
     const verifier: CopyVerifier = new CopyVerifier({ rpc, pinset, tracker, kubo: client, kuboId: () => kubo.id, isRecorded })
     const view = new CopiesView({ rpc, clock })
     const sizes = { of: async () => [], measured: async () => [], stated: async () => [] }
-    serveLocalCopies({ rpc, pinset, tracker, records: holdings, sizes, applied: () => pinset.index, clock })
+    serveLocalCopies({
+      rpc,
+      pinset,
+      tracker,
+      kubo: { hasPin: async () => false },
+      records: holdings,
+      sizes,
+      applied: () => pinset.index,
+      clock
+    })
     verifier.start()
     const pins = new Pins(
       {

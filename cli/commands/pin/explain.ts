@@ -8,7 +8,7 @@ import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { forEachItem, inputItems } from '../../input-items.ts'
 import { ProgressLine, printJson, printLines, sizeOf, tableOf } from '../../output.ts'
-import { noteOtherVersion } from './other-version.ts'
+import { noteUnpinnedHint } from './unpinned-hints.ts'
 
 export const pinExplainCommand = command({
   command: 'explain <cids..>',
@@ -32,7 +32,7 @@ export const pinExplainCommand = command({
         using line = new ProgressLine()
         if (network) line.show('the members look it up in the IPFS network')
         const placement = await client.explain(cid, network ? { network } : {})
-        if (!placement.isPinned) await noteOtherVersion(client, cid)
+        if (!placement.isPinned) await noteUnpinnedHint(client, cid, input)
         return placement
       },
       show: (placement, position) =>

@@ -14,10 +14,10 @@ import { parsePastTime, pastTimeFormats } from '../../option-values.ts'
 import { momentOf, printJson, printLine, printLines } from '../../output.ts'
 import { pinExplainCommand } from './explain.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from './options.ts'
-import { withVersionHint } from './other-version.ts'
 import { pinCancelCommand, pinRecoverCommand } from './recover.ts'
 import { pinRemoveCommand } from './remove.ts'
 import { describeRequests, factorsOf, ownerCount, pinEditCommand, pinRequestsCommand, requestsIn } from './requests.ts'
+import { withUnpinnedHint } from './unpinned-hints.ts'
 import { pinUpdateCommand } from './update.ts'
 import { printAgreed, waitAndPrint, waitOption, warnIfNotAllocated } from './wait.ts'
 
@@ -112,7 +112,7 @@ const listCommand = command({
     if (input.count > 0)
       return await forEachItem(input, {
         async call(cid) {
-          const pin = await withVersionHint(client, client.allocation(cid))
+          const pin = await withUnpinnedHint(client, client.allocation(cid), input)
           return { pin, requests: process.stdout.isTTY && !options.json ? await describeRequests(client, pin) : [] }
         },
         show: ({ pin, requests }, position) => {

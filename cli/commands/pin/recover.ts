@@ -8,8 +8,8 @@ import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { forEachItem, inputItems } from '../../input-items.ts'
 import { printJson, printLine, printLines } from '../../output.ts'
-import { withVersionHint } from './other-version.ts'
 import { describeStatus } from './status.ts'
+import { withUnpinnedHint } from './unpinned-hints.ts'
 
 export const pinRecoverCommand = command({
   command: 'recover [cids..]',
@@ -31,7 +31,7 @@ export async function recoverPins(args: readonly string[], options: CommonOption
   await using client = connect(options)
   const show = statusPrinter(options)
   if (input.count > 0)
-    return await forEachItem(input, { call: cid => withVersionHint(client, client.recover(cid)), show, json: options.json })
+    return await forEachItem(input, { call: cid => withUnpinnedHint(client, client.recover(cid), input), show, json: options.json })
   let count = 0
   for await (const status of client.recoverAll()) show(status, count++)
   if (options.json) return
@@ -55,7 +55,7 @@ export const pinCancelCommand = command({
   async handler({ cids, local, ...options }) {
     await using input = await inputItems(cids, { parseArgument: typedCid, parseList: cidsInFile })
     await using client = connect(options)
-    const call = (cid: Cid) => withVersionHint(client, client.cancel(cid, { local }))
+    const call = (cid: Cid) => withUnpinnedHint(client, client.cancel(cid, { local }), input)
     await forEachItem(input, { call, show: statusPrinter(options), json: options.json })
   }
 })

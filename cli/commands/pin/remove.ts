@@ -17,8 +17,8 @@ import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { callsMax, forEachItem, type InputItems, inputItems } from '../../input-items.ts'
 import { momentOf, noteLine, ProgressLine, printJson, printLine, shellWord } from '../../output.ts'
-import { withVersionHint } from './other-version.ts'
 import { ownerCount, requestsIn } from './requests.ts'
+import { manualPinHint, withUnpinnedHint } from './unpinned-hints.ts'
 
 interface Removal {
   readonly target: Cid | IpfsPath
@@ -61,12 +61,15 @@ export const pinRemoveCommand = command({
       await forEachItem(input, {
         async call({ target, matched }) {
           const ids = request === undefined ? matched : [request]
-          const pin = await withVersionHint(client, unpin(client, target, { ids, owner, removed }))
+          const pin = await withUnpinnedHint(client, unpin(client, target, { ids, owner, removed }), input)
           if (isPath(target)) throughPaths.add(requestsIn(pin))
-          return { pin, isPartial: (ids ?? owner) !== undefined }
+          return { pin, isPartial: (ids ?? owner) !== undefined, hint: await manualPinHint(client, pin.cid, input) }
         },
-        show: ({ pin, isPartial }) =>
-          options.json ? printJson(pinToJson(pin)) : printLine(`${pin.cid}  ${isPartial ? removedRequests(pin) : 'unpinned'}`),
+        show({ pin, isPartial, hint }) {
+          if (options.json) printJson(pinToJson(pin))
+          else printLine(`${pin.cid}  ${isPartial ? removedRequests(pin) : 'unpinned'}`)
+          if (hint !== undefined) noteLine(hint)
+        },
         label: ({ target }) => target,
         json: options.json
       })

@@ -11,7 +11,7 @@ import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { momentOf, printJson, printLines, tableOf } from '../../output.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from './options.ts'
-import { withVersionHint } from './other-version.ts'
+import { withUnpinnedHint } from './unpinned-hints.ts'
 import { printAgreed, warnIfNotAllocated } from './wait.ts'
 
 export const pinRequestsCommand = command({
@@ -21,7 +21,7 @@ export const pinRequestsCommand = command({
   async handler(options) {
     const cid = typedCid(options.cid)
     await using client = connect(options)
-    const requests = await withVersionHint(client, client.requests(cid))
+    const requests = await withUnpinnedHint(client, client.requests(cid))
     if (options.json) for (const request of requests) printJson(requestJson.write(request))
     else printLines(requestTable(requests))
   }
@@ -55,7 +55,7 @@ export const pinEditCommand = command({
 })
 
 async function onlyRequest(client: FlotillaClient, cid: Cid): Promise<string> {
-  const [first, ...others] = await withVersionHint(client, client.requests(cid))
+  const [first, ...others] = await withUnpinnedHint(client, client.requests(cid))
   if (first !== undefined && others.length === 0) return first.id
   throw refused(`the pin has ${others.length + 1} requests, so choose one by --request: "flotilla pin requests ${cid}" lists them`)
 }

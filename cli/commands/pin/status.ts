@@ -32,9 +32,9 @@ import { describeHeld } from '../health/held.ts'
 import { type RestrictedView, restrictedView } from '../health/restricted-view.ts'
 import { describeShortage, shortageOf } from '../health/shortage.ts'
 import { describeTransfers } from '../health/transfers.ts'
-import { noteOtherVersion } from './other-version.ts'
 import { fetchedText, isFetching } from './progress.ts'
 import { describeRequests } from './requests.ts'
+import { noteUnpinnedHint } from './unpinned-hints.ts'
 
 export const statusCommand = command({
   builder: parser =>
@@ -108,7 +108,7 @@ async function show(client: FlotillaClient, { cid, filter, shortage, ...options 
   if (options.json) printJson(pinStatusToJson(status))
   else printLines([...describeStatus(status), ...[await copiesOutside(client, cid)].flatMap(line => (line === '' ? [] : ['', line]))])
   if (!options.json) printLines(await describeRequests(client, status))
-  if ([...status.peers.values()].some(one => one.status.startsWith('unpin'))) await noteOtherVersion(client, cid)
+  if ([...status.peers.values()].some(one => one.status.startsWith('unpin'))) await noteUnpinnedHint(client, cid, options)
 }
 
 /** Without the figures of the peers, which are hidden from a token with a prefix. */

@@ -4,7 +4,7 @@ import { typedCid, typedTarget } from '../../../src/text/typed-cid.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { pinOptionsOf, withExpiry } from './options.ts'
-import { withVersionHint } from './other-version.ts'
+import { withUnpinnedHint } from './unpinned-hints.ts'
 import { printAgreed, waitAndPrint, waitOption } from './wait.ts'
 
 export const pinUpdateCommand = command({
@@ -24,7 +24,7 @@ export const pinUpdateCommand = command({
     const target = typedTarget(to)
     const asked = pinOptionsOf({ name, expireIn })
     await using client = connect(options)
-    const pin = await withVersionHint(client, client.pin(target, { ...asked, pinUpdate }))
+    const pin = await withUnpinnedHint(client, client.pin(target, { ...asked, pinUpdate }))
     if (wait) await waitAndPrint(client, pin, { waitFor: wait, json: options.json })
     else printAgreed(pin, options)
   }

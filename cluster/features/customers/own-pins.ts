@@ -183,8 +183,8 @@ export class OwnPins implements Partial<ClusterApi> {
   async status(cid: Cid, options?: { local?: boolean | undefined } & ReadOptions): Promise<PinStatus> {
     const agreed = await this.#agreed(cid, options)
     const pin = agreed && this.#shareOf(agreed)
-    // A hold may be that of another owner.
-    const { heldUntil: _, ...status } = await this.#parts.api.status(cid, options)
+    // A hold or a manual pin may be that of another owner.
+    const { heldUntil: _, ...status } = await this.#parts.api.status(cid, { ...options, manual: false })
     // Without any pin, a peer may still be removing its copy, and the owner may be waiting for that.
     if (agreed === undefined) return { ...status, peers: visibleCopies(status.peers) }
     return pin === undefined ? hidden(status, this.#parts.nowMs()) : visibleStatus(status, pin)

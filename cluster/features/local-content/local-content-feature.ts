@@ -82,6 +82,11 @@ function notesOf({ answering, reportOf }: HealthView): readonly string[] {
       '"ipfs key export KEY", "ipfs key rm KEY", "flotilla name import KEY KEY.key", then "flotilla name set KEY CID"'
     )
   ]
+  // An import would bring back the uploads that such a program has deleted.
+  if (total('pins') > 0)
+    sentences.push(
+      'If a program adds content at Kubo before it pins it in the cluster, manual pins may be content that it has unpinned: remove those from Kubo instead, and set flotilla.take_over_pins.'
+    )
   return sentences.length === 0
     ? []
     : [`Some data is on one machine only. To replicate it, run these commands there. ${sentences.join(' ')}`]

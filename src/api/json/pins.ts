@@ -161,13 +161,18 @@ export const pinStatusJson = {
     created: field('created', timeOrZero),
     metadata: field('metadata', metadata),
     peers: field('peer_map', copiesJson),
-    heldUntil: optional('held_until', timeOrZero)
+    heldUntil: optional('held_until', timeOrZero),
+    manualPinPeers: optional('manual_pin_peers', peerIds)
   }),
   write: pinStatusToJson
 }
 component(pinStatusJson, 'PinStatus', 'The status of a pin on each peer.', {
   peer_map: 'the status on each peer, by its id',
-  held_until: { description: 'the CID is not pinned, but the Kubos keep their copies until then', isOurs: true }
+  held_until: { description: 'the CID is not pinned, but the Kubos keep their copies until then', isOurs: true },
+  manual_pin_peers: {
+    description: 'with `manual`: the CID is not pinned, but the Kubos of these peers have a manual pin of it',
+    isOurs: true
+  }
 })
 
 const copyProgressJson = object<CopyProgress>({
@@ -278,7 +283,8 @@ export function pinStatusToJson(status: PinStatus): Json {
     created: timeOrZero.write(status.created),
     metadata: sortedOrNull(withPlacedMark(withAuthor(status.metadata, ''), false)),
     peer_map: Object.fromEntries([...status.peers].map(([peer, one]) => [peer, peerStatusToJson(one)])),
-    ...(status.heldUntil !== undefined && { held_until: timeOrZero.write(status.heldUntil) })
+    ...(status.heldUntil !== undefined && { held_until: timeOrZero.write(status.heldUntil) }),
+    ...(status.manualPinPeers !== undefined && { manual_pin_peers: status.manualPinPeers })
   }
 }
 
