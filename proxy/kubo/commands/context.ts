@@ -133,6 +133,16 @@ export function pinOf({ api, signal }: Pick<CommandContext, 'api' | 'signal'>, c
   return api.allocation(cid, { signal }).catch(ignoreNotPinned)
 }
 
+/**
+ * What to append to Kubo's error about a missing pin, if this Kubo alone has that pin; otherwise empty. It ends as the error of `pin/ls`
+ * does, because a client may match either end of that message.
+ */
+export async function manualPinRemedy({ api, signal }: Pick<CommandContext, 'api' | 'signal'>, cid: Cid): Promise<string> {
+  const { manualPinPeers = [] } = await api.status(cid, { local: true, manual: true, signal })
+  if (manualPinPeers.length === 0) return ''
+  return `: run "ipfs pin add ${cid}" through this proxy first, because it is a manual pin of this Kubo, and in the cluster it is not pinned`
+}
+
 /** Waits until the pin has the copies that `waitFor` demands. */
 export async function waitForPeers(
   { api, waitFor, signal }: Pick<CommandContext, 'api' | 'waitFor' | 'signal'>,

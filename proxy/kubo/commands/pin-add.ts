@@ -8,7 +8,7 @@ import type { Cid, FetchProgress, Pin } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
 import { cidText } from './cid-text.ts'
 import { goJson, xmlText } from './command-answer.ts'
-import { type CommandContext, nameOf, pinError, pinOf, resolve, waitForPeers, waitUntilRemoved } from './context.ts'
+import { type CommandContext, manualPinRemedy, nameOf, pinError, pinOf, resolve, waitForPeers, waitUntilRemoved } from './context.ts'
 import { ProgressLines } from './pin-progress.ts'
 
 /** In XML Go also writes fields that are zero. */
@@ -130,7 +130,8 @@ export async function pinUpdate(context: CommandContext): Promise<void> {
   const { call, answer, args } = context
   const [from, to] = await Promise.all([resolve(context, args[0] ?? ''), resolve(context, args[1] ?? '')])
   const source = await pinOf(context, from)
-  if (source?.mode !== 'recursive') throw kuboError("'from' cid was not recursively pinned already")
+  if (source?.mode !== 'recursive')
+    throw kuboError(`'from' cid was not recursively pinned already${source ? '' : await manualPinRemedy(context, from)}`)
   if (from !== to) {
     const target = await pinOf(context, to)
     if (target?.mode === 'recursive') throw kuboError("'to' cid was already recursively pinned")

@@ -8,7 +8,7 @@ import type { Cid, PinMode } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
 import { cidText } from './cid-text.ts'
 import { goJson } from './command-answer.ts'
-import { type CommandContext, nameOf, pinOf, resolve } from './context.ts'
+import { type CommandContext, manualPinRemedy, nameOf, pinOf, resolve } from './context.ts'
 import { type LineOptions, type ListedPin, lineOf, PinLines } from './pin-lines.ts'
 
 const types = ['direct', 'indirect', 'recursive', 'all']
@@ -141,7 +141,7 @@ async function* ofArguments(context: CommandContext, type: string): AsyncGenerat
     if (pin !== undefined && (type === 'all' || type === (pin.mode satisfies PinMode))) yield { cid, type: pin.mode, name: pin.name }
     else {
       const through = type === 'all' || type === 'indirect' ? await indirectType(context, cid) : undefined
-      if (through === undefined) throw kuboError(`path '${argument}' is not pinned`)
+      if (through === undefined) throw kuboError(`path '${argument}' is not pinned${pin ? '' : await manualPinRemedy(context, cid)}`)
       yield { cid, type: through, name: '' }
     }
   }

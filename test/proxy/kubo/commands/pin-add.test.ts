@@ -278,3 +278,17 @@ test('what a call wants announced beyond the settings of Kubo is asked of the Ku
   await call(proxy, `pin/update?arg=${held}&arg=${testCid(3)}&fast-provide-dag=true`)
   assert.equal(asked().at(-1), `pin/update?arg=${testCid(3)}&arg=${testCid(3)}&fast-provide-dag=true`)
 })
+
+test('an update or a lookup of a manual pin names a remedy that works, after the words of Kubo', async () => {
+  const cluster = await testCluster()
+  await using kubo = await ScriptedKubo.start()
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  const update = `pin/update?arg=${cid}&arg=${testCid(2)}`
+  const errorOf = async (path: string) => JSON.parse((await call(proxy, path)).text).Message
+  assert.equal(await errorOf(update), "'from' cid was not recursively pinned already")
+  cluster.member(0).kubo.pins.set(cid, { mode: 'recursive', name: 'mine' })
+  assert.match(await errorOf(update), /^'from' cid was not recursively pinned already: run "ipfs pin add \w+" through this proxy/)
+  assert.match(await errorOf(`pin/ls?arg=${cid}&type=recursive`), /^path '\w+' is not pinned: run "ipfs pin add .* is not pinned$/)
+  await call(proxy, `pin/add?arg=${cid}`)
+  assert.equal((await call(proxy, update)).status, 200)
+})
