@@ -110,7 +110,9 @@ export function ipfsProxyPage(): string {
       '- Without `stream`, `pin/ls` sorts the keys of its object only within runs of about 20,000.',
       '- `pin/ls` of a CID that is not pinned has Kubo search all its pins, which delays new ones. `--type=recursive` avoids that.',
       '- `pin/ls` with several arguments shows the type of each of them. Kubo mixes them up.',
-      '- Pins that only the Kubo behind the proxy has are not in `pin/ls`, and `pin/rm` can remove them.'
+      '- Pins that only the Kubo behind the proxy has are not in `pin/ls`, and `pin/rm` can remove them.',
+      '  To update one, `pin/add` it through the proxy first. Kubo keeps its own pin when the cluster unpins that CID, until a further `pin/rm`.',
+      '- `pin/ls` lists a pin once it is agreed, even while `pin/add` still waits and no peer has the content. Kubo lists only complete pins. `flotilla status CID` shows the copies.'
     ].join('\n'),
     '## MFS',
     [
