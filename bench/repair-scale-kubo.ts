@@ -1,6 +1,7 @@
 /**
  * `node repair-scale-kubo.ts PINS PORT:ID…` stands in for the Kubos of all members. Each has its pins of `repair-scale-list.ts`, fetches any
- * other at once, and waits for ever for a dead one. `/fetched` says how many copies they have made.
+ * other at once, and waits for ever for a dead one. `/fetched` says how many copies they have made. After `/deny` a Kubo
+ * denies having the next pin that it is asked about, which makes its peer sweep.
  */
 import { createServer, type ServerResponse } from 'node:http'
 import { slices } from '../src/runtime/batches.ts'
@@ -18,6 +19,8 @@ class StandIn {
   /** The pins that were added or removed since the start. */
   readonly #changed = new Map<Cid, boolean>()
 
+  #deniesNext = false
+
   constructor(member: number) {
     this.#member = member
   }
@@ -30,9 +33,12 @@ class StandIn {
     const send = (value: unknown, status = 200) => response.writeHead(status).end(`${JSON.stringify(value)}\n`)
     const fail = (Message: string) => send({ Message, Code: 0, Type: 'error' }, 500)
     switch (command) {
+      case '/deny':
+        this.#deniesNext = true
+        return send({})
       case 'pin/ls':
         if (cid === undefined) return isRecursive ? this.#list(response) : response.end()
-        return isRecursive && this.#has(cid)
+        return isRecursive && this.#has(cid) && !this.#takeDenial()
           ? send({ Keys: { [cid]: { Type: 'recursive', Name: '' } } })
           : fail(`path '${cid}' is not pinned`)
       case 'pin/add':
@@ -58,6 +64,12 @@ class StandIn {
         return fixed === undefined ? response.writeHead(404).end('404 page not found\n') : send(fixed)
       }
     }
+  }
+
+  #takeDenial(): boolean {
+    const denies = this.#deniesNext
+    this.#deniesNext = false
+    return denies
   }
 
   #has(cid: Cid): boolean {

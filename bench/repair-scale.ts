@@ -3,7 +3,8 @@
  * holders. It measures the start, an idle peer, a sweep and the list of failed pins. Then a member dies: how soon are its pins counted
  * as short, and how soon after `repin_delay` does the first one move? No scrub is due meanwhile.
  *
- * Environment: MEMBERS (default 5); RUNNING, how many of them run and vote (all). If some do not, those count as dead from the start.
+ * Environment: MEMBERS (default 5); RUNNING, how many of them run and vote (all). If some do not, those count as dead from the start,
+ * and DELAY is `repin_delay` in seconds (600), which should outlast the start.
  * IDLE, the seconds for which idle peers are measured (60); TMPDIR (/var/tmp).
  */
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -25,7 +26,8 @@ const pins = Number(process.argv[2] ?? 300_000)
 const memberCount = Number(process.env.MEMBERS ?? 5)
 const runningCount = Number(process.env.RUNNING ?? memberCount)
 const idleMs = 1_000 * Number(process.env.IDLE ?? 60)
-const repinDelayMs = 15_000
+const isPartial = runningCount < memberCount
+const repinDelayMs = isPartial ? 1_000 * Number(process.env.DELAY ?? 600) : 15_000
 const sweepIntervalMs = 720_000
 const limitMs = 3_600_000
 const portOffsets = { rest: 0, proxy: 1, peers: 2, pinning: 3, kubo: 5 } as const
@@ -41,10 +43,11 @@ const { program } = opened.use(await installPackage())
 await prepare()
 const clients = running.map(number => opened.use(new FlotillaClient({ address: addressOf(number, 'rest') })))
 const client = clients[0] as FlotillaClient // one runs at least
+const startMs = performance.now()
 const peers = await start()
 const { term: firstTerm, leader, peers: roster } = await client.overview()
 const leaderNumber = Number(roster.find(({ id }) => id === leader)?.name.replace('peer-', ''))
-if (runningCount === memberCount) await measureRest()
+if (!isPartial) await measureRest()
 await measureRepair()
 
 async function prepare(): Promise<void> {
@@ -64,7 +67,6 @@ async function prepare(): Promise<void> {
 }
 
 async function start(): Promise<readonly DaemonProcess[]> {
-  const startMs = performance.now()
   const started = running.map(number => opened.use(new DaemonProcess([program, 'daemon'], { env: variablesOf(number) })))
   const after = async (what: string, work: Promise<unknown>) => work.then(() => say(`start: ${what} after ${since(startMs)}`))
   await after('all answer', Promise.all(started.map(peer => peer.says('"msg":"ready"', limitMs))))
@@ -74,7 +76,7 @@ async function start(): Promise<readonly DaemonProcess[]> {
   const sweptMs = performance.now()
   const short = await poll(async () => {
     const count = await client.shortage()
-    return count && count.ageMs < performance.now() - sweptMs + 2_000 && (runningCount < memberCount || count.unreachable === 0) && count
+    return count && count.unreachable < (isPartial ? pins : 1) && count.short >= pins / 100 && count
   }, 500)
   say(`start: counted ${since(sweptMs)} later: ${JSON.stringify(short)}`)
   await checked
@@ -92,7 +94,8 @@ async function measureRest(): Promise<void> {
   const swept = clients[leaderNumber] ?? client
   const sweepStartMs = performance.now()
   const sweepMs = await cpuDuring(async () => {
-    await Array.fromAsync(swept.recoverAll({ local: true }))
+    // `pin recover` would also scrub every copy.
+    await fetch(`http://127.0.0.1:${portOf(leaderNumber, 'kubo')}/deny`)
     const ageMs = async () => (await swept.overview()).peers.find(({ id }) => id === leader)?.recordsAgeMs ?? Number.POSITIVE_INFINITY
     await poll(async () => (await ageMs()) < performance.now() - sweepStartMs, 1_000)
   }).then(all => all[leaderNumber] ?? 0)
@@ -106,9 +109,10 @@ async function measureRest(): Promise<void> {
 }
 
 async function measureRepair(): Promise<void> {
-  const victim = running.findLast(number => number !== 0 && number !== leaderNumber)
-  await client.changeConfig({ set: { repin_delay: `${repinDelayMs}ms` } })
-  const silentMs = performance.now()
+  const victim = isPartial ? undefined : running.findLast(number => number !== 0 && number !== leaderNumber)
+  // Settings cannot be changed while members have never answered.
+  if (!isPartial) await client.changeConfig({ set: { repin_delay: `${repinDelayMs}ms` } })
+  const silentMs = isPartial ? startMs : performance.now()
   if (victim !== undefined) {
     await peers[victim]?.kill()
     const lost = shareOf(victim)
@@ -116,7 +120,7 @@ async function measureRepair(): Promise<void> {
     say(`peer-${victim} has died with ${lost} copies. Counted ${since(silentMs)} later: ${JSON.stringify(count)}`)
   }
   await poll(async () => (await fetched()) > 0, 200)
-  say(`first new copy ${since(silentMs + (victim === undefined ? 0 : repinDelayMs))} after repin_delay`)
+  say(`first new copy ${since(silentMs + repinDelayMs)} after repin_delay`)
   const before = await fetched()
   await sleep(20_000)
   const alive = peers.filter(({ isRunning }) => isRunning)
@@ -131,7 +135,7 @@ function variablesOf(number: number): NodeJS.ProcessEnv {
     CLUSTER_SECRET: '5c'.repeat(32),
     CLUSTER_PEERNAME: `peer-${number}`,
     CLUSTER_MDNSINTERVAL: '0s',
-    CLUSTER_FLOTILLA_REPINDELAY: '20d',
+    CLUSTER_FLOTILLA_REPINDELAY: isPartial ? `${repinDelayMs}ms` : '20d',
     CLUSTER_LISTENMULTIADDRESS: addressOf(number, 'peers'),
     CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS: addressOf(number, 'rest'),
     CLUSTER_IPFSPROXY_LISTENMULTIADDRESS: addressOf(number, 'proxy'),
@@ -165,8 +169,8 @@ function say(text: string): void {
   console.log(`${new Date().toISOString().slice(11, 19)} ${pins} pins: ${text}`)
 }
 
-function since(startMs: number): string {
-  return seconds(performance.now() - startMs)
+function since(fromMs: number): string {
+  return seconds(performance.now() - fromMs)
 }
 
 function seconds(ms: number): string {

@@ -30,6 +30,8 @@ interface Case {
   readonly clients: number
 }
 
+type Holders = ReadonlyMap<string, readonly Member[]>
+
 const small: Case = { pins: 5_000, bytes: 2 << 10, mbit: 100, clients: 0 }
 const cases: Readonly<Record<string, Case>> = {
   small,
@@ -67,8 +69,7 @@ async function run(system: string, name: string, chosen: Case): Promise<void> {
   for (const [at, member] of members.entries()) await member.start(members.slice(0, at))
   const knowsAll = async (member: Member) => (await member.askPeer<unknown[]>('/monitor/metrics/freespace')).length === memberCount
   for (const member of members) await until('all members know each other', () => knowsAll(member), 120_000)
-  const cids = await pinEvenly(members, chosen)
-  await until('all copies are made', async () => (await copiesAt(members, cids)) === 2 * cids.size || sleep(2_000), 600_000)
+  const cids = await pinAll(members, await addEvenly(members, chosen))
   const pids = (kind: 'peer' | 'kubo') => others.map(member => member[kind]?.pid ?? 0)
   await settled([...pids('peer'), ...pids('kubo')], 30_000)
 
@@ -86,7 +87,11 @@ async function run(system: string, name: string, chosen: Case): Promise<void> {
   const firstCopyMs = performance.now()
   const cpuBefore = [cpuMs(pids('peer')), cpuMs(pids('kubo'))] as const
   const repair = async (): Promise<void> => {
-    while ((await missing()) > 0 && performance.now() - firstCopyMs < limitMs) await sleep(500)
+    for (let left = lost - 1; left > 0 && performance.now() - firstCopyMs < limitMs; left = await missing()) {
+      // Each count costs the Kubos half a second of processor time, so they are frequent only towards the end.
+      const leftMs = ((performance.now() - firstCopyMs + 1_000) * left) / (lost - left)
+      await sleep(Math.max(500, Math.min(5_000, leftMs / 2)))
+    }
   }
   const busyRate = await uploads.rateDuring(repair())
   const [endMs, left] = [performance.now(), await missing()]
@@ -101,24 +106,49 @@ async function run(system: string, name: string, chosen: Case): Promise<void> {
   if (chosen.clients > 0) console.log(`uploads a second: ${idleRate.toFixed(1)} before, ${busyRate.toFixed(1)} during the repair`)
 }
 
-/** Each pair of members gets as many pins. They are named, because ipfs-cluster would give a burst of pins to the same two. */
-async function pinEvenly(members: readonly Member[], { pins, bytes }: Case): Promise<ReadonlySet<string>> {
+/** Each pair of members gets as many pins. */
+async function addEvenly(members: readonly Member[], { pins, bytes }: Case): Promise<Holders> {
   const pairs = members.flatMap((one, at) => members.slice(at + 1).map(other => [one, other] as const))
   const folder = join(tmpdir(), 'content')
-  const all = new Set<string>()
+  const all = new Map<string, readonly Member[]>()
   for (const pair of pairs) {
     await mkdir(folder)
     for (let number = 0; number < pins / pairs.length; number++) await writeFile(join(folder, String(number)), randomBytes(bytes))
     const [added = ''] = await Promise.all(pair.map(member => member.ipfs('add', '-qr', '--pin=false', folder)))
     await rm(folder, { recursive: true })
-    const holders = pair.map(({ peerId }) => peerId).join()
-    const pin = async (cid: string): Promise<void> => {
-      all.add(cid)
-      await post(`http://${members[0]?.host.controlAddress}:9094/pins/${cid}?user-allocations=${holders}`)
-    }
-    await inParallel(added.split('\n').slice(0, -1), pin, { concurrency: 64 })
+    for (const cid of added.split('\n').slice(0, -1)) all.set(cid, pair)
   }
   return all
+}
+
+/**
+ * The holders are named, because ipfs-cluster would give a burst of pins to the same two. One of its peers may also miss a part of the
+ * burst for good, so whenever no copy has come for a while, each member is told the pins that its Kubo lacks.
+ */
+async function pinAll(members: readonly Member[], holders: Holders): Promise<ReadonlySet<string>> {
+  const cids = new Set(holders.keys())
+  const pinAt = async ({ host }: Member, some: readonly string[]): Promise<void> => {
+    const urlOf = (cid: string) =>
+      `http://${host.controlAddress}:9094/pins/${cid}?user-allocations=${holders.get(cid)?.map(({ peerId }) => peerId)}`
+    await inParallel(some, cid => post(urlOf(cid)), { concurrency: 64 })
+  }
+  const repeatAt = async (member: Member): Promise<void> => {
+    const pinned = await member.askKubo('pin/ls?type=recursive')
+    const lacking = [...cids].filter(cid => holders.get(cid)?.includes(member) && !pinned.includes(cid))
+    await pinAt(member, lacking)
+  }
+  await pinAt(members[0] as Member, [...cids]) // there are five
+  let last = { copies: 0, atMs: performance.now() }
+  const areComplete = async (): Promise<boolean> => {
+    await sleep(2_000)
+    const copies = await copiesAt(members, cids)
+    const isStalled = copies === last.copies && performance.now() - last.atMs > 20_000
+    if (isStalled) await Promise.all(members.map(repeatAt))
+    if (isStalled || copies !== last.copies) last = { copies, atMs: performance.now() }
+    return copies === 2 * cids.size
+  }
+  await until('all copies are made', areComplete, 600_000)
+  return cids
 }
 
 /** Further copies of a pin do not make up for those that another one lacks. */
