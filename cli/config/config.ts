@@ -39,6 +39,7 @@ import {
 import { type ConfigKey, inert, keysIn, type Row, row, section } from './rows.ts'
 
 export const defaultPinsAtOnce = 20
+export const defaultRecoverIntervalMs = 720_000
 
 /** Most clusters do not need these keys. */
 const rare = { isTemporary: true } as const
@@ -83,8 +84,8 @@ export const rows = {
     pinRecoverIntervalMs: row(
       'pin_recover_interval',
       duration({ leastMs: 1_000 }),
-      720_000,
-      'How often the pins of this peer are compared with those in its Kubo. Above 100,000 pins in Kubo, the interval grows in proportion.'
+      defaultRecoverIntervalMs,
+      'How often the pins of this peer are compared with those in its Kubo. The default grows in proportion above 100,000 pins in Kubo. Any other interval is kept exactly.'
     ),
     replicationFactorMin: row(
       'replication_factor_min',

@@ -1,11 +1,12 @@
 /** Converts the configuration to the settings of a peer. */
+
 import { join, resolve } from 'node:path'
 import type { startPeer } from '../../cluster/peer.ts'
 import { tagsIn } from '../../src/policy.ts'
 import { authorizationOf } from '../../src/secret.ts'
 import { isLocalOnly } from '../../src/text/address.ts'
 import type { Multiaddr } from '../../src/types.ts'
-import { type Config, defaultPinsAtOnce } from '../config/config.ts'
+import { type Config, defaultPinsAtOnce, defaultRecoverIntervalMs } from '../config/config.ts'
 import { environment } from '../config/environment.ts'
 import type { JoinTarget } from '../folder/invitation-file.ts'
 import { ownVersion } from '../own-version.ts'
@@ -79,6 +80,7 @@ export function peerSettings(
     tracker: {
       concurrentPins: stateless.concurrentPins,
       recoverIntervalMs: cluster.pinRecoverIntervalMs,
+      isIntervalChosen: cluster.pinRecoverIntervalMs !== defaultRecoverIntervalMs,
       priorityMaxAgeMs: stateless.priorityPinMaxAgeMs,
       priorityMaxRetries: stateless.priorityPinMaxRetries,
       takesOver: flotilla.takeOverPins

@@ -15,6 +15,8 @@ export interface FetchMonitorParts {
   readonly partial: Pick<PartialCopies, 'isWorthWaiting' | 'forget'>
   /** Called four times a second while pins run. */
   readonly onTick: () => void
+  /** Called after each tick that has inspected the pins, which is once a second while only dead ones are retried. */
+  readonly onInspected: () => void
   /** Called at each tick for each pin that has made no progress for a second. */
   readonly onSilence: () => void
   /**
@@ -54,6 +56,8 @@ interface Observation {
 }
 
 const tickMs = 250
+/** Hundreds of dead pins may be retried for ever. Inspecting them at each tick would be a quarter of the work of an idle peer. */
+const dormantTicks = 4
 /** A pin without any block after this time moves to the lane `stalled`. Blocks from a nearby node arrive sooner. */
 const firstBlockMs = 300
 /** The same for a pin that has blocks already. Kubo reports progress only twice a second. */
@@ -78,6 +82,7 @@ export class FetchMonitor {
   /** Those that were ever seen with a waiter, because a long poll has gaps. */
   readonly #awaited = new WeakSet<Attempt>()
   #ticker: Disposable | null = null
+  #ticksToSkip = 0
   #lookups = 0
   /** How many probes in a row have found that a garbage collection blocks all pins. */
   #blockedProbes = 0
@@ -118,6 +123,7 @@ export class FetchMonitor {
   /** Watches an attempt until the result is disposed. */
   watch(attempt: Attempt): Disposable {
     this.#attempts.add(attempt)
+    if (!isDormant(attempt)) this.#ticksToSkip = 0
     this.#ticker ??= this.#parts.clock.every(tickMs, () => this.#tick())
     return {
       [Symbol.dispose]: () => {
@@ -152,6 +158,13 @@ export class FetchMonitor {
   }
 
   #tick(): void {
+    const inspects = this.#ticksToSkip-- <= 0
+    if (inspects) this.#inspectAll()
+    this.#parts.onTick()
+    if (inspects) this.#parts.onInspected()
+  }
+
+  #inspectAll(): void {
     const queue = this.#queue
     const nowMs = this.#parts.clock.monotonicMs()
     if (this.#blockedProbes > 0 && nowMs > this.#probedMs) void this.#probeForCollection()
@@ -159,7 +172,7 @@ export class FetchMonitor {
     for (const attempt of this.#attempts) this.#inspect(attempt, tick)
     if (queue.hasWaiting('stalled') && queue.isFull('stalled'))
       this.#abortLongestStalled(attempts => timeSliceMs * 2 ** Math.min(attempts, 4))
-    this.#parts.onTick()
+    this.#ticksToSkip = this.#blockedProbes === 0 && this.#attempts.values().every(isDormant) ? dormantTicks - 1 : 0
   }
 
   #inspect(attempt: Attempt, tick: Tick): void {
@@ -261,4 +274,10 @@ export class FetchMonitor {
     this.#lookups--
     if (providers !== undefined) report({ type: 'learned', facts: { providers } })
   }
+}
+
+/** Whether an attempt is a retry that has got no block, and that nobody waits for. */
+function isDormant({ operation, waiter, signal }: Attempt): boolean {
+  const { errorCode, progress } = operation()
+  return errorCode === 'not_provided' && !progress?.nodes && waiter() === null && !signal.aborted
 }

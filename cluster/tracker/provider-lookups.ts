@@ -72,6 +72,9 @@ export class ProviderLookups {
 
   /** Call it a few times a second while pins run. */
   check(): void {
+    const { queue, clock } = this.#parts
+    const lacksRouting = !this.#routing.isOn && clock.monotonicMs() - this.#routing.readMs < configMs
+    if (lacksRouting && queue.count('lookup') === 0) return
     const withoutSlot: Attempt[] = []
     for (const [attempt, watch] of this.#watches) {
       if (attempt.signal.aborted || watch.isExempt || watch.isBeingLocated) continue

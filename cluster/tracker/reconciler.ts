@@ -56,6 +56,8 @@ export interface ReconcilerParts {
 export interface ReconcilerSettings {
   /** Time between two sweeps. */
   readonly recoverIntervalMs: number
+  /** The operator has chosen that time, so it holds for any number of pins. */
+  readonly isIntervalChosen?: boolean | undefined
   /** Whether wanted pins that Kubo already has become ours, and may be removed later. */
   readonly takesOver: boolean
   /** Time between two lists of the removal check. The default notices a removed pin within a minute. For tests. */
@@ -85,8 +87,11 @@ const spotCheckMs = 5_000
 const lookupMs = 10_000
 /** Records that one spot check reads while it searches for a wanted pin. Kubo may have many other pins. */
 const spotRecordsMax = 1_000
-/** Up to this many pins in Kubo, sweeps and the lists of the removal check keep their intervals. Beyond, these grow in proportion. */
-export const cheapChecks = { sweepPinsMax: 100_000, listPinsMax: 20_000 } as const
+/**
+ * Up to this many pins in Kubo, sweeps and the lists of the removal check keep their intervals. Beyond, these grow in proportion. Above
+ * the first number a list would be almost as rare as a sweep, which finds the same, so there is none.
+ */
+export const cheapChecks = { sweepPinsMax: 100_000, listPinsMax: 10_000 } as const
 /** If more pins were removed, a sweep is cheaper than a lookup for each. */
 const removedMax = 100
 /** CIDs that wait for a review. A refill finds the others. */
@@ -306,7 +311,7 @@ export class Reconciler {
 
   async #sweepAndRefill(next: NextSweep, signal: AbortSignal): Promise<Pause> {
     const { records, clock, hasCapacity } = this.#parts
-    const { recoverIntervalMs } = this.#settings
+    const { recoverIntervalMs, isIntervalChosen } = this.#settings
     const isFirstRun = next.dueMs === Number.NEGATIVE_INFINITY
     // The first sweep can take minutes, in which a restarted peer would seem to have no copies.
     if (isFirstRun) await records.count(signal)
@@ -318,7 +323,7 @@ export class Reconciler {
       const endMs = clock.monotonicMs()
       // Kubo rests at least as long as a sweep took, however often sweeps are requested.
       next.earliestMs = endMs + (endMs - startMs)
-      const intervalMs = recoverIntervalMs * Math.max(1, this.#kuboPins / cheapChecks.sweepPinsMax)
+      const intervalMs = recoverIntervalMs * (isIntervalChosen ? 1 : Math.max(1, this.#kuboPins / cheapChecks.sweepPinsMax))
       next.dueMs = isDone ? endMs + intervalMs : Math.max(next.earliestMs, endMs + Math.min(recoverIntervalMs, retryMs))
       next.retriesMs = endMs + recoverIntervalMs
     } else if (startMs >= next.retriesMs) {
@@ -353,6 +358,7 @@ export class Reconciler {
   }
 
   get #listIntervalMs(): number {
+    if (this.#kuboPins > cheapChecks.sweepPinsMax) return Number.POSITIVE_INFINITY
     return (this.#settings.listIntervalMs ?? 45_000) * Math.max(1, this.#kuboPins / cheapChecks.listPinsMax)
   }
 

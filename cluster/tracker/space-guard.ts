@@ -193,8 +193,8 @@ export class SpaceGuard {
 
   #heldBy(attempt: Attempt): number {
     const { clock, partial } = this.#parts
-    const { cid, state } = attempt.operation()
-    if (state.name !== 'pinning' || this.#needs.get(attempt)?.isRefused) return 0
+    const { cid, state, size } = attempt.operation()
+    if (!size || state.name !== 'pinning' || this.#needs.get(attempt)?.isRefused) return 0
     const isAlive = clock.monotonicMs() - state.progressMs < stallMs || partial.isWorthWaiting(cid)
     return isAlive ? (this.#bytesOf(attempt) ?? 0) : 0
   }

@@ -181,14 +181,22 @@ export class KuboTracker implements Tracker {
     this.partial = partial
     this.spaceGuard = spaceGuard
     const providerLookups = new ProviderLookups({ ...parts, queue, members: parts.supplierSources.members, tasks })
-    const onTick = () => {
-      providerLookups.check()
+    const onTick = () => providerLookups.check()
+    const onInspected = () => {
       spaceGuard.check()
       this.#prefetcher.lookAhead()
       supplier.check()
     }
     const monitor = new FetchMonitor(
-      { ...parts, partial, onTick, onSilence: () => this.checkKubo(), onStall: ms => disk.suspect(ms), onDrained: () => supplier.reset() },
+      {
+        ...parts,
+        partial,
+        onTick,
+        onInspected,
+        onSilence: () => this.checkKubo(),
+        onStall: ms => disk.suspect(ms),
+        onDrained: () => supplier.reset()
+      },
       queue
     )
     const prefetcher = new Prefetcher({

@@ -142,6 +142,7 @@ for (const [what, movingMs, slots] of [
       {
         ...idleTrackerParts,
         onTick() {},
+        onInspected() {},
         onSilence() {},
         onStall() {},
         onDrained() {},

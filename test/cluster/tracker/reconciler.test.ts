@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { key } from '../../../cluster/state/keys.ts'
-import { Reconciler, type ReconcilerParts } from '../../../cluster/tracker/reconciler.ts'
+import { cheapChecks, Reconciler, type ReconcilerParts } from '../../../cluster/tracker/reconciler.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -12,14 +12,14 @@ import { streamOf } from '../../support/stream.ts'
 const many = (count: number): Cid[] => Array.from({ length: count }, (_, index) => inline(`pin ${index}`))
 const cid = inline('pin 0')
 
-function reconcilerOf(parts: Omit<ReconcilerParts, 'hasCapacity' | 'schedule' | 'isInterrupted'>) {
+function reconcilerOf(parts: Omit<ReconcilerParts, 'hasCapacity' | 'schedule' | 'isInterrupted'>, settings = {}) {
   const scheduled: string[] = []
   const schedule: ReconcilerParts['schedule'] = (cid, pin) => void scheduled.push(`${pin ? 'pin' : 'unpin'} ${cid}`)
   return {
     scheduled,
     reconciler: new Reconciler(
       { ...parts, schedule, hasCapacity: () => true, isInterrupted: () => false },
-      { recoverIntervalMs: 1e9, takesOver: false }
+      { recoverIntervalMs: 1e9, takesOver: false, ...settings }
     )
   }
 }
@@ -132,3 +132,23 @@ test('failed copies that an earlier release has recorded are listed after a star
 })
 
 const put = (key: Uint8Array, value: Uint8Array) => ({ type: 'put', key, value }) as const
+
+test('a large Kubo is listed only by sweeps, which become rarer unless the operator has chosen their interval', async t => {
+  t.mock.property(cheapChecks as { sweepPinsMax: number }, 'sweepPinsMax', 10)
+  for (const [isIntervalChosen, expected] of [
+    [false, 3],
+    [true, 7]
+  ] as const) {
+    await using parts = await detectorParts(many(30))
+    let lists = 0
+    const kubo: ReconcilerParts['kubo'] = {
+      hasPin: async () => true,
+      pins: mode => streamOf(mode === 'recursive' && ++lists ? many(30) : [])
+    }
+    const { reconciler } = reconcilerOf({ ...parts, kubo }, { recoverIntervalMs: 60_000, isIntervalChosen })
+    parts.tasks.spawn(parts.clock, reconciler.sweepWorker)
+    parts.tasks.spawn(parts.clock, reconciler.removalWorker)
+    await parts.clock.advance(390_000)
+    assert.equal(lists, expected)
+  }
+})
