@@ -9,7 +9,7 @@
 import { areValidFactors } from './policy.ts'
 import type { Moment } from './text/moment.ts'
 import { formatTime, parseTime } from './text/time.ts'
-import type { Multiaddr, Pin, PinOptions } from './types.ts'
+import type { Multiaddr, PeerId, Pin, PinOptions } from './types.ts'
 
 type Metadata = Readonly<Record<string, string>>
 
@@ -57,8 +57,13 @@ const requestsOnlyKey = 'pinsvc'
 const baseKey = `${prefix}base`
 /** Metadata key with the user or the token that made the base request. Only a peer writes it. */
 const authorKey = 'flotilla/by'
-/** Metadata key that is set if a client has chosen holders of the pin. Only a peer writes it, and of all answers only exports have it. */
+/**
+ * Metadata key with the peers that a client has chosen as holders, separated by commas. Only a peer writes it, and of all answers only
+ * exports have it.
+ */
 const placedKey = 'flotilla/placed'
+/** Releases up to 0.5.0 write this in place of the peers. */
+const unnamedPeers = 'true'
 /** Keys of the requests of names begin with these: of a version, and of an upload that may become one. */
 export const versionKeyPrefix = 'version-'
 export const stagedKeyPrefix = 'staged-'
@@ -197,7 +202,7 @@ export function withRequests(pin: Pin, requests: readonly PinRequest[], replicat
   const origins = [...new Set(newest.flatMap(request => request.origins))].slice(0, Math.max(originsMax, base?.origins.length ?? 0))
   const entries: (readonly [string, string])[] = Object.entries(base?.meta ?? { [requestsOnlyKey]: 'only' })
   if (base?.user) entries.push([authorKey, base.user])
-  if (isPlacedByHand(pin)) entries.push([placedKey, 'true'])
+  entries.push(...Object.entries(placedMarkOf(pin)))
   const own = base && { ...copiesOf(base, replication), ...(origins.length > new Set(base.origins).size && { origins: base.origins }) }
   if (base && own && Object.keys(own).length > 0) entries.push([baseKey, JSON.stringify({ at: base.created, ...own })])
   for (const request of requests) if (request.key !== '') entries.push([`${prefix}${request.key}`, entryOf(request, replication)])
@@ -303,11 +308,31 @@ export function isPlacedByHand({ metadata }: Pick<Pin, 'metadata'>): boolean {
   return placedKey in metadata
 }
 
-/** `metadata` with or without the mark that {@link isPlacedByHand} reads. */
-export function withPlacedMark(metadata: Metadata, isPlaced: boolean): Metadata {
-  if (isPlaced === placedKey in metadata) return metadata
+/** The peers that a client has chosen as holders. If the mark does not name them, the present holders stand for them. */
+export function chosenPeersOf({
+  metadata,
+  allocations,
+  replicationMax
+}: Pick<Pin, 'metadata' | 'allocations' | 'replicationMax'>): readonly PeerId[] {
+  const mark = metadata[placedKey]
+  if (mark === undefined) return []
+  // Holders beyond the maximum stand in for others.
+  if (mark === unnamedPeers) return replicationMax > 0 ? allocations.slice(0, replicationMax) : allocations
+  return mark.split(',') as PeerId[] // they are only compared with the ids of members
+}
+
+/** `metadata` with the mark that names these peers, or without a mark if there are none. */
+export function withChosenPeers(metadata: Metadata, chosen: readonly PeerId[]): Metadata {
+  if (chosen.length > 0) return { ...metadata, [placedKey]: chosen.join() }
+  if (!(placedKey in metadata)) return metadata
   const { [placedKey]: _, ...rest } = metadata
-  return isPlaced ? { ...rest, [placedKey]: 'true' } : rest
+  return rest
+}
+
+/** Of all metadata of a pin, only that mark. */
+export function placedMarkOf({ metadata }: Pick<Pin, 'metadata'>): Metadata {
+  const mark = metadata[placedKey]
+  return mark === undefined ? {} : { [placedKey]: mark }
 }
 
 /** Leaves out the keys that only a peer writes, so that the metadata of a client never pass for a request. */

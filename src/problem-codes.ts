@@ -61,6 +61,7 @@ export const problemTitles = {
   'too-few-members': 'New pins fail, because their minimum exceeds the number of members',
   'too-few-peers-for-pins': 'Pins have fewer holders than their minimum',
   'pins-cannot-move': 'Pins cannot move away from drained or lost peers',
+  'pins-not-spread': 'Pins cannot get a copy in a place that was asked for',
   'kubos-not-connected': 'Kubos are not connected to each other',
   'kubo-cannot-announce': 'A Kubo has lost its connection to the DHT',
   'kubo-announces-late': 'A Kubo is behind with announcing its content',

@@ -462,12 +462,40 @@ export interface Overview {
   readonly notes?: readonly string[]
   /** Pins that the leader gives to new holders: a repair, a drain or a balance. Absent if there are none, and for a token with a prefix. */
   readonly moves?: Transfer
+  /** Absent while copies are being counted, if no pin has arrived, and for a token with a prefix. */
+  readonly tolerance?: FaultTolerance
   /** Absent if nothing is held, and for a token with a prefix. */
   readonly held?: HeldSpace
   /** Absent for a token with a prefix, and if the peer has a version that does not report it. */
   readonly backup?: BackupStatus
   /** Only while a balance is running. Absent for a token with a prefix. */
   readonly balance?: BalanceStatus
+}
+
+/** What can fail without losing a pin, by the copies that the last count has found. Pins that have not arrived are left out. */
+export interface FaultTolerance {
+  /** Any this many machines, besides those that are down already. */
+  readonly machines: number
+  /** The same for each tag of `allocate_by` that tells members apart, the widest first. */
+  readonly domains: readonly { readonly tag: string; readonly failures: number }[]
+  /** The number of pins with copies in the fewest domains, and among those on the fewest machines. */
+  readonly weakest: number
+}
+
+/** What would happen if some members and their Kubos were stopped now. */
+export interface StopPlan {
+  /** Changes would go on, and no pin would become unreadable. */
+  readonly isSafe: boolean
+  readonly takesChanges: boolean
+  /** Both are 0 with etcd. */
+  readonly voters: number
+  readonly votersLeft: number
+  /** Pins that could no longer be read. Those that have no copy anyway are left out. */
+  readonly unreadable: number
+  /** `false` if there may be more. */
+  readonly isCountExact: boolean
+  /** The first few of them. */
+  readonly named: readonly Cid[]
 }
 
 /** How a run of `flotilla backup create` has ended. */
@@ -674,6 +702,8 @@ export interface PinQuery {
   readonly status?: readonly Status[] | undefined
   /** The pins that {@link Shortage} or a problem counts under this name. For an operator they come in the order of their CIDs, so `order` must be absent. */
   readonly shortage?: ShortageFilter | undefined
+  /** The pins that {@link FaultTolerance} counts as the weakest, in the same order. Not beside `shortage`, nor for a token with a prefix. */
+  readonly isWeakest?: boolean | undefined
   /** A prefix of the CID, optionally followed by `...` or `…` and a suffix. The order is as for `shortage`. */
   readonly cid?: string | undefined
   /** Limits for the time of the request, in Unix milliseconds, both inclusive. */

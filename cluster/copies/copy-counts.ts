@@ -1,7 +1,9 @@
 /** Counts the copies of pins from the exceptions of their holders, and says of a pin without a copy whether it is lost or has never arrived. */
+
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin, ShortageKind } from '../../src/types.ts'
 import type { CopyErrorCode } from '../kubo/copy-errors.ts'
+import type { Location } from '../placement/locations.ts'
 import type { Allocation } from '../state/group-rows.ts'
 import type { Arrival, Arrivals } from './arrivals.ts'
 import type { Copy } from './copy.ts'
@@ -18,6 +20,9 @@ export interface CopyHolder {
   readonly isBusy: boolean
   /** It gets no new copies, for example because it is full. */
   readonly isUnavailable?: boolean
+  /** It applies no changes, so it lacks the latest pins without saying so. */
+  readonly isStalled?: boolean
+  readonly location?: Location
 }
 
 export interface CopyCountParts {
@@ -33,6 +38,8 @@ export interface CopyCount {
   readonly pin: Pin
   /** The copies of its holders. */
   readonly intact: number
+  /** The holders that have them. */
+  readonly having: readonly PeerId[]
   readonly wanted: number
   readonly arrival: Arrival
   /** No holder has a copy, but the pin is moving, and a former holder still has one. */
@@ -45,11 +52,15 @@ export interface CopyCount {
   readonly lacking: readonly (readonly [PeerId, Copy])[]
 }
 
+export type GroupCopies = Pick<CopyCount, 'intact' | 'having' | 'wanted'>
+
 interface Holders<Answer = PeerCopies> {
   readonly members: readonly CopyHolder[]
   /** The answers of the members that are not silent, with the detail `lack`. */
   readonly peers: readonly Answer[]
 }
+
+const noContent: GroupCopies = { intact: 0, having: [], wanted: 0 }
 
 /** @param pins at most `queryPinsMax` @returns their counts, in the same order */
 export async function countCopies(parts: CopyCountParts, holders: Holders, pins: readonly Pin[], options: Abortable): Promise<CopyCount[]> {
@@ -89,23 +100,21 @@ export function isRepinnable({ allocations, replicationMin }: Allocation, intact
 }
 
 /** The copies that the pins of a group have, unless they are exceptions. @param peers the answers of the members that are not silent */
-export function groupCounter({
-  members,
-  peers
-}: Holders<Pick<PeerCopies, 'peer' | 'error'>>): (allocation: Allocation) => Pick<CopyCount, 'intact' | 'wanted'> {
+export function groupCounter({ members, peers }: Holders<Pick<PeerCopies, 'peer' | 'error'>>): (allocation: Allocation) => GroupCopies {
   const kubos = new Map(members.map(({ id, kubo }) => [id, kubo]))
   const answering = new Set(peers.flatMap(({ peer, error }) => (error === '' ? [peer] : [])))
   const kubosOf = (holders: readonly PeerId[]) => new Set(holders.map(id => kubos.get(id) ?? id)).size
-  return ({ type, allocations, replicationMin }) => {
-    if (type === 'meta-pin') return { intact: 0, wanted: 0 }
+  return allocation => {
+    const { type, allocations } = allocation
+    if (type === 'meta-pin') return noContent
     const holders = allocations.length === 0 ? [...kubos.keys()] : allocations
-    const wanted = Math.max(allocations.length === 0 ? 1 : replicationMin, kubosOf(holders))
-    return { intact: kubosOf(holders.filter(id => answering.has(id))), wanted }
+    const having = holders.filter(id => answering.has(id))
+    return { intact: kubosOf(having), having, wanted: wantedCopies(allocation, kubosOf(holders)) }
   }
 }
 
 export function membersKeyOf(members: readonly CopyHolder[]): string {
-  return members.map(({ id, kubo, isSilent }) => `${id} ${kubo} ${isSilent}`).join()
+  return members.map(({ id, kubo, isSilent, location }) => `${id} ${kubo} ${isSilent} ${location}`).join()
 }
 
 function counterOfHolders({ arrivals, wasWithout }: CopyCountParts, { members, peers }: Holders): (pin: Pin) => CopyCount {
@@ -113,12 +122,13 @@ function counterOfHolders({ arrivals, wasWithout }: CopyCountParts, { members, p
   const everyPeer = [...kubos.keys()]
   const byPeer = new Map(peers.map(copies => [copies.peer, copies]))
   return pin => {
-    const { cid, type, allocations, replicationMin } = pin
+    const { cid, type, allocations } = pin
     // A meta-pin only refers to other pins and has no content.
     if (type === 'meta-pin')
-      return { pin, intact: 0, wanted: 0, arrival: 'arrived', isMoving: false, isUncertain: false, notFoundBy: [], lacking: [] }
+      return { pin, ...noContent, arrival: 'arrived', isMoving: false, isUncertain: false, notFoundBy: [], lacking: [] }
     const expected: string[] = []
     const intact: string[] = []
+    const having: PeerId[] = []
     const notFoundBy: PeerId[] = []
     const lacking: [PeerId, Copy][] = []
     let arrival = arrivals.of(pin)
@@ -128,6 +138,7 @@ function counterOfHolders({ arrivals, wasWithout }: CopyCountParts, { members, p
       if (!expected.includes(kubo)) expected.push(kubo)
       const copies = byPeer.get(id)
       const lack = copies ? copies.lackOf(pin) : 'unknown'
+      if (lack === null) having.push(id)
       if (lack === null && !intact.includes(kubo)) intact.push(kubo)
       if (lack === null || lack === 'lost') arrival = 'arrived'
       const copy = copies?.lackingCopy(pin)
@@ -135,11 +146,11 @@ function counterOfHolders({ arrivals, wasWithout }: CopyCountParts, { members, p
       if (lack === 'missing' && isNotFound(copy?.errorCode)) notFoundBy.push(id)
       isUncertain ||= lack === 'unknown' && kubos.has(id) && !wasWithout(id, cid)
     }
-    const wanted = Math.max(allocations.length === 0 ? 1 : replicationMin, expected.length)
     return {
       pin,
       intact: intact.length,
-      wanted,
+      having,
+      wanted: wantedCopies(pin, expected.length),
       arrival,
       isMoving: false,
       isUncertain: isUncertain && arrival !== 'never',
@@ -147,6 +158,12 @@ function counterOfHolders({ arrivals, wasWithout }: CopyCountParts, { members, p
       lacking
     }
   }
+}
+
+/** A holder beyond the maximum is part of a move, and nobody has asked for its copy. @param kubos those of all holders */
+function wantedCopies({ allocations, replicationMin, replicationMax }: Allocation, kubos: number): number {
+  if (allocations.length === 0) return Math.max(1, kubos)
+  return Math.max(replicationMin, replicationMax > 0 ? Math.min(kubos, replicationMax) : kubos)
 }
 
 function isNotFound(code: CopyErrorCode | undefined): boolean {

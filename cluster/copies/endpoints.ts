@@ -141,7 +141,7 @@ export const copyChanges = endpoint('feed/copies', {
 
 /** One page of the pins that the leader has counted as `kind`. */
 export const listShortage = endpoint('copies/shortage', {
-  request: tuple({ kind: z.enum(shortageFilters), after: binaryCid.nullable() }),
+  request: tuple({ kind: z.enum([...shortageFilters, 'weakest']), after: binaryCid.nullable() }),
   response: tuple({ cids: z.array(binaryCid), next: binaryCid.nullable(), total: z.number().nullable() }),
   timeoutMs: 10_000
 })

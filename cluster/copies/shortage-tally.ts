@@ -11,6 +11,8 @@ export class ShortageTally {
   readonly pending = new PendingPinsBuilder()
   /** Short pins that were counted by their groups. They are not in `byKind`. */
   shortByGroup = 0
+  /** Those among them whose holders are all silent, and the first few. */
+  unreachableByGroup: PinTally['summary'] = { count: 0, named: [] }
   readonly #lost = new PinTally()
   /** Those that a silent member may have. */
   readonly #unreachable = new PinTally()
@@ -27,7 +29,7 @@ export class ShortageTally {
     const { short, unreachable, arriving } = this.byKind
     return {
       short: short.count + this.shortByGroup,
-      unreachable: unreachable.count,
+      unreachable: unreachable.count + this.unreachableByGroup.count,
       arriving: arriving.count,
       ...(this.#lost.count > 0 && { lost: this.#lost.count }),
       ...(this.#neverArrived.count > 0 && { neverArrived: this.#neverArrived.count })
@@ -36,11 +38,13 @@ export class ShortageTally {
 
   /** `undefined` if no pin is lost, unreachable or has never arrived. */
   get withoutCopy(): Report['withoutCopy'] {
-    if (this.#lost.count + this.#unreachable.count + this.#neverArrived.count === 0) return undefined
+    const { count, named } = this.unreachableByGroup
+    const unreachable = count === 0 ? this.#unreachable.summary : { count: count + this.#unreachable.count, named }
+    if (this.#lost.count + unreachable.count + this.#neverArrived.count === 0) return undefined
     return {
       lost: this.#lost.summary,
       neverArrived: this.#neverArrived.summary,
-      ...(this.#unreachable.count > 0 && { unreachable: this.#unreachable.summary }),
+      ...(unreachable.count > 0 && { unreachable }),
       failures: Object.fromEntries(this.#notFound)
     }
   }

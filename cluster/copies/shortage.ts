@@ -3,7 +3,9 @@
  * and its Kubo answer, and if the peer has reconciled its records with that Kubo since it came back.
  *
  * The leader counts for all; a peer counts itself only if no leader does. The pins that a silent member leaves short are counted by their
- * groups, without reading one. Only two kinds are looked up singly: the exceptions of the members, and pins whose holders are all silent.
+ * groups, without reading one. Only two kinds are looked up singly: the exceptions of the members, and pins whose holders are all silent,
+ * unless those are many.
+ *
  * Dead pins and absent members last for days, so counts become rarer while nothing changes.
  */
 
@@ -13,11 +15,13 @@ import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
-import type { Cid, PeerId, Pin, Shortage, ShortageFilter, ShortageKind } from '../../src/types.ts'
+import type { Cid, FaultTolerance, PeerId, Pin, Shortage, ShortageFilter, ShortageKind } from '../../src/types.ts'
+import { namedMax } from '../health/name-lists.ts'
 import type { Report } from '../health/report.ts'
 import type { Rpc } from '../net/rpc.ts'
+import { holds } from '../placement/allocator.ts'
 import type { Allocation } from '../state/group-rows.ts'
-import type { PinGroups } from '../state/pin-groups.ts'
+import type { PinGroup, PinGroups } from '../state/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Arrivals } from './arrivals.ts'
 import { type CidPage, type Scan, scanPage } from './cid-pages.ts'
@@ -26,6 +30,7 @@ import {
   type CopyCountParts,
   type CopyHolder,
   countCopies,
+  type GroupCopies,
   groupCounter,
   isRepinnable,
   kindOf,
@@ -34,14 +39,17 @@ import {
 import { doubtfulPins } from './doubtful-pins.ts'
 import { listShortage, queryPinsMax } from './endpoints.ts'
 import { ShortageTally } from './shortage-tally.ts'
+import { ToleranceTally } from './tolerance-tally.ts'
 import type { CopiesView, Snapshot } from './view.ts'
 
 export interface ShortageCounterParts extends CopyCountParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
-  readonly pinset: Pick<Pinset, 'get' | 'list' | 'count' | 'index'> & { readonly groups: Pick<PinGroups, 'all' | 'isReady'> }
+  readonly pinset: Pick<Pinset, 'get' | 'list' | 'count' | 'index'> & { readonly groups: Pick<PinGroups, 'all' | 'isReady' | 'page'> }
   readonly view: Pick<CopiesView, 'snapshot' | 'recorded'>
   readonly arrivals: Pick<Arrivals, 'of' | 'isDue' | 'sequence' | 'commit'>
   readonly members: () => readonly CopyHolder[]
+  /** The names of the tags in their locations. */
+  readonly spreadOver: () => readonly string[]
   /** Changes if a member reports that it has applied a change, has gained a copy, or that a pin has failed. */
   readonly reportsKey: () => string
   /** Changes with the lost copies and pins that the members report. */
@@ -68,6 +76,11 @@ export interface CountObserver {
 }
 
 const intervalMs = 1_000
+/**
+ * Up to this many pins whose holders are all silent are read, to tell which of them have never arrived. If there are more, as after a
+ * restart of the whole cluster, they all count as unreachable.
+ */
+const silentPinsMax = 20_000
 /** Once a count has taken this long, it pauses for as long as it works. */
 const unpausedMs = 10_000
 /** After a count, this peer rests this many times as long as the count took, unless the members change. */
@@ -84,6 +97,7 @@ interface Count {
   readonly atMs: number
   readonly pins: number
   readonly tally: ShortageTally
+  readonly redundancy: ToleranceTally
   /** No report tells when a member that has missed a call answers again. */
   haveAllAnswered: boolean
   /** No member had a backlog. */
@@ -129,6 +143,12 @@ export class ShortageCounter {
     return this.#last?.tally.withoutCopy
   }
 
+  /** For the report. `undefined` while it is unknown, and as soon as a member has lost copies since the count. */
+  get tolerance(): FaultTolerance | undefined {
+    const count = this.#validCount()
+    return count?.lossesKey === this.#parts.lossesKey() ? count.redundancy.tolerance : undefined
+  }
+
   /** `false` also while that is unknown. */
   get isAnyRepinnable(): boolean {
     return this.#validCount()?.isAnyRepinnable ?? false
@@ -145,7 +165,7 @@ export class ShortageCounter {
    *
    * @throws ClusterError `not_ready` if only the leader has the list, and does not answer
    */
-  async list(kind: ShortageFilter, after: Cid | null, { signal }: Abortable = {}): Promise<CidPage> {
+  async list(kind: ShortageFilter | 'weakest', after: Cid | null, { signal }: Abortable = {}): Promise<CidPage> {
     const { rpc, ofLeader } = this.#parts
     const leader = ofLeader() === undefined ? null : this.#parts.leader()
     const fallback = () => this.#listHere(kind, after, { signal })
@@ -202,25 +222,42 @@ export class ShortageCounter {
     return this.#last?.membersKey === membersKeyOf(this.#parts.members()) ? this.#last : null
   }
 
-  async #listHere(kind: ShortageFilter, after: Cid | null, options: Abortable): Promise<CidPage> {
+  async #listHere(kind: ShortageFilter | 'weakest', after: Cid | null, options: Abortable): Promise<CidPage> {
     const { listUnplaced } = this.#parts
+    if (kind === 'weakest') return this.#listWeakest(after, options)
     if (kind === 'stuck' || kind === 'unplaced') {
       const page = listUnplaced(kind, after)
       if (page !== undefined) return page
       throw new ClusterError({ code: 'not_ready' }, 'only the leader lists these pins, from version 0.3.0 on: try again, or upgrade it')
     }
     const count = this.#validCount()
-    const scan = this.#scanFor(kind, options)
+    const scan = this.#scanFor(
+      {
+        group: ({ intact, wanted }) => intact < wanted && (kind === 'short' || intact === 0),
+        pin: copies => (kind === 'short' ? kindOf(copies) !== null : kindOf(copies) === kind)
+      },
+      options
+    )
     // Health reports a loss before the next count, and advises a restore of exactly this list.
     if (count === null || (kind === 'unreachable' && count.lossesKey !== this.#parts.lossesKey())) return scanPage(after, scan)
-    const { byKind, shortByGroup, figures } = count.tally
+    const { byKind, shortByGroup, unreachableByGroup, figures } = count.tally
+    if (unreachableByGroup.count > 0) return scanPage(after, scan)
     return kind === 'short' && shortByGroup > 0
       ? { ...(await scanPage(after, scan)), total: figures.short }
       : byKind[kind].page(after, scan)
   }
 
-  /** Finds the pins of one kind as they are now. The members are asked only once it is used. */
-  #scanFor(kind: ShortageKind, options: Abortable): Scan {
+  async #listWeakest(after: Cid | null, options: Abortable): Promise<CidPage> {
+    const redundancy = this.#validCount()?.redundancy
+    if (redundancy === undefined)
+      throw new ClusterError({ code: 'not_ready' }, 'the leader has not counted the copies yet: try again, or upgrade it if it runs 0.5.0')
+    const isWeakest = ({ having }: GroupCopies): boolean => redundancy.isWeakest(having)
+    const scan = this.#scanFor({ group: isWeakest, pin: copies => hasContent(copies) && isWeakest(copies) }, options)
+    return { ...(await scanPage(after, scan)), total: redundancy.tolerance?.weakest ?? 0 }
+  }
+
+  /** Finds pins by their copies as they are now. The members are asked only once it is used. */
+  #scanFor(selects: { group(copies: GroupCopies): boolean; pin(copies: CopyCount): boolean }, options: Abortable): Scan {
     const { pinset } = this.#parts
     const members = this.#parts.members()
     let asked: Promise<Snapshot> | undefined
@@ -229,15 +266,11 @@ export class ShortageCounter {
       async *candidates(after) {
         const { peers } = await snapshot()
         const copiesOf = groupCounter({ members, peers })
-        const where = (allocation: Allocation): boolean => {
-          const { intact, wanted } = copiesOf(allocation)
-          return intact < wanted && (kind === 'short' || intact === 0)
-        }
-        yield* doubtfulPins(pinset, peers, { where, after })
+        yield* doubtfulPins(pinset, peers, { where: allocation => selects.group(copiesOf(allocation)), after })
       },
       select: async pins => {
         const counts = await countCopies(this.#parts, { members, peers: await (await snapshot()).about(pins) }, pins, options)
-        return counts.filter(count => (kind === 'short' ? kindOf(count) !== null : kindOf(count) === kind)).map(({ pin }) => pin)
+        return counts.filter(selects.pin).map(({ pin }) => pin)
       }
     }
   }
@@ -247,12 +280,14 @@ export class ShortageCounter {
     const { rpc, pinset, arrivals, leader, clock } = this.#parts
     const members = this.#parts.members()
     const tally = new ShortageTally(this.#keptMax)
+    const redundancy = new ToleranceTally(members, this.#parts.spreadOver())
     const keys = { membersKey: membersKeyOf(members), lossesKey: this.#parts.lossesKey() }
     const count = {
       ...keys,
       atMs: clock.monotonicMs(),
       pins: pinset.count,
       tally,
+      redundancy,
       haveAllAnswered: true,
       haveAllListed: true,
       isAnyRepinnable: false
@@ -261,19 +296,22 @@ export class ShortageCounter {
     const checkpoint = { sequence: arrivals.sequence + 1, index: pinset.index, startedAt: clock.wallMs() }
     // The sizes are taken before the exceptions. A pin that moves in between is then counted twice, and not as complete.
     const groups = Array.from(pinset.groups.all, group => [group, group.count] as const)
-    if (!makesCheckpoint && areAllComplete(members, groups)) return count
+    const groupsIndex = pinset.index
+    if (!makesCheckpoint && areAllComplete(members, groups)) {
+      countGroups(count, groups, { members, copiesOf: counterIfAllAnswer(members) })
+      return count
+    }
 
     const snapshot = await this.#snapshot(members, options)
     count.haveAllAnswered = snapshot.peers.every(({ error }) => error === '')
     count.haveAllListed = snapshot.peers.every(({ isComplete }) => isComplete)
     const copiesOf = groupCounter({ members, peers: snapshot.peers })
-    for (const [group, pins] of groups) {
-      const copies = copiesOf(group)
-      if (!isShortOnly(copies)) continue
-      tally.shortByGroup += pins
-      count.isAnyRepinnable ||= isRepinnable(group, copies.intact, members)
-    }
-    const where = (allocation: Allocation): boolean => hasNoCopy(copiesOf(allocation))
+    countGroups(count, groups, { members, copiesOf })
+    const silent = members.filter(({ isSilent }) => isSilent)
+    const isSilenced = (group: Allocation): boolean => hasNoCopy(copiesOf(group)) && silent.some(({ id }) => holds(id, group))
+    const silenced = groups.filter(([group]) => isSilenced(group))
+    const skipsSilenced = await this.#countIfMany(count, silenced)
+    const where = (group: Allocation): boolean => hasNoCopy(copiesOf(group)) && !(skipsSilenced && isSilenced(group))
     let askedMs = clock.monotonicMs()
     for await (const batch of this.#paced(doubtfulPins(pinset, snapshot.peers, { where }), options)) {
       if (membersKeyOf(this.#parts.members()) !== count.membersKey) return null
@@ -285,7 +323,12 @@ export class ShortageCounter {
       const peers = await snapshot.about(batch)
       count.haveAllAnswered &&= peers.every(({ error }) => error === '')
       for (const copies of await countCopies(this.#parts, { members, peers }, batch, options)) {
-        tally.add(copies, { isInShortGroup: isShortOnly(copiesOf(copies.pin)) })
+        if (skipsSilenced && isSilenced(copies.pin)) continue
+        const ofGroup = copiesOf(copies.pin)
+        tally.add(copies, { isInShortGroup: isShortOnly(ofGroup) })
+        // A newer pin is not in the size of its group, and taking it out would hide another one.
+        if (ofGroup.intact > 0 && copies.pin.version <= groupsIndex) redundancy.add(ofGroup.having, -1)
+        if (hasContent(copies)) redundancy.add(copies.having, 1)
         count.isAnyRepinnable ||= isRepinnable(copies.pin, copies.intact, members)
         this.#parts.observer.onCounted(copies)
       }
@@ -293,8 +336,20 @@ export class ShortageCounter {
     // A member has no exception for a pin that it has not applied.
     checkpoint.index = Math.min(checkpoint.index, ...snapshot.peers.map(({ applied }) => applied))
     const pending = tally.pending.finish()
-    if (makesCheckpoint && pending) await arrivals.commit({ ...checkpoint, pending }, options)
+    // A checkpoint says that every pin which it does not name has arrived.
+    if (makesCheckpoint && pending && !skipsSilenced) await arrivals.commit({ ...checkpoint, pending }, options)
     return count
+  }
+
+  /** Counts the pins of groups whose holders are all silent, if they are too many to read. @returns whether it has */
+  async #countIfMany({ tally, redundancy }: Count, groups: GroupSizes): Promise<boolean> {
+    const pins = groups.reduce((sum, [, size]) => sum + size, 0)
+    const [first] = groups
+    if (first === undefined || pins <= silentPinsMax) return false
+    tally.shortByGroup += pins
+    tally.unreachableByGroup = { count: pins, named: [...(await this.#parts.pinset.groups.page(first[0], { limit: namedMax }))] }
+    redundancy.add([], pins)
+    return true
   }
 
   async *#paced(pins: AsyncIterable<Pin>, options: Abortable): AsyncIterable<readonly Pin[]> {
@@ -316,7 +371,27 @@ export class ShortageCounter {
   }
 }
 
-type GroupCopies = Pick<CopyCount, 'intact' | 'wanted'>
+type GroupSizes = readonly (readonly [PinGroup, number])[]
+
+/** Counts the pins of the groups that have a copy, as if none of them were an exception. */
+function countGroups(
+  count: Count,
+  groups: GroupSizes,
+  { members, copiesOf }: { readonly members: readonly CopyHolder[]; readonly copiesOf: (group: Allocation) => GroupCopies }
+): void {
+  for (const [group, pins] of groups) {
+    const copies = copiesOf(group)
+    if (copies.intact > 0) count.redundancy.add(copies.having, pins)
+    if (!isShortOnly(copies)) continue
+    count.tally.shortByGroup += pins
+    count.isAnyRepinnable ||= isRepinnable(group, copies.intact, members)
+  }
+}
+
+/** Whether the pin has arrived, so that there is something to lose. */
+function hasContent(copies: CopyCount): boolean {
+  return copies.wanted > 0 && kindOf(copies) !== 'arriving'
+}
 
 function isShortOnly({ intact, wanted }: GroupCopies): boolean {
   return intact > 0 && intact < wanted
@@ -327,8 +402,12 @@ function hasNoCopy({ intact, wanted }: GroupCopies): boolean {
 }
 
 /** Whether the reports alone show that every pin has its copies, so that no member has to be asked. */
-function areAllComplete(members: readonly CopyHolder[], groups: readonly (readonly [Allocation, number])[]): boolean {
+function areAllComplete(members: readonly CopyHolder[], groups: GroupSizes): boolean {
   if (members.some(({ isSilent, isBusy }) => isSilent || isBusy)) return false
-  const copiesOf = groupCounter({ members, peers: members.map(({ id }) => ({ peer: id, error: '' })) })
+  const copiesOf = counterIfAllAnswer(members)
   return groups.map(([group]) => copiesOf(group)).every(({ intact, wanted }) => intact >= wanted)
+}
+
+function counterIfAllAnswer(members: readonly CopyHolder[]): (group: Allocation) => GroupCopies {
+  return groupCounter({ members, peers: members.map(({ id }) => ({ peer: id, error: '' })) })
 }

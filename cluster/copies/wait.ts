@@ -1,5 +1,6 @@
 /** Waits until a pin has enough copies, or until it is certain that it will not get them, and reports the progress meanwhile. */
-import { copyLevelOf } from '../../src/api/copy-levels.ts'
+
+import { type CopyLevel, copyLevelOf } from '../../src/api/copy-levels.ts'
 import type { FollowOptions } from '../../src/api/core.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { combinedFactors, hasRequests, ownRequests, requestsOf } from '../../src/pin-requests.ts'
@@ -9,8 +10,9 @@ import { Wakeup } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin, PinProgress } from '../../src/types.ts'
 import { holds, isUnderReplicated } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { type Copy, fingerprint, notStarted, operationStatuses } from './copy.ts'
+import { type Copy, fingerprint, notStarted, operationStatuses, plainCopy } from './copy.ts'
 import { exceedsCluster, holdersAreSick, type KnownPeer, kubosOf, tooFewHolders, type WaitState, waitStateOf } from './enough-copies.ts'
+import type { EarlierHolder, Renewals } from './renewals.ts'
 import type { CopiesView } from './view.ts'
 
 export interface WaitParts {
@@ -30,8 +32,9 @@ export interface WaitParts {
   /** See `upkeep/failover.ts`. */
   readonly failover: {
     hasJustChanged(cid: Cid): boolean
-    replace(pin: Pin, faults: ReadonlyMap<PeerId, string>, options: Abortable): Promise<boolean>
+    replace(pin: Pin, faults: ReadonlyMap<PeerId, string>, options: Abortable & { readonly kept: readonly PeerId[] }): Promise<boolean>
   }
+  readonly renewals: Pick<Renewals, 'earlierHolders'>
 }
 
 export interface WaitOptions extends FollowOptions {
@@ -94,12 +97,13 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
   let isRequested = false
   /** The holders that this wait has replaced. The pin does not return to them. */
   let replaced: WaitState['faults'] = new Map()
-  const replaceSickHolders = async (pin: Pin, { faults }: WaitState): Promise<boolean> => {
+  const replaceSickHolders = async (pin: Pin, { faults }: WaitState, earlier: readonly EarlierHolder[]): Promise<boolean> => {
+    const kept = earlier.map(({ peer }) => peer)
     // Merely watching an older pin must not move the copy of a member that is down for a moment.
-    const movable = [...faults].filter(([peer]) => isRequested || unfinished.has(peer))
+    const movable = [...faults].filter(([peer]) => isRequested || unfinished.has(peer) || kept.includes(peer))
     if (movable.length === 0 || pin.allocations.length === 0 || options.isOneEnough) return false
     const unfit = new Map([...replaced, ...movable])
-    const isMoved = await failover.replace(pin, unfit, { signal })
+    const isMoved = await failover.replace(pin, unfit, { kept, signal })
     if (isMoved) replaced = unfit
     return isMoved
   }
@@ -118,12 +122,14 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
   const staysUnderReplicated = lastsFor(underReplicatedMs, clock)
   const staysStuck = lastsFor(stuckMs, clock)
   const keepsMajority = lastsFor(stragglerMs, clock)
+  const startMs = clock.monotonicMs()
   let mayLag = true
   try {
     for (;;) {
       signal?.throwIfAborted()
       const woken = changed.reset()
-      const pin = withOwnMinimum(await pinset.get(cid), options)
+      const agreed = await pinset.get(cid)
+      const pin = withOwnMinimum(agreed, options)
       // Behind a load balancer, another peer may have acknowledged the pin a moment ago.
       if (pin === undefined && mayLag && polls.size === 0) {
         mayLag = false
@@ -132,13 +138,15 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
       }
       if (pin === undefined) throw (await parts.takedownOf(cid)) ?? new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned`)
       const all = members()
-      const holders = all.filter(({ id }) => holds(id, pin)).map(withGrace)
+      const holders = holdersToAwait(agreed ?? pin, all).map(withGrace)
       const lacksHolders = isUnderReplicated(pin, kubosOf(all)) || exceedsCluster(pin, all)
       if (staysUnderReplicated(lacksHolders)) throw tooFewHolders(pin, all)
       for (const { id } of holders) if (!polls.has(id)) polls.set(id, startPoll(id, pin))
       isRequested ||= failover.hasJustChanged(cid)
-      const count = waitStateOf(options.isOneEnough ? { ...pin, replicationMin: 1, replicationMax: 1 } : pin, holders, copies, until)
-      if ((count.isStuck || until === 'all') && (await replaceSickHolders(pin, count))) continue
+      const earlier = holders.some(isSick) ? parts.renewals.earlierHolders(pin, startMs) : []
+      const asked = options.isOneEnough ? { ...pin, replicationMin: 1, replicationMax: 1 } : pin
+      const count = waitStateWith(earlier, { pin: asked, holders, copies, until })
+      if ((count.isStuck || until === 'all') && (await replaceSickHolders(pin, count, earlier))) continue
       if (staysStuck(count.isStuck && !count.awaitsCollection)) throw holdersAreSick(pin, count)
       const { progress } = count
       if (keepsMajority(progress.hasMajority ?? false)) return yield { ...progress, done: true }
@@ -154,6 +162,32 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
     consumed.resolve()
     await Promise.all(polls.values())
   }
+}
+
+/** Sick holders are left out if others stand in for all of them. */
+function holdersToAwait(pin: Pin, members: readonly KnownPeer[]): readonly KnownPeer[] {
+  const holders = members.filter(({ id }) => holds(id, pin))
+  const healthy = holders.filter(holder => !isSick(holder))
+  return pin.replicationMax > 0 && healthy.length >= pin.replicationMax ? healthy : holders
+}
+
+/** Like `waitStateOf`, but if the wait needs a sick holder, a copy counts that it had confirmed before the pin was pinned again. */
+function waitStateWith(
+  earlier: readonly EarlierHolder[],
+  { pin, holders, copies, until }: { pin: Pin; holders: readonly KnownPeer[]; copies: ReadonlyMap<PeerId, Copy>; until: CopyLevel }
+): WaitState {
+  const sick = holders.filter(isSick)
+  const healthy = holders.length - sick.length
+  const confirmed = sick.filter(({ id }) => earlier.some(({ peer, isConfirmed }) => peer === id && isConfirmed))
+  const areNeeded = until === 'all' || healthy < pin.replicationMin
+  if (confirmed.length === 0 || healthy === 0 || !areNeeded) return waitStateOf(pin, holders, copies, until)
+  const known = new Map([...copies, ...confirmed.map(({ id }) => [id, plainCopy('pinned', pin.timestamp)] as const)])
+  // The content must be readable when the call returns, so at least one copy is that of a healthy holder.
+  return waitStateOf({ ...pin, replicationMin: Math.max(pin.replicationMin, confirmed.length + 1) }, holders, known, until)
+}
+
+function isSick({ unavailable }: KnownPeer): boolean {
+  return unavailable?.isSick === true
 }
 
 /** For how long a wait has seen blocks arrive. This also covers a holder whose copy is complete, which its reports do not name. */

@@ -1,4 +1,5 @@
 /** The state of the cluster for an administrator: every peer, the pins by status, and the problems. */
+
 import type { Overview, PeerHealth, PeerId, Problem, Role, Status, Transfer } from '../../src/types.ts'
 import type { ClusterMember, ConsensusStatus } from '../consensus/consensus.ts'
 import { etcdNotes } from './etcd-problems.ts'
@@ -9,6 +10,7 @@ import { neverArrivedNotes } from './pin-problems.ts'
 import type { DetectedProblem } from './problem.ts'
 import { type Observed, problemsOf } from './problems.ts'
 import type { Report } from './report.ts'
+import { spreadNotes } from './spread-problems.ts'
 
 /** @param dated adds the id and the start time to a problem */
 export function overview(observed: Observed, dated?: (problem: DetectedProblem) => Problem): Overview {
@@ -18,12 +20,15 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
   const problems = problemsOf(observed, view)
   const notes = [
     ...neverArrivedNotes(view),
+    ...spreadNotes(view),
     ...etcdNotes(answering, reportOf),
     ...findabilityNotes(answering, reportOf),
     ...kuboNotes(view),
     ...features.flatMap(feature => feature.notes?.(view) ?? [])
   ]
-  const moves = restoringOf(observed, consensus)?.moves
+  const ofLeader = currentLeaderReport(observed, consensus)
+  const moves = ofLeader?.restoring?.moves
+  const tolerance = (ofLeader ?? reportOf(self))?.tolerance
   return {
     clusterId: consensus.clusterId,
     answeredBy: self,
@@ -38,6 +43,7 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
     ...(dated && { problemDetails: problems.map(dated) }),
     ...(notes.length > 0 && { notes }),
     ...(moves && { moves }),
+    ...(tolerance && { tolerance }),
     ...merged(features.map(feature => feature.overviewFields?.(view)))
   }
 }
@@ -91,7 +97,7 @@ function peerHealthOf({ id, name }: ClusterMember, observed: Observed, consensus
     pinned,
     ...(current?.held && { heldBytes: current.held.bytes }),
     ...(current && merged(features.map(feature => feature.peerFields?.(current)))),
-    ...(current?.fetching && { fetching: withMoves(current.fetching, restoringOf(observed, consensus)) }),
+    ...(current?.fetching && { fetching: withMoves(current.fetching, currentLeaderReport(observed, consensus)?.restoring) }),
     kuboError: current?.kuboError ?? '',
     inspectionAgeMs: current?.inspectionAgeMs ?? null,
     ...(current?.scrubbing && { scrubbing: current.scrubbing }),
@@ -105,8 +111,8 @@ function merged<Fields>(all: readonly (Partial<Fields> | undefined)[]): Partial<
   return Object.assign({}, ...all)
 }
 
-function restoringOf({ self, isConnected, known }: Observed, { leader }: ConsensusStatus): Report['restoring'] {
-  return leader !== null && (leader === self || isConnected(leader)) ? known(leader)?.report.restoring : undefined
+function currentLeaderReport({ self, isConnected, known }: Observed, { leader }: ConsensusStatus): Report | undefined {
+  return leader !== null && (leader === self || isConnected(leader)) ? known(leader)?.report : undefined
 }
 
 /**

@@ -19,6 +19,7 @@ import { namedPeersMax, namesOf, removedPins } from './name-lists.ts'
 import { failedPins, lostEverywhere, unreachablePins } from './pin-problems.ts'
 import { type DetectedProblem, detected, detectedIn, lowerFirst, ofPeer, type PeerCheck, type ReportOf, upperFirst } from './problem.ts'
 import type { Report } from './report.ts'
+import { unspreadPins } from './spread-problems.ts'
 
 /** What this peer knows of the cluster. */
 export interface Observed {
@@ -94,6 +95,7 @@ function coreProblems(observed: Observed, view: HealthView): readonly DetectedPr
     ...sharedKubos(peers, reportOf),
     ...shortPins(leader?.short),
     ...stuckPins(leader?.restoring?.stuck),
+    ...unspreadPins(view),
     ...unconnectedKubos(answering, reportOf),
     ...checkEach(answering, unfindableKubo)
   ]

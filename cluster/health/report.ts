@@ -23,6 +23,10 @@ const transfer = z.object({
 /** A number of pins, and the first few. */
 const somePins = z.object({ count: z.number(), named: z.array(z.string()) })
 
+/** The pins that could have better holders: those that will get them, those that must stay, and those that no such holder can take. */
+const spread = z.object({ moving: z.number(), staying: z.number(), blocked: somePins })
+export type SpreadReport = z.infer<typeof spread>
+
 const shape = z.object({
   name: z.string(),
   version: z.string(),
@@ -158,7 +162,8 @@ const shape = z.object({
       /** Some pins are known to get new holders if the absent members stay away. 0.4.0 does not report it. */
       isAnyRepinnable: z.boolean().optional(),
       /** Pins that should get new holders, but that no other peer can take: their number, and the first few. */
-      stuck: somePins.optional()
+      stuck: somePins.optional(),
+      spread: spread.optional()
     })
     .optional(),
   /** With etcd consensus: the probe result of each endpoint (`EtcdMember`). A later version may add kinds of faults. */
@@ -199,6 +204,10 @@ const shape = z.object({
   /** From the peer that counts: the pins that no member has. `failures`: how many failed pins of each member are among them. */
   withoutCopy: z
     .object({ lost: somePins, neverArrived: somePins, unreachable: somePins.optional(), failures: z.record(z.string(), z.number()) })
+    .optional(),
+  /** From the peer that counts: see `FaultTolerance`. */
+  tolerance: z
+    .object({ machines: z.number(), domains: z.array(z.object({ tag: z.string(), failures: z.number() })).readonly(), weakest: z.number() })
     .optional(),
   /** The number of its checkpoint (`copies/arrivals.ts`). */
   arrivals: z.number().optional(),

@@ -1,10 +1,12 @@
 /** Builds the view of the copies on all peers, the calls that serve it, and its readers, including garbage collection. */
+
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { type MeasureOptions, sizesAtHolders } from '../copies/holder-sizes.ts'
 import { serveLocalCopies } from '../copies/local-copies.ts'
 import { LostPins } from '../copies/lost-pins.ts'
 import { Recovery } from '../copies/recovery.ts'
+import { Renewals } from '../copies/renewals.ts'
 import { PinStatuses } from '../copies/status.ts'
 import { CopiesView } from '../copies/view.ts'
 import { type WaitOptions, waitForCopies } from '../copies/wait.ts'
@@ -42,7 +44,8 @@ export function buildCopies(
   })
   const failover = new Failover({ ...reader, grace, pins, candidates, lastReport: peer => monitor.of(peer), isLeader, emit, log })
   const takedownOf = (cid: Cid) => features.parts.hooks.denials.takedownOf({ cid, mode: 'recursive' })
-  const waitParts = { ...reader, readBarrier, failover, grace, takedownOf }
+  const renewals = new Renewals({ pinset, monitor, candidates, clock })
+  const waitParts = { ...reader, renewals, readBarrier, failover, grace, takedownOf }
   // The other values of this setting apply only to the IPFS proxy, and programs that use the REST API rely on that.
   const withDefaultLevel = (options: WaitOptions = {}): WaitOptions => {
     const pinWait = features.parts.hooks.policy().pinWait ?? settings.policy.keys.pinWait.own
@@ -80,6 +83,7 @@ export function buildCopies(
       recovery.start()
       repositories.start()
       ipfs.subscriptions.use(failover.start())
+      ipfs.subscriptions.use(renewals.start())
     }
   }
 }

@@ -3,11 +3,13 @@
 import type { Signed } from '../../src/api/call-options.ts'
 import type { CoreApi } from '../../src/api/core.ts'
 import { formatInvitation, reachable } from '../../src/api/json/invitation-line.ts'
+import type { StopPlanApi } from '../../src/api/stop-plan.ts'
 import { invalid } from '../../src/errors.ts'
 import { ownRequests, requestsOf } from '../../src/pin-requests.ts'
 import { Secret } from '../../src/secret.ts'
 import type { PeerId, Pin } from '../../src/types.ts'
 import { resolvePath } from '../content/resolve-path.ts'
+import { planStop } from '../copies/stop-plan.ts'
 import { isSmallList } from '../pins/list-limits.ts'
 import { asSeen, hasExpired, notPinned } from '../pins/request-edits.ts'
 import { explained } from '../placement/explanation.ts'
@@ -15,11 +17,11 @@ import { planned } from '../placement/plan.ts'
 import { withMatched } from '../state/pin-match.ts'
 import type { Core } from './core.ts'
 
-export function coreApi(core: Core): CoreApi {
+export function coreApi(core: Core): CoreApi & StopPlanApi {
   const { self, settings, pinset, pins, changes, transfer, owners, content, health, events, activity, lists } = core
   const { consensus, requireState, requireFresh } = core.agreed
   const { roster, candidates, absences, duties, invitations, removal, peers, secrets, time } = core.peers
-  const { statuses, wait, recovery, repositories } = core.copies
+  const { statuses, wait, recovery, repositories, view } = core.copies
   const { hooks } = core.features.parts
   /** Looks up names quickly, for answers that name many peers. */
   const names = () => {
@@ -42,7 +44,12 @@ export function coreApi(core: Core): CoreApi {
       const all = candidates().map(candidate => (candidate.id === drained ? { ...candidate, isDraining: true } : candidate))
       if (drained !== undefined && !all.some(({ id }) => id === drained))
         throw invalid(`${drained} is not a member of this cluster: "flotilla peers ls" lists the members`)
-      return planned({ pinset, candidates: all, nameOf: names(), isOn: settings.restoring.delayMs !== null }, { signal })
+      const isOn = settings.restoring.delayMs !== null
+      return planned({ pinset, candidates: all, nameOf: names(), isOn, marksSince: hooks.balance.marksSince() }, { signal })
+    },
+    async planStop(stopped, options = {}) {
+      requireState()
+      return planStop(stopped, { ...health.holders, consensus, pinset, view, isAlive: peer => roster.isAlive(peer) }, options)
     },
     setDuty: (peer, duty, options) => duties.set(peer, duty, options),
     leave: options => removal.leave(options),

@@ -5,10 +5,10 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { Arrivals } from '../copies/arrivals.ts'
 import type { CopyHolder } from '../copies/copy-counts.ts'
-import type { KnownPeer } from '../copies/enough-copies.ts'
 import { giveUpCopiesOf } from '../copies/given-up.ts'
 import { ShortageCounter } from '../copies/shortage.ts'
 import { Agreement } from '../health/agreement.ts'
+import { unavailabilityOf } from '../health/availability.ts'
 import { DiskSpace } from '../health/disk-space.ts'
 import { Episodes, emitAlerts, type Membership } from '../health/episodes.ts'
 import { Notices } from '../health/notices.ts'
@@ -17,6 +17,7 @@ import type { Observed } from '../health/problems.ts'
 import { type Report, withSections } from '../health/report.ts'
 import { ReportSender } from '../health/report-sender.ts'
 import { SentNotifications } from '../health/sent-notifications.ts'
+import type { Candidate } from '../placement/allocator.ts'
 import type { LowerLayers } from './lower-layers.ts'
 import type { Entrance } from './network.ts'
 import { ownReport, type ReportSources } from './own-report.ts'
@@ -60,7 +61,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
   }
   const holders = {
     arrivals,
-    members: () => roster.peers.map(peer => copyHolder(peer, copiesReportOf(peer.id))),
+    members: () => roster.candidates.map(peer => copyHolder(peer, copiesReportOf(peer.id))),
     wasWithout: (peer: PeerId, cid: Cid) => missing.wasWithout(peer, cid),
     areAllPlaced() {
       const { leader } = status()
@@ -75,6 +76,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
     pinset,
     view,
     ...holders,
+    spreadOver: () => settings.placement.spreadOver,
     reportsKey: () => roster.peers.map(({ id }) => countsKeyOf(copiesReportOf(id))).join(),
     lossesKey: () => roster.peers.map(({ id }) => lossesKeyOf(copiesReportOf(id))).join(),
     onChange: scheduleReport,
@@ -161,14 +163,17 @@ function lossesKeyOf(report: CopiesReport | undefined): string {
 }
 
 /** What is known of the copies of a member. */
-function copyHolder({ id, ipfsId, isAlive, unavailable }: KnownPeer, report: CopiesReport | undefined): CopyHolder {
+function copyHolder(member: Candidate, report: CopiesReport | undefined): CopyHolder {
+  const { id, kuboId, isAlive, isStalled = false, location = [] } = member
   const { queued = 0, pinning = 0, failed = 0 } = report?.counts ?? {}
   return {
     id,
-    kubo: ipfsId ?? id,
+    kubo: kuboId ?? id,
+    isStalled,
+    location,
     // Records that were never reconciled with Kubo prove nothing. Older versions do not report whether they were.
     isSilent: !isAlive || report === undefined || report.kuboError !== '' || report.recordsAgeMs === null,
-    isUnavailable: unavailable !== undefined,
+    isUnavailable: unavailabilityOf(member) !== undefined,
     isBusy: queued + pinning + failed > 0 || report?.lost !== undefined
   }
 }

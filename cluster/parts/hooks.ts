@@ -26,6 +26,9 @@ export interface PathHook {
 export interface BalanceHook {
   /** The bytes that a running balance still has to move. They count for the progress of all moves. */
   bytesLeft(): number | undefined
+  isMoving(cid: Cid): boolean
+  /** A pin from before this time, in Unix milliseconds, may have been placed by hand without a mark. */
+  marksSince(): number
   /** Passes on the results of a garbage collection on `peers`, and notes which of them have freed the space of moved copies. */
   watchCollection(results: AsyncIterable<Collected>, peers: readonly PeerId[], options: Abortable): AsyncIterable<Collected>
 }

@@ -50,6 +50,7 @@ export function ownReport(
   const { fetching, kuboFailure, isKuboDiskHung } = tracker
   const longFetches = tracker.partial.reportSection
   const counted = agreed.isLeader() ? shortPins.own : undefined
+  const { tolerance } = shortPins
   const restoring = repinner.reportSection
   const { pinning, queued, failed, unpinning, pinned, held } = tracker.counts()
   return {
@@ -72,6 +73,7 @@ export function ownReport(
     ...(notices && { notices: notices.reportSection }),
     ...(counted !== undefined && { shortage: counted }),
     ...(shortPins.withoutCopy && { withoutCopy: shortPins.withoutCopy }),
+    ...(tolerance && { tolerance }),
     arrivals: arrivals.sequence,
     counts: { pinning, queued, failed, unpinning, pinned },
     ...(fetching && { fetching }),

@@ -1,4 +1,5 @@
 /** Builds what this peer knows of the members, and what changes them: invitations, removals, duties and the secret. */
+
 import type { PeerId, PeerServices } from '../../src/types.ts'
 import type { SwarmGuard } from '../admission/swarm-guard.ts'
 import { lastCopiesOf } from '../copies/last-copies.ts'
@@ -13,6 +14,7 @@ import { Peers } from '../peers/peer-info.ts'
 import { PeerRemoval } from '../peers/removal.ts'
 import { Roster } from '../peers/roster.ts'
 import { Secrets } from '../peers/secret-rotation.ts'
+import { StoredTags } from '../peers/stored-tags.ts'
 import type { LowerLayers } from './lower-layers.ts'
 
 export type PeersParts = ReturnType<typeof buildPeers>
@@ -27,6 +29,7 @@ export function buildPeers(
   const isConnected = (peer: PeerId) => network.isConnected(peer)
   const absences = new Absences({ self, members, isConnected, monitor, kuboGoneMs: () => tracker.kuboGoneMs, clock })
   const lag = new LagDetector({ clock })
+  const storedTags = new StoredTags({ store: lower.store, monitor, members })
   // The roster needs the duties and the removals, which need the roster.
   const roster: Roster = new Roster(
     {
@@ -35,6 +38,7 @@ export function buildPeers(
       members: () => consensus.members,
       isConnected,
       monitor,
+      storedTags,
       informer,
       tracker,
       isInOtherSwarm: () => swarmGuard.isOutside,
@@ -47,6 +51,9 @@ export function buildPeers(
       tags: settings.placement.tags,
       get spreadOver() {
         return settings.placement.spreadOver
+      },
+      get expectedForMs() {
+        return settings.restoring.delayMs ?? lower.features.parts.hooks.policy().repinDelayMs ?? settings.policy.keys.repinDelayMs.own
       },
       get lostAfterMs() {
         return settings.restoring.delayMs ?? Number.POSITIVE_INFINITY
@@ -120,6 +127,7 @@ export function buildPeers(
   const secrets = new Secrets({ network, consensus, keeper: settings.secrets, clock, log })
   return {
     roster,
+    storedTags,
     candidates: () => roster.candidates,
     time,
     agreedTimeMs,

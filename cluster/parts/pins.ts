@@ -66,6 +66,8 @@ export function buildUpkeep(
         dutyOf: peer => peers.duties.of(peer),
         nameOf: peer => nameOf(roster.peers, peer),
         awayMs: peer => absences.of(peer),
+        isBalancing: cid => features.parts.hooks.balance.isMoving(cid),
+        marksSince: () => features.parts.hooks.balance.marksSince(),
         balanceBytes: () => features.parts.hooks.balance.bytesLeft()
       },
       settings.restoring

@@ -60,7 +60,7 @@ export function startWorkers(core: Core, features: readonly Feature[]): void {
   tasks.spawn(clock, core.storeCheck.worker, pinset.groups.worker(clock), core.admission.fragments.worker)
   tasks.spawn(clock, ipfs.missing.worker, copies.lost.worker, activity.worker, health.shortPins.worker)
   tasks.spawn(clock, health.arrivals.copyWorker, health.arrivals.storeWorker)
-  tasks.spawn(clock, upkeep.repinner.worker, upkeep.expiry, copies.failover.worker)
+  tasks.spawn(clock, core.peers.storedTags.worker, upkeep.repinner.worker, upkeep.expiry, copies.failover.worker)
   tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.episodes.worker, changes.worker)
   if (health.notices) tasks.spawn(clock, health.notices.worker)
   tasks.spawn(clock, ...features.flatMap(feature => feature.workers ?? []))

@@ -1,4 +1,5 @@
 /** What is known of each member: live values for this peer, the last report for the others. Consensus decides who is a member. */
+
 import type { MachineDuty, PeerId } from '../../src/types.ts'
 import type { ClusterMember } from '../consensus/consensus.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
@@ -10,6 +11,7 @@ import type { Monitor } from '../health/monitor.ts'
 import { kuboStateOf, type Report } from '../health/report.ts'
 import type { Candidate } from '../placement/allocator.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
+import type { StoredTags } from './stored-tags.ts'
 
 export interface RosterParts {
   readonly self: PeerId
@@ -17,6 +19,7 @@ export interface RosterParts {
   readonly members: () => readonly ClusterMember[]
   readonly isConnected: (peer: PeerId) => boolean
   readonly monitor: Pick<Monitor, 'of'>
+  readonly storedTags: Pick<StoredTags, 'of'>
   readonly informer: Pick<Informer, 'identity' | 'freeBytes'>
   readonly tracker: Pick<Tracker, 'kuboError' | 'kuboGoneMs' | 'isKuboBlocked' | 'kuboPinError'>
   readonly isInOtherSwarm: () => boolean
@@ -34,6 +37,8 @@ export interface RosterSettings {
   readonly spreadOver: readonly string[]
   /** If a member has been absent for longer, placement counts its copies as lost. */
   readonly lostAfterMs: number
+  /** `flotilla.repin_delay`, also if repinning is disabled and no member is ever lost. */
+  readonly expectedForMs: number
 }
 
 /** Tags of a peer whose version reports none: the default of ipfs-cluster. */
@@ -103,16 +108,18 @@ export class Roster {
   /** The members, as placement sees them. */
   get candidates(): readonly Candidate[] {
     const leaving = this.leaving
-    const { spreadOver, lostAfterMs } = this.#settings
+    const { spreadOver, lostAfterMs, expectedForMs } = this.#settings
     return this.#parts.members().map(({ id, name }) => {
       const summary = this.#summaryOf(id)
-      const tags = summary?.tags ?? defaultTags
+      const tags = summary?.tags ?? this.#parts.storedTags.of(id) ?? defaultTags
+      const unannouncedMs = this.#parts.dutyOf(id) === 'maintenance' ? 0 : this.#parts.absences.of(id)
       return {
         id,
         name,
         ...this.#stateOf(id, summary, leaving),
         kuboId: summary?.ipfsId ?? null,
-        isLost: this.#parts.dutyOf(id) !== 'maintenance' && this.#parts.absences.of(id) > lostAfterMs,
+        isLost: unannouncedMs > lostAfterMs,
+        isExpectedBack: unannouncedMs <= expectedForMs,
         location: spreadOver.map(tag => tags[tag] ?? null)
       }
     })

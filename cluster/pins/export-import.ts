@@ -9,15 +9,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { ReadOptions } from '../../src/api/call-options.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
-import {
-  hasRequests,
-  isPlacedByHand,
-  type PinRequest,
-  requestsOf,
-  storedForm,
-  withPlacedMark,
-  withRequests
-} from '../../src/pin-requests.ts'
+import { hasRequests, isPlacedByHand, type PinRequest, placedMarkOf, requestsOf, storedForm, withRequests } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, ImportOptions, ImportProgress, Pin, StateExport } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
@@ -239,7 +231,7 @@ export class ExportImport {
     const basis =
       isShared && (before.mode === 'recursive' || given.mode === 'direct') ? { ...before, allocations: given.allocations } : given
     // The present holders stay, so their mark does.
-    const metadata = withPlacedMark({}, isPlacedByHand(before) || isPlacedByHand(given))
+    const metadata = placedMarkOf(isPlacedByHand(before) ? before : given)
     return { pin: withRequests({ ...basis, metadata }, requests), isExtended }
   }
 

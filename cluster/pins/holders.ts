@@ -1,8 +1,9 @@
 /** Chooses holders where too few peers must not be an error: for imports, restores, and pins that lose a request. */
+
 import { ClusterError } from '../../src/errors.ts'
-import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import { allocate, type Candidate, relocate } from '../placement/allocator.ts'
-import type { Factors } from '../placement/replication.ts'
+import { chosenPeersOf } from '../../src/pin-requests.ts'
+import type { PeerId, Pin } from '../../src/types.ts'
+import { allocate, type Candidate, type Placement, relocate } from '../placement/allocator.ts'
 
 /**
  * The present holders stay. If they are too few, those that `pin` names are added, and if these
@@ -22,7 +23,7 @@ export function placed(
   if (pin.type === 'pin' ? min === -1 : pin.allocations.length === 0)
     return pin.allocations.length === 0 ? pin : { ...pin, allocations: [] }
   const members = (holders: readonly PeerId[] = []) =>
-    holders.filter(id => candidates.some(candidate => candidate.id === id && !candidate.isLeaving)).toSorted()
+    holders.filter(id => candidates.some(candidate => candidate.id === id && !candidate.isLeaving))
   const present = members(before?.allocations)
   if (pin.type !== 'pin') {
     const current = present.length > 0 ? present : pin.allocations
@@ -30,24 +31,29 @@ export function placed(
   }
   const known = present.length >= min ? present : [...new Set([...present, ...members(pin.allocations)])]
   const isEnough = known.length >= (isFilling ? max : min) && known.length <= max
-  return { ...pin, allocations: isEnough ? known.toSorted() : chosen(known, { cid, min, max, candidates }) }
+  return { ...pin, allocations: isEnough ? known.toSorted() : allocated(pin, known, { previousMax: before?.replicationMax, candidates }) }
 }
 
 /**
  * Chooses new holders: fewer than the minimum if there are no more, so that a backup can be restored before the cluster has grown. Never
  * none, because that would mean every peer.
  */
-function chosen(
+function allocated(
+  pin: Pin,
   current: readonly PeerId[],
-  { cid, min, max, candidates }: Factors & { readonly cid: Cid; readonly candidates: readonly Candidate[] }
+  { previousMax, candidates }: Pick<Placement, 'previousMax' | 'candidates'>
 ): readonly PeerId[] {
+  const { cid, replicationMin: min, replicationMax: max } = pin
+  const chosen = chosenPeersOf(pin)
   const holders = allocate({
     cid,
     replicationMin: 0,
     replicationMax: max,
     current,
     isUnchanged: false,
-    preferred: current,
+    previousMax,
+    chosen,
+    preferred: [...chosen, ...current],
     // Also use peers whose free space is unknown or whose Kubo is down, so that a cluster can be filled right after its start. With one
     // byte they rank behind all that can take the pin now.
     candidates: candidates.map(({ kuboOutage, ...candidate }) => ({

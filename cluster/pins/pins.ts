@@ -7,13 +7,13 @@ import type { OfOwner, Scoped, Signed } from '../../src/api/call-options.ts'
 import type { AgreedPin, PinCall, UnpinCall } from '../../src/api/core.ts'
 import { ClusterError, invalid, isFault, refused } from '../../src/errors.ts'
 import {
+  chosenPeersOf,
   hasRequests,
-  isPlacedByHand,
   isStaged,
   ownRequests,
   type PinRequest,
   requestsOf,
-  withPlacedMark,
+  withChosenPeers,
   withRequests
 } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -23,7 +23,7 @@ import { isPath } from '../../src/text/codec.ts'
 import type { Author, Cid, IpfsPath, PeerId, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { DeadlineTime } from '../health/cluster-time.ts'
-import { allocate, type Candidate, canTake, moveTo, relocate } from '../placement/allocator.ts'
+import { allocate, type Candidate, canTake, moveTo, placementOf, relocate } from '../placement/allocator.ts'
 import { factorsOf, requirePeers } from '../placement/replication.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange, tableOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -327,13 +327,12 @@ export class Pins {
     return this.#change<boolean>(cid, { signal }, async before => {
       const { self, candidates } = this.#parts
       if (!before?.allocations.includes(self)) return unchanged
-      const { allocations: current, replicationMin, replicationMax } = before
       const able = candidates().map(candidate => {
         if (candidate.id === self) return { ...candidate, isDraining: true }
         const roomBytes = (candidate.freeBytes ?? 0) - (reserveAt?.(candidate.id) ?? 0)
         return roomBytes > bytes ? candidate : { ...candidate, isCordoned: true }
       })
-      const allocations = relocate({ cid, replicationMin, replicationMax, current, preferred: [], candidates: able })
+      const allocations = relocate(placementOf(before, able))
       if (allocations.includes(self)) return unchanged
       return { operation: { type: 'pin', pin: { ...before, allocations }, basedOn: before.version }, answer: () => true }
     })
@@ -342,7 +341,7 @@ export class Pins {
   /** @param holdersOf is called again if the pin was changed meanwhile. `undefined` leaves it as it is @returns whether it was changed */
   setHolders(cid: Cid, holdersOf: (pin: Pin) => readonly PeerId[] | undefined, { signal }: Abortable): Promise<boolean> {
     return this.#change<boolean>(cid, { signal }, async before => {
-      const allocations = before && holdersOf(before)?.toSorted()
+      const allocations = before && holdersOf(before)
       if (before === undefined || allocations === undefined) return unchanged
       return { operation: { type: 'pin', pin: { ...before, allocations }, basedOn: before.version }, answer: () => true }
     })
@@ -447,14 +446,18 @@ export class Pins {
     const pinUpdate = edit.mayPlace ? (call.replaces ?? call.pinUpdate ?? null) : null
     const userAllocations = edit.mayPlace ? (call.userAllocations ?? []) : []
     const isPlaced = userAllocations.length > 0 && call.isPlacedByHand !== false
-    const metadata = withPlacedMark(newPin.metadata, isPlaced || isPlacedByHand(before ?? source ?? newPin))
+    const chosenBefore = chosenPeersOf(before ?? source ?? newPin)
+    const inherited = edit.mayPlace && call.chosenPeers?.length ? call.chosenPeers : chosenBefore
+    // Each choice is a group in the index, so only members count, in one order.
+    const chosen = isPlaced ? this.#membersAmong(userAllocations) : inherited
+    const metadata = withChosenPeers(newPin.metadata, chosen)
     const pin = withRequests({ ...newPin, cid, ...depthOf(edit.mode), pinUpdate, metadata }, edit.requests)
     const { replicationMin: min, replicationMax: max } = pin
     if (edit.replicationMax === -1 && edit.replicationMin > 0) requirePeers({ min: edit.replicationMin, max }, this.#parts.candidates())
     // A pin on every peer needs no allocation.
     if (min === -1) return pin
     const candidates = this.#parts.candidates()
-    const chosen = allocate({
+    const holders = allocate({
       cid,
       // A call does not fail because another owner asks for more copies than are possible now. The leader adds holders later.
       replicationMin: edit.replicationMin,
@@ -463,12 +466,25 @@ export class Pins {
       current: (before ?? source)?.allocations ?? [],
       // Holders that a new pin takes over from its source must be alive.
       isUnchanged: before !== undefined && before.replicationMin === min && before.replicationMax === max,
+      previousMax: before?.replicationMax,
+      chosen,
       // An uploaded pin has its content on this peer already, so a copy here costs nothing.
-      preferred: [...userAllocations, ...(call.isUploaded ? [this.#parts.self, ...this.#parts.uploads.receiversOf(cid)] : [])],
+      preferred: [
+        ...(isPlaced ? [] : chosen),
+        ...userAllocations,
+        ...(call.isUploaded ? [this.#parts.self, ...this.#parts.uploads.receiversOf(cid)] : [])
+      ],
       candidates
     })
-    const isMoved = before !== undefined && userAllocations.length > 0
-    return { ...pin, allocations: isMoved ? moveTo(userAllocations, chosen, { replicationMax: max, candidates }) : chosen }
+    // A call that repeats the choice must not take off the holder that stands in for an absent one.
+    const isRepeated = chosen.join() === chosenBefore.join() && userAllocations.every(id => holders.includes(id))
+    const isMoved = before !== undefined && userAllocations.length > 0 && !isRepeated
+    return { ...pin, allocations: isMoved ? moveTo(userAllocations, holders, { replicationMax: max, candidates }) : holders }
+  }
+
+  #membersAmong(peers: readonly PeerId[]): readonly PeerId[] {
+    const members = this.#parts.candidates().map(({ id }) => id)
+    return members.filter(id => peers.includes(id)).sort()
   }
 
   /** The operation that leaves a pin with the requests of `edit`. It never fails for lack of peers. */

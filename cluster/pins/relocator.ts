@@ -1,10 +1,11 @@
 /** Gives pins the holders that they lack, many in one entry of the log. */
+import { chosenPeersOf, withChosenPeers } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { findMax } from '../copies/endpoints.ts'
 import type { CopyVerifier } from '../copies/verify.ts'
-import { asPresent, type Candidate, canTake, relocate } from '../placement/allocator.ts'
+import { asPresent, type Candidate, canTake, placementOf, relocate } from '../placement/allocator.ts'
 import type { PinOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { agreeSeveral, inEntries } from './bulk-changes.ts'
@@ -60,7 +61,7 @@ export class Relocator {
     for await (const batch of batches(new Set(cids), findMax)) {
       let open: readonly Cid[] = batch
       for (let attempt = 1; open.length > 0 && attempt <= attemptsMax; attempt++)
-        open = yield* this.#agree(await this.#plan(open, options), options)
+        open = yield* this.agree(await this.#plan(open, options), options)
     }
   }
 
@@ -70,7 +71,7 @@ export class Relocator {
     const pins = (await Promise.all(cids.map(cid => pinset.get(cid)))).filter(pin => pin !== undefined)
     const candidates = cause === 'gone' ? this.#parts.candidates().map(asPresent) : this.#parts.candidates()
     const holdersOf = (pin: Pin, preferred: readonly PeerId[] = []): readonly PeerId[] =>
-      relocate({ ...pin, current: pin.allocations, preferred, candidates }, { isFilling: cause === 'filling' })
+      relocate(placementOf(pin, candidates, preferred), { isFilling: cause === 'filling' })
     const planned = pins.map(pin => ({ pin, holders: holdersOf(pin) })).filter(({ pin, holders }) => holders !== pin.allocations)
 
     // Peers that already have a copy are preferred: nothing has to be fetched, and it may be the only one.
@@ -79,12 +80,14 @@ export class Relocator {
     const having = await verifier.among(new Map(choices.filter(([{ cid }, free]) => free.length > 1 && !cheap?.has(cid))), { signal })
     return planned.map(({ pin, holders }) => {
       const preferred = having.get(pin.cid)
-      return { before: pin, after: { ...pin, allocations: preferred ? holdersOf(pin, preferred) : holders } }
+      // The mark of an earlier release names no peers, and after the move they could no longer be told.
+      const metadata = withChosenPeers(pin.metadata, chosenPeersOf(pin))
+      return { before: pin, after: { ...pin, metadata, allocations: preferred ? holdersOf(pin, preferred) : holders } }
     })
   }
 
-  /** @returns the pins that were changed by others meanwhile */
-  async *#agree(planned: readonly Relocated[], { signal }: Abortable): AsyncGenerator<Relocated, readonly Cid[]> {
+  /** Yields each change once it is agreed. @returns the pins that were changed by others meanwhile */
+  async *agree(planned: readonly Relocated[], { signal }: Abortable): AsyncGenerator<Relocated, readonly Cid[]> {
     const { pins, pinset, canBatch, rowsMax } = this.#parts
     const changes = planned.map(({ before, after }) => ({
       before,

@@ -12,10 +12,13 @@
  * Two differences to ipfs-cluster's balanced allocator are on purpose. A holder keeps its pins if its disk is full, because moving copies
  * away from a healthy peer takes time and gains nothing. And new replication factors take effect at once, also if they are higher.
  */
+
 import { hash } from 'node:crypto'
 import { ClusterError } from '../../src/errors.ts'
+import { chosenPeersOf } from '../../src/pin-requests.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { type MemberState, unavailabilityOf } from '../health/availability.ts'
+import { isBetterHolder, isLower, type Location, neighboursOf, sharesDomain } from './locations.ts'
 
 export interface Candidate extends MemberState {
   readonly id: PeerId
@@ -25,11 +28,10 @@ export interface Candidate extends MemberState {
   readonly kuboId?: string | null
   /** It has been away for too long, so its copies no longer count. */
   readonly isLost?: boolean
-  /**
-   * Its values of the tags that copies are spread over, such as region and zone, the widest first. `null` for a tag that it does not have:
-   * then it is in a failure domain of its own.
-   */
-  readonly location?: readonly (string | null)[]
+  /** It is in maintenance, or has been away for less than `repin_delay`. If a pin of it is pinned again, it stays a holder. */
+  readonly isExpectedBack?: boolean
+  /** For a new copy, a member that lacks a tag is in a failure domain of its own. */
+  readonly location?: Location
 }
 
 export interface Placement {
@@ -40,34 +42,44 @@ export interface Placement {
   readonly current: readonly PeerId[]
   /** The replication factors are those for which the current holders were chosen. */
   readonly isUnchanged: boolean
+  /** The maximum that the pin has had so far. Absent if it is new, and the current holders are those of one that it replaces. */
+  readonly previousMax?: number | undefined
+  /** The peers that a client has chosen for the pin. They should be the first of `preferred`. */
+  readonly chosen?: readonly PeerId[]
   /** Peers to choose first, in this order. */
   readonly preferred: readonly PeerId[]
   readonly candidates: readonly Candidate[]
 }
 
 /**
- * @returns the holders, sorted. Empty means every peer (both factors are -1)
+ * @returns the holders, see {@link withSurplus}. Empty means every peer (both factors are -1)
  * @throws ClusterError `not_enough_peers` if fewer than the minimum can take the pin
  */
 export function allocate(placement: Placement): PeerId[] {
-  const { replicationMin: min, replicationMax: max } = placement
+  const { replicationMin: min, replicationMax: max, previousMax } = placement
   if (min === -1) return []
   const byId = remainingById(placement.candidates)
-  const running = placement.current.filter(id => isEligible(byId.get(id)) && byId.get(id)?.isAlive)
+  const eligible = placement.current.filter(id => isEligible(byId.get(id)))
+  const running = eligible.filter(id => byId.get(id)?.isAlive)
+  const absent = previousMax !== undefined ? eligible.filter(id => !running.includes(id) && byId.get(id)?.isExpectedBack) : []
+  const kept = [...running, ...absent]
   // Keep the current holders, except those that are no longer members.
-  if (placement.isUnchanged && distinct(running, byId).length >= min) return placement.current.filter(id => byId.has(id))
+  if (placement.isUnchanged && distinct(kept, byId).length >= min) return placement.current.filter(id => byId.has(id))
   const order = ranking(placement, byId)
-  const others = [...byId.keys()].filter(id => !running.includes(id)).toSorted(order)
+  const others = [...byId.keys()].filter(id => !kept.includes(id)).toSorted(order)
   const available = others.filter(id => canTake(byId.get(id)))
   const lastResort = others.filter(id => isLastResort(byId.get(id)))
-  const chosen = spread([running.toSorted(order), ...preferenceGroups(available, placement), lastResort], { count: max, byId })
+  const chosenFirst = preferenceGroups(running.toSorted(order), { preferred: placement.chosen ?? [] })
+  const chosen = spread([...chosenFirst, absent, ...preferenceGroups(available, placement), lastResort], { count: max, byId })
   if (chosen.length < min) {
     throw new ClusterError(
       { code: 'not_enough_peers', wanted: min, available: chosen.length },
       `not enough peers to allocate CID. Needed at least: ${min}. Wanted at most: ${max}. Available candidates: ${chosen.length}. ${exclusions(placement)}`
     )
   }
-  return chosen.toSorted()
+  if (previousMax === undefined || max < previousMax) return chosen.toSorted()
+  // The leader takes a surplus holder off, because it knows which of them have their copies.
+  return kept.length > max ? placement.current.filter(id => byId.has(id)) : withLostHolders(chosen, placement, byId)
 }
 
 /**
@@ -82,7 +94,7 @@ export function moveTo(
   { replicationMax, candidates }: Pick<Placement, 'replicationMax' | 'candidates'>
 ): readonly PeerId[] {
   const byId = remainingById(candidates)
-  const available = wanted.filter(id => holders.includes(id) || canTake(byId.get(id)))
+  const available = wanted.filter(id => (holders.includes(id) && !byId.get(id)?.isLost) || canTake(byId.get(id)))
   // Holders that are reachable are kept in preference to those that are down.
   const isReachable = (id: PeerId) => isEligible(byId.get(id)) && byId.get(id)?.isAlive === true
   const others = holders.filter(id => !available.includes(id)).toSorted((a, b) => Number(isReachable(b)) - Number(isReachable(a)))
@@ -99,8 +111,8 @@ export function moveTo(
  * least the minimum.
  *
  * @param options.isFilling the pin gets as many holders as its maximum allows
- * @returns the holders, sorted, or `current` itself if nothing changes. Fewer than the minimum if no more peers can take the pin, and none
- * only if no member is left
+ * @returns the holders, see {@link withSurplus}, or `current` itself if nothing changes. Fewer than the minimum if no more peers can
+ * take the pin, and none only if no member is left
  */
 export function relocate(placement: Omit<Placement, 'isUnchanged'>, { isFilling = false } = {}): readonly PeerId[] {
   const { current, replicationMin, replicationMax, candidates } = placement
@@ -119,19 +131,53 @@ export function relocate(placement: Omit<Placement, 'isUnchanged'>, { isFilling 
   const copies = spread([kept, ...preferenceGroups(available, placement)], { count: Math.max(wanted, kept.length), byId })
   const holders = [...copies, ...kept.filter(id => !copies.includes(id))].slice(0, Math.max(wanted, kept.length))
   // If no other peer can replace them now, the current holders stay.
-  holders.push(...members.filter(id => !kept.includes(id)).slice(0, Math.max(0, wanted - holders.length)))
+  const lostLast = (one: PeerId, other: PeerId): number => Number(!!byId.get(one)?.isLost) - Number(!!byId.get(other)?.isLost)
+  const leaving = members.filter(id => !kept.includes(id)).sort(lostLast)
+  holders.push(...leaving.slice(0, Math.max(0, wanted - holders.length)))
   // A pin needs at least one holder, even if that one is full or down: it takes the pin once it can.
   if (holders.length === 0) holders.push(...[...others.filter(id => byId.get(id)?.isAlive), ...others].slice(0, 1))
-  return isSame(holders, current) ? current : holders.toSorted()
+  const all = withLostHolders(holders, placement, byId)
+  return isSame(all, current) ? current : all
+}
+
+/** The placement of a pin as it is. @param having members that already have a copy */
+export function placementOf(
+  pin: Pick<Pin, 'cid' | 'allocations' | 'replicationMin' | 'replicationMax' | 'metadata'>,
+  candidates: readonly Candidate[],
+  having: readonly PeerId[] = []
+): Omit<Placement, 'isUnchanged'> {
+  const { cid, replicationMin, replicationMax, allocations: current } = pin
+  const chosen = chosenPeersOf(pin)
+  return { cid, replicationMin, replicationMax, current, chosen, preferred: [...chosen, ...having], candidates }
+}
+
+/**
+ * A lost holder stays beside its replacement if the pin would move back to it, because it was chosen or is in a better place. Otherwise
+ * it would remove its copy when it returns, and then fetch it again. `spread-rules.ts` takes the surplus holder off later.
+ */
+function withLostHolders(
+  holders: readonly PeerId[],
+  { current, chosen, replicationMax }: Pick<Placement, 'current' | 'chosen' | 'replicationMax'>,
+  byId: ReadonlyMap<PeerId, Candidate>
+): PeerId[] {
+  const lost = current.filter(id => !holders.includes(id) && byId.get(id)?.isLost && !byId.get(id)?.isDraining)
+  const staying = lost.filter(id => replicationMax > 0 && isBetterHolder(id, holders, { byId, chosen }))
+  return withSurplus(holders, staying, current)
+}
+
+/** @returns `holders`, sorted. If others are `staying` beside them, the current holders keep their order, and the new ones follow */
+export function withSurplus(holders: readonly PeerId[], staying: readonly PeerId[], current: readonly PeerId[]): PeerId[] {
+  if (staying.every(id => holders.includes(id))) return holders.toSorted()
+  return [...new Set([...current, ...holders])].filter(id => holders.includes(id) || staying.includes(id))
 }
 
 /** Whether {@link relocate} would change the holders. That does not depend on the CID, which only decides among the new ones. */
 export function wouldMove(
-  { allocations: current, replicationMin, replicationMax }: Pick<Pin, 'allocations' | 'replicationMin' | 'replicationMax'>,
+  pin: Pick<Pin, 'allocations' | 'replicationMin' | 'replicationMax' | 'metadata'>,
   candidates: readonly Candidate[],
   options?: { readonly isFilling: boolean }
 ): boolean {
-  return relocate({ cid: '' as Cid, replicationMin, replicationMax, current, preferred: [], candidates }, options) !== current
+  return relocate(placementOf({ ...pin, cid: '' as Cid }, candidates), options) !== pin.allocations
 }
 
 /**
@@ -144,9 +190,9 @@ export function replaceHolders(
   unfit: readonly PeerId[],
   candidates: readonly Candidate[]
 ): readonly PeerId[] | undefined {
-  // A pin with a holder too many is being moved by a balance, which undoes its own failed moves.
-  if (allocations.length > replicationMax) return undefined
   const byId = remainingById(candidates)
+  // A pin with a holder too many is being moved, and keeps its old copies until the new one is complete.
+  if (allocations.filter(id => !byId.get(id)?.isLost).length > replicationMax) return undefined
   const kept = allocations.filter(id => !unfit.includes(id))
   const replaced = allocations.filter(id => unfit.includes(id))
   const usedKubos = new Set([...allocations, ...unfit].map(id => byId.get(id)?.kuboId ?? id))
@@ -239,40 +285,12 @@ function spread(
   for (const group of groups) {
     const left = group.filter(id => order.includes(id))
     while (left.length > 0 && chosen.length < count) {
-      const loads = left.map(id =>
-        locationOf(id).map((_, depth) => chosen.filter(other => sharesDomain(locationOf(other), locationOf(id), depth + 1)).length)
-      )
-      const best = loads.reduce((lowest, load, at) => (isLessLoaded(load, loads[lowest] ?? []) ? at : lowest), 0)
+      const loads = left.map(id => neighboursOf(id, chosen, byId))
+      const best = loads.reduce((lowest, load, at) => (isLower(load, loads[lowest] ?? []) ? at : lowest), 0)
       chosen.push(...left.splice(best, 1))
     }
   }
   return chosen
-}
-
-/** Whether the copies are spread over regions and zones at least as well with `to` as a holder in the place of `from`. */
-export function keepsSpread(
-  holders: readonly PeerId[],
-  { from, to }: { readonly from: PeerId; readonly to: PeerId },
-  byId: ReadonlyMap<PeerId, Candidate>
-): boolean {
-  const locationOf = (id: PeerId) => byId.get(id)?.location ?? []
-  const loadOf = (id: PeerId) =>
-    locationOf(id).map(
-      (_, depth) => holders.filter(other => other !== from && sharesDomain(locationOf(other), locationOf(id), depth + 1)).length
-    )
-  return !isLessLoaded(loadOf(from), loadOf(to))
-}
-
-/** Whether two peers have the same values in their first `depth` location tags. An unknown value equals nothing. */
-function sharesDomain(location: readonly (string | null)[], others: readonly (string | null)[], depth: number): boolean {
-  const ends = Math.min(depth, Math.max(location.length, others.length))
-  for (let at = 0; at < ends; at++) if (location[at] == null || location[at] !== others[at]) return false
-  return true
-}
-
-function isLessLoaded(load: readonly number[], other: readonly number[]): boolean {
-  const at = load.findIndex((count, depth) => count !== other[depth])
-  return at !== -1 && (load[at] ?? 0) < (other[at] ?? 0)
 }
 
 /** Keeps only the first of several members that share a Kubo. */
@@ -285,7 +303,7 @@ function distinct(peers: readonly PeerId[], byId: ReadonlyMap<PeerId, Pick<Candi
 }
 
 /** Compares two peers: preferred ones first, in the order given, then by score, then by id. */
-function ranking(
+export function ranking(
   { cid, preferred }: Pick<Placement, 'cid' | 'preferred'>,
   byId: ReadonlyMap<PeerId, Candidate>
 ): (a: PeerId, b: PeerId) => number {

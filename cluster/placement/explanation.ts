@@ -1,10 +1,10 @@
 /** Explains where a pin is: for every member, why it holds the pin or why not. For a CID that is not pinned, where it would go. */
 
 import { isFault } from '../../src/errors.ts'
-import { requestedFactors } from '../../src/pin-requests.ts'
+import { chosenPeersOf, requestedFactors } from '../../src/pin-requests.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import type { Cid, PeerId, PeerPlacement, Pin, PinPlacement } from '../../src/types.ts'
-import { allocate, type Candidate, canTake, exclusionOf, relocate } from './allocator.ts'
+import { allocate, type Candidate, canTake, exclusionOf, placementOf, relocate } from './allocator.ts'
 import type { Factors } from './replication.ts'
 
 export interface ExplanationParts {
@@ -27,7 +27,7 @@ export function explained(cid: Cid, pin: Pin | undefined, parts: ExplanationPart
   const { chosen, problem } =
     pin || isEverywhere ? { chosen: pin?.allocations ?? [], problem: '' } : tryAllocate(cid, { min, max }, candidates)
   const next = pin && !isEverywhere ? nextOf(pin, candidates) : []
-  const staying = pin && !isEverywhere ? relocate({ ...pin, current: pin.allocations, preferred: [], candidates }) : chosen
+  const staying = pin && !isEverywhere ? relocate(placementOf(pin, candidates)) : chosen
   const formerMembers = chosen.filter(id => !candidates.some(candidate => candidate.id === id))
   const peers = candidates.map((candidate): PeerPlacement => {
     const { id, freeBytes, location = [] } = candidate
@@ -35,6 +35,7 @@ export function explained(cid: Cid, pin: Pin | undefined, parts: ExplanationPart
     const untagged = spreadOver.filter((_, at) => location[at] == null)
     const unknown =
       untagged.length === 0 ? '' : `; it has no tag ${untagged.join(', ')} (informer.tags.tags), so it counts as a place of its own`
+    const byHand = pin && !isEverywhere && chosenPeersOf(pin).includes(id) ? '; it was chosen by hand' : ''
     const reason = isChosen
       ? reasonOfHolder(candidate, { isPinned: pin !== undefined, isEverywhere, stays: staying.includes(id) }, parts)
       : reasonOfOther(candidate, { chosen, next, max, candidates })
@@ -42,7 +43,7 @@ export function explained(cid: Cid, pin: Pin | undefined, parts: ExplanationPart
       peer: id,
       peerName: nameOf(id),
       isChosen,
-      reason: `${reason}${unknown}`,
+      reason: `${reason}${byHand}${unknown}`,
       freeBytes,
       places: Object.fromEntries(spreadOver.flatMap((name, at) => (location[at] == null ? [] : [[name, location[at]]])))
     }
@@ -75,9 +76,9 @@ function tryAllocate(
 }
 
 /** The peers that would hold one more copy. */
-function nextOf({ cid, allocations: current, replicationMin }: Pin, candidates: readonly Candidate[]): readonly PeerId[] {
-  const placement = { cid, replicationMin, replicationMax: current.length + 1, current, preferred: [], candidates }
-  return relocate(placement, { isFilling: true }).filter(id => !current.includes(id))
+function nextOf(pin: Pin, candidates: readonly Candidate[]): readonly PeerId[] {
+  const placement = { ...placementOf(pin, candidates), replicationMax: pin.allocations.length + 1 }
+  return relocate(placement, { isFilling: true }).filter(id => !pin.allocations.includes(id))
 }
 
 interface HolderState {

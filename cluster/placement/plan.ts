@@ -2,13 +2,15 @@
  * Counts how many pins each peer would gain and lose if nothing changed from now on. This is what `upkeep/repinning.ts` will do next, or would do
  * if a peer were drained. For a drained peer it also counts the pins that stay there.
  */
+
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, PlannedPeer } from '../../src/types.ts'
 import { namedMax } from '../health/name-lists.ts'
 import type { Allocation } from '../state/group-rows.ts'
 import type { PinGroups } from '../state/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { type Candidate, relocate, wouldMove } from './allocator.ts'
+import { type Candidate, placementOf, relocate, wouldMove } from './allocator.ts'
+import { predatesMarks, SpreadRules } from './spread-rules.ts'
 
 export interface PlanParts {
   readonly pinset: Pick<Pinset, 'list'> & { readonly groups: Pick<PinGroups, 'count' | 'ready'> }
@@ -16,13 +18,15 @@ export interface PlanParts {
   readonly nameOf: (peer: PeerId) => string
   /** Whether lost copies are restored, and pins get as many copies as their maximum. */
   readonly isOn: boolean
+  /** See `predatesMarks`. */
+  readonly marksSince: number
 }
 
 /** Pins that are read before yielding to the event loop, which takes some milliseconds. */
 const sliceMax = 200
 
 export async function planned(
-  { pinset, candidates, nameOf, isOn }: PlanParts,
+  { pinset, candidates, nameOf, isOn, marksSince }: PlanParts,
   { signal }: Abortable = {}
 ): Promise<readonly PlannedPeer[]> {
   const gains = new Map<PeerId, number>()
@@ -34,15 +38,19 @@ export async function planned(
   const everywhere = pinset.groups.count(({ type, allocations }) => allocations.length === 0 && type !== 'meta-pin')
   const count = (counts: Map<PeerId, number>, peer: PeerId) => counts.set(peer, (counts.get(peer) ?? 0) + 1)
   const isFilling = isOn && candidates.every(({ isAlive, isLost }) => isAlive && !isLost)
+  const spread = new SpreadRules(candidates)
+  const moving = isOn ? ['surplus', 'improvable'] : ['surplus']
   const where = (allocation: Allocation): boolean =>
     allocation.allocations.some(id => drained.has(id)) ||
+    moving.includes(spread.verdictOf(allocation) ?? '') ||
     wouldMove(allocation, candidates, { isFilling: isFilling && allocation.type === 'pin' })
   let read = 0
-  for await (const { cid, type, allocations: current, replicationMin, replicationMax } of pinset.list({ where })) {
+  for await (const pin of pinset.list({ where })) {
     if (++read % sliceMax === 0) await new Promise(resolve => setImmediate(resolve))
     signal?.throwIfAborted()
-    const placement = { cid, replicationMin, replicationMax, current, preferred: [], candidates }
-    const holders = relocate(placement, { isFilling: isFilling && type === 'pin' })
+    const { cid, type, allocations: current } = pin
+    const repaired = relocate(placementOf(pin, candidates), { isFilling: isFilling && type === 'pin' })
+    const holders = spread.finalHolders({ ...pin, allocations: repaired }, { mayAdd: isOn && !predatesMarks(pin, marksSince) })
     for (const peer of holders) {
       if (!drained.has(peer)) continue
       count(stuck, peer)

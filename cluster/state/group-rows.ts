@@ -9,8 +9,8 @@ import { seal, unseal } from './seal.ts'
 import type { Range, Row, WriteOp } from './store.ts'
 import type { Summary } from './summary.ts'
 
-/** The fields that decide how many copies a pin needs, and where they are. */
-export type Allocation = Pick<Pin, 'type' | 'allocations' | 'replicationMin' | 'replicationMax'>
+/** The fields that decide how many copies a pin needs, and where they are. Of the metadata, a group has only the chosen peers. */
+export type Allocation = Pick<Pin, 'type' | 'allocations' | 'replicationMin' | 'replicationMax' | 'metadata'>
 
 /** What the index knows of one pin. */
 export type IndexedPin = Pick<Pin, 'cid' | 'mode' | 'version'>
@@ -36,7 +36,7 @@ const groupPrefix = `${prefix}g/`
 const pinPrefix = `${prefix}p/`
 const idBytes = 4
 /** A higher number makes every peer build its index again. */
-const layout = 1
+const layout = 2
 
 export const allRows: Range = prefixRange(prefix)
 /** These sort before the rows of the pins. */
@@ -49,10 +49,10 @@ export function stampOf({ index, hash }: Summary): Uint8Array {
 }
 
 /** An empty group has no row. */
-export function groupWrite({ id, type, allocations, replicationMin, replicationMax }: StoredGroup, { count, sum }: Totals): WriteOp {
-  const row = rowOf(groupPrefix, id)
+export function groupWrite(group: StoredGroup, { count, sum }: Totals): WriteOp {
+  const row = rowOf(groupPrefix, group.id)
   if (count === 0) return { type: 'delete', key: row, isLocal: true }
-  return { type: 'put', key: row, value: seal({ id, type, allocations, replicationMin, replicationMax, count, sum }), isLocal: true }
+  return { type: 'put', key: row, value: seal({ ...group, count, sum }), isLocal: true }
 }
 
 /** @throws Error if the row is damaged */

@@ -2,8 +2,10 @@
  * An index of the pins by their allocation. Without it, each question about one member would read all pins: after a machine had died,
  * a leader with a million pins searched for minutes before it replaced the first copy.
  *
- * Whether a pin is short of copies, or has to move, depends only on its holders and its factors, and few combinations of them exist: 24
- * members have 2,024 sets of three. The pins of one combination are a *group*. The groups and their sizes are in memory, so a count reads
+ * Whether a pin is short of copies, or has to move, depends only on its holders, its factors and its chosen peers. Few combinations of them
+ * exist: 24 members have 2,024 sets of three.
+ *
+ * The pins of one combination are a *group*. The groups and their sizes are in memory, so a count reads
  * no pin, and each group has its CIDs in a range of the store, so a list reads only the pins that it returns.
  *
  * The index is derived and local. Its rows are written in the batch that changes the pins, with a *stamp* that names the hash of all pins.
@@ -16,7 +18,9 @@
  *
  * A step of the build and a batch of changes never overlap. So a pin is counted either by the build or as a change, and never by both.
  */
+
 import { ClusterError, tryParse } from '../../src/errors.ts'
+import { placedMarkOf } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -319,8 +323,8 @@ export class PinGroups {
     return { writes, committed }
   }
 
-  #newGroup({ type, allocations, replicationMin, replicationMax }: Allocation): Group {
-    return { id: this.#nextId++, type, allocations, replicationMin, replicationMax, ...noTotals }
+  #newGroup({ type, allocations, replicationMin, replicationMax, metadata }: Allocation): Group {
+    return { id: this.#nextId++, type, allocations, replicationMin, replicationMax, metadata: placedMarkOf({ metadata }), ...noTotals }
   }
 
   /** This comes before the rows change, because a list may read them at once. */
@@ -362,8 +366,8 @@ export async function* scanPins(state: Pick<Rows, 'pages'>, { where, after }: Pa
     }
 }
 
-function nameOf({ type, replicationMin, replicationMax, allocations }: Allocation): string {
-  return `${type} ${replicationMin} ${replicationMax} ${allocations.join()}`
+function nameOf({ type, replicationMin, replicationMax, allocations, metadata }: Allocation): string {
+  return `${type} ${replicationMin} ${replicationMax} ${allocations.join()} ${Object.values(placedMarkOf({ metadata }))}`
 }
 
 function stampWrite(summary: Summary): WriteOp {

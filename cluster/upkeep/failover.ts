@@ -5,6 +5,7 @@
  *
  * A former holder that has got the copy after all keeps it until the new holders have theirs (`tracker/desired.ts`).
  */
+
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { isPlacedByHand } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
@@ -17,13 +18,14 @@ import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { Copy } from '../copies/copy.ts'
 import { faultOf, type KnownPeer } from '../copies/enough-copies.ts'
 import { reportedWithinMs } from '../copies/missing-pins.ts'
+import { justChangedMs } from '../copies/renewals.ts'
 import type { CopiesView } from '../copies/view.ts'
 import { reasons } from '../health/availability.ts'
 import type { EmitEvent } from '../health/events.ts'
 import type { LastReport } from '../health/monitor.ts'
 import { isFaultOfKubo } from '../kubo/copy-errors.ts'
 import type { Pins } from '../pins/pins.ts'
-import { type Candidate, replaceHolders } from '../placement/allocator.ts'
+import { type Candidate, replaceHolders, withSurplus } from '../placement/allocator.ts'
 import type { PinChange } from '../state/draft.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { HolderGrace } from './holder-grace.ts'
@@ -60,8 +62,6 @@ interface Assignment {
 
 /** Older pins are left to `repinning.ts`, as are those that this peer got with a snapshot. */
 const recentPinsMax = 10_000
-/** A client that pins and then waits begins its wait within this time. */
-const justChangedMs = 30_000
 /** A pin that crashes each Kubo which fetches it must not go from member to member. */
 const movesMax = 3
 /** Pins that are moved in parallel, so that their entries share writes of the log. */
@@ -96,17 +96,21 @@ export class Failover {
    * Replaces holders of one version of a pin, as far as other members can take it. A pin that was placed by hand waits for its holders.
    *
    * @param faults for each member that must not hold the pin, a clause that names it and says why
+   * @param options.kept holders that had the pin before it was pinned again. They stay, and others stand in until they are back
    * @returns whether the pin has other holders now
    */
   async replace(
     { cid, version }: Pick<Pin, 'cid' | 'version'>,
     faults: ReadonlyMap<PeerId, string>,
-    { signal }: Abortable
+    { kept = [], signal }: Abortable & { readonly kept?: readonly PeerId[] }
   ): Promise<boolean> {
     const { pins, candidates, emit, log } = this.#parts
     if ((this.#recent.get(cid)?.moves ?? 0) >= movesMax) return false
-    const holdersOf = (pin: Pin) =>
-      pin.version === version && !isPlacedByHand(pin) ? replaceHolders(pin, [...faults.keys()], candidates()) : undefined
+    const holdersOf = (pin: Pin): readonly PeerId[] | undefined => {
+      const unfit = [...faults.keys()].filter(peer => !isPlacedByHand(pin) || kept.includes(peer))
+      const holders = pin.version === version ? replaceHolders(pin, unfit, candidates()) : undefined
+      return holders && withSurplus(holders, kept, pin.allocations)
+    }
     try {
       const isMoved = await pins.setHolders(cid, holdersOf, { signal })
       if (isMoved) emit('pins given away', `${cid} goes to another peer, because ${[...faults.values()].join(' and ')}`)
@@ -125,7 +129,7 @@ export class Failover {
     const known = this.#recent.get(cid)
     const added = allocations.filter(peer => !before?.allocations.includes(peer))
     const changedMs = this.#parts.clock.monotonicMs()
-    // A balance adds a holder beyond the maximum, and watches that copy itself.
+    // A holder beyond the maximum is part of a move, which the leader watches.
     const assigned = allocations.length > after.replicationMax ? [] : added.map(peer => ({ peer, version, atMs: changedMs }))
     const pending = [...(known?.pending.filter(({ peer }) => allocations.includes(peer)) ?? []), ...assigned]
     const isRequested = after.timestamp !== before?.timestamp

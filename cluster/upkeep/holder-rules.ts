@@ -1,6 +1,9 @@
 /** Says which pins need other holders, given the members at one moment. The answers hold for all pins of a group. */
+
 import type { PeerId } from '../../src/types.ts'
+import { unavailabilityOf } from '../health/availability.ts'
 import { asPresent, type Candidate, canTake, isUnderReplicated, wouldMove } from '../placement/allocator.ts'
+import { SpreadRules } from '../placement/spread-rules.ts'
 import type { Allocation } from '../state/group-rows.ts'
 
 /**
@@ -13,11 +16,16 @@ export type Need = (typeof needs)[number]
 export class HolderRules {
   readonly candidates: readonly Candidate[]
   readonly byId: ReadonlyMap<PeerId, Candidate>
+  readonly spread: SpreadRules
+  readonly #returning: ReadonlySet<PeerId>
   readonly #kubos: ReadonlyMap<PeerId, string | null>
   /** The members as if none were lost, drained or leaving. The peer that removes a member moves its pins itself. */
   readonly #present: readonly Candidate[]
 
-  constructor(candidates: readonly Candidate[]) {
+  /** @param returning see {@link SpreadRules} */
+  constructor(candidates: readonly Candidate[], returning: ReadonlySet<PeerId> = new Set()) {
+    this.spread = new SpreadRules(candidates, returning)
+    this.#returning = returning
     this.candidates = candidates
     this.byId = new Map(candidates.map(candidate => [candidate.id, candidate]))
     this.#kubos = new Map(candidates.map(({ id, kuboId = null }) => [id, kuboId]))
@@ -30,9 +38,11 @@ export class HolderRules {
 
   /** A fingerprint of everything that decides which pins the members get. */
   get statesKey(): string {
-    return this.candidates
-      .map(one => [one.id, one.kuboId, one.isAlive, one.isLost, one.isDraining, one.isLeaving, canTake(one)].join(' '))
-      .join()
+    const states = this.candidates.map(one => {
+      const { id, kuboId, isLost, isDraining, isLeaving, isCordoned, location } = one
+      return [id, kuboId, isLost, isDraining, isLeaving, isCordoned, location, unavailabilityOf(one)?.text, this.#returning.has(id)]
+    })
+    return JSON.stringify(states)
   }
 
   /** Whether a pin has holders that are no members, or fewer than its minimum, and can get others. */

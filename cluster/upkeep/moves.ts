@@ -5,6 +5,7 @@
  * A few large pins fill the links, but a small one costs only round trips. So unless the operator has chosen the limit, fifty small pins
  * count as one.
  */
+
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Wakeup } from '../../src/runtime/worker.ts'
@@ -14,11 +15,12 @@ import type { MeasureOptions } from '../copies/holder-sizes.ts'
 import type { CopiesView } from '../copies/view.ts'
 import { type Candidate, canTake } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
+import { MoveBursts } from './move-bursts.ts'
 import { type Move, type MoveLimits, MoveProgress } from './move-progress.ts'
 import { SharedPolls } from './shared-polls.ts'
 
 export interface MovesParts {
-  readonly pinset: Pick<Pinset, 'get'>
+  readonly pinset: Pick<Pinset, 'get' | 'count'>
   readonly view: Pick<CopiesView, 'copy' | 'read'>
   readonly candidates: () => readonly Candidate[]
   /** See `sizesAtHolders`. */
@@ -34,6 +36,8 @@ export interface MoveWeight {
   readonly hasSource: boolean
   /** Every running holder has failed to fetch it. */
   readonly isDead?: boolean
+  /** The pin has all its copies, and gets one in a better place. */
+  readonly isSpreading?: boolean
 }
 
 interface MoveOptions extends Abortable, Partial<MoveWeight> {
@@ -53,6 +57,7 @@ const starved = { ms: 120_000, bytes: 64 << 20 } as const
 
 export class Moves {
   readonly progress: MoveProgress
+  readonly bursts: MoveBursts
   readonly #parts: MovesParts
   readonly #settings: MoveLimits
   readonly #running = new Set<Promise<boolean>>()
@@ -67,6 +72,7 @@ export class Moves {
   constructor(parts: MovesParts, settings: MoveLimits) {
     this.#parts = parts
     this.#settings = settings
+    this.bursts = new MoveBursts(parts)
     this.#polls = new SharedPolls(parts)
     this.progress = new MoveProgress(parts, settings)
   }
@@ -116,6 +122,7 @@ export class Moves {
     const added = pin.allocations.filter(id => !before.allocations.includes(id))
     const move = this.progress.begin(added)
     const kind = this.#isBackground(options) ? 'background' : 'repairs'
+    const endInBurst = this.#isInBurst(options) ? this.bursts.begin() : undefined
     const fetches = Promise.all(added.map(peer => this.#fetched(peer, pin, move, options)))
     const running = Promise.all([fetches, this.#chargeSize(before, added.length, options)])
       .then(([copies, chargedBytes]) => {
@@ -128,6 +135,7 @@ export class Moves {
       .catch(() => false)
       .finally(() => {
         this.#running.delete(running)
+        endInBurst?.()
         this.#load[kind] -= this.#weightOf(options)
         this.progress.end(move, this.#throttledUntilMs)
         this.#ended.wake()
@@ -143,8 +151,10 @@ export class Moves {
     const capacity = elastic.smallPerLarge * Math.max(pinsAtOnce, elastic.pinsPerMember * members)
     let load = this.#load.repairs + (this.#isBackground(next[0] ?? {}) ? this.#load.background : 0)
     let burstBytes = bytesPerSecond === 0 ? Number.POSITIVE_INFINITY : (bytesPerSecond * burstMs) / 1_000
+    let allowance = this.bursts.allowance(capacity)
     let count = 0
     for (const move of next) {
+      if (this.#isInBurst(move) && allowance-- <= 0) break
       load += this.#weightOf(move)
       // Any other pin is measured first, and may use up the rate for long.
       if (bytesPerSecond > 0) burstBytes -= this.isSmall(move) ? (move.bytes ?? 0) : Number.POSITIVE_INFINITY
@@ -155,11 +165,16 @@ export class Moves {
   }
 
   /**
-   * Such a move waits for all others, but repairs do not wait for it: the peer of a balance may be off for maintenance, and a pin without a
-   * copy must take no place from a last copy. A limit that the operator has chosen holds for both kinds of repair together.
+   * Such a move waits for all others, but repairs do not wait for it: the peer of a balance may be off for maintenance, and a pin with no
+   * copy or with all must take no place from a last copy. A limit that the operator has chosen holds for all but a balance together.
    */
-  #isBackground({ isBalance = false, hasSource = true }: MoveOptions): boolean {
-    return isBalance || (!hasSource && this.#settings.isElastic === true)
+  #isBackground({ isBalance = false, hasSource = true, isSpreading = false }: MoveOptions): boolean {
+    return isBalance || ((!hasSource || isSpreading) && this.#settings.isElastic === true)
+  }
+
+  /** A pin without a source only waits, and costs clients nothing. */
+  #isInBurst(move: Partial<MoveWeight>): boolean {
+    return this.isSmall(move) && move.hasSource !== false
   }
 
   #weightOf(move: Partial<MoveWeight>): number {

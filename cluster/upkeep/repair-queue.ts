@@ -6,15 +6,17 @@
  * the copies that it really has. The first pass through a group leaves out those without any, such as dead pins and unfinished imports.
  * They move in a second pass, after all others.
  */
+
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { pinsOf } from '../copies/cid-pages.ts'
 import type { CopyCount } from '../copies/copy-counts.ts'
 import { findMax } from '../copies/endpoints.ts'
 import type { CopiesView, PeerCopies } from '../copies/view.ts'
+import type { SpreadVerdict } from '../placement/spread-rules.ts'
 import type { PinGroup } from '../state/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { HolderRules, type Need } from './holder-rules.ts'
+import { HolderRules, type Need, needs } from './holder-rules.ts'
 import type { MovesParts, MoveWeight } from './moves.ts'
 
 export interface RepairQueueParts extends Pick<MovesParts, 'measure'> {
@@ -35,8 +37,8 @@ export interface Repair extends MoveWeight {
   readonly cid: Cid
 }
 
-/** `HolderRules` explains them. */
-type Verdict = Need | 'misplaced' | 'unplaced' | 'stuck'
+/** `HolderRules` and `SpreadRules` explain them. */
+type Verdict = Need | SpreadVerdict | 'misplaced' | 'unplaced' | 'stuck'
 
 interface Cursor {
   readonly after: Cid | undefined
@@ -80,19 +82,23 @@ export class RepairQueue {
     for (const group of all) {
       const found = verdicts.get(group) ?? this.#verdictsOf(group)
       verdicts.set(group, found)
-      if (found.length === 0) this.#cursors.delete(group)
+      if (!needs.some(need => found.includes(need))) this.#cursors.delete(group)
       for (const verdict of found) if (!this.#groups.get(verdict)?.push(group)) this.#groups.set(verdict, [group])
     }
   }
 
+  groupsOf(verdict: Verdict): readonly PinGroup[] {
+    return this.#groups.get(verdict) ?? []
+  }
+
   count(...verdicts: readonly Verdict[]): number {
-    return verdicts.flatMap(verdict => this.#groups.get(verdict) ?? []).reduce((sum, { count }) => sum + count, 0)
+    return verdicts.flatMap(verdict => this.groupsOf(verdict)).reduce((sum, { count }) => sum + count, 0)
   }
 
   /** Some pins with this verdict. */
   async sample(verdict: Verdict, limit: number): Promise<Cid[]> {
     const cids: Cid[] = []
-    for (const group of this.#groups.get(verdict) ?? [])
+    for (const group of this.groupsOf(verdict))
       if (cids.push(...(await this.#parts.pinset.groups.page(group, { limit: limit - cids.length }))) >= limit) break
     return cids
   }
@@ -115,7 +121,7 @@ export class RepairQueue {
   /** Looks at the next pins for `need`. They may turn out to have another need, or to wait for the second pass. */
   async fill(need: Need, options: Abortable): Promise<void> {
     const pins = await Array.fromAsync(pinsOf(this.#parts.pinset, await this.#nextCids(need)))
-    const [holders, sizes] = await Promise.all([this.#askHolders(pins, options), this.#parts.measure(pins, { ...options, isStated: true })])
+    const [holders, sizes] = await Promise.all([this.askHolders(pins, options), this.#parts.measure(pins, { ...options, isStated: true })])
     for (const [at, pin] of pins.entries()) {
       const own = holders.filter(({ peer }) => pin.allocations.includes(peer))
       // A holder that does not answer may have a copy.
@@ -131,11 +137,15 @@ export class RepairQueue {
     const { rules, mayRepair } = this.#situation
     const move = rules.isMisplaced(group) ? 'misplaced' : this.needOf(group)
     if (move !== null) return [move]
-    return (['unplaced', 'stuck'] as const).filter(kind => (kind === 'stuck' ? mayRepair && rules.isStuck(group) : rules.isUnplaced(group)))
+    const immovable: Verdict[] = []
+    if (rules.isUnplaced(group)) immovable.push('unplaced')
+    if (mayRepair && rules.isStuck(group)) immovable.push('stuck')
+    const spread = immovable.length === 0 ? rules.spread.verdictOf(group) : null
+    return spread === null ? immovable : [spread]
   }
 
   #groupsFor(need: Need): readonly PinGroup[] {
-    const judged = (verdict: Need) => this.#groups.get(verdict) ?? []
+    const judged = (verdict: Need) => this.groupsOf(verdict)
     const isInSecondPass = (group: PinGroup) => this.#cursors.get(group)?.isSecondPass === true
     if (need === 'filling') return judged(need)
     if (need !== 'without source') return judged(need).filter(group => !isInSecondPass(group))
@@ -164,7 +174,8 @@ export class RepairQueue {
     return cids
   }
 
-  #askHolders(pins: readonly Pin[], options: Abortable): Promise<readonly PeerCopies[]> {
+  /** Asks each running holder which of the pins it lacks. */
+  askHolders(pins: readonly Pin[], options: Abortable): Promise<readonly PeerCopies[]> {
     const heldBy = (peer: PeerId) => pins.filter(({ allocations }) => allocations.includes(peer))
     const running = this.#situation.rules.candidates.filter(({ id, isAlive, isLost }) => isAlive && !isLost && heldBy(id).length > 0)
     return Promise.all(running.map(({ id }) => this.#parts.view.read(id, { pins: heldBy(id), detail: 'lack' }, options)))

@@ -4,11 +4,13 @@
  * maximum. A member that is away keeps its pins for a while, because most members come back. If it does, this stops.
  *
  * Each run of the loop makes one batch of moves, the most urgent one that `repair-queue.ts` has. Then it looks at the members again.
+ * If no copy is missing, `spreader.ts` gets the turn, and moves copies to better places.
  *
  * The new holders fetch the content by themselves. A former holder removes its copy only after that (`desired.ts`), so no pin loses a copy.
  */
 
 import { ClusterError, messageOf } from '../../src/errors.ts'
+import { isPlacedByHand } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { inParallel } from '../../src/runtime/pool.ts'
@@ -22,7 +24,7 @@ import { findMax } from '../copies/endpoints.ts'
 import type { CountObserver } from '../copies/shortage.ts'
 import type { EmitEvent } from '../health/events.ts'
 import { namedMax, namesOf } from '../health/name-lists.ts'
-import type { Report } from '../health/report.ts'
+import type { Report, SpreadReport } from '../health/report.ts'
 import type { Relocator } from '../pins/relocator.ts'
 import type { Allocation } from '../state/group-rows.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -31,10 +33,11 @@ import { HolderRules, type Need, needs } from './holder-rules.ts'
 import type { MoveLimits } from './move-progress.ts'
 import { Moves, type MovesParts, type MoveWeight } from './moves.ts'
 import { notLeading, RepairQueue } from './repair-queue.ts'
+import { Spreader, type SpreaderParts } from './spreader.ts'
 
-export interface RepinnerParts extends MovesParts, Pick<FailingCopiesParts, 'pins' | 'rpc' | 'dutyOf'> {
-  readonly pinset: Pick<Pinset, 'get' | 'list' | 'groups'>
-  readonly relocator: Pick<Relocator, 'relocate'>
+export interface RepinnerParts extends MovesParts, SpreaderParts, Pick<FailingCopiesParts, 'pins' | 'rpc' | 'dutyOf'> {
+  readonly pinset: Pick<Pinset, 'get' | 'list' | 'count' | 'groups'>
+  readonly relocator: Pick<Relocator, 'relocate' | 'agree'>
   readonly isLeader: () => boolean
   /** How long a member has been away. 0 if it is there. */
   readonly awayMs: (peer: PeerId) => number
@@ -73,6 +76,10 @@ export class Repinner implements CountObserver {
   readonly #unreported = new Map<string, Cid[]>()
   /** Set while this peer leads, and has its index. */
   #queue: RepairQueue | undefined
+  #spreader: Spreader | undefined
+  #spread: SpreadReport | undefined
+  /** When each member was last seen lost, for `repin_delay`. Every peer notes this, because any may be the next leader. */
+  readonly #lostAtMs = new Map<PeerId, number>()
   #immovable: Readonly<Record<Immovable, PinTally['summary']>> = { unplaced: none, stuck: none }
   #situation = notLeading
   #ledSinceMs: number | null = null
@@ -95,8 +102,10 @@ export class Repinner implements CountObserver {
     const lost = rules.candidates.filter(({ isLost }) => isLost).map(({ id }) => id)
     const stuck = rules.isDegraded && this.#immovable.stuck.count > 0 ? { stuck: this.#immovable.stuck } : {}
     const balanceBytes = this.#parts.balanceBytes()
-    const moves = this.moves.progress.read(this.#queue?.count(...needs) ?? 0, balanceBytes)
-    const progress = { ...(moves && { moves }), ...((this.isRepairing || balanceBytes !== undefined) && { hasMore: true }) }
+    const spreading = this.#spread?.moving ?? 0
+    const moves = this.moves.progress.read((this.#queue?.count(...needs) ?? 0) + spreading, balanceBytes)
+    const hasMore = this.isRepairing || spreading > 0 || balanceBytes !== undefined
+    const progress = { ...(moves && { moves }), ...(hasMore && { hasMore }), ...(this.#spread && { spread: this.#spread }) }
     return { delayMs: this.#settings.delayMs, lost, moved: this.#moved, running: this.moves.running.size, ...stuck, ...progress }
   }
 
@@ -148,6 +157,7 @@ export class Repinner implements CountObserver {
   async #work({ signal }: Abortable): Promise<Pause> {
     const { pinset, clock, log } = this.#parts
     this.#refresh()
+    this.moves.bursts.watchClients()
     if (this.#situation === notLeading || !pinset.groups.isReady) {
       this.#rest()
       return idleMs
@@ -155,6 +165,8 @@ export class Repinner implements CountObserver {
     const queue = (this.#queue ??= new RepairQueue(this.#parts))
     queue.refresh(this.#situation)
     this.#immovable = { unplaced: await this.#summaryOf(queue, 'unplaced'), stuck: await this.#summaryOf(queue, 'stuck') }
+    this.#spreader ??= this.#newSpreader(queue)
+    this.#spread = await this.#spreader.report({ mayAdd: this.#settings.delayMs !== null })
     let pause: Pause = idleMs
     try {
       pause = await this.#step(queue, { signal })
@@ -181,7 +193,18 @@ export class Repinner implements CountObserver {
       const hasAdvanced = failing !== undefined || needs.some(found => queue.ready[found].length > 0)
       return hasAdvanced ? 'none' : idleMs
     }
-    return idleMs
+    const mayAdd = this.#settings.delayMs !== null && this.#hasSettled(this.#ledSinceMs)
+    return (await this.#spreader?.step({ ...options, mayAdd })) ? 'none' : idleMs
+  }
+
+  #newSpreader(queue: RepairQueue): Spreader {
+    return new Spreader(this.#parts, {
+      queue,
+      moves: this.moves,
+      admit: (next, options) => this.#admit(next, options),
+      rules: () => this.#situation.rules.spread,
+      onMoved: pin => this.#noteMove(pin.cid, isPlacedByHand(pin) ? 'a chosen peer is available' : 'that spreads the copies better')
+    })
   }
 
   /** These wait for no limit. @returns whether any has moved */
@@ -252,18 +275,26 @@ export class Repinner implements CountObserver {
     const { isLeader, candidates, clock } = this.#parts
     const { delayMs } = this.#settings
     const nowMs = clock.monotonicMs()
-    const hasSettled = (sinceMs: number | null) => sinceMs !== null && nowMs - sinceMs >= Math.min(settleMsMax, delayMs ?? settleMsMax)
+    const members = candidates()
+    for (const { id, isLost } of members) if (isLost) this.#lostAtMs.set(id, nowMs)
+    for (const [id, atMs] of this.#lostAtMs) if (nowMs - atMs > (delayMs ?? 0)) this.#lostAtMs.delete(id)
     this.#ledSinceMs = isLeader() ? (this.#ledSinceMs ?? nowMs) : null
-    const rules = this.#ledSinceMs === null ? notLeading.rules : new HolderRules(candidates())
+    const rules = this.#ledSinceMs === null ? notLeading.rules : new HolderRules(members, new Set(this.#lostAtMs.keys()))
     const areAllUp = rules.candidates.length > 0 && rules.candidates.every(({ isAlive, isLost }) => isAlive && !isLost)
     this.#stableSinceMs = areAllUp ? (this.#stableSinceMs ?? nowMs) : null
-    const mayRepair = rules.isDegraded && hasSettled(this.#ledSinceMs)
-    const mayFill = delayMs !== null && hasSettled(this.#stableSinceMs)
+    const mayRepair = rules.isDegraded && this.#hasSettled(this.#ledSinceMs)
+    const mayFill = delayMs !== null && this.#hasSettled(this.#stableSinceMs)
     this.#situation = this.#ledSinceMs === null ? notLeading : { rules, mayRepair, mayFill }
     if (!rules.isDegraded) this.#moved = 0
   }
 
+  #hasSettled(sinceMs: number | null): boolean {
+    return sinceMs !== null && this.#parts.clock.monotonicMs() - sinceMs >= Math.min(settleMsMax, this.#settings.delayMs ?? settleMsMax)
+  }
+
   #rest(): void {
+    this.#spreader = undefined
+    this.#spread = undefined
     this.#queue = undefined
     this.#immovable = { unplaced: none, stuck: none }
     this.failing.clear()

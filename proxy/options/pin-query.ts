@@ -4,7 +4,7 @@ import { statusFilter } from '../../src/api/json/options.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import { pageLimitMax, pinOrders, shortageFilters } from '../../src/types.ts'
 import { parseTimestamp } from './filters.ts'
-import { count, oneOf, option, ownerName, parsed, text } from './kinds.ts'
+import { count, flag, oneOf, option, ownerName, parsed, text } from './kinds.ts'
 import { lazy } from './lazy-schema.ts'
 
 export const pinQuery = lazy(() =>
@@ -22,6 +22,10 @@ export const pinQuery = lazy(() =>
     shortage: oneOf(shortageFilters).meta({
       description:
         'only the pins that `GET /health/pins` counts under this name, or those of the problems `pins-cannot-move` (`stuck`) and `too-few-peers-for-pins` (`unplaced`). Sorted by CID. A token with a prefix gets its own pins, unsorted, and cannot use the last two values'
+    }),
+    weakest: flag().meta({
+      description:
+        '`true`: only the pins that `tolerance` of the overview counts as the weakest. Sorted by CID. Not for a token with a prefix'
     }),
     cid: text().meta({
       description: 'a prefix of the CID, optionally followed by `...` and a suffix; sorted by CID',

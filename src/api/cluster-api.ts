@@ -21,6 +21,7 @@ import { type FollowersApi, followersCalls } from './followers.ts'
 import { type NamesApi, namesCalls, type RemovedNamesApi } from './names.ts'
 import type { Right } from './rights.ts'
 import { type SearchApi, searchCalls } from './search.ts'
+import { type StopPlanApi, stopPlanCalls } from './stop-plan.ts'
 import { type TakedownApi, takedownCalls } from './takedown.ts'
 import { type TrashApi, trashCalls } from './trash.ts'
 
@@ -33,11 +34,13 @@ export type * from './feed.ts'
 export type * from './followers.ts'
 export type * from './names.ts'
 export type * from './search.ts'
+export type * from './stop-plan.ts'
 export type * from './takedown.ts'
 export type * from './trash.ts'
 
 export interface ClusterApi
   extends CoreApi,
+    StopPlanApi,
     CustomersApi,
     TrashApi,
     TakedownApi,
@@ -52,6 +55,7 @@ export interface ClusterApi
 
 export const declarations: Readonly<Record<keyof ClusterApi, Declaration>> = {
   ...coreCalls,
+  ...stopPlanCalls,
   ...customersCalls,
   ...trashCalls,
   ...takedownCalls,

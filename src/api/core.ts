@@ -80,7 +80,7 @@ export interface CoreApi {
   setDuty(peer: PeerId, duty: MachineDuty, options?: { forMs?: number | undefined } & Signed): Promise<void>
 
   /**
-   * How many pins each member is about to receive or to give away. Reads all pins, which takes seconds for each million.
+   * How many pins each member is about to receive or to give away. Reads those pins, which takes a minute for each million.
    *
    * @param options.drained calculates as if this peer were drained
    * @throws ClusterError `not_ready`; `invalid` for a peer that is not a member
@@ -312,6 +312,8 @@ export interface PinCall extends PinOptions, RequestCall, Scoped, Abortable {
   readonly uploadBegan?: number | undefined
   /** `false` if `userAllocations` are only taken over from another pin, so that a balance may move this one. Not available over HTTP. */
   readonly isPlacedByHand?: boolean | undefined
+  /** The peers that a client had chosen for that other pin. They are remembered for this one too. Not available over HTTP. */
+  readonly chosenPeers?: readonly PeerId[] | undefined
   /** Not available over HTTP. */
   readonly service?: ServiceRequest | undefined
   /** Makes the call a temporary request for the next version of a name. Its name and expiry are then ignored. */

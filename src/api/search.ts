@@ -41,12 +41,15 @@ describeFields(pinWithCopiesJson, {
 })
 
 /** Echoes the filters that older peers ignore, so that a client can distinguish its unfiltered page from a filtered one. */
-export const pinsPageJson = object<PinsPage & Partial<Readonly<Record<'shortage' | 'cid' | 'owner', string | undefined>>>>({
+export const pinsPageJson = object<
+  PinsPage & Pick<PinQuery, 'isWeakest'> & Partial<Readonly<Record<'shortage' | 'cid' | 'owner', string | undefined>>>
+>({
   pins: field('pins', list(pinWithCopiesJson)),
   total: field('total', { ...integer, schema: count.schema }),
   isTotalExact: field('total_is_exact', flag),
   next: field('next', nullable(text)),
   shortage: optional('shortage', text),
+  isWeakest: optional('weakest', flag),
   cid: optional('cid', text),
   owner: optional('owner', text)
 })
@@ -55,13 +58,14 @@ component(pinsPageJson, 'PinsPage', 'A part of the pins that match, as a table s
   total_is_exact: '`false`: there are at least `total`',
   next: 'the `cursor` of the next page; `null` on the last page',
   shortage: 'repeats the option',
+  weakest: 'repeats the option',
   cid: 'repeats the option',
   owner: 'repeats the option'
 })
 
 export function writePinQuery(query: PinQuery): URLSearchParams {
-  const { owner, search, metadata, peer, status, shortage, cid, after, before, order, limit, cursor } = query
-  const rest = queryOf({ peer, status, shortage, cid, after: timeText(after), before: timeText(before), order, limit, cursor })
+  const { owner, search, metadata, peer, status, shortage, isWeakest: weakest, cid, after, before, order, limit, cursor } = query
+  const rest = queryOf({ peer, status, shortage, weakest, cid, after: timeText(after), before: timeText(before), order, limit, cursor })
   const entries = Object.entries(metadata ?? {}).map(([key, value]): [string, string] => [`meta-${key}`, value])
   return new URLSearchParams([...queryOf({ owner, search }), ...entries, ...rest])
 }

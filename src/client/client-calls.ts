@@ -331,7 +331,9 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
   override async findPins({ signal, ...query }: PinQuery & Abortable = {}): Promise<PinsPage> {
     requireOwnerName(query.owner)
     const call = { query: writePinQuery(query), isRecent: true, signal }
-    const { shortage, cid, owner, ...page } = await this.#calls.document('/pins/page', call, pinsPageJson)
+    const { shortage, isWeakest, cid, owner, ...page } = await this.#calls.document('/pins/page', call, pinsPageJson)
+    if (query.isWeakest && !isWeakest)
+      throw new ClusterError({ code: 'older_peers' }, 'the peer has a version that cannot list the weakest pins: upgrade it')
     // COMPAT(0.2.0): such a peer ignores these three filters.
     if (owner !== query.owner) throw ownerIgnored()
     if ((!query.shortage || shortage === query.shortage) && (!query.cid || cid === query.cid)) return page

@@ -34,7 +34,7 @@ test('a pin is added, listed, shown and removed', async () => {
   const pin = (await cluster.pinset()).get(cid)
   assert.deepEqual(
     [pin?.name, pin?.replicationMin, pin?.replicationMax, pin?.metadata],
-    ['site', 1, 2, { a: 'b=c', 'flotilla/placed': 'true' }]
+    ['site', 1, 2, { a: 'b=c', 'flotilla/placed': peerIds.slice(0, 2).sort().join() }]
   )
   assert.ok(Math.abs((pin?.expireAt ?? 0) - Date.now() - 7_200_000) < 60_000)
   assert.equal((await run('pin', 'ls')).out, `${cid}  1 to 2 copies  site\n`)

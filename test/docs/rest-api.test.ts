@@ -93,7 +93,8 @@ test('the examples have the fields that the API answers with', async () => {
   await cluster.deny(testCid(3), { reason: 'phishing' })
   reportDenyStates(cluster).set(peerIds[0], { state: 'kept', keptBy: [{ kind: 'mfs', name: '/drafts' }] })
   endFeeds(cluster)
-  changeOverview(cluster, { copies: { pinned: 2, pinning: 0 }, problems: [], problemDetails: [], notes: [] })
+  const tolerance = { machines: 2, domains: [{ tag: 'region', failures: 1 }], weakest: 2 }
+  changeOverview(cluster, { tolerance, copies: { pinned: 2, pinning: 0 }, problems: [], problemDetails: [], notes: [] })
   const [event = assert.fail()] = await Array.fromAsync(cluster.events())
   cluster.events = () => streamOf([{ ...event, problem: { id: 'a', code: 'peer-unreachable', since: 0 } }])
   await until('the copies are counted', () => cluster.shortage())
@@ -107,7 +108,8 @@ test('the examples have the fields that the API answers with', async () => {
     await cluster.settled()
     const filled = path.replace('{cid}', cid).replace('{peer}', peerIds[0]).replace('{name}', 'freespace')
     const options = method === 'POST' && filled.endsWith(cid) ? '?name=site&replication-min=1&replication-max=2&meta-owner=ann' : ''
-    const answer = await fetch(`${server.url}${filled}${options}`, { method, headers })
+    const peers = path === '/peers/plan/stop' ? `?peers=${peerIds[0]}` : ''
+    const answer = await fetch(`${server.url}${filled}${options}${peers}`, { method, headers })
     const [line = ''] = (await answer.text()).split('\n')
     const [said, shown] = [fieldsOf(JSON.parse(line)), fieldsOf(example)]
     const odd = [...said.symmetricDifference(shown)].filter(field => !mayBeMissing.test(field))

@@ -88,7 +88,9 @@ describe('copies', () => {
 
     world.kubos[0]?.faults.delete('repo/stat')
     await client.setDuty(away, 'full')
-    await until('it is missed', async () => (await world.placements(0)).every(line => !line.includes(away)), 60_000)
+    // It was chosen for one pin, and stays on that beside its replacement.
+    await until('it is missed', async () => (await world.placements(0)).every(line => line.includes(away) === line.includes(cid)), 60_000)
+    await until('the fourth peer stands in', () => world.kubos[3]?.pins.has(cid))
     assert.equal(world.kubos[2]?.pins.size, 0)
     const { peers } = await client.overview()
     assert.deepEqual(

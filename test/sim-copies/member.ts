@@ -59,6 +59,10 @@ export class Member {
     this.#world = world
   }
 
+  get region(): string | undefined {
+    return this.#world.plan.regions?.[this.#world.members.indexOf(this)]
+  }
+
   get isRunning(): boolean {
     return this.#life !== null
   }
@@ -239,7 +243,7 @@ export class Member {
       tracker: { priorityMaxAgeMs: 86_400_000, priorityMaxRetries: 5, takesOver: false, ...plan.tracker },
       pins: { replicationMin: 1, replicationMax: 2 },
       invitesOnly: false,
-      placement: { tags: {}, spreadOver: [] },
+      placement: this.region === undefined ? { tags: {}, spreadOver: [] } : { tags: { region: this.region }, spreadOver: ['region'] },
       hasPipelines: true,
       restoring: { delayMs: plan.repinDelayMs, pinsAtOnce: 3, bytesPerSecond: 0 },
       informerIntervalMs: 30_000,

@@ -34,7 +34,7 @@ export type Call = (typeof calls | typeof trashCalls)[number] | BalanceCall
 export type Fault = (typeof faults)[number]
 
 /** The faults that a profile draws from. */
-export const profiles: Readonly<Record<string, readonly Fault[]>> = { all: faults, calm: [] }
+export const profiles: Readonly<Record<string, readonly Fault[]>> = { all: faults, calm: [], regions: faults }
 
 /** The profiles that `archive.ts` runs. */
 export const archives = {
@@ -72,7 +72,9 @@ export interface Plan {
   readonly files: number
   readonly steps: number
   /** What the run ends with. */
-  readonly ending?: 'prefetches' | 'balance' | 'sick members' | 'corruption' | 'broken disk' | 'broken pinner'
+  readonly ending?: 'prefetches' | 'balance' | 'sick members' | 'corruption' | 'broken disk' | 'broken pinner' | 'regions'
+  /** The region of each peer. Without it they have no tags. */
+  readonly regions?: readonly string[]
   /** Where the ending with sick members begins in its list, so that a few seeds have all sicknesses. */
   readonly firstSickness?: number
   /** Each step is one of these. Some are here several times. */
@@ -113,4 +115,11 @@ export function withEnding(plan: Plan, seed: number): Plan {
 export function withHolds(plan: Plan, random: Random): Plan {
   const kinds = ['unpin', 'unpin', 'unpin', 'restore', 'restore', 'empty trash'] as const
   return { ...plan, unpinDelayMs: random.pick([20_000, 86_400_000, 86_400_000]), kinds: [...plan.kinds, ...kinds] }
+}
+
+/** The plan with peers in regions. None is removed or drained, so that every outage leaves a majority and room for the copies. */
+export function withRegions(plan: Plan, random: Random): Plan {
+  const regions = [...random.pick(['aab', 'baa', 'aabc', 'aaabb', 'abbcc'])]
+  const kinds = plan.kinds.filter(kind => kind !== 'remove peer' && kind !== 'drain')
+  return { ...plan, regions, kinds, peers: regions.length, isKuboShared: false, repinDelayMs: 30_000, ending: 'regions' }
 }

@@ -47,6 +47,24 @@ test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every k
   )
 })
 
+// Evidence for: Places of copies; Fault tolerance
+test('copies stay in their regions and on their chosen peers, through outages of whole regions', async () => {
+  const happened = new Set<string>()
+  for (let seed = 1; seed <= 8; seed++) {
+    const { failure, counts } = await correct.simulate(seed, { profile: 'regions' })
+    assert.equal(failure, null, `npm run sim:copies -- --profile regions --seed ${seed}: ${failure?.invariant}, ${failure?.message}`)
+    for (const what of Object.keys(counts)) happened.add(what)
+  }
+  const expected = [
+    'lost regions',
+    'restarted regions',
+    'flapping regions',
+    'tolerates 1 machines or 0 regions',
+    'tolerates 1 machines or 1 regions'
+  ]
+  assert.deepEqual(new Set(expected).difference(happened), new Set())
+})
+
 test('an archive lives through new versions, collections, restarts and a dead member', async () => {
   const { failure, counts } = await correct.simulate(1, { profile: 'small-archive' })
   assert.equal(failure, null)

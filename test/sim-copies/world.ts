@@ -23,9 +23,10 @@ import { runCorruption } from './corruption.ts'
 import { Faults } from './faults.ts'
 import { type Invariant, Invariants } from './invariants.ts'
 import { Member } from './member.ts'
-import { type Call, calls, type Fault, type Plan, planOf, sequels, trashCalls, withEnding, withHolds } from './plan.ts'
+import { type Call, calls, type Fault, type Plan, planOf, sequels, trashCalls, withEnding, withHolds, withRegions } from './plan.ts'
 import { takeOverPlatform } from './platform.ts'
 import { runPrefetches } from './prefetches.ts'
+import { runRegions } from './regions.ts'
 import { hostOf, hosts } from './replaced.ts'
 import { holdScripts, runScript } from './scripts.ts'
 import { runSickMembers } from './sick-members.ts'
@@ -56,7 +57,8 @@ export async function simulate(seed: number, { profile = 'all', ticks, trace }: 
   if (isArchive(profile)) return { seed, ...(await new World(archivePlan, random, trace, new Archive(profile, random.fork())).run()) }
   const drawn = planOf(random, profile)
   const plan = seed % 4 === 0 ? withHolds(drawn, new Random(seed)) : drawn
-  const world = new World({ ...withEnding(plan, seed), steps: ticks ?? plan.steps }, random, trace)
+  const ended = profile === 'regions' ? withRegions(drawn, random) : withEnding(plan, seed)
+  const world = new World({ ...ended, steps: ticks ?? plan.steps }, random, trace)
   return { seed, ...(await world.run()) }
 }
 
@@ -262,6 +264,7 @@ export class World {
     await this.#converge(clients, faults)
     const run = { clients, faults, converge: () => this.#converge(clients, faults) }
     if (plan.ending === 'prefetches') await runPrefetches(this, steps.fork(), run)
+    if (plan.ending === 'regions') await runRegions(this, steps.fork(), run)
     if (plan.ending === 'balance') await runBalance(this, steps.fork(), run)
     if (plan.ending === 'sick members') await runSickMembers(this, steps.fork(), run)
     if (plan.ending === 'corruption') await runCorruption(this, steps.fork(), run)

@@ -33,7 +33,11 @@ export function copy(status: LocalStatus['status'], error = '', errorCode?: Loca
 }
 
 /** For waits whose holders no other member can replace. */
-export const noFailover = { failover: { hasJustChanged: () => false, replace: async () => false }, grace: { applies: () => false } }
+export const noFailover = {
+  failover: { hasJustChanged: () => false, replace: async () => false },
+  grace: { applies: () => false },
+  renewals: { earlierHolders: () => [] }
+}
 
 /** A peer that knows nothing of the past of any pin. */
 export const noArrivals = { of: () => 'unknown' as const, isDue: false, sequence: 0, commit: async () => {} }
@@ -63,6 +67,7 @@ export class CopiesWorld {
       get: async (cid: Cid) => this.pins.get(cid),
       groups: {
         isReady: true,
+        page: async ({ id }: { id: number }) => [...this.pins.keys().drop(id).take(1)],
         /** Each pin is a group of its own. */
         get all() {
           return world.pins.values().map((pin, id) => ({ ...pin, id, count: 1 }))
@@ -189,7 +194,7 @@ export class CopiesPeer {
     const requireState = () => {
       if (!world.isReady) throw new ClusterError({ code: 'not_ready' }, 'joining')
     }
-    this.parts = { self, pinset, view: this.view, clock, members: () => world.members, requireState, ...noFailover }
+    this.parts = { self, pinset, view: this.view, clock, members: () => world.members, spreadOver: () => [], requireState, ...noFailover }
     this.statuses = new PinStatuses(this.parts)
   }
 

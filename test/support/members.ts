@@ -190,6 +190,8 @@ export class Members implements AsyncDisposable {
         measure: async () => [],
         awayMs: () => 0,
         nameOf: String,
+        isBalancing: () => false,
+        marksSince: () => 0,
         balanceBytes: () => undefined,
         emit: () => {},
         pinset,

@@ -271,6 +271,7 @@ export class PlacementWorld implements Disposable {
         members,
         isConnected,
         monitor,
+        storedTags: { of: () => undefined },
         informer,
         get tracker() {
           return tracker
@@ -281,7 +282,7 @@ export class PlacementWorld implements Disposable {
         absences,
         dutyOf: peer => duties.of(peer)
       },
-      { tags: {}, spreadOver: [], lostAfterMs: delayMs ?? Number.POSITIVE_INFINITY }
+      { tags: {}, spreadOver: [], expectedForMs: delayMs ?? 600_000, lostAfterMs: delayMs ?? Number.POSITIVE_INFINITY }
     )
     const candidates = (): readonly Candidate[] => roster.candidates
     const desired = new DesiredPins({
@@ -356,6 +357,8 @@ export class PlacementWorld implements Disposable {
         dutyOf: peer => duties.of(peer),
         candidates,
         isLeader,
+        isBalancing: cid => record.row?.moves.some(move => move.cid === cid) ?? false,
+        marksSince: () => 0,
         balanceBytes: () => record.bytesLeft,
         clock,
         log,

@@ -1,8 +1,10 @@
 /** The count of copies, for `status` and `health`. */
+
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError } from '../../../src/errors.ts'
+import { hasSinglePointOfFailure, toleranceText } from '../../../src/status/tolerance.ts'
 import { counted } from '../../../src/text/counted.ts'
-import type { Shortage, ShortageKind } from '../../../src/types.ts'
+import type { Overview, Shortage, ShortageKind } from '../../../src/types.ts'
 
 export async function shortageOf(client: FlotillaClient): Promise<Shortage | null> {
   try {
@@ -25,4 +27,10 @@ export function describeShortage(shortage: Shortage | null, quote = ''): readonl
     ...line('arriving', arriving - neverArrived, 'no copy yet'),
     ...line('short', short > unreachable + arriving ? short : 0, 'fewer copies than asked for')
   ]
+}
+
+/** What can fail without losing a pin, if that is known. */
+export function describeTolerance({ tolerance }: Pick<Overview, 'tolerance'>): readonly string[] {
+  if (tolerance === undefined) return []
+  return [`${toleranceText(tolerance)}${hasSinglePointOfFailure(tolerance) ? ' "flotilla status --weakest" lists them.' : ''}`]
 }

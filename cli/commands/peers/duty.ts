@@ -1,14 +1,12 @@
 /** `flotilla peers cordon|drain|maintenance|uncordon <peer>`: sets the duty of a member. */
 
-import { planJson } from '../../../src/api/json/placement.ts'
 import { formatDuration } from '../../../src/text/codec.ts'
-import { counted } from '../../../src/text/counted.ts'
-import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
+import type { MachineDuty } from '../../../src/types.ts'
 import { type Command, command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
-import { printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { printJson, printLine } from '../../output.ts'
 
 interface DutyOptions extends CommonOptions {
   readonly peer: string
@@ -64,36 +62,3 @@ export const dutyCommands: readonly Command[] = duties.map(({ name, duty, descri
     }
   })
 )
-
-export const planCommand = command({
-  command: 'plan',
-  describe: 'Show how many pins are about to move to and from each peer',
-  builder: parser =>
-    parser
-      .option('drain', { type: 'string', describe: 'Show what draining this peer would do; id or name' })
-      .example('$0 peers plan --drain peer-b', 'which peers would get its pins'),
-  async handler({ drain, ...options }) {
-    await using client = connect(options)
-    const drained = drain === undefined ? undefined : await memberNamed(client, drain)
-    const peers = await client.plan({ drained })
-    if (options.json) printJson(planJson.write(peers))
-    else {
-      const rows = peers.map(({ peer, peerName, gains, losses }) => [peerName || peer, gains, losses])
-      printLines([...tableOf(['PEER', 'GETS', 'GIVES'], rows), ...peers.flatMap(stayingLines)])
-    }
-  }
-})
-
-function stayingLines({ peer, peerName, staying }: PlannedPeer): readonly string[] {
-  if (staying === undefined) return []
-  const { stuck, named, everywhere } = staying
-  const name = peerName || peer
-  const examples = `${named.join(', ')}${stuck > named.length ? ', ...' : ''}`
-  const lines = [
-    stuck > 0 &&
-      `${counted(stuck, 'pin')} cannot move from ${name}, because no other peer can take ${stuck === 1 ? 'it' : 'them'} (${examples}): add a peer, free disk space, or ask for fewer copies.`,
-    everywhere > 0 &&
-      `${counted(everywhere, 'pin')} ${everywhere === 1 ? 'is' : 'are'} on every peer, and ${name} keeps ${everywhere === 1 ? 'it' : 'them'} while it is a member.`
-  ].filter(line => line !== false)
-  return lines.length === 0 ? [] : ['', ...lines]
-}

@@ -19,8 +19,9 @@ import { parseValidity } from '../../option-values.ts'
 import { momentOf, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
 import { transferText } from '../health/transfers.ts'
 import { balanceCommand } from './balance.ts'
-import { dutyCommands, planCommand } from './duty.ts'
+import { dutyCommands } from './duty.ts'
 import { describePeer } from './id.ts'
+import { planCommand } from './plan.ts'
 
 const listCommand = command({
   command: ['ls', 'list'],

@@ -16,6 +16,7 @@ import {
   type Overview,
   type PeerHealth,
   type PeerStatus,
+  type PinQuery,
   type PinStatus,
   pageLimitMax,
   type Shortage,
@@ -30,7 +31,7 @@ import { momentOf, printJson, printLine, printLines, roleOf, roughly, sizeOf, ta
 import { copiesOutside, outsideCopies } from '../follower-copies.ts'
 import { describeHeld } from '../health/held.ts'
 import { type RestrictedView, restrictedView } from '../health/restricted-view.ts'
-import { describeShortage, shortageOf } from '../health/shortage.ts'
+import { describeShortage, describeTolerance, shortageOf } from '../health/shortage.ts'
 import { describeTransfers } from '../health/transfers.ts'
 import { fetchedText, isFetching } from './progress.ts'
 import { describeRequests } from './requests.ts'
@@ -53,9 +54,11 @@ export const statusCommand = command({
         describe:
           'List the pins that have too few copies (short), no reachable copy (unreachable), no copy yet (arriving), no peer to move to (stuck), or fewer holders than their minimum (unplaced)'
       })
+      .option('weakest', { type: 'boolean', describe: 'List the pins with copies in the fewest regions, and on the fewest machines' })
       .option('watch', { type: 'boolean', default: false, describe: 'Repeat every two seconds, until Ctrl-C' })
       .conflicts('filter', 'cid')
       .conflicts('shortage', ['cid', 'filter', 'local'])
+      .conflicts('weakest', ['cid', 'filter', 'local', 'shortage'])
       .example('$0 status', 'the peers, the number of pins in each state, and problems')
       .example('$0 status --json | jq .problems', 'problems, for a script')
       .example('$0 status --filter error', 'failed pins, with the peer and the reason')
@@ -83,16 +86,18 @@ interface StatusQuery extends CommonOptions {
   readonly cid: Cid | undefined
   readonly filter: readonly Status[] | undefined
   readonly shortage?: ShortageFilter | undefined
+  readonly weakest?: boolean | undefined
   readonly local?: boolean | undefined
 }
 
-async function show(client: FlotillaClient, { cid, filter, shortage, ...options }: StatusQuery): Promise<void> {
-  if (shortage !== undefined || filter !== undefined) {
-    for await (const status of shortage ? shortPins(client, shortage) : client.statuses({ filter, local: options.local })) {
+async function show(client: FlotillaClient, { cid, filter, shortage, weakest, ...options }: StatusQuery): Promise<void> {
+  const byCount = weakest ? { isWeakest: true } : shortage && { shortage }
+  if (byCount !== undefined || filter !== undefined) {
+    for await (const status of byCount ? countedPins(client, byCount) : client.statuses({ filter, local: options.local })) {
       if (options.json) printJson(pinStatusToJson(status))
       else printLines(describeCopies(status))
     }
-    if (!shortage && !options.json) console.error(describeAge(recordsAgeMs(await client.overview(), options)))
+    if (!byCount && !options.json) console.error(describeAge(recordsAgeMs(await client.overview(), options)))
     return
   }
   if (cid === undefined) {
@@ -130,10 +135,10 @@ function showRestricted({ overview, summary }: RestrictedView, { json }: CommonO
   ])
 }
 
-async function* shortPins(client: FlotillaClient, shortage: ShortageFilter): AsyncIterable<PinStatus> {
+async function* countedPins(client: FlotillaClient, query: PinQuery): AsyncIterable<PinStatus> {
   let cursor: string | undefined
   do {
-    const { pins, next } = await client.findPins({ shortage, limit: pageLimitMax, cursor })
+    const { pins, next } = await client.findPins({ ...query, limit: pageLimitMax, cursor })
     for (const { cid, name, allocations, origins, metadata, timestamp, copies } of pins)
       yield { cid, name, allocations, origins, metadata, created: timestamp, peers: copies }
     cursor = next ?? undefined
@@ -167,6 +172,7 @@ async function showScreen(client: FlotillaClient, overview: Overview): Promise<v
   screen.addText([
     describeConsensus(overview),
     describePins(overview),
+    ...describeTolerance(overview),
     ...describeShortage(shortage, '"'),
     ...describeTransfers(overview),
     // The table has the age of each peer's last scrub.
@@ -206,6 +212,7 @@ function describeOverview(overview: Overview, shortage: Shortage | null): readon
     ...peerTable(peers.toSorted(byName)),
     '',
     describePins(overview),
+    ...describeTolerance(overview),
     ...describeTransfers(overview),
     ...describeScrubs(peers.toSorted(byName)),
     ...(overview.held ? [describeHeld(overview.held)] : []),

@@ -130,7 +130,7 @@ export class BalanceCalls {
 
   /** The disks that can take part, as they are now. */
   async #survey({ includesOlder, signal }: BalanceOptions & Abortable) {
-    const { record, reportOf, nameOf, nowMs, requireState } = this.#parts
+    const { record, nameOf, nowMs, requireState } = this.#parts
     requireState()
     record.requireFeature()
     this.#requireNone()
@@ -149,9 +149,14 @@ export class BalanceCalls {
       if (reason === undefined) disks.push({ peer, capacityBytes, usedBytes: repoBytes - garbageBytes, garbageBytes, ...unmoved })
       else leftOut.push({ peer, peerName: nameOf(peer), reason })
     }
-    // Each of these times is one at which all members wrote marks.
-    const movesSince = includesOlder ? 0 : Math.min(nowMs(), ...candidates.flatMap(({ id }) => reportOf(id)?.marksSince ?? []))
+    const movesSince = includesOlder ? 0 : this.marksSince
     return { disks, leftOut, rules: { candidates, movesSince, isFilling: this.#settings.isFilling } }
+  }
+
+  /** The earliest time at which a member has seen that all members write marks, in Unix milliseconds. */
+  get marksSince(): number {
+    const { nowMs, candidates, reportOf } = this.#parts
+    return Math.min(nowMs(), ...candidates().flatMap(({ id }) => reportOf(id)?.marksSince ?? []))
   }
 
   /** Gets the sizes of the sampled pins as lists show them, so that a plan makes no Kubo read a large pin. */

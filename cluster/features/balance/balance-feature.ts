@@ -56,6 +56,8 @@ export function buildBalance(core: Core): BalanceFeature {
     },
     hook: {
       bytesLeft: () => record.bytesLeft,
+      isMoving: cid => record.row?.moves.some(move => move.cid === cid) ?? false,
+      marksSince: () => calls.marksSince,
       watchCollection: (results, peers, options) => calls.noting(results, peers, options)
     },
     health: {

@@ -7,9 +7,11 @@
  */
 
 import type { UnmovedPins } from '../../../src/api/balance.ts'
-import { isPlacedByHand, requestsOf } from '../../../src/pin-requests.ts'
+import { isPlacedByHand } from '../../../src/pin-requests.ts'
 import type { PeerId, Pin } from '../../../src/types.ts'
-import { type Candidate, isInService, keepsSpread } from '../../placement/allocator.ts'
+import { type Candidate, isInService } from '../../placement/allocator.ts'
+import { keepsSpread } from '../../placement/locations.ts'
+import { predatesMarks } from '../../placement/spread-rules.ts'
 import type { Disk, Move } from './balance-table.ts'
 
 export interface BalanceRules {
@@ -77,7 +79,8 @@ export class Leveller {
     if (pin.type !== 'pin') return 'other'
     if (allocations.length === 0) return 'everywhere'
     if (isPlacedByHand(pin)) return 'byHand'
-    if (requestsOf(pin).some(({ created }) => created < this.#rules.movesSince)) return 'older'
+    if (predatesMarks(pin, this.#rules.movesSince)) return 'older'
+    if (allocations.length > replicationMax) return 'other'
     const holders = allocations.flatMap(id => this.#byId.get(id) ?? [])
     const kubos = new Set(holders.filter(isSettled).map(kuboOf))
     return kubos.size < Math.max(allocations.length, this.#rules.isFilling ? replicationMax : replicationMin) ? 'other' : null

@@ -313,7 +313,8 @@ export class Balancer {
           () => false
         ))
       if (!mayBegin || isHeldBack()) return row.state === 'stopping' ? 'dropped' : 'open'
-      const added = (pin: Pin) => (!cancelled.aborted && this.#leveller(row).allows(pin, move) ? [...pin.allocations, move.to] : undefined)
+      const added = (pin: Pin) =>
+        !cancelled.aborted && this.#leveller(row).allows(pin, move) ? [...pin.allocations, move.to].sort() : undefined
       await pins.setHolders(move.cid, added, { signal })
     }
     const pin = await pinset.get(move.cid)

@@ -100,10 +100,11 @@ export class PinTable {
       ...(after !== undefined && { after }),
       ...(before !== undefined && { before })
     }
-    if (query.shortage !== undefined && view?.shareOf)
+    const isByCount = query.shortage !== undefined || query.isWeakest === true
+    if (isByCount && view?.shareOf)
       throw invalid('copies are counted for the whole cluster, and this token is for some of the pins: choose them by status')
     const show = (pin: Pin, criteria: Criteria) => this.#shown(pin, criteria, view)
-    if (query.shortage !== undefined || query.cid !== undefined) return this.#inCidOrder(query, criteria, { show, signal })
+    if (isByCount || query.cid !== undefined) return this.#inCidOrder(query, criteria, { show, signal })
     const { offset, ...requested } = requestedPage(query)
     const options = { ...requested, show, signal }
     const found = status === undefined ? await this.#page(criteria, options) : await this.#withStatus(new Set(status), criteria, options)
@@ -127,7 +128,9 @@ export class PinTable {
   /** A page of the pins that have too few copies, or whose CIDs match a pattern. */
   async #inCidOrder(query: PinQuery, criteria: Criteria, options: Show & Abortable): Promise<PinsPage> {
     const { pinset, shortPins } = this.#parts
-    const { shortage, status, order, cursor, ...rest } = query
+    const { status, order, cursor, ...rest } = query
+    if (query.isWeakest && query.shortage !== undefined) throw invalid('weakest and shortage are two lists: ask for one of them')
+    const shortage = query.isWeakest ? 'weakest' : query.shortage
     if (order !== undefined)
       throw invalid('pins that are chosen by shortage or by cid come in the order of their CIDs: leave out the order')
     const { limit } = requestedPage(rest)

@@ -1,10 +1,14 @@
 /** The headline of the Overview page. It links each number to the pins that it counts. */
+
 import { formatCount, sanitize } from '../../../src/status/format.ts'
 import { type ClusterState, type Summary, summaryOf } from '../../../src/status/summary.ts'
+import { hasSinglePointOfFailure, toleranceText } from '../../../src/status/tolerance.ts'
 import type { PeerHealth, Problem, Shortage, ShortageKind } from '../../../src/types.ts'
 import { trashHref } from './trash-filter.ts'
 
 export interface Headline extends Summary {
+  /** What can fail without losing a pin. */
+  readonly tolerance?: string
   readonly links: readonly Link[]
 }
 
@@ -13,8 +17,12 @@ export interface Link {
   readonly href: string
 }
 
+const weakestLink: Link = { text: 'Show the weakest pins', href: '#/pins?state=weakest' }
+
 export function headlineOf(state: ClusterState): Headline {
-  return { ...summaryOf(state), links: linksOf(state.shortage) }
+  const { tolerance } = state.overview
+  const weakest = tolerance && hasSinglePointOfFailure(tolerance) ? [weakestLink] : []
+  return { ...summaryOf(state), ...(tolerance && { tolerance: toleranceText(tolerance) }), links: [...weakest, ...linksOf(state.shortage)] }
 }
 
 /** A link to the pins that a problem counts. Where no filter selects exactly those, its text says what the filter selects. */

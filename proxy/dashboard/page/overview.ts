@@ -39,8 +39,8 @@ function draw(sites: Child): Child {
   const { overview, members, events = [], activity = [] } = live
   const problems = openProblems()
   if (!sites && overview?.pins === 0 && recentPins.length === 0 && (problems.length === 0 || live.lastRemoval)) return firstSteps()
-  const { title, text, links } = currentHeadline()
-  const top = pageHeader(title, [text, links.map(({ text, href }) => [h('br'), h('a', { href }, text)])])
+  const { title, text, tolerance, links } = currentHeadline()
+  const top = pageHeader(title, [text, tolerance && [h('br'), tolerance], links.map(({ text, href }) => [h('br'), h('a', { href }, text)])])
   // A token with a prefix does not get the numbers of the cluster, which would show as zeros.
   if (live.isRestricted) return [top, problemList(problems), sites, allowanceSection(live.caller)]
   const free = freeBytesOf(members)

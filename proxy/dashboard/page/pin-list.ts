@@ -42,7 +42,7 @@ export class PinList {
 
   /** Other lists are in the order of CIDs, and grow while they are scrolled. */
   get #isByTime(): boolean {
-    return this.query.shortage === undefined && this.query.cid === undefined
+    return this.query.shortage === undefined && !this.query.isWeakest && this.query.cid === undefined
   }
 
   at(index: number): ShownPin | undefined {

@@ -48,13 +48,15 @@ export function fetchedFraction(copy: PeerStatus | undefined): number {
 }
 
 /** @param pin gives the wanted number of copies. Without it, that is the number of holders */
-export function summarizePin(reported: Copies, pin?: Pick<Pin, 'replicationMin' | 'allocations'>): PinSummary {
+export function summarizePin(reported: Copies, pin?: Pick<Pin, 'replicationMin' | 'replicationMax' | 'allocations'>): PinSummary {
   const copies = withKuboOutages(reported)
   const wanted = [...copies.values()].filter(copy => copyStateOf(copy) !== 'none')
   const of = (state: CopyState) => wanted.filter(copy => copyStateOf(copy) === state)
   const holders = [...copies].flatMap(([id, copy]) => (copyStateOf(copy) === 'none' ? [] : [id]))
   const have = kubosAmong(holders.filter(id => copyStateOf(copies.get(id)) === 'pinned'))
-  const want = Math.max(kubosAmong([...holders, ...(pin?.allocations ?? [])]), pin?.replicationMin ?? 0)
+  // A holder beyond the maximum is part of a move, and nobody has asked for its copy.
+  const most = pin && pin.replicationMax > 0 ? Math.max(have, pin.replicationMax) : Number.POSITIVE_INFINITY
+  const want = Math.max(Math.min(most, kubosAmong([...holders, ...(pin?.allocations ?? [])])), pin?.replicationMin ?? 0)
   const summary = (kind: Kind, label: string) => ({ kind, have, want, label })
   if (want === 0) return summary('busy', 'Queued')
   if (have === want) return summary('complete', have === 1 ? 'One copy only' : `Safe, ${have} copies`)

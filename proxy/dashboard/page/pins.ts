@@ -43,11 +43,12 @@ const filters = {
     shortage: 'unreachable'
   },
   stuck: { text: 'Cannot move', none: 'The last search found no pin that cannot move.', shortage: 'stuck' },
-  unplaced: { text: 'Too few holders', none: 'The last search found no pin with too few holders.', shortage: 'unplaced' }
+  unplaced: { text: 'Too few holders', none: 'The last search found no pin with too few holders.', shortage: 'unplaced' },
+  weakest: { text: 'Weakest', none: 'The last count found no pin that has arrived.', isWeakest: true }
 } as const
 type Filter = keyof typeof filters
-/** Problems link to these. Their tabs are shown only while they are chosen. */
-const problemFilters: readonly Filter[] = ['stuck', 'unplaced']
+/** Problems and the headline link to these. Their tabs are shown only while they are chosen. */
+const problemFilters: readonly Filter[] = ['stuck', 'unplaced', 'weakest']
 
 export class PinsPage implements Page {
   readonly isWide = true
@@ -202,6 +203,7 @@ export class PinsPage implements Page {
       ...(this.#search !== '' && (this.#isByCid ? { cid: tryCid(this.#search) ?? this.#search } : { search: this.#search })),
       ...(this.#filter === 'failed' && live.failedQuery),
       ...('status' in chosen && { status: chosen.status }),
+      ...('isWeakest' in chosen && { isWeakest: true }),
       ...('shortage' in chosen && { shortage: chosen.shortage }),
       ...(this.#peer && { peer: this.#peer }),
       ...(this.#owner && { owner: this.#owner })

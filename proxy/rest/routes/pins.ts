@@ -125,8 +125,10 @@ export const pinRoutes: readonly RestRoute[] = [
     errors: unknownOwner,
     answers: pinsPageJson,
     async answer({ api, options, signal, reader }) {
-      const { shortage, cid, owner } = options
-      return pinsPageJson.write({ ...(await api.findPins({ ...options, signal, reader })), shortage, cid, owner })
+      const { weakest, ...filters } = options
+      const query = { ...filters, ...(weakest && { isWeakest: true }) }
+      const { shortage, isWeakest, cid, owner } = query
+      return pinsPageJson.write({ ...(await api.findPins({ ...query, signal, reader })), shortage, isWeakest, cid, owner })
     }
   }),
   route({

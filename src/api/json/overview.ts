@@ -1,6 +1,15 @@
 /** The state of the whole cluster as JSON. ipfs-cluster does not have it. */
 
-import { type HeldSpace, type IndexProgress, machineDuties, type Overview, type PeerHealth, statuses, type Transfer } from '../../types.ts'
+import {
+  type FaultTolerance,
+  type HeldSpace,
+  type IndexProgress,
+  machineDuties,
+  type Overview,
+  type PeerHealth,
+  statuses,
+  type Transfer
+} from '../../types.ts'
 import { component } from '../descriptions.ts'
 import { backupStatusJson } from './backup-status.ts'
 import { balanceStatusJson } from './balance-status.ts'
@@ -84,6 +93,19 @@ component(heldSpaceJson, 'HeldSpace', 'Content of removed pins that the Kubos ke
 })
 
 /** `GET /health/overview`. */
+const domainJson = object<FaultTolerance['domains'][number]>({ tag: field('tag', text), failures: field('failures', count) })
+
+const toleranceJson = object<FaultTolerance>({
+  machines: field('machines', count),
+  domains: field('domains', list(domainJson)),
+  weakest: field('weakest', count)
+})
+component(toleranceJson, 'FaultTolerance', 'What can fail without losing a pin, by the copies that exist.', {
+  machines: 'any this many machines, besides those that are down already',
+  domains: 'the same for each tag of `allocate_by` that tells members apart, the widest first',
+  weakest: 'number of pins with copies in the fewest domains, and among those on the fewest machines'
+})
+
 export const overviewJson = object<Overview>({
   clusterId: field('cluster_id', text),
   answeredBy: field('answered_by', peerId),
@@ -98,6 +120,7 @@ export const overviewJson = object<Overview>({
   problemDetails: optional('problem_details', list(problemJson)),
   notes: optional('notes', texts),
   moves: optional('moves', transferJson),
+  tolerance: optional('tolerance', toleranceJson),
   held: optional('held', heldSpaceJson),
   backup: optional('backup', backupStatusJson),
   balance: optional('balance', balanceStatusJson)
@@ -106,6 +129,7 @@ component(overviewJson, 'Overview', 'The state of the whole cluster.', {
   pins: 'number of agreed pins',
   copies: 'number of copies in each status',
   moves: 'pins that get new holders in a repair, a drain or a balance',
+  tolerance: 'absent while copies are being counted, and if no pin has arrived',
   problems: 'what is wrong, in sentences, the worst first; empty if nothing is',
   problem_details: 'the same problems as data, in the same order',
   notes: 'advice that is not a problem'

@@ -8,7 +8,7 @@
  * @see https://ipfscluster.io/documentation/reference/api/
  */
 import { invalid } from '../../errors.ts'
-import { authorOf, isPlacedByHand, withAuthor, withPlacedMark } from '../../pin-requests.ts'
+import { authorOf, isPlacedByHand, placedMarkOf, withAuthor, withChosenPeers } from '../../pin-requests.ts'
 import { parsePeerId } from '../../text/codec.ts'
 import { formatTime } from '../../text/time.ts'
 import {
@@ -217,7 +217,7 @@ export function pinToJson(pin: Pin) {
     // Preferred peers are used once, when the holders are chosen, and are not stored.
     user_allocations: null,
     expire_at: formatTime(pin.expireAt),
-    metadata: sortedOrNull(withPlacedMark(withAuthor(pin.metadata, ''), false)),
+    metadata: sortedOrNull(withChosenPeers(withAuthor(pin.metadata, ''), [])),
     pin_update: pin.pinUpdate,
     origins: pin.origins,
     cid: pin.cid,
@@ -235,7 +235,7 @@ export function pinToJson(pin: Pin) {
 /** A pin in an export: without its version, which is valid only in one cluster, and with the mark of a pin that was placed by hand. */
 export function exportedPinToJson(pin: Pin) {
   const json = pinToJson({ ...pin, version: 0 })
-  return isPlacedByHand(pin) ? { ...json, metadata: withPlacedMark(json.metadata ?? {}, true) } : json
+  return isPlacedByHand(pin) ? { ...json, metadata: { ...json.metadata, ...placedMarkOf(pin) } } : json
 }
 
 /**
@@ -281,7 +281,7 @@ export function pinStatusToJson(status: PinStatus): Json {
     allocations: status.allocations,
     origins: status.origins,
     created: timeOrZero.write(status.created),
-    metadata: sortedOrNull(withPlacedMark(withAuthor(status.metadata, ''), false)),
+    metadata: sortedOrNull(withChosenPeers(withAuthor(status.metadata, ''), [])),
     peer_map: Object.fromEntries([...status.peers].map(([peer, one]) => [peer, peerStatusToJson(one)])),
     ...(status.heldUntil !== undefined && { held_until: timeOrZero.write(status.heldUntil) }),
     ...(status.manualPinPeers !== undefined && { manual_pin_peers: status.manualPinPeers })

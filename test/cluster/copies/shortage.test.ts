@@ -280,3 +280,11 @@ test('a pin that gets a new holder during a count keeps the copy of its old one'
   const lacks = (await snapshot.about([moved])).map(copies => copies.lackOf(moved))
   assert.deepEqual(lacks, [null, 'missing'])
 })
+
+test('many pins whose holders are all silent are counted without reading them', async () => {
+  await using world = new World([...Array.from({ length: 20_001 }, () => [c]), [a, c], [a, b]])
+  world.silent.add(c)
+  assert.deepEqual(await world.settles('they are counted'), { short: 20_002, unreachable: 20_001, arriving: 0 })
+  assert.deepEqual([world.scans, world.short.withoutCopy?.unreachable?.count, world.short.tolerance?.machines], [0, 20_001, 0])
+  assert.deepEqual((await world.short.list('unreachable', null)).cids, world.flawed().unreachable.slice(0, 1_000))
+})

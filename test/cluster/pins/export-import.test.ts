@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ExportImport } from '../../../cluster/pins/export-import.ts'
 import { ClusterError, type Fault, isFault } from '../../../src/errors.ts'
-import { isPlacedByHand, withPlacedMark } from '../../../src/pin-requests.ts'
+import { isPlacedByHand } from '../../../src/pin-requests.ts'
 import { type Clock, systemClock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { ImportOptions, PeerId, Pin } from '../../../src/types.ts'
@@ -82,7 +82,7 @@ test('thousands of pins take a few entries, are on every peer, and come out as t
 test('a pin stays marked as placed by hand if a file without the mark replaces it', async () => {
   await using peers = await three()
   const transfer = transferOf(peers.get(1))
-  await imported(transfer, pins(0, 1, { metadata: withPlacedMark({}, true) }))
+  await imported(transfer, pins(0, 1, { metadata: { 'flotilla/placed': 'true' } }))
   await imported(transfer, pins(0, 1, { name: 'other', metadata: {} }))
   const [pin] = await collect((await transfer.export()).pins)
   assert.deepEqual([pin?.name, pin && isPlacedByHand(pin)], ['other', true])

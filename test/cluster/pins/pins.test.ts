@@ -116,7 +116,7 @@ test('an existing pin moves to the named peers, as far as they have free space',
 test('a pin is marked as placed by hand', async () => {
   const agreed = new Agreed()
   const userAllocations = ['peer-1' as PeerId]
-  assert.deepEqual((await agreed.verbs.pin(cid, { userAllocations })).metadata, { 'flotilla/placed': 'true' })
+  assert.deepEqual((await agreed.verbs.pin(cid, { userAllocations })).metadata, { 'flotilla/placed': 'peer-1' })
 })
 
 test('a pin takes the default factors and as many peers as it wants; a path is pinned by what it names', async () => {

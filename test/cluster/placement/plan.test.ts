@@ -35,7 +35,7 @@ async function plan(candidates: readonly Candidate[]) {
   await world.merge(onTwo, onThree, elsewhere, everywhere)
   const { pinset } = world
   await pinset.groups.build()
-  const peers = planJson.read(planJson.write(await planned({ pinset, candidates, nameOf: String, isOn: true })), 'answer')
+  const peers = planJson.read(planJson.write(await planned({ pinset, candidates, nameOf: String, isOn: true, marksSince: 0 })), 'answer')
   return peers.map(({ gains, losses, staying }) => [gains, losses, staying])
 }
 

@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import type { CopyCount } from '../../../cluster/copies/copy-counts.ts'
 import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
 import { FailingCopies } from '../../../cluster/upkeep/failing-copies.ts'
-import { withPlacedMark } from '../../../src/pin-requests.ts'
 import type { MachineDuty, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { CopiesWorld, copy } from '../../support/copies-world.ts'
@@ -64,7 +63,7 @@ test('a fetch that gets further between its failures stays for hours, and one th
 test('a copy stays if it was cancelled or placed by hand, is on every peer, or if its member is in maintenance', () => {
   assert.equal(cluster().failThrice(), true)
   assert.equal(cluster().failThrice({ errorCode: 'cancelled' }), false)
-  assert.equal(cluster({ metadata: withPlacedMark({}, true) }).failThrice(), false)
+  assert.equal(cluster({ metadata: { 'flotilla/placed': 'true' } }).failThrice(), false)
   assert.equal(cluster({ allocations: [], replicationMin: -1, replicationMax: -1 }).failThrice(), false)
   assert.equal(cluster({}, 'maintenance').failThrice(), false)
 })

@@ -1,13 +1,15 @@
 /** Which copies leave a sick holder, by the leader and by a call that waits, and what such a call waits for. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { Renewals } from '../../../cluster/copies/renewals.ts'
 import { waitForCopies } from '../../../cluster/copies/wait.ts'
 import { type MemberState, unavailabilityOf } from '../../../cluster/health/availability.ts'
+import { Monitor } from '../../../cluster/health/monitor.ts'
 import type { Report } from '../../../cluster/health/report.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import { Failover } from '../../../cluster/upkeep/failover.ts'
 import { HolderGrace } from '../../../cluster/upkeep/holder-grace.ts'
-import { withPlacedMark } from '../../../src/pin-requests.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import type { PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -20,7 +22,7 @@ const down = { kuboOutage: 'refused' }
 /** A pin with two copies is on `a` and `b`, unless a test says otherwise. `a` leads. */
 function cluster(first: Partial<Pin> = {}) {
   const world = new CopiesWorld([a, b, c])
-  const states = new Map<PeerId, Partial<MemberState>>()
+  const states = new Map<PeerId, Partial<MemberState> & { isExpectedBack?: boolean }>()
   const report = { applied: 1, counts: { queued: 0, pinning: 0 } } as Report
   const candidates = () => world.members.map(member => ({ ...member, freeBytes: 1, ...states.get(member.id) }))
   const members = () => candidates().map(member => ({ ...member, unavailable: unavailabilityOf(member) }))
@@ -32,20 +34,25 @@ function cluster(first: Partial<Pin> = {}) {
     clock: world.clock
   })
   const parts = { ...world.peer(a).parts, grace, members, readBarrier: async () => {} }
-  let onChange = (_changes: readonly PinChange[]) => {}
+  const listeners: ((changes: readonly PinChange[]) => void)[] = []
+  const pinset = {
+    onChange(listener: (typeof listeners)[number]) {
+      listeners.push(listener)
+      return new DisposableStack()
+    }
+  }
+  const monitor = new Monitor(world)
+  const renewals = new Renewals({ pinset, monitor, candidates, clock: world.clock })
+  renewals.start()
   const change = (fields: Partial<Pin>) => {
     const before = world.pins.get(cid)
     const version = (before?.version ?? 0) + 1
-    onChange([{ cid, before, after: world.add(cid, { ...before, ...fields, version }) } as PinChange])
+    const after = world.add(cid, { ...before, ...fields, version })
+    for (const listener of listeners) listener([{ cid, before, after } as PinChange])
   }
   const failover = new Failover({
     ...parts,
-    pinset: {
-      onChange(listener) {
-        onChange = listener
-        return new DisposableStack()
-      }
-    },
+    pinset,
     pins: {
       async setHolders(_cid, holdersOf) {
         const allocations = holdersOf(world.pins.get(cid) as Pin)
@@ -68,7 +75,7 @@ function cluster(first: Partial<Pin> = {}) {
   }
   const wait = async (ms = 10_000) => {
     const stop = new AbortController()
-    const outcome = Array.fromAsync(waitForCopies({ takedownOf: async () => undefined, ...parts, failover }, cid, stop)).then(
+    const outcome = Array.fromAsync(waitForCopies({ takedownOf: async () => undefined, ...parts, failover, renewals }, cid, stop)).then(
       steps => `${steps.at(-1)?.pinned} copies`,
       error => error.message
     )
@@ -76,7 +83,7 @@ function cluster(first: Partial<Pin> = {}) {
     stop.abort(new Error('still waiting'))
     return outcome
   }
-  return { inMaintenance, world, states, report, change, holders, lead, wait }
+  return { monitor, inMaintenance, world, states, report, change, holders, lead, wait }
 }
 
 test('the leader moves a copy that a sick holder lacks, but not one that it has, is receiving, or was told not to fetch', async () => {
@@ -102,7 +109,7 @@ test('the leader moves a copy that a sick holder lacks, but not one that it has,
 })
 
 test('a pin that was placed by hand stays with its sick holder, and a call that waits for it names that holder', async () => {
-  const { world, states, lead, wait, holders } = cluster({ metadata: withPlacedMark({}, true) })
+  const { world, states, lead, wait, holders } = cluster({ metadata: { 'flotilla/placed': 'true' } })
   states.set(b, down)
   world.peer(b).lack(cid)
   world.peer(b).operations.set(cid, copy('pin_queued'))
@@ -219,5 +226,30 @@ test('a holder in maintenance keeps its copies, except a small one for which a c
     await world.clock.advance(3_600_000)
     await wait()
     assert.equal(holders(), isLong ? 'a,b' : 'a,c')
+  }
+})
+
+// Evidence for: Pinning again
+test('a pin that is pinned again keeps its absent holder, and gets a stand-in unless that holder had confirmed its copy', async () => {
+  const counts = { queued: 0, pinning: 0, failed: 0 }
+  const idle = { applied: 1, counts, recordsAgeMs: 1, kuboError: '' }
+  for (const [reports, mode, isExpectedBack, expected] of [
+    [[idle], 'recursive', true, 'a,b'],
+    [[idle, { ...idle, counts: { ...counts, queued: 9 } }], 'recursive', true, 'a,b'],
+    [[], 'recursive', true, 'a,b,c'],
+    [[idle], 'direct', true, 'a,b,c'],
+    [[{ ...idle, applied: 0 }], 'recursive', true, 'a,b,c'],
+    [[{ ...idle, recordsAgeMs: null }], 'recursive', true, 'a,b,c'],
+    [[{ ...idle, counts: { ...counts, queued: 9 } }], 'recursive', true, 'a,b,c'],
+    [[{ ...idle, counts: { ...counts, failed: 1 }, missing: [cid] }], 'recursive', true, 'a,b,c'],
+    [[idle, { ...idle, lost: { count: 1 } }], 'recursive', true, 'a,b,c'],
+    [[idle], 'recursive', false, 'a,c']
+  ] as const) {
+    const { world, monitor, states, change, wait, holders } = cluster({ mode })
+    for (const report of reports) monitor.receive(b, report as unknown as Report)
+    states.set(b, { ...down, isExpectedBack })
+    world.peer(b).kuboError = 'refused'
+    for (const timestamp of [2, 3]) change({ timestamp, mode: 'recursive' })
+    assert.deepEqual([await wait(), holders()], ['2 copies', expected], JSON.stringify([reports, mode]))
   }
 })

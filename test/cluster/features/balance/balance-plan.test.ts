@@ -11,7 +11,6 @@ import {
 } from '../../../../cluster/features/balance/balance-plan.ts'
 import type { Disk, Move } from '../../../../cluster/features/balance/balance-table.ts'
 import type { Candidate } from '../../../../cluster/placement/allocator.ts'
-import { withPlacedMark } from '../../../../src/pin-requests.ts'
 import type { PeerId, Pin } from '../../../../src/types.ts'
 import { Random } from '../../../sim/random.ts'
 import { inline } from '../../../support/cids.ts'
@@ -41,7 +40,7 @@ function clusterOf(seed: number, isMixed: boolean) {
     const first = random.below(old)
     const pin = pinOn(number % 2 ? [first] : [first, (first + 1 + random.below(old - 1)) % old], `${number}`)
     const kind = isMixed ? random.below(10) : -1
-    const special = kind === 0 ? { metadata: withPlacedMark({}, true) } : kind === 1 ? { timestamp: 1 } : undefined
+    const special = kind === 0 ? { metadata: { 'flotilla/placed': 'true' } } : kind === 1 ? { timestamp: 1 } : undefined
     return { pin: { ...pin, ...special }, mustStay: special !== undefined, bytes: 1 + random.below(kind === 2 ? 20_000 : 1_000) }
   })
   const usedOn = (at: number) => pins.reduce((sum, { pin, bytes }) => sum + (pin.allocations.includes(idOf(at)) ? bytes : 0), 0)
