@@ -10,7 +10,7 @@ export function unspreadPins({ leaderReport }: HealthView): readonly DetectedPro
   const what = `${counted(count, 'pin')} (${namesOf(named, count)}) cannot be placed as allocate_by or --allocations ask, because the peers in those places are down, full or failing`
   const advice = [
     'Bring those peers back, free up space there, or add a peer in the same place',
-    '"flotilla pin explain <cid>" shows each peer'
+    'For the state of each peer, run "flotilla pin explain <cid>"'
   ]
   return [detected('pins-not-spread', { urgency: 'later', figures: { pins: count } }, what, ...advice)]
 }

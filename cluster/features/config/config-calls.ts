@@ -108,7 +108,9 @@ export class ConfigCalls {
     if (replicationMin > this.#parts.consensus.members.length)
       notes.push(`New pins without factors of their own fail until the cluster has ${replicationMin} members.`)
     if (isChanged(keys.allocateBy) && tagsIn(allocateBy).length > 0)
-      notes.push('The tags apply to new copies. Existing copies stay where they are.')
+      notes.push(
+        'Existing copies move too if that spreads them better, unless repinning is disabled: "flotilla peers plan" shows the moves.'
+      )
     // COMPAT(0.4.0): it lacks this capability, and ignores the key.
     if (isChanged(keys.admission) && !this.#parts.capabilities.has('minimum-everywhere'))
       notes.push('A member may run 0.4.0, where the secret alone can still make invitations: set flotilla.admission in its file too.')
