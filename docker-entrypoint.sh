@@ -10,7 +10,7 @@ if [ -z "$FLOTILLA_PATH" ]; then
   else FLOTILLA_PATH=/data/flotilla
   fi
 fi
-export FLOTILLA_PATH
+export FLOTILLA_PATH FLOTILLA_IN_CONTAINER=true
 if [ "$(id -u)" = 0 ]; then
   if [ "$1" = daemon ]; then
     mkdir -p "$FLOTILLA_PATH"
@@ -20,8 +20,9 @@ if [ "$(id -u)" = 0 ]; then
   exec setpriv --reuid=node --regid=node --init-groups "$0" "$@"
 fi
 # The first start of a volume writes what is missing: a mounted service.json is kept, and gets an identity beside it.
+# Variables stay out of the file, or they would remain in force after they were removed.
 if [ "$1" = daemon ] && ! { [ -f "$FLOTILLA_PATH/service.json" ] && [ -f "$FLOTILLA_PATH/identity.json" ]; }; then
   # A service.json of an early ipfs-cluster has the identity in it, and needs no other.
-  flotilla init || [ -f "$FLOTILLA_PATH/service.json" ]
+  flotilla init --without-variables || [ -f "$FLOTILLA_PATH/service.json" ]
 fi
 exec /opt/flotilla/cli/bin.js "$@"

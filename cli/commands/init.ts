@@ -4,11 +4,12 @@ import type { Invitation } from '../../src/api/json/invitation-line.ts'
 import { cannotStart, invalid } from '../../src/errors.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import { command } from '../command.ts'
-import { environment, textIn, withoutQuotes } from '../config/environment.ts'
+import { environment, isInContainer, textIn, withoutQuotes } from '../config/environment.ts'
 import { configFileOf, loadConfig, withValuesOfFiles } from '../config/file.ts'
 import { peerAddresses } from '../config/kinds.ts'
 import { hasSecretOf, joinOption, newConfig, profileOption } from '../config/new-config.ts'
 import { unusedVariables } from '../config/parse.ts'
+import { markFreeOfCopies } from '../folder/copied-variables.ts'
 import { writablePeerFolder } from '../folder/installed-folder.ts'
 import { readInvitation, saveJoinTarget } from '../folder/invitation-file.ts'
 import { exists, identityFileOf, identityOf, initFolder } from '../folder/peer-folder.ts'
@@ -32,13 +33,18 @@ export const initCommand = command({
         default: false,
         describe: 'Overwrite an existing service.json; an existing identity is kept'
       })
+      .option('without-variables', {
+        type: 'boolean',
+        default: false,
+        describe: 'Write no variable but CLUSTER_SECRET to service.json, so that the others apply only while they are set'
+      })
       .hide('host')
       .epilogue(
         'The folder is $FLOTILLA_PATH, else $IPFS_CLUSTER_PATH, else ~/.flotilla. The values of CLUSTER_* variables are written to the file. ' +
           'All peers of a cluster have the same secret. The first init generates it. The others get it with an invitation, which ' +
           '"flotilla peers add" prints, or in the variable CLUSTER_SECRET.'
       ),
-  async handler({ json, force, peers, join, profile, consensus: wanted = 'raft' }) {
+  async handler({ json, force, peers, join, profile, withoutVariables, consensus: wanted = 'raft' }) {
     if (wanted !== 'raft') throw invalid(`the only consensus here is raft, not ${wanted}: leave out --consensus`)
     const given = await withValuesOfFiles(environment())
     const invitation = await readInvitation(join, given)
@@ -50,11 +56,13 @@ export const initCommand = command({
     const variables = isOpen ? { ...given, CLUSTER_SECRET: 'null' } : given
     const folder = writablePeerFolder()
     const hasSecret = textIn(variables, 'CLUSTER_SECRET') !== undefined
-    const { changes, doubts } = newConfig(configFileOf(folder), { variables, invitation, profile, addresses: addressesOf(peers) })
+    const addresses = addressesOf(peers)
+    const { changes, doubts } = newConfig(configFileOf(folder), { variables, invitation, profile, addresses, withoutVariables })
     const isMember = !force && invitation !== undefined && (await isFormerMember(invitation, folder))
     const { identity, isNewIdentity, isNewConfig } = isMember
       ? { identity: await identityOf(folder, variables), isNewIdentity: false, isNewConfig: false }
       : await initFolder(folder, changes, { force, variables, mayKeep: invitation === undefined })
+    if (isInContainer(given) && (isNewConfig || isNewIdentity)) await markFreeOfCopies(folder)
     if (invitation !== undefined) await saveJoinTarget(folder, invitation)
     const written = { folder, id: identity.id, config: configFileOf(folder), identity: identityFileOf(folder), new_identity: isNewIdentity }
     if (json) return printJson(written)

@@ -188,7 +188,7 @@ export const rows = {
         'http_listen_multiaddress',
         httpAddresses,
         ['/ip4/127.0.0.1/tcp/9098' as Multiaddr],
-        'Addresses of the read-only gateway, which shows content under /ipfs and /ipns to browsers. It is open only if the file has this section.'
+        'Addresses of the read-only gateway, which shows content under /ipfs and /ipns to browsers. It is open only if the file has this section, or if a container has one of its variables.'
       ),
       nodeMultiaddress: row(
         'node_multiaddress',
@@ -509,7 +509,7 @@ type ValuesOf<R> = R extends Row<infer T> ? T : { readonly [K in keyof R]: Value
 /**
  * The value of every key: durations in milliseconds, addresses validated. A server is `null`, and stays closed, if the file has a section
  * `api` without it: an operator who removed the unprotected IPFS proxy from `service.json` must not find it open. The gateway is open only
- * if the file has its section.
+ * if the file has its section, or if a container has one of its variables.
  */
 export type Config = Omit<ValuesOf<Rows>, 'api'> & {
   readonly api: { readonly [Server in keyof Rows['api']]: ValuesOf<Rows['api'][Server]> | null }

@@ -22,6 +22,11 @@ export function textIn(variables: Variables, name: string): string | undefined {
   return text.trim() === '' ? undefined : text
 }
 
+/** Whether the program was started by the entry point of the image. There, variables are the configuration, and the file only adds to them. */
+export function isInContainer(variables: Variables): boolean {
+  return textIn(variables, 'FLOTILLA_IN_CONTAINER') !== undefined
+}
+
 /** Whether a variable is set but blank, as after a failed command substitution. */
 export function isEmptyIn(variables: Variables, name: string): boolean {
   return variables[name] !== undefined && textIn(variables, name) === undefined

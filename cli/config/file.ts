@@ -113,7 +113,11 @@ export async function editConfig(file: string, change: Readonly<Record<string, u
     },
     await textOf(file)
   )
-  // A symbolic link stays, and its target is replaced.
+  await replaceConfig(file, text)
+}
+
+/** Replaces the text of an existing file. A symbolic link stays, and its target is replaced. @throws ClusterError `cannot_start` */
+export async function replaceConfig(file: string, text: string): Promise<void> {
   await writeWhole(await realpath(file), text, { replace: true })
 }
 
@@ -139,7 +143,8 @@ async function writeWhole(file: string, text: string, { replace }: { replace: bo
   })
 }
 
-function at(changes: unknown, names: readonly string[]): unknown {
+/** The value in nested objects; `undefined` if one of them is missing. */
+export function at(changes: unknown, names: readonly string[]): unknown {
   return names.reduce((value, name) => (value as Readonly<Record<string, unknown>> | undefined)?.[name], changes)
 }
 

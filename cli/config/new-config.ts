@@ -28,14 +28,16 @@ interface NewPeer {
   readonly profile: keyof typeof profiles
   /** Those of other peers. */
   readonly addresses: readonly Multiaddr[]
+  /** Leaves the values of variables out, except the secret: a peer that lost it could not reach its cluster again. */
+  readonly withoutVariables?: boolean
 }
 
 /** @throws ClusterError `invalid`, `cannot_start` */
 export function newConfig(
   file: string,
-  { variables, invitation, profile, addresses }: NewPeer
+  { variables, invitation, profile, addresses, withoutVariables = false }: NewPeer
 ): { changes: ConfigChanges; doubts: readonly string[] } {
-  const fromVariables = changesFromVariables(variables)
+  const fromVariables = changesFromVariables(withoutVariables ? { CLUSTER_SECRET: variables.CLUSTER_SECRET } : variables)
   if (invitation !== undefined && textIn(variables, 'CLUSTER_SECRET') !== undefined)
     throw invalid('the invitation contains the secret: leave CLUSTER_SECRET unset')
   const { consensus, flotilla } = profiles[profile]

@@ -7,7 +7,7 @@ import { type ClusterError, cannotStart } from '../../src/errors.ts'
 import { syntaxErrorPosition } from '../../src/pin-files/json-syntax-error.ts'
 import { areValidFactors, expectedFactors } from '../../src/policy.ts'
 import { type Config, type ConfigChanges, configKeys, optInServer, rows } from './config.ts'
-import { textIn, type Variables } from './environment.ts'
+import { isInContainer, textIn, type Variables } from './environment.ts'
 import { isCustomised, isUnsetAt, refused, unusedKeys } from './foreign.ts'
 import { isRecord, shown } from './kinds.ts'
 import { type ConfigKey, variableOf } from './rows.ts'
@@ -48,7 +48,10 @@ export function parseConfig(text: string, { file, variables }: { file: string; v
   for (const [key, value] of inheritedValues(values, { inFile: found.values, inVariables: set })) values.set(key, value)
   const table = nested(values)
   const api = isRecord(json.api) ? json.api : undefined
-  const closed = servers.filter(server => !isRecord(api?.[server]) && (api || server === optInServer))
+  const ofGateway = [...set.keys()].filter(({ names }) => names[1] === optInServer)
+  // Outside a container, `init` has written the section for such variables, so its absence means that an operator has closed the gateway.
+  const opensGateway = isInContainer(variables) && ofGateway.length > 0 && api?.[optInServer] !== null
+  const closed = servers.filter(server => !isRecord(api?.[server]) && (server === optInServer ? !opensGateway : api !== undefined))
   // `places` has every key of the type, and each has a value now.
   const config = {
     ...table,
@@ -57,7 +60,7 @@ export function parseConfig(text: string, { file, variables }: { file: string; v
   const origin = { file, fromVariables: new Set([...set.keys()].map(({ row }) => row.path)) }
   checkTogether(config, origin)
   // A variable of the gateway suggests that it should be open, so it is reported if the gateway is closed.
-  const idle = closed.includes(optInServer) ? [...set.keys()].filter(({ names }) => names[1] === optInServer) : []
+  const idle = closed.includes(optInServer) ? ofGateway : []
   const ignored = [...found.unused, ...idle.map(({ row }) => row.variable), ...unusedVariables(variables)]
   return { config, ignored, doubts: [...doubtsOf(values, { origin, variables }), ...checkPorts(config, origin)] }
 }
@@ -118,6 +121,7 @@ export function unusedVariables(variables: Variables): readonly string[] {
 /** Why a key or variable in {@link ParsedConfig.ignored} has no effect. */
 export function whyIgnored(name: string): string {
   const path = knownPaths.find(path => path === name || variableOf(path) === name)
+  if (path?.startsWith(`api.${optInServer}.`) && path !== name) return 'the gateway is closed: add the section api.gateway to service.json'
   return path === undefined ? 'it is not known' : (unusedKeys[path]?.because ?? 'nothing asks for it yet')
 }
 

@@ -13,9 +13,10 @@ import { parseMultiaddr } from '../../src/text/codec.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import { command } from '../command.ts'
 import type { Config } from '../config/config.ts'
-import { environment, withoutQuotes } from '../config/environment.ts'
+import { environment, isInContainer, withoutQuotes } from '../config/environment.ts'
 import { configFileOf, loadConfig, peerFolder } from '../config/file.ts'
 import { whyIgnored } from '../config/parse.ts'
+import { removeCopiedVariables } from '../folder/copied-variables.ts'
 import { joinTargetOf } from '../folder/invitation-file.ts'
 import { lockFolder } from '../folder/lock.ts'
 import { openMembershipFile } from '../folder/membership-file.ts'
@@ -87,6 +88,7 @@ async function runDaemon({ bootstrap }: { bootstrap: readonly Multiaddr[] }): Pr
   })
   if (lock === undefined) return
   await using _locked = lock
+  if (isInContainer(environment())) await removeCopiedVariables(folder, { variables: environment(), log: run.log })
   const secrets = new SecretFile(configFileOf(folder), config, environment())
   const wayToPins = await foreignPins(folder)
   const membership = await openMembershipFile(folder, identity.id)

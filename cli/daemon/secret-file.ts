@@ -36,7 +36,8 @@ export class SecretFile implements SecretKeeper {
       const way = 'put the secret into cluster.secret of its service.json, and start it without the variable'
       return `takes its secret from the variable ${name}, so a new one would be lost at its next start: ${way}`
     }
-    const inFile = secretsOf((await loadConfig(this.#file, {})).config)
+    // No variable sets a secret, but the file may be valid only together with the others.
+    const inFile = secretsOf((await loadConfig(this.#file, this.#variables)).config)
     const isAsItRuns = Buffer.compare(inFile?.current ?? Buffer.of(), this.#present?.current ?? Buffer.of()) === 0
     return isAsItRuns ? '' : 'has another secret in its service.json than it runs with: start it again'
   }

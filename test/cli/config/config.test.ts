@@ -135,6 +135,18 @@ test('the gateway is open only if the file says so; a variable alone has no effe
   assert.match(refusal({ api: { gateway: { node_multiaddress: [] } } }), /api\.gateway\.node_multiaddress is empty/)
 })
 
+test('in a container a variable of the gateway opens it, unless the file closes it', () => {
+  const container = { FLOTILLA_IN_CONTAINER: 'true' }
+  const variables = { ...container, CLUSTER_GATEWAY_PINNEDONLY: 'true' }
+  for (const file of [{}, { api: { restapi: {} } }]) {
+    const { config, ignored } = load(file, variables)
+    assert.deepEqual([config.api.gateway?.pinnedOnly, ignored], [true, []])
+    assert.equal(load(file, container).config.api.gateway, null)
+  }
+  assert.equal(load({ api: { gateway: null } }, variables).config.api.gateway, null)
+  assert.match(whyIgnored('CLUSTER_GATEWAY_PINNEDONLY'), /add the section api\.gateway/)
+})
+
 suite('variables go over the file', () => {
   const file = { cluster: { secret, peername: 'file', state_sync_interval: '1m0s' }, api: { restapi: {}, ipfsproxy: {} } }
 
