@@ -4,12 +4,14 @@ x-kubo: &kubo
   restart: unless-stopped
   # Kubo waits up to 30 s for calls that are under way.
   stop_grace_period: 45s
-  configs: [{ source: kubo-settings, target: /container-init.d/settings.sh }]
   healthcheck:
     test: ["CMD", "ipfs", "--api", "/ip4/127.0.0.1/tcp/5001", "id"]
     interval: 10s
     timeout: 5s
     retries: 12
+
+# A bind mount, because Docker Compose 1 ignores "configs".
+x-kubo-settings: &kubo-settings ./docs/production/kubo-settings.sh:/container-init.d/settings.sh:ro
 
 x-peer: &peer
   build: .
@@ -35,13 +37,13 @@ services:
     <<: *kubo
     # Nodes outside this host reach the Kubos only through relays. To serve them, publish this port, and open it in your firewall:
     # ports: ["4001:4001", "4001:4001/udp"]
-    volumes: [kubo0:/data/ipfs]
+    volumes: [kubo0:/data/ipfs, *kubo-settings]
   kubo1:
     <<: *kubo
-    volumes: [kubo1:/data/ipfs]
+    volumes: [kubo1:/data/ipfs, *kubo-settings]
   kubo2:
     <<: *kubo
-    volumes: [kubo2:/data/ipfs]
+    volumes: [kubo2:/data/ipfs, *kubo-settings]
 
   peer0:
     <<: *peer
@@ -81,10 +83,6 @@ services:
       CLUSTER_GATEWAY_NODEMULTIADDRESS: /dns4/kubo2/tcp/8080
     ports: ["127.0.0.1:9114:9094", "127.0.0.1:9115:9095", "127.0.0.1:9117:9097", "127.0.0.1:9118:9098"]
     volumes: [peer2:/data/flotilla]
-
-configs:
-  # A file, because Docker Compose before 2.23.1 refuses inline content.
-  kubo-settings: { file: docs/production/kubo-settings.sh }
 
 volumes:
   kubo0:

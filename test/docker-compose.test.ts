@@ -21,22 +21,21 @@ const service = z.strictObject({
   restart: z.enum(['no', 'always', 'on-failure', 'unless-stopped']),
   stop_grace_period: duration.optional(),
   healthcheck: z.strictObject({ test: z.array(z.string()).min(2), interval: duration, timeout: duration, retries: z.number().int() }),
-  configs: z.array(z.strictObject({ source: z.string(), target: z.string() })).optional(),
   command: z.array(z.string()).optional(),
   depends_on: z
     .record(z.string(), z.strictObject({ condition: z.enum(['service_started', 'service_healthy', 'service_completed_successfully']) }))
     .optional(),
   environment: z.record(z.string(), z.string()).optional(),
   ports: z.array(z.string().regex(/^127\.0\.0\.1:\d+:\d+$/)).optional(),
-  volumes: z.array(z.string().regex(/^[a-z0-9]+:\/[a-z/]+$/))
+  volumes: z.array(z.string().regex(/^([a-z0-9]+:\/[a-z/]+|\.\/[^:]+:\/[^:]+:ro)$/))
 })
-const configs = z.record(z.string(), z.strictObject({ file: z.string() }))
-const compose = z.object({ services: z.record(z.string(), service), configs, volumes: z.record(z.string(), z.null()) })
+const compose = z.object({ services: z.record(z.string(), service), volumes: z.record(z.string(), z.null()) })
 const file = compose.parse(parse(readFileSync(resolve(root, 'docker-compose.yml'), 'utf8'), { merge: true }))
 const services = Object.entries(file.services)
 const dockerfile = readFileSync(resolve(root, 'Dockerfile'), 'utf8')
 const commands = (await declarationsOf(allCommands)).commands.flatMap(namesOf)
 const entrypoint = readFileSync(resolve(root, 'docker-entrypoint.sh'), 'utf8')
+const isBindMount = (volume: string) => volume.startsWith('./')
 
 test('three Kubos and three peers, each peer waiting for its own healthy Kubo', () => {
   for (const number of [0, 1, 2]) {
@@ -48,15 +47,15 @@ test('three Kubos and three peers, each peer waiting for its own healthy Kubo', 
 
 test('each Kubo gets its settings from a script in the folder that its image runs', () => {
   for (const number of [0, 1, 2]) {
-    const [{ source = '', target = '' } = {}] = file.services[`kubo${number}`]?.configs ?? []
+    const [source = '', target = ''] = file.services[`kubo${number}`]?.volumes.find(isBindMount)?.split(':') ?? []
     assert.match(target, /^\/container-init\.d\/\w+\.sh$/)
-    const script = readFileSync(resolve(root, file.configs[source]?.file ?? ''), 'utf8')
+    const script = readFileSync(resolve(root, source), 'utf8')
     assert.match(script, /^ipfs config --json Internal.Bitswap.MaxOutstandingBytesPerPeer 8388608$/m)
   }
 })
 
 test('every volume is named, and none is shared', () => {
-  const used = services.flatMap(([, { volumes }]) => volumes.map(volume => volume.split(':')[0]))
+  const used = services.flatMap(([, { volumes }]) => volumes.filter(volume => !isBindMount(volume)).map(volume => volume.split(':')[0]))
   assert.deepEqual(used.toSorted(), Object.keys(file.volumes).toSorted())
 })
 

@@ -41,7 +41,9 @@ export async function findGateway(address: string, { signal }: Abortable = {}): 
   const socket = socketAddressOf(address)
   const where = 'path' in socket ? { socketPath: socket.path } : { host: socket.host, port: socket.port }
   const protocol = socket.tls ? 'https:' : 'http:'
-  const { status, location } = await probeGateway({ ...where, protocol, agent: false }, { signal }).catch(error => {
+  // Kubo looks up a host name as a DNSLink first, which can take longer than the probe may. With TLS, the name selects the certificate.
+  const headers = socket.tls ? {} : { host: '127.0.0.1' }
+  const { status, location } = await probeGateway({ ...where, protocol, headers, agent: false }, { signal }).catch(error => {
     signal?.throwIfAborted()
     const reason = messageOf(error)
     throw new ClusterError({ code: 'kubo_unreachable' }, `no gateway of Kubo answers at ${urlOf(socket)}: ${reason}`, { cause: error })
