@@ -51,6 +51,8 @@ interface Neighbour {
   isThroughPeers: boolean
   /** The address of the tunnel, once Kubo was given it. */
   tunnel?: string
+  /** The addresses of the last direct dial. */
+  dialled?: readonly string[]
   hasHandshakeFailed?: boolean
   /** Dials since a connection last stayed up for `steadyMs`. */
   dials: number
@@ -275,9 +277,9 @@ export class Neighbours implements AsyncDisposable {
     const all = [...this.#known.values()]
     const free = dialsMax - all.filter(({ isDialling }) => isDialling).length
     const nowMs = this.#nowMs
-    const due = all.filter(
-      ({ isProtected, isDialling, member, retryAtMs }) => !isProtected && !isDialling && member.kuboError === '' && retryAtMs <= nowMs
-    )
+    const due = all
+      .filter(neighbour => !neighbour.isProtected || hasOutdatedTunnel(neighbour))
+      .filter(({ isDialling, member, retryAtMs }) => !isDialling && member.kuboError === '' && retryAtMs <= nowMs)
     // Dial those with the fewest dials first, so that unreachable ones do not delay the others.
     due.sort((a, b) => a.dials - b.dials)
     for (const neighbour of due.slice(0, free)) this.#tasks.run('connect kubos', stop => this.#connect(neighbour, stop))
@@ -288,7 +290,11 @@ export class Neighbours implements AsyncDisposable {
     const { id, addresses, member, dials } = neighbour
     const { swarm, addressThroughPeers } = this.#parts
     const options = { replacesRelayed: dials >= relayedDials, signal }
+    const isOutdated = hasOutdatedTunnel(neighbour)
+    neighbour.dialled = addresses
     try {
+      // Kubo dials no address of a node to which it is connected.
+      if (isOutdated) await swarm.disconnect(`${neighbour.tunnel}/p2p/${id}`, { signal })
       if (addresses.length === 0) throw new Error(noAddress)
       const connections = await swarm.connectDirectly(id, addresses, options)
       return connections.filter(address => !isRelayed(address)).every(address => address === neighbour.tunnel)
@@ -328,6 +334,14 @@ export class Neighbours implements AsyncDisposable {
       neighbour.retryAtMs = this.#nowMs + jittered(Math.min(retryMaxMs, retryMinMs * 2 ** (neighbour.dials - 1)))
     }
   }
+}
+
+/**
+ * Whether the tunnel was made for want of addresses that the Kubo has since left. A restarted pod has a new address, and its peer may answer
+ * before it has reported that. A Kubo behind NAT changes only some of its addresses, and keeps its tunnel.
+ */
+function hasOutdatedTunnel({ isConnected, isThroughPeers, addresses, dialled = [] }: Neighbour): boolean {
+  return isConnected && isThroughPeers && addresses.length > 0 && !addresses.some(address => dialled.includes(address))
 }
 
 /**

@@ -39,6 +39,11 @@ export class Swarm {
     await this.#transport.json(`swarm/connect?${queryOf(addresses)}`, anything, { ms: connectMs, signal })
   }
 
+  /** Closes the connection with this remote address, which ends with `/p2p/<id>`. */
+  async disconnect(address: string, { signal }: Abortable = {}): Promise<void> {
+    await this.#transport.json(`swarm/disconnect?${queryOf([address])}`, anything, { ms: callMs, signal })
+  }
+
   /**
    * Like {@link connect}, but the connection must carry blocks. Bitswap does not use a connection over a circuit relay, but `swarm/connect`
    * reports one as a success, and dials no other address while it exists (go-libp2p, `Swarm.dialPeer`). Leaving out relay addresses is not
@@ -61,8 +66,7 @@ export class Swarm {
     let open = await dial(addresses)
     if (replacesRelayed && open.length > 0 && open.every(isRelayed)) {
       // Kubo does not find a relayed connection by the peer id alone.
-      for (const address of open)
-        await this.#transport.json(`swarm/disconnect?${queryOf([`${address}/p2p/${id}`])}`, anything, { ms: callMs, signal })
+      for (const address of open) await this.disconnect(`${address}/p2p/${id}`, { signal })
       open = await dial([...addresses, `${relayDelayingAddress}/p2p/${id}`])
     }
     if (open.length === 0) throw new Error('the other Kubo closed the connection at once')

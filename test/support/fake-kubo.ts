@@ -60,6 +60,8 @@ export class FakeKubo implements AsyncDisposable {
   readonly connections: ModelKubo['connections']
   /** Nodes that are connected only over a circuit relay. Kubo dials no other address meanwhile. */
   readonly relayed = new Set<string>()
+  /** Remote addresses of connections by peer id, where a test needs a certain one. */
+  readonly remoteAddresses = new Map<string, string>()
   /** Peerings: peer ids with their addresses. */
   readonly peerings: ModelKubo['peerings']
   /** Every CID in a call of `pin/add`. */
@@ -306,9 +308,13 @@ export class FakeKubo implements AsyncDisposable {
     return {
       providers: (_, { cid }) => Array.from({ length: this.providers.get(cid) ?? 0 }, (_, number) => `node ${number}`),
       canFetch: () => true,
-      addressOf: id => `/ip4/127.0.0.1/tcp/${swarmPortOf(id)}${this.relayed.has(id) ? '/p2p/relay/p2p-circuit' : ''}`,
+      addressOf: id =>
+        this.remoteAddresses.get(id) ?? `/ip4/127.0.0.1/tcp/${swarmPortOf(id)}${this.relayed.has(id) ? '/p2p/relay/p2p-circuit' : ''}`,
       dial: () => true,
-      hangUp: (_, id) => void this.relayed.delete(id)
+      hangUp: (_, id) => {
+        this.relayed.delete(id)
+        this.remoteAddresses.delete(id)
+      }
     }
   }
 }

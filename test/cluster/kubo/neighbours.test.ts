@@ -167,6 +167,27 @@ test('a Kubo that cannot be dialled is connected through the peers, and named as
   )
 })
 
+test('a tunnel is given up when its Kubo has moved, but not when it has gained an address', async () => {
+  await using world = new World()
+  const { fake } = world
+  const [old, moved] = ['/ip4/10.0.0.2/tcp/4001/p2p/b', '/ip4/10.0.0.3/tcp/4001/p2p/b']
+  fake.remoteAddresses.set('b', '/ip4/127.0.0.1/tcp/7/to/peer-of-b')
+  world.hasWayThroughPeers = true
+  fake.faults.set(`swarm/connect ${old}`, { type: 'error', message: 'dial backoff' })
+  world.others = [member('b')]
+  await until('a tunnel', () => world.neighbours.throughPeers.length === 1)
+  world.others = [member('b', { ipfsAddresses: [old, '/ip4/10.9.9.9/tcp/4001/p2p/b'] })]
+  const polls = fake.count('swarm/peers')
+  await until('more polls', () => fake.count('swarm/peers') > polls + 10)
+  assert.equal(fake.count('swarm/disconnect'), 0)
+  world.others = [member('b', { ipfsAddresses: [moved] })]
+  await until('a direct connection', () => world.neighbours.throughPeers.length === 0 && fake.connections.has('b'))
+  assert.deepEqual(fake.calls.filter(call => /^swarm\/(dis)?connect/.test(call)).slice(-2), [
+    'swarm/disconnect /ip4/127.0.0.1/tcp/7/to/peer-of-b/p2p/b',
+    `swarm/connect ${moved}`
+  ])
+})
+
 test('the Kubos of members are peerings before they are dialled, and no longer once their members or this peer have left', async () => {
   await using world = new World()
   const { fake } = world
