@@ -1,6 +1,4 @@
-# Three peers, each with a Kubo in the same pod. Before you apply it:
-#   kubectl create secret generic flotilla --from-literal=secret="$(openssl rand -hex 32)" --from-literal=login="ann:PASSWORD"
-# and put the image that you have built from the Dockerfile of flotilla in place of registry.example.com/flotilla.
+# Three peers, each with a Kubo in the same pod, for Kubernetes 1.29 or later. docs/kubernetes.md says how to apply and operate it.
 apiVersion: v1
 kind: Service
 metadata:
@@ -23,6 +21,7 @@ spec:
     - { name: rest, port: 9094 }
     - { name: proxy, port: 9095 }
     - { name: pinning, port: 9097 }
+    - { name: gateway, port: 9098 }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -48,6 +47,7 @@ spec:
         - { port: 9094 }
         - { port: 9095 }
         - { port: 9097 }
+        - { port: 9098 }
         - { port: 8888 }
         - { port: 4001 }
         - { port: 4001, protocol: UDP }
@@ -79,7 +79,9 @@ data:
     # Pods have private addresses, which the profile "server" would block.
     ipfs config --json Swarm.AddrFilters '[]'
     ipfs config --json Addresses.NoAnnounce '[]'
+    # Neither port has a login, and not every network enforces the NetworkPolicy.
     ipfs config Addresses.API /ip4/127.0.0.1/tcp/5001
+    ipfs config Addresses.Gateway /ip4/127.0.0.1/tcp/8080
     # Kubo syncs neither a new repository nor its configuration, so a power cut could leave them empty.
     sync -f "$IPFS_PATH"
 ---
@@ -92,44 +94,61 @@ spec:
   replicas: 3
   # No peer is ready without a majority, so all must start at once.
   podManagementPolicy: Parallel
+  # A restarted peer and its Kubo reconnect to the others before an update stops the next one.
+  minReadySeconds: 10
   selector:
     matchLabels: { app: flotilla }
   template:
     metadata:
       labels: { app: flotilla }
       annotations:
+        kubectl.kubernetes.io/default-container: flotilla
         prometheus.io/scrape: "true"
         prometheus.io/port: "8888"
     spec:
-      terminationGracePeriodSeconds: 45
-      # With the default policy, each start would first walk through millions of block files.
-      securityContext: { runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000, fsGroupChangePolicy: OnRootMismatch }
+      # This covers the pause before the peer stops, its running uploads, and then up to 30 s for Kubo.
+      terminationGracePeriodSeconds: 75
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        # With the default policy, each start would first walk through millions of block files.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
       volumes:
         - name: kubo-config
           configMap: { name: flotilla-kubo }
+        - { name: tmp, emptyDir: {} }
+      # Each peer needs a node of its own, or one failure could take several copies. For a trial on one node, see kustomization.yaml.
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app: flotilla }
-      containers:
+      initContainers:
+        # As a sidecar, Kubo stops only after the peer has finished its calls. The peer is not ready while Kubo is down.
         - name: kubo
           image: ipfs/kubo:v0.43.1
+          restartPolicy: Always
+          securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           ports:
             # Nodes on the internet reach Kubo only through relays, unless you add hostPort: 4001 here, and open that port.
+            # Pod Security allows a hostPort only at the level "privileged".
             - { name: swarm, containerPort: 4001 }
-          readinessProbe:
-            exec: { command: [ipfs, --api, /ip4/127.0.0.1/tcp/5001, id] }
-            periodSeconds: 30
-            timeoutSeconds: 10
           resources:
-            requests: { cpu: 500m, memory: 2Gi }
+            requests: { cpu: 300m, memory: 2Gi }
           volumeMounts:
             - { name: ipfs, mountPath: /data/ipfs }
             - { name: kubo-config, mountPath: /container-init.d }
+            - { name: tmp, mountPath: /tmp }
+      containers:
         - name: flotilla
           image: registry.example.com/flotilla:0.5.0
+          securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
+          # The service goes on sending new connections to a stopping pod for a moment.
+          lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -139,9 +158,21 @@ spec:
               valueFrom: { secretKeyRef: { name: flotilla, key: login } }
             - name: CLUSTER_PINSVCAPI_BASICAUTHCREDENTIALS
               valueFrom: { secretKeyRef: { name: flotilla, key: login } }
+            # Commands in "kubectl exec" log in with this.
+            - name: FLOTILLA_BASIC_AUTH
+              valueFrom: { secretKeyRef: { name: flotilla, key: login } }
+            # By this name and address, a pod with an empty volume replaces its former self.
             - { name: CLUSTER_PEERNAME, value: $(POD_NAME) }
-            - { name: CLUSTER_PEERADDRESSES, value: /dns4/flotilla-peers/tcp/9096 }
             - { name: CLUSTER_ANNOUNCEMULTIADDRESS, value: /dns4/$(POD_NAME).flotilla-peers/tcp/9096 }
+            # A cluster is founded only when all these names answer and none has one. The last alone would miss pods that are not running.
+            - name: CLUSTER_PEERADDRESSES
+              value: >-
+                /dns4/flotilla-0.flotilla-peers/tcp/9096
+                /dns4/flotilla-1.flotilla-peers/tcp/9096
+                /dns4/flotilla-2.flotilla-peers/tcp/9096
+                /dns4/flotilla-peers/tcp/9096
+            # Uploads that are under way get this long when the pod stops.
+            - { name: CLUSTER_FLOTILLA_CLOSETIMEOUT, value: 30s }
             - { name: CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS, value: /ip4/0.0.0.0/tcp/9094 }
             - { name: CLUSTER_PINSVCAPI_HTTPLISTENMULTIADDRESS, value: /ip4/0.0.0.0/tcp/9097 }
             - { name: CLUSTER_IPFSPROXY_LISTENMULTIADDRESS, value: /ip4/0.0.0.0/tcp/9095 }
@@ -156,6 +187,7 @@ spec:
             - { name: proxy, containerPort: 9095 }
             - { name: peers, containerPort: 9096 }
             - { name: pinning, containerPort: 9097 }
+            - { name: gateway, containerPort: 9098 }
             - { name: metrics, containerPort: 8888 }
           readinessProbe:
             httpGet: { path: /health/ready, port: rest }
@@ -168,9 +200,11 @@ spec:
             periodSeconds: 30
             failureThreshold: 6
           resources:
-            requests: { cpu: 100m, memory: 1Gi }
+            # A peer that is starved of processor time loses contact with the others.
+            requests: { cpu: 300m, memory: 1Gi }
           volumeMounts:
             - { name: flotilla, mountPath: /data/flotilla }
+            - { name: tmp, mountPath: /tmp }
   volumeClaimTemplates:
     - metadata: { name: ipfs }
       spec:

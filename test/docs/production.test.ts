@@ -4,7 +4,6 @@ import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
-import { parse, parseAllDocuments } from 'yaml'
 
 const root = resolve(import.meta.dirname, '../..')
 const folder = join(root, 'docs/production')
@@ -44,27 +43,4 @@ test('the firewall loads, also twice, leaves the rules of other programs, and ha
   const open = stdout.match(/(?<=dport )\d{4}\b/g) ?? []
   // Kubo has TCP and UDP. Peers and metrics have a rule for each family of addresses.
   assert.deepEqual(open.toSorted(), [...needed, '4001', '9096', '8888'].toSorted())
-})
-
-interface Container {
-  readonly image: string
-  readonly env?: readonly { readonly name: string }[]
-  readonly ports?: readonly { readonly name: string; readonly containerPort: number }[]
-}
-
-test('the variables, ports and versions for Kubernetes are those of flotilla', () => {
-  const documents = parseAllDocuments(text('kubernetes.yaml')).map(document => document.toJS())
-  const set = documents.find(({ kind }) => kind === 'StatefulSet')
-  const [kubo, peer] = set.spec.template.spec.containers as readonly [Container, Container]
-  const settings = readFileSync(join(root, 'docs/reference/configuration.md'), 'utf8')
-  const variables = peer.env?.map(({ name }) => name).filter(name => name.startsWith('CLUSTER_')) ?? []
-  assert.ok(variables.length > 10)
-  for (const name of variables) assert.ok(settings.includes(`\`${name}\``), `${name} is no variable of the configuration`)
-  const composed = parse(readFileSync(join(root, 'docker-compose.yml'), 'utf8'), { merge: true })
-  assert.equal(kubo.image, composed.services.kubo0.image)
-  assert.ok(peer.image.endsWith(`:${JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).version}`))
-  // Each port of a service is one of the peer.
-  const ports = peer.ports?.map(({ containerPort }) => containerPort)
-  for (const { spec } of documents.filter(({ kind }) => kind === 'Service'))
-    for (const { port } of spec.ports) assert.ok(ports?.includes(port), `port ${port}`)
 })

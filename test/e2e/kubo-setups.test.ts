@@ -79,11 +79,11 @@ function unitScript() {
 function manifestScript(profile?: string) {
   const named = (wanted: string) => (entry: { name: string }) => entry.name === wanted
   const documents = parseAllDocuments(production('kubernetes.yaml')).map(document => document.toJS())
-  const { containers, volumes } = documents.find(({ kind }) => kind === 'StatefulSet').spec.template.spec
-  const mounted = containers[0].volumeMounts.find(({ mountPath }: { mountPath: string }) => mountPath === '/container-init.d')
+  const { initContainers, volumes } = documents.find(({ kind }) => kind === 'StatefulSet').spec.template.spec
+  const mounted = initContainers[0].volumeMounts.find(({ mountPath }: { mountPath: string }) => mountPath === '/container-init.d')
   const { configMap } = volumes.find(named(mounted.name))
   const { data } = documents.find(({ kind, metadata }) => kind === 'ConfigMap' && metadata.name === configMap.name)
-  const chosen = profile ?? containers[0].env?.find(named('IPFS_PROFILE'))?.value
+  const chosen = profile ?? initContainers[0].env?.find(named('IPFS_PROFILE'))?.value
   const scripts = Object.entries(data).flatMap(([name, script]) => (name.endsWith('.sh') ? script : []))
   return [`ipfs init ${chosen ? `--profile=${chosen}` : ''}`, ...scripts, 'exec ipfs daemon --migrate=true'].join('\n')
 }
