@@ -90,7 +90,8 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
 
   const { consensus } = core.agreed
   const api: ClusterApi = { ...coreApi(core), ...apiOf(features.all) }
-  const readiness = new ReadinessProbe({ self, consensus, members: () => core.peers.roster.candidates, clock })
+  const { candidates, replacement } = core.peers
+  const readiness = new ReadinessProbe({ self, consensus, members: candidates, isReplacing: () => replacement.isPending, clock })
   const owned = opened.move()
   // The peer is the very object that `access` calls, so a wrapper around one of its calls sees every caller.
   return Object.assign<ClusterApi, Omit<Peer, keyof ClusterApi>>(api, {

@@ -9,6 +9,7 @@ export interface Policy {
   readonly allocateBy: readonly string[]
   readonly isTokenRequired: boolean
   readonly admission: 'secret' | 'invitation'
+  readonly demotesSilentVoters: boolean
   readonly pinWait: 'committed' | 'min' | 'available' | 'all'
   readonly repinDelayMs: number
   readonly unpinDelayMs: number

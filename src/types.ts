@@ -449,6 +449,8 @@ export interface Overview {
   readonly term: number
   readonly voters: number
   readonly votersReached: number
+  /** How many more voters may fail at once, and pins can still be changed. Absent with etcd, without a majority, and from 0.5.0. */
+  readonly spareVoters?: number
   readonly peers: readonly PeerHealth[]
   /** Number of agreed pins. */
   readonly pins: number

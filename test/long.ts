@@ -42,10 +42,10 @@ const seedsInBatch = 200
 const checkMs = 3_600_000
 const untested: string[] = []
 
-function simulation(script: string, program: string): Check[] {
+function simulation(script: string, program: string, ...flags: readonly string[]): Check[] {
   return Array.from({ length: amounts.seeds / seedsInBatch }, (_, batch) => {
     const first = seed + batch * seedsInBatch
-    const args = ['--seeds', `${first}..${first + seedsInBatch - 1}`]
+    const args = [...flags, '--seeds', `${first}..${first + seedsInBatch - 1}`]
     return { name: `npm run ${script} -- ${args.join(' ')}`, command: process.execPath, args: [program, ...args] }
   })
 }
@@ -84,7 +84,7 @@ function chaos(engine: 'raft' | 'etcd'): Check[] {
 }
 
 const checksOf: Record<(typeof parts)[number], () => Check[]> = {
-  sim: () => simulation('sim', 'test/sim/main.ts'),
+  sim: () => [...simulation('sim', 'test/sim/main.ts'), ...simulation('sim', 'test/sim/main.ts', '--profile', 'votes')],
   'sim:copies': () => simulation('sim:copies', 'test/sim-copies/main.ts'),
   properties: () =>
     testFiles(/^import .*(\/fast-check\.ts'|\b(testSeed|seededRandom|givenSeed|inputCount)\b)/m, {

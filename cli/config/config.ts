@@ -359,6 +359,13 @@ export const rows = {
       'secret',
       'What a new peer needs to join: only the secret of the cluster, or also an invitation (flotilla peers add). Invitations are required as soon as one running member requires them.'
     ),
+    demoteSilentVoters: row(
+      'demote_silent_voters',
+      flag,
+      true,
+      'Whether a voter that has been unreachable for a minute, or for flotilla.repin_delay if that is shorter, stops counting for the majority until it is back. Three voters always remain.',
+      rare
+    ),
     repinDelayMs: row(
       'repin_delay',
       duration({ leastMs: 1_000 }),

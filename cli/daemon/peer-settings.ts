@@ -86,6 +86,7 @@ export function peerSettings(
       takesOver: flotilla.takeOverPins
     },
     invitesOnly: flotilla.admission === 'invitation',
+    demotesSilentVoters: flotilla.demoteSilentVoters,
     placement: { tags: informer.tags.tags, spreadOver: tagsIn(allocator.balanced.allocateBy) },
     hasPipelines: flotilla.pipelineCopies,
     restoring: {

@@ -18,6 +18,7 @@ export function policySettings(config: Config, variables: Variables): PolicySett
       allocateBy: key(rows.allocator.balanced.allocateBy, allocator.balanced.allocateBy),
       isTokenRequired: key(rows.flotilla.requireToken, flotilla.requireToken),
       admission: key(rows.flotilla.admission, flotilla.admission),
+      demotesSilentVoters: key(rows.flotilla.demoteSilentVoters, flotilla.demoteSilentVoters),
       pinWait: key(rows.flotilla.pinWait, flotilla.pinWait),
       repinDelayMs: key(rows.flotilla.repinDelayMs, flotilla.repinDelayMs),
       unpinDelayMs: key(rows.flotilla.unpinDelayMs, flotilla.unpinDelayMs),

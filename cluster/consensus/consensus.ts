@@ -104,6 +104,14 @@ export interface Consensus extends AsyncDisposable {
    * @throws ClusterError `no_leader`, `refused` for the last voter
    */
   removeMember(id: PeerId, options?: Abortable): Promise<void>
+  /**
+   * Makes a voter a learner, if this peer leads and does not reach it, and three voters remain. Absent if members have no votes.
+   *
+   * @returns whether it has @throws ClusterError `no_leader`
+   */
+  demoteSilent?(id: PeerId, options: Abortable): Promise<boolean>
+  /** The same for a voter that this peer replaces, however few remain. Works on any member. @throws ClusterError `no_leader` */
+  demoteReplaced?(id: PeerId, options: Abortable): Promise<void>
   /** Why the others could not continue without `id`; `null` if they could. */
   objectionToRemoval(id: PeerId): Objection | null
   /** Why nothing can be agreed now. Call it only while `isAvailable` is false. */

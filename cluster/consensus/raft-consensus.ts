@@ -10,12 +10,12 @@ import { LogStorage } from './log/storage.ts'
 import { type Admissions, admit, join, MemberChanges, type Welcome } from './members/changes.ts'
 import { Introductions } from './members/introductions.ts'
 import { type Newcomer, type RaftMember, toMember } from './members/member-codec.ts'
-import { OwnMembership } from './members/own-membership.ts'
+import { OwnMembership, type OwnMembershipParts } from './members/own-membership.ts'
 import { removedError } from './members/view.ts'
 import { ProposalTimer } from './proposal-timer.ts'
 import type { DriverParts, DriverSettings } from './settings.ts'
 
-export type RaftConsensusParts = Omit<DriverParts, 'storage'> & { readonly admissions: Admissions }
+export type RaftConsensusParts = Omit<DriverParts, 'storage'> & Pick<OwnMembershipParts, 'mayVote'> & { readonly admissions: Admissions }
 
 export type RaftConsensusSettings = DriverSettings & {
   /** Name and addresses of this peer, for the others. */
@@ -115,6 +115,14 @@ export class RaftConsensus implements Consensus {
 
   async removeMember(id: PeerId, options: Abortable = {}): Promise<void> {
     await this.#changes.remove(id, options)
+  }
+
+  demoteSilent(id: PeerId, options: Abortable): Promise<boolean> {
+    return this.#changes.demoteSilent(id, options)
+  }
+
+  demoteReplaced(id: PeerId, options: Abortable): Promise<void> {
+    return this.#changes.demoteReplaced(id, options)
   }
 
   async handOver({ signal }: { readonly signal: AbortSignal }): Promise<void> {

@@ -3,14 +3,14 @@
  * after every restart a peer asks the others for their term and their last committed entry, before it takes part in Raft. These become the
  * floor of its votes (`Raft.raiseVoteFloor`), and a leader that is asked forgets what this peer has acknowledged.
  *
- * The peer waits until the voters that have answered overlap every majority, but only for a limited time: with one of three voters down,
- * an ordinary restart must not stop the cluster. The README says what is then not covered.
+ * The peer waits for all members. A majority of the voters in its image would not do: the others may have lost their votes since, and
+ * then any one member can have been the rest of a majority. It waits only for a limited time, because an ordinary restart beside a dead
+ * member must not stop the cluster. The README says what is then not covered.
  */
 import { messageOf } from '../../src/errors.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
 import { type Decoded, empty, endpoint, tuple, uint } from '../net/endpoint.ts'
-import { majority, voters } from '../raft/quorum.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Message, NodeId } from '../raft/types.ts'
 import type { DriverParts, DriverSettings } from './settings.ts'
@@ -52,7 +52,7 @@ export class RollbackGuard implements AsyncDisposable {
   start({ isRestart }: { readonly isRestart: boolean }): void {
     restarted.serve(this.#parts.rpc, (_, { from }) => this.#answer(from))
     this.#isRestart = isRestart
-    if (isRestart && !this.#hasEnoughAnswers()) this.#held = []
+    if (isRestart && !this.#haveAllAnswered()) this.#held = []
   }
 
   /** While this is true, the peer must not campaign. */
@@ -81,7 +81,7 @@ export class RollbackGuard implements AsyncDisposable {
         this.#asking.delete(peer)
       }
       this.#answered.add(peer)
-      if (this.#hasEnoughAnswers()) this.#endWait()
+      if (this.#haveAllAnswered()) this.#endWait()
     })
   }
 
@@ -114,11 +114,9 @@ export class RollbackGuard implements AsyncDisposable {
     this.#parts.wake()
   }
 
-  #hasEnoughAnswers(): boolean {
-    const ids = voters(this.#parts.core().configuration)
-    const silent = ids.filter(id => !this.#answered.has(id))
-    // This peer is among the silent ones, because it cannot vouch for itself.
-    return silent.length < majority(ids.length) || silent.every(id => id === this.#parts.rpc.self)
+  #haveAllAnswered(): boolean {
+    const { rpc, core } = this.#parts
+    return core().configuration.members.every(({ id }) => id === rpc.self || this.#answered.has(id))
   }
 
   #endWait(): void {

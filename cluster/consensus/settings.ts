@@ -35,7 +35,7 @@ export interface DriverSettings {
   readonly timing: RaftTiming
   readonly proposals: ProposalLimits
   readonly snapshots: SnapshotLimits
-  /** Longest wait for the other voters after a restart (`rollback-guard.ts`). Default: the election timeout. */
+  /** Longest wait for the other members after a restart (`rollback-guard.ts`). Default: the election timeout. */
   readonly restartWaitMs?: number | undefined
 }
 

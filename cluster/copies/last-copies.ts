@@ -49,6 +49,10 @@ export interface LastCopiesOptions extends Abortable {
   readonly readMs?: (() => number) | undefined
   /** Looks at the removed pins that the trash holds instead. Their copies count on any peer, and are never fetched. */
   readonly isHeld?: boolean
+  /** The member that takes the place of the peer. It may have the same Kubo, so its copies count although it is no holder yet. */
+  readonly successor?: PeerId
+  /** How many of the pins are named. Default: a few, for a message. */
+  readonly namedMax?: number
 }
 
 /** CIDs that one check remembers. If more pins move meanwhile, it reads all. */
@@ -60,10 +64,12 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
   let isKnown = true
   // Any member may have received the upload of a pin that has arrived, and that none of its holders confirms.
   const mayHaveReceived = (pin: Pin): boolean => !options.isHeld && !holds(peer, pin) && parts.arrivals.of(pin) === 'arrived'
+  // A successor has no last report of the peer, which would name the dead pins. Without the leader's verdict, each would keep the peer.
+  const isDead = (pin: Pin): boolean => options.successor !== undefined && parts.arrivals.of(pin) === 'never'
   for await (const batch of batches(options.isHeld ? heldPins(parts.pinset) : exposedPins(peer, parts, options), findMax)) {
     options.signal?.throwIfAborted()
     // A meta-pin only refers to other pins and has no content.
-    const pins = batch.filter(({ type }) => type !== 'meta-pin')
+    const pins = batch.filter(pin => pin.type !== 'meta-pin' && !isDead(pin))
     const atRisk = await withTooFewCopies(pins, parts, options)
     if (atRisk.length === 0) continue
     const findings = await parts.verifier.find(peer, atRisk, { signal: options.signal })
@@ -71,7 +77,7 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
     // The peer need not be a holder: it may still have a copy that the new holders have not fetched yet.
     const last = atRisk.filter((pin, at) => (findings ? findings[at] !== 'no' : parts.mayHave(peer, pin) || mayHaveReceived(pin)))
     count += last.length
-    named.push(...last.slice(0, namedMax - named.length).map(({ cid }) => cid))
+    named.push(...last.slice(0, (options.namedMax ?? namedMax) - named.length).map(({ cid }) => cid))
   }
   return { count, named, isKnown }
 }
@@ -138,7 +144,7 @@ async function* heldPins(pinset: LastCopiesParts['pinset']): AsyncIterable<Pin> 
 async function withTooFewCopies(
   pins: readonly Pin[],
   { verifier, others }: LastCopiesParts,
-  { copies = 'one', readMs, isHeld, signal }: LastCopiesOptions
+  { copies = 'one', readMs, isHeld, successor, signal }: LastCopiesOptions
 ): Promise<readonly Pin[]> {
   const counts = new Map<Pin, number>()
   const peers = others()
@@ -146,10 +152,11 @@ async function withTooFewCopies(
     const required = copies === 'one' ? 1 : Math.min(peers.length, Math.max(1, requestedFactors(pin).replicationMin))
     return (counts.get(pin) ?? 0) >= required
   }
+  const mayCount = (peer: PeerId, pin: Pin): boolean => isHeld || peer === successor || holds(peer, pin)
   for (let pass = 0; pass < peers.length && !pins.every(hasEnough); pass++) {
     await Promise.all(
       peers.map(async (peer, index) => {
-        const asked = pins.filter((pin, at) => (at + pass) % peers.length === index && !hasEnough(pin) && (isHeld || holds(peer, pin)))
+        const asked = pins.filter((pin, at) => (at + pass) % peers.length === index && !hasEnough(pin) && mayCount(peer, pin))
         const findings = asked.length === 0 ? [] : await verifier.find(peer, asked, { readMs: readMs?.(), signal })
         for (const [at, pin] of asked.entries()) if (findings?.[at] === 'yes') counts.set(pin, (counts.get(pin) ?? 0) + 1)
       })

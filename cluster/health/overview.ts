@@ -11,6 +11,7 @@ import type { DetectedProblem } from './problem.ts'
 import { type Observed, problemsOf } from './problems.ts'
 import type { Report } from './report.ts'
 import { spreadNotes } from './spread-problems.ts'
+import { learnerNotes, spareVoters } from './vote-problems.ts'
 
 /** @param dated adds the id and the start time to a problem */
 export function overview(observed: Observed, dated?: (problem: DetectedProblem) => Problem): Overview {
@@ -20,12 +21,14 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
   const problems = problemsOf(observed, view)
   const notes = [
     ...neverArrivedNotes(view),
+    ...learnerNotes(view),
     ...spreadNotes(view),
     ...etcdNotes(answering, reportOf),
     ...findabilityNotes(answering, reportOf),
     ...kuboNotes(view),
     ...features.flatMap(feature => feature.notes?.(view) ?? [])
   ]
+  const spare = spareVoters(view, observed)
   const ofLeader = currentLeaderReport(observed, consensus)
   const moves = ofLeader?.restoring?.moves
   const tolerance = (ofLeader ?? reportOf(self))?.tolerance
@@ -36,6 +39,7 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
     term: consensus.leaderTerm,
     voters: consensus.voters.length,
     votersReached: consensus.voters.filter(id => id === self || isConnected(id)).length,
+    ...(spare !== undefined && { spareVoters: spare }),
     peers,
     pins: pins(),
     copies: copiesOf(peers),

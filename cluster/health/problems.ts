@@ -20,6 +20,7 @@ import { failedPins, lostEverywhere, unreachablePins } from './pin-problems.ts'
 import { type DetectedProblem, detected, detectedIn, lowerFirst, ofPeer, type PeerCheck, type ReportOf, upperFirst } from './problem.ts'
 import type { Report } from './report.ts'
 import { unspreadPins } from './spread-problems.ts'
+import { replacedPeer, voteAdvice } from './vote-problems.ts'
 
 /** What this peer knows of the cluster. */
 export interface Observed {
@@ -45,6 +46,10 @@ export interface Observed {
   /** How long the peer has been unreachable for all other members. 0 if it is present. */
   readonly awayMs: (peer: PeerId) => number
   readonly dutyOf: (peer: PeerId) => MachineDuty
+  /** See `Votes.obstacle`. */
+  readonly voteObstacle: string | undefined
+  /** The member answers, but applies no changes. */
+  readonly isStalled: (peer: PeerId) => boolean
   readonly lagging: readonly DetectedProblem[]
   readonly features: readonly FeatureHealth[]
 }
@@ -72,7 +77,7 @@ function coreProblems(observed: Observed, view: HealthView): readonly DetectedPr
     ...(consensus.problems ?? []).map(text => detectedIn('log-entry-skipped', { about: text, urgency: 'act' }, text)),
     ...(consensus.limitation === undefined ? [] : [detectedIn('etcd-full', { urgency: 'act' }, consensus.limitation)]),
     ...etcdProblems(answering, reportOf),
-    ...unreachablePeers(peers, observed, leader?.restoring),
+    ...unreachablePeers(view, observed),
     ...unreachableKubos(peers, observed, leader?.restoring),
     ...checkEach(answering, failingKubo),
     ...checkEach(answering, blockedKubo),
@@ -143,17 +148,18 @@ function unavailable({ isReady, isAvailable, voters }: ConsensusStatus, { self, 
   return [detectedIn('no-leader', { urgency: isTransient ? 'mending' : 'act', peers: missing, figures }, text)]
 }
 
-function unreachablePeers(peers: Peers, observed: Observed, restoring: Report['restoring']): DetectedProblem[] {
+function unreachablePeers(view: HealthView, observed: Observed): DetectedProblem[] {
+  const { peers, leaderReport } = view
   const own = peers.find(({ id }) => id === observed.self)?.name ?? 'this peer'
-  const voters = peers.filter(({ isVoter }) => isVoter)
-  const hasLeader = voters.some(({ role }) => role === 'leader')
-  const isBareMajority = hasLeader && voters.filter(({ role }) => role !== 'unreachable').length === Math.floor(voters.length / 2) + 1
-  return peers.flatMap(({ id, name, role, silentMs, isVoter }) => {
+  return peers.flatMap(peer => {
+    const { id, name, role, silentMs } = peer
     if (role !== 'unreachable') return []
+    const replaced = replacedPeer(peer, view)
+    if (replaced) return [replaced]
     const silence = silentMs >= 1_000 ? ` for ${Math.floor(silentMs / 1_000)} s` : ''
     const end = observed.known(id)?.report.end
     const reason = end ? `, because it had to stop: ${end}` : ''
-    const { urgency, figures, advice } = repinningOf(id, observed, restoring)
+    const { urgency, figures, advice } = repinningOf(id, observed, leaderReport?.restoring)
     const attributes = ofPeer(id, end ? 'act' : urgency, {
       silent_seconds: Math.round(silentMs / 1_000),
       ...(end && { has_stopped: 1 }),
@@ -167,7 +173,7 @@ function unreachablePeers(peers: Peers, observed: Observed, restoring: Report['r
         // The reason for a stop has its own remedy, and a damaged peer never comes back.
         ...(end ? [] : ['It catches up when it is back']),
         ...advice,
-        ...(isVoter && isBareMajority ? ['If one more peer fails, pins cannot be changed'] : [])
+        ...voteAdvice(peer, view, observed)
       )
     ]
   })
@@ -322,7 +328,10 @@ function secrets({ isOpen, isReplacing, otherClusters }: Observed): DetectedProb
 /** Members that share a Kubo: what looks like two copies is one. */
 function sharedKubos(peers: Peers, reportOf: ReportOf): DetectedProblem[] {
   const byKubo = Map.groupBy(peers, ({ id }) => reportOf(id)?.ipfsId ?? null)
-  return [...byKubo].flatMap(([kubo, members]) => {
+  // A former self has a problem of its own.
+  const replaced = peers.flatMap(({ id }) => reportOf(id)?.replacing?.map(({ peer }) => peer) ?? [])
+  return [...byKubo].flatMap(([kubo, sharing]) => {
+    const members = sharing.filter(({ id }) => !replaced.includes(id))
     if (kubo === null || members.length < 2) return []
     const names = members.map(({ name }) => name)
     const what = `${names.slice(0, -1).join(', ')} and ${names.at(-1)} have the same Kubo, so their copies count as one`

@@ -8,6 +8,8 @@ export interface ReadinessProbeParts {
   readonly self: PeerId
   readonly consensus: Pick<Consensus, 'status' | 'readBarrier'>
   readonly members: () => readonly (MemberState & { readonly id: PeerId })[]
+  /** This peer is replacing its former self. Until that is done, the next machine must not be taken down. */
+  readonly isReplacing: () => boolean
   readonly clock: Pick<Clock, 'monotonicMs'>
 }
 
@@ -25,7 +27,7 @@ export class ReadinessProbe {
 
   async canTakePins(): Promise<boolean> {
     const { isReady, isAvailable, limitation } = this.#parts.consensus.status()
-    return isReady && isAvailable && limitation === undefined && this.#isKuboFit() && this.#reachesMajority()
+    return isReady && isAvailable && limitation === undefined && !this.#parts.isReplacing() && this.#isKuboFit() && this.#reachesMajority()
   }
 
   #isKuboFit(): boolean {

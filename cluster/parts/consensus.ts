@@ -31,6 +31,7 @@ export function buildConsensus(foundation: Foundation, { onFatal }: { onFatal: (
     log,
     onFatal,
     random: (below: number) => randomInt(below),
+    mayVote: () => later.parts.replacement.mayVote,
     admissions: {
       admit: (peer: PeerId, token: Uint8Array, options: Abortable) => later.parts.invitations.admit(peer, token, options),
       objection: (peer: PeerId, options: { readonly isInvited: boolean }) => later.parts.invitations.objection(peer, options)

@@ -64,7 +64,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
   const kubos = connectKubos(foundation, { ipfs, members: agreed.members })
   const { neighbours, swarmGuard } = kubos
   const admission = buildAdmission(lower, swarmGuard)
-  const peers = buildPeers(lower, { neighbours, swarmGuard, onLeft })
+  const peers = buildPeers(lower, { neighbours, swarmGuard, onLeft, isFolderEmpty: knownCluster === undefined })
   const { pins, relocator, owners, changes, transfer } = buildPins(lower, peers)
   const copies = buildCopies(lower, peers, pins)
   const content = buildContent(lower, peers, admission)
@@ -82,6 +82,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
     admission,
     consensus: agreed.consensus,
     invitations: peers.invitations,
+    replacement: peers.replacement,
     pins,
     relocator,
     view: copies.view,

@@ -28,7 +28,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
   const { self, clock, log, settings, opened, network, pinset, monitor, emit, features } = lower
   const { consensus, members, whyNot, isLeader } = lower.agreed
   const { tracker, informer, missing } = lower.ipfs
-  const { roster, absences, lag, duties, secrets } = sources.peers
+  const { roster, absences, lag, duties, secrets, votes } = sources.peers
   const { lost, view } = sources.copies
   const { upkeep, entrance, notify } = sources
   const status = () => consensus.status()
@@ -134,6 +134,8 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
       otherClusters: entrance.discovery.otherClusters,
       awayMs: peer => absences.of(peer),
       dutyOf: peer => duties.of(peer),
+      voteObstacle: votes.obstacle,
+      isStalled: peer => lag.isStalled(peer, (peer === self ? own : monitor.of(peer))?.report.applied),
       lagging: lag.problems({ ...status(), known: peer => (peer === self ? own : ofConnected(peer)) }),
       features: features.parts.health
     }

@@ -13,8 +13,10 @@ import type { SectionSource } from '../health/report-section.ts'
 import type { ReportSender } from '../health/report-sender.ts'
 import type { Invitations } from '../peers/invitations.ts'
 import type { PeerRemovalParts } from '../peers/removal.ts'
+import type { Replacement } from '../peers/replacement.ts'
 import type { Roster } from '../peers/roster.ts'
 import type { Pins } from '../pins/pins.ts'
+import type { Relocator } from '../pins/relocator.ts'
 import type { PipelineSource } from '../pipeline/source.ts'
 import type { MemberKubos } from '../tracker/overdue/supplier.ts'
 import type { Pipelines } from '../tracker/pipelined-fetch.ts'
@@ -28,10 +30,12 @@ export interface LaterParts {
   readonly consensus: Pick<Consensus, 'members' | 'removedAt' | 'readBarrier' | 'fenceAbandoned'>
   /** Consensus asks `Invitations` whether a peer may join, and `Invitations` proposes its changes to consensus. */
   readonly invitations: Pick<Invitations, 'admit' | 'objection'>
+  /** Consensus asks whether this peer may have a vote, and a replacement changes the members. */
+  readonly replacement: Pick<Replacement, 'mayVote'>
   /** The tracker reallocates a pin if its Kubo is full, and `Pins` needs the tracker. */
   readonly pins: Pick<Pins, 'giveAway'>
   /** A removal reads the copies and reallocates pins. Both need the roster, which needs the removals. */
-  readonly relocator: PeerRemovalParts['relocator']
+  readonly relocator: Pick<Relocator, 'relocate' | 'agree'>
   readonly view: Pick<CopiesView, 'snapshot' | 'copiesAt'>
   /** Events contain the names of the members, and the roster's own dependencies emit events. */
   readonly roster: Pick<Roster, 'peers' | 'candidates'>

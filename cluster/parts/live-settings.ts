@@ -39,6 +39,9 @@ export function liveSettings(own: PeerSettings, agreed: AgreedPolicy): PeerSetti
       const { admission } = agreed()
       return admission === undefined ? own.invitesOnly : admission === 'invitation'
     },
+    get demotesSilentVoters() {
+      return agreed().demotesSilentVoters ?? own.demotesSilentVoters
+    },
     get isTokenRequired() {
       return agreed().isTokenRequired ?? own.isTokenRequired
     }

@@ -36,7 +36,7 @@ export function ownReport(
   {
     neighbours,
     swarmGuard,
-    peers: { roster, absences, removal, capabilities },
+    peers: { roster, absences, removal, replacement, capabilities },
     copies: { lost },
     upkeep: { repinner },
     strayError
@@ -49,8 +49,10 @@ export function ownReport(
   const stray = strayError()
   const { fetching, kuboFailure, isKuboDiskHung } = tracker
   const longFetches = tracker.partial.reportSection
-  const counted = agreed.isLeader() ? shortPins.own : undefined
+  // Unlike the leader's tasks, a count does not wait for the store check, which takes minutes. Every peer would count meanwhile.
+  const counted = agreed.consensus.status().role === 'leader' ? shortPins.own : undefined
   const { tolerance } = shortPins
+  const replacing = replacement.reportSection
   const restoring = repinner.reportSection
   const { pinning, queued, failed, unpinning, pinned, held } = tracker.counts()
   return {
@@ -95,6 +97,7 @@ export function ownReport(
     ...(neighbours.throughPeers.length > 0 && { kubosThroughPeers: neighbours.throughPeers }),
     ...(missing.own.length > 0 && { missing: [...missing.own] }),
     ...(removal.leaving.length > 0 && { leaving: [...removal.leaving] }),
+    ...(replacing && { replacing }),
     ...(repinner.short.count > 0 && { short: { count: repinner.short.count, named: [...repinner.short.named] } })
   }
 }

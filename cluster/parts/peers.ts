@@ -1,8 +1,8 @@
-/** Builds what this peer knows of the members, and what changes them: invitations, removals, duties and the secret. */
+/** Builds what this peer knows of the members, and what changes them: invitations, votes, removals, duties and the secret. */
 
 import type { PeerId, PeerServices } from '../../src/types.ts'
 import type { SwarmGuard } from '../admission/swarm-guard.ts'
-import { lastCopiesOf } from '../copies/last-copies.ts'
+import { type LastCopiesOptions, lastCopiesOf } from '../copies/last-copies.ts'
 import { Absences } from '../health/absences.ts'
 import { ClusterTime } from '../health/cluster-time.ts'
 import { LagDetector } from '../health/lag.ts'
@@ -12,16 +12,23 @@ import { MachineDuties } from '../peers/duties.ts'
 import { Invitations } from '../peers/invitations.ts'
 import { Peers } from '../peers/peer-info.ts'
 import { PeerRemoval } from '../peers/removal.ts'
+import { Replacement } from '../peers/replacement.ts'
 import { Roster } from '../peers/roster.ts'
 import { Secrets } from '../peers/secret-rotation.ts'
 import { StoredTags } from '../peers/stored-tags.ts'
+import { Votes } from '../peers/votes.ts'
 import type { LowerLayers } from './lower-layers.ts'
 
 export type PeersParts = ReturnType<typeof buildPeers>
 
 export function buildPeers(
   lower: LowerLayers,
-  { neighbours, swarmGuard, onLeft }: { neighbours: Neighbours; swarmGuard: SwarmGuard; onLeft: () => void }
+  {
+    neighbours,
+    swarmGuard,
+    onLeft,
+    isFolderEmpty
+  }: { neighbours: Neighbours; swarmGuard: SwarmGuard; onLeft: () => void; isFolderEmpty: boolean }
 ) {
   const { self, clock, log, settings, network, pinset, agreed, ipfs, monitor, emit, later } = lower
   const { consensus, removalTime, members, requireState } = agreed
@@ -74,7 +81,8 @@ export function buildPeers(
       changes: () => pinset.hasCalls,
       trash: () => pinset.hasTrashMarker || pinset.trashCounts.rows > 0,
       'minimum-everywhere': () => false,
-      'wait-available': () => false
+      'wait-available': () => false,
+      demotion: () => false
     }
   })
   const duties = new MachineDuties({ consensus, pinset, capabilities, time, emit, requireState })
@@ -89,19 +97,20 @@ export function buildPeers(
     isInvitationNeeded: () => settings.invitesOnly || members().some(peer => monitor.of(peer)?.report.invitesOnly),
     requireState
   })
+  const lastCopies = (peer: PeerId, options: LastCopiesOptions) => {
+    const gone = roster.leaving
+    // An unreachable peer is not fetching anything.
+    const others = () => members().filter(id => id !== peer && !gone.has(id) && (options.copies !== 'minimum' || roster.isAlive(id)))
+    const { arrivals, view } = later.parts
+    return lastCopiesOf(peer, { pinset, view, verifier, others, arrivals, mayHave: (gone, pin) => missing.mayHave(gone, pin) }, options)
+  }
   const removal = new PeerRemoval({
     self,
     consensus,
     relocator: { relocate: (cids, options) => later.parts.relocator.relocate(cids, options) },
     storeCheck: lower.storeCheck,
     pinset,
-    lastCopies: (peer, options) => {
-      const gone = roster.leaving
-      // An unreachable peer is not fetching anything.
-      const others = () => members().filter(id => id !== peer && !gone.has(id) && (options.copies !== 'minimum' || roster.isAlive(id)))
-      const { arrivals, view } = later.parts
-      return lastCopiesOf(peer, { pinset, view, verifier, others, arrivals, mayHave: (gone, pin) => missing.mayHave(gone, pin) }, options)
-    },
+    lastCopies,
     giveUpCopiesOf: (peer, options) => later.parts.giveUpCopiesOf(peer, options),
     isConnected,
     onLeavingChange: () => later.parts.reporter.schedule(),
@@ -111,6 +120,34 @@ export function buildPeers(
     onLeft,
     saveLeaveTime: () => removalTime.left(),
     clock
+  })
+  const candidates = () => roster.candidates
+  const olderMembers = () => capabilities.olderMembers('demotion')
+  const replacement = new Replacement(
+    {
+      ...lower,
+      me: agreed.me,
+      consensus,
+      relocator: { agree: (moves, options) => later.parts.relocator.agree(moves, options) },
+      duties,
+      candidates,
+      isConnected,
+      reportOf: peer => monitor.of(peer)?.report,
+      olderMembers,
+      lastCopies,
+      exclude: (peer, options) => invitations.exclude(peer, options),
+      onChange: () => later.parts.reporter.schedule()
+    },
+    { isFolderEmpty }
+  )
+  const votes = new Votes({
+    consensus,
+    candidates,
+    awayMs: peer => absences.of(peer),
+    olderMembers,
+    isEnabled: () => settings.demotesSilentVoters,
+    emit,
+    log
   })
   let services: PeerServices = {}
   const peers = new Peers({
@@ -128,7 +165,7 @@ export function buildPeers(
   return {
     roster,
     storedTags,
-    candidates: () => roster.candidates,
+    candidates,
     time,
     agreedTimeMs,
     nowMs,
@@ -138,6 +175,8 @@ export function buildPeers(
     duties,
     invitations,
     removal,
+    replacement,
+    votes,
     peers,
     secrets,
     offer(open: PeerServices) {

@@ -73,6 +73,7 @@ export interface PeerSettings {
   readonly wayToPins: string | null
   /** New members need an invitation in addition to the secret. */
   readonly invitesOnly: boolean
+  readonly demotesSilentVoters: boolean
   readonly placement: Pick<RosterSettings, 'tags' | 'spreadOver'>
   readonly restoring: RepinnerSettings
   /** Whether this peer takes part in pipelines (`cluster/pipeline`). */

@@ -22,6 +22,7 @@ export async function listen(core: Core, features: readonly Feature[]): Promise<
   const { clock, tasks, agreed, ipfs, peers, copies, health, events, activity } = core
   await agreed.removalTime.start()
   await core.admission.fragments.load()
+  await peers.replacement.load()
   core.pipelines.start()
   for (const feature of features) await feature.start?.(ipfs.subscriptions)
   peers.start()
@@ -35,9 +36,13 @@ export async function listen(core: Core, features: readonly Feature[]): Promise<
 }
 
 /** Founds a cluster, joins one, or returns to the one that the folder belongs to. */
-export async function enterCluster({ clock, settings, tasks, self, entrance, agreed, health }: Core, options: Abortable): Promise<void> {
+export async function enterCluster(
+  { clock, settings, tasks, self, entrance, agreed, peers, health }: Core,
+  options: Abortable
+): Promise<void> {
   entrance.nearby.start()
   await entrance.enter(agreed.engine, agreed.me, options)
+  await peers.replacement.save()
   health.reporter.start()
   const { membership } = settings.joining
   // With etcd a peer needs no data to find its cluster, and an old record would stand in the way of a later move to Raft.
@@ -61,6 +66,7 @@ export function startWorkers(core: Core, features: readonly Feature[]): void {
   tasks.spawn(clock, ipfs.missing.worker, copies.lost.worker, activity.worker, health.shortPins.worker)
   tasks.spawn(clock, health.arrivals.copyWorker, health.arrivals.storeWorker)
   tasks.spawn(clock, core.peers.storedTags.worker, upkeep.repinner.worker, upkeep.expiry, copies.failover.worker)
+  tasks.spawn(clock, core.peers.votes.worker, core.peers.replacement.worker)
   tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.episodes.worker, changes.worker)
   if (health.notices) tasks.spawn(clock, health.notices.worker)
   tasks.spawn(clock, ...features.flatMap(feature => feature.workers ?? []))

@@ -11,7 +11,16 @@ import type { Pinset } from '../state/pinset.ts'
 import type { Table } from '../state/table.ts'
 
 /** Add a name only once this version applies all operations of the capability. */
-const coreCapabilities = ['invitations', 'machines', 'tokens', 'changes', 'trash', 'minimum-everywhere', 'wait-available'] as const
+const coreCapabilities = [
+  'invitations',
+  'machines',
+  'tokens',
+  'changes',
+  'trash',
+  'minimum-everywhere',
+  'wait-available',
+  'demotion'
+] as const
 type CoreCapability = (typeof coreCapabilities)[number]
 
 /** Each agreed table is a capability too, and is reported by its name. */
@@ -43,6 +52,12 @@ export class Capabilities {
   /** Whether {@link require} would pass. */
   has(capability: Capability): boolean {
     return this.#lacking(capability).length === 0
+  }
+
+  /** The names of the members whose last report lacks the capability. Unlike {@link has}, this leaves out those that have not reported. */
+  olderMembers(capability: Capability): readonly string[] {
+    const reported = this.#lacking(capability).filter(({ id }) => this.#parts.reportOf(id) !== undefined)
+    return reported.map(({ id, name }) => name || id).toSorted()
   }
 
   /**

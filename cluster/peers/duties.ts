@@ -1,6 +1,7 @@
 /** The scheduling state that operators set for a member: cordoned, drained, in maintenance, or none. It is agreed, and placement obeys it. */
 import type { Signed } from '../../src/api/call-options.ts'
 import { invalid } from '../../src/errors.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { MachineDuty, PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { DeadlineTime } from '../health/cluster-time.ts'
@@ -42,6 +43,16 @@ export class MachineDuties {
     if (machine === undefined) return 'full'
     const isOver = machine.until !== null && machine.until <= this.#parts.time.passedMs()
     return isOver ? 'full' : machine.duty
+  }
+
+  /** Gives `peer` the duty of the member that it replaces, unless it has one. An operator has set that for the machine. */
+  async inherit(peer: PeerId, { from, signal }: { readonly from: PeerId } & Abortable): Promise<void> {
+    const { consensus, pinset } = this.#parts
+    const machine = pinset.machines.get(from)
+    if (machine === undefined || pinset.machines.has(peer)) return
+    await consensus.propose(encodeOperation({ type: 'machine', change: { peer, machine } }), { signal })
+    // Otherwise the duty would be inherited again after an operator has ended it.
+    await consensus.propose(encodeOperation({ type: 'machine', change: { peer: from, machine: null } }), { signal })
   }
 
   /** @throws ClusterError `invalid`, `older_peers`, `no_leader` */

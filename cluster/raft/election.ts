@@ -3,6 +3,7 @@
  * their leader ignore candidates (4.2.3).
  */
 import { assert } from './assert.ts'
+import { hasMember } from './membership.ts'
 import { type Node, randomElectionTimeout, send, sendAfterPersist } from './node.ts'
 import { Progress } from './progress.ts'
 import { majority, tally, voters } from './quorum.ts'
@@ -106,13 +107,21 @@ export function isVoteIgnored(node: Node, { isTransfer }: MessageOf<'vote'>): bo
   return !isTransfer && node.leader !== null && node.electionElapsed < node.settings.electionTicks
 }
 
-/** Answers a vote request of this term, or a pre-vote for a later one. Learners answer too: one may be a voter and not know it yet. */
+/**
+ * Answers a vote request of this term, or a pre-vote for a later one. Learners answer too: one may be a voter and not know it yet.
+ *
+ * A learner that refuses a shorter log may then campaign itself. The candidate may have an uncommitted entry that promotes this learner,
+ * and so need its vote, while it refuses its own to all other voters. Without this, a majority could be connected and elect nobody.
+ * The learner's own vote does not count, and it steps down at its first commit.
+ */
 export function answerVote(node: Node, message: MessageOf<'vote'>): void {
   const isFree = node.vote === message.from || (node.vote === null && node.leader === null)
   const mayGrant = message.isPreVote ? message.term > node.term || isFree : isFree
   const { from: to, isPreVote } = message
   const isAboveFloor = (message.term > node.voteFloor.term || node.vote === to) && reachesFloor(node, message)
-  if (!mayGrant || !isAboveFloor || !node.log.isUpToDate(message.lastIndex, message.lastTerm)) {
+  const isUpToDate = node.log.isUpToDate(message.lastIndex, message.lastTerm)
+  node.hasLongerLog ||= !isUpToDate
+  if (!mayGrant || !isAboveFloor || !isUpToDate) {
     // A refusal carries this node's term, so that a candidate that is behind learns it.
     send(node, { type: 'vote_reply', to, term: node.term, isPreVote, rejected: true })
     return
@@ -144,7 +153,9 @@ export function reachesFloor(node: Node, { lastIndex, lastTerm }: { readonly las
 }
 
 function isEligible(node: Node): boolean {
-  return node.membership.mayCampaign(node.settings.id) && reachesFloor(node, node.log)
+  const { membership, settings } = node
+  const isNeededLearner = node.hasLongerLog && hasMember(membership.current, settings.id)
+  return (membership.mayCampaign(settings.id) || isNeededLearner) && reachesFloor(node, node.log)
 }
 
 export function countVote(node: Node, message: MessageOf<'vote_reply'>): void {
@@ -190,6 +201,7 @@ function enterTerm(node: Node, term: number): void {
   node.heartbeatElapsed = 0
   node.electionTimeout = randomElectionTimeout(node.settings)
   node.votes = new Map()
+  node.hasLongerLog = false
   node.followers = new Map()
   node.uncommitted = []
   node.uncommittedBytes = 0

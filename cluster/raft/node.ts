@@ -34,6 +34,8 @@ export interface Node {
   electionTimeout: number
   /** Answers to this node's requests for votes: granted or not. */
   votes: Map<NodeId, boolean>
+  /** It has refused a candidate for its shorter log since it last heard a leader or campaigned. See `answerVote`. */
+  hasLongerLog: boolean
   /** On a leader: every other member, in the order of ids. */
   followers: Map<NodeId, Progress>
   /** On a leader: proposals that are not committed, oldest first. */

@@ -90,6 +90,7 @@ export class Raft {
       heartbeatElapsed: 0,
       electionTimeout: randomElectionTimeout(settings),
       votes: new Map(),
+      hasLongerLog: false,
       followers: new Map(),
       uncommitted: [],
       uncommittedBytes: 0,
@@ -180,6 +181,7 @@ export class Raft {
         assert(node.role !== 'leader', 'a term has one leader')
         if (node.role !== 'follower') becomeFollower(node, node.term, message.from)
         node.leader = message.from
+        node.hasLongerLog = false
         node.quietTicks = message.type === 'append' && message.entries.length > 0 ? 0 : node.quietTicks + node.electionElapsed
         node.electionElapsed = 0
         if (message.type === 'append') handleAppend(node, message)

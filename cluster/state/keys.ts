@@ -25,6 +25,7 @@
  * | `p/unshared/` multihash, cid bytes | the same, until every member has taken the list | features/takedown/list-sharing.ts |
  * | `p/fragments/` pipeline, row | blocks that a pipeline has brought, and the roots that they are for | admission/fragments.ts |
  * | `p/removal` | when this peer was removed, in Unix milliseconds | peers/removal-time.ts |
+ * | `p/newcomer` | this peer has come with an empty folder, and may still have to replace its former self | peers/replacement.ts |
  * | `p/swarm` | whether this peer's Kubo is in a private swarm, and with which others | admission/swarm-guard.ts |
  * | `p/tags` | the tags that the other members have last reported | peers/stored-tags.ts |
  * | `p/marks` | since when all members mark pins that are placed by hand | features/balance/marks.ts |

@@ -222,6 +222,7 @@ export class Member {
       exposure: { withoutPassword: 'none', isGatewayUnrestricted: false },
       isTokenRequired: false,
       isPinnedOnly: false,
+      demotesSilentVoters: true,
       scrubIntervalMs: 86_400_000,
       massRemovalThreshold: 0,
       name: this.id,

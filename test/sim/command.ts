@@ -14,6 +14,8 @@ export interface Simulation<Outcome extends Run> {
   readonly loader: string
   readonly profiles: readonly string[]
   readonly mutations: readonly string[]
+  /** The profile that finds a mutation, if the default one does not. */
+  readonly profileOf?: (mutation: string) => string | undefined
   /** Within so many seeds each of them must be found. */
   readonly seedsMax: number
   /** The help for `--ticks` and `--trace`. */
@@ -65,7 +67,7 @@ async function main<Outcome extends Run>(simulation: Simulation<Outcome>): Promi
   if (values['list-mutations']) return say(mutations.join('\n'))
   if (!profiles.includes(profile)) throw new Mistake(`there is no profile ${profile}`)
   if (mutation !== undefined && !mutations.includes(mutation)) throw new Mistake(`there is no mutation ${mutation}`)
-  if (values.table) return table(mutation === undefined ? mutations : [mutation], { loader, profile, last: seedsMax })
+  if (values.table) return table(mutation === undefined ? mutations : [mutation], { loader, profile, last: seedsMax }, simulation.profileOf)
   const ticks = values.ticks === undefined ? undefined : wholeNumber('--ticks', values.ticks)
   const [first, last] = range(values)
   if (values.trace !== undefined) {
@@ -112,12 +114,23 @@ async function traced<Outcome extends Run>(
 }
 
 /** As Markdown: for the docs. */
-async function table(mutations: readonly string[], order: Pick<Order, 'loader' | 'profile' | 'last'>): Promise<number> {
+async function table(
+  mutations: readonly string[],
+  order: Pick<Order, 'loader' | 'profile' | 'last'>,
+  profileOf?: (mutation: string) => string | undefined
+): Promise<number> {
   say('| bug on purpose | found in seed | by |\n|---|---|---|')
   let missed = 0
   for (const name of mutations) {
     let found: Run | undefined
-    for await (const outcome of runSeeds({ ...order, first: 1, ticks: undefined, mutation: name, isOneEnough: true })) {
+    for await (const outcome of runSeeds({
+      ...order,
+      profile: profileOf?.(name) ?? order.profile,
+      first: 1,
+      ticks: undefined,
+      mutation: name,
+      isOneEnough: true
+    })) {
       if (outcome.failure) found = outcome
     }
     if (found === undefined) missed++

@@ -3,7 +3,17 @@
  * the others follow from its thesis, 3.8 and 4, and from bugs that real systems had. Most are checked only where something changed, so that
  * they are cheap enough to be always on.
  */
-import type { Configuration, Entry, Message, NodeId, RaftStatus, ReadState, Ready, Snapshot } from '../../cluster/raft/types.ts'
+import type {
+  Configuration,
+  Entry,
+  IndexedConfiguration,
+  Message,
+  NodeId,
+  RaftStatus,
+  ReadState,
+  Ready,
+  Snapshot
+} from '../../cluster/raft/types.ts'
 import { ReadRounds } from './read-rounds.ts'
 import { type Committed, digest, key, type Record, votersOf, type Watched } from './seen.ts'
 import { LeadershipTransfers } from './transfers.ts'
@@ -53,6 +63,11 @@ export class Invariants {
   /** Configurations that took effect for good. */
   get changesCount(): number {
     return this.#committed.filter(({ term }, position) => this.#proposed.has(key(term, position + 1))).length
+  }
+
+  get committedConfiguration(): IndexedConfiguration {
+    const index = this.#committed.findLastIndex(({ term }, position) => this.#proposed.has(key(term, position + 1))) + 1
+    return { index, configuration: this.#proposed.get(key(this.#committed[index - 1]?.term ?? 0, index)) ?? this.#founding }
   }
 
   /** A leader took this configuration into its log. */

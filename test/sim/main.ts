@@ -9,6 +9,7 @@ process.exitCode = await runCommand<Outcome>({
   loader: import.meta.resolve('./mutated.ts'),
   profiles: Object.keys(profiles),
   mutations: mutations.map(({ name }) => name),
+  profileOf: mutation => mutations.find(({ name }) => name === mutation)?.profile,
   seedsMax,
   help: {
     ticks: 'length of the safety phase; drawn by the seed where it is not given',

@@ -8,6 +8,8 @@ export interface Mutation {
   readonly file: string
   readonly line: string
   readonly wrong: string
+  /** The profile that finds it, if the default one does not. */
+  readonly profile?: string
 }
 
 /** The simulation must find each of these bugs within so many seeds. */
@@ -24,8 +26,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'votes-for-a-log-that-is-behind',
     file: 'raft/election',
-    line: '!node.log.isUpToDate(message.lastIndex, message.lastTerm)',
-    wrong: 'false'
+    line: 'node.log.isUpToDate(message.lastIndex, message.lastTerm)',
+    wrong: 'true'
   },
   {
     name: 'compares-logs-by-length-alone',
@@ -374,5 +376,19 @@ export const mutations: readonly Mutation[] = [
     file: 'consensus/members/own-membership',
     line: 'await this.#parts.changes.promote(self, { signal: stop })',
     wrong: ''
+  },
+  {
+    name: 'demotes-below-three-voters',
+    file: 'consensus/members/changes',
+    line: 'voters(present).length > votersMin',
+    wrong: 'voters(present).length >= votersMin',
+    profile: 'votes'
+  },
+  {
+    name: 'demotes-a-member-that-answers',
+    file: 'consensus/members/changes',
+    line: 'id !== rpc.self && !rpc.isConnected(id)',
+    wrong: 'id !== rpc.self',
+    profile: 'votes'
   }
 ]

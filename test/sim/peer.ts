@@ -205,6 +205,7 @@ export class SimPeer implements Endpoint {
         random: below => random.below(below),
         origin: [random.next(), random.next()].map(half => half.toString(16).padStart(8, '0')).join(''),
         admissions: { admit: async () => {}, objection: () => undefined },
+        mayVote: () => true,
         onFatal: error => this.#stopped(life, error),
         createCore: (settings, restored) => {
           this.#core = new WatchedRaft({ ...settings, ...plan.limits, trace: this.#world.transitions }, restored, this.#watcher(life))
@@ -236,7 +237,11 @@ export class SimPeer implements Endpoint {
       observe: () => whileAlive(() => invariants.observe(this)),
       ticked: () => whileAlive(() => invariants.transfers.ticked(this)),
       handed: (ready: Ready) => whileAlive(() => invariants.handed(this, ready)),
-      proposed: (outcome, next) => whileAlive(() => invariants.proposed(this, outcome, next)),
+      proposed: (outcome, next) =>
+        whileAlive(() => {
+          invariants.proposed(this, outcome, next)
+          this.#world.demotions?.proposed(this)
+        }),
       asked: id => invariants.asked(this, id),
       released: read => whileAlive(() => invariants.released(this, read)),
       transferring: () => whileAlive(() => invariants.transfers.began(this)),

@@ -41,10 +41,13 @@ export const profiles: Readonly<Record<string, readonly Trouble[]>> = {
   process: ['crash', 'crash_all', 'pause', 'elect_now', 'transfer', 'stop', 'forget_leader'],
   disk: ['slow_disk', 'broken_disk', 'roll_back', 'crash', 'crash_all'],
   rollback: ['roll_back', 'usurp', 'isolate', 'crash', 'elect_now'],
-  membership: ['change_members', 'remove', 'renew', 'lie', 'crash', 'isolate', 'elect_now', 'transfer']
+  membership: ['change_members', 'remove', 'renew', 'lie', 'crash', 'isolate', 'elect_now', 'transfer'],
+  votes: ['partition', 'isolate', 'usurp', 'one_way', 'flap', 'crash', 'pause', 'slow_disk', 'roll_back', 'transfer', 'stop']
 }
 
 export interface Plan {
+  /** Leaders demote the voters that they do not reach, see `votes.ts`. */
+  readonly demotes: boolean
   readonly founders: number
   /** Peers that join later. */
   readonly joiners: number
@@ -69,10 +72,12 @@ export function drawPlan(random: Random, { profile, ticks }: { readonly profile:
   const chosen = profiles[profile]
   if (chosen === undefined) throw new Error(`there is no profile ${profile}: choose one of ${Object.keys(profiles).join(', ')}`)
   const drawnMs = random.between(4_000, 14_000)
+  const demotes = profile === 'votes'
   return {
-    founders: random.pick([1, 2, 3, 3, 3, 4, 5, 5]),
+    demotes,
+    founders: random.pick(demotes ? [4, 4, 5, 5, 7] : [1, 2, 3, 3, 3, 4, 5, 5]),
     joiners: random.pick([0, 0, 1, 2]),
-    lengthMs: ticks === undefined ? drawnMs : ticks * tickMs,
+    lengthMs: ticks === undefined ? drawnMs * (demotes ? 2 : 1) : ticks * tickMs,
     troubles: chosen.filter(() => random.chance(profile === 'all' ? 0.4 : 0.7)),
     calmMax: random.pick([150, 600, 2_000]),
     weather: {

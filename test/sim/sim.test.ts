@@ -56,6 +56,28 @@ test(`nothing goes wrong in ${seeds} seeds from ${first} on, and everything heal
   )
 })
 
+// Evidence for: Failures one after another
+test('votes are taken and given back during faults, and a connected majority elects a leader', { timeout: 600_000 }, async () => {
+  const seen = new Set<string>()
+  for (let seed = first; seed < first + 60; seed++) {
+    const outcome = await simulate(seed, { profile: 'votes' })
+    assert.equal(outcome.failure, null, `npm run sim -- --profile votes --seed ${seed}`)
+    for (const event of outcome.seen.keys()) seen.add(event)
+  }
+  const wanted = [
+    'vote taken',
+    'vote given',
+    'unaware of its promotion',
+    'unaware of its demotion',
+    'state installed',
+    'entries rolled back'
+  ]
+  assert.deepEqual(
+    wanted.filter(event => !seen.has(event)),
+    []
+  )
+})
+
 test('the same seed is the same run, line by line, and another seed is another', async () => {
   for (const seed of [1, 2, 3]) {
     const runs: { lines: string[]; digest: number }[] = []
@@ -82,8 +104,8 @@ test('every planted bug has a name of its own', () => {
 // The rarest bugs show in about one of 300 seeds.
 if (givenSeed !== undefined)
   // Evidence for: Pin
-  for (const { name } of mutations)
-    test(`the simulation finds a cluster that ${name.replaceAll('-', ' ')}`, t => requireFound(name, { loadWorld, seedsMax }, t))
+  for (const { name, profile } of mutations)
+    test(`the simulation finds a cluster that ${name.replaceAll('-', ' ')}`, t => requireFound(name, { loadWorld, seedsMax, profile }, t))
 
 test('the command prints a line for each seed that fails and one for all, the same every time, and says so by its exit code', async () => {
   const run = (...words: string[]) => {

@@ -20,6 +20,7 @@ export type Invariant =
   | 'I23 snapshot fidelity'
   | 'I25 every question ends'
   | 'leadership transfer'
+  | 'votes'
   | 'an answer is true'
   | 'acknowledged is never lost'
   | 'the peer failed'

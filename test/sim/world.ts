@@ -22,6 +22,7 @@ import { Rollbacks } from './rollback.ts'
 import type { RpcWorld, SimRpc } from './rpc.ts'
 import { leaderOf, makeTrouble } from './trouble.ts'
 import { type Invariant, Violation } from './violation.ts'
+import { Demotions } from './votes.ts'
 
 export interface WorldOptions {
   readonly profile?: string
@@ -89,6 +90,7 @@ export class World implements RpcWorld {
   readonly clients: Clients
   readonly peers = new Map<PeerId, SimPeer>()
   readonly rollbacks = new Rollbacks(this)
+  readonly demotions: Demotions | undefined
   isCalm = false
   /** Everything is healed and agreed: every removed peer knows it. */
   isSteady = false
@@ -109,6 +111,7 @@ export class World implements RpcWorld {
     this.plan = drawPlan(this.random, { profile, ticks })
     this.network = new Network(this.plan.weather, this.random.fork(), (delay, work) => this.after(delay, work))
     this.clients = new Clients(this, this.random.fork())
+    this.demotions = this.plan.demotes ? new Demotions(this) : undefined
     const { founders, joiners } = this.plan
     const all = Array.from({ length: founders + joiners }, (_, position) => newcomer(position + 1))
     const founding = all.slice(0, founders)
@@ -137,13 +140,15 @@ export class World implements RpcWorld {
       this.note(`plan ${JSON.stringify(this.plan)}`)
       this.#begin()
       await this.#until(this.plan.lengthMs)
+      if (this.demotions) await this.#electWithMajority(this.demotions)
       this.#heal()
       healedMs = await this.#settle()
       // What was asked for by a peer that has died since may still change the members, and one that is to go keeps no leadership: then once more.
       while (!(await this.#handOver())) await this.#settle()
       await this.#stay()
       this.clients.requireAnswered()
-      if (this.plan.troubles.includes('roll_back')) await this.#serveDuringFault()
+      if (this.demotions) await this.#failOneByOne(this.demotions)
+      else if (this.plan.troubles.includes('roll_back')) await this.#serveDuringFault()
       else if (allowsDivergence(this.plan)) await this.#returnWithDivergedLog()
       else if (this.plan.troubles.includes('transfer')) await this.#overtakeSnapshot()
       this.clients.requireTruth()
@@ -233,6 +238,7 @@ export class World implements RpcWorld {
     for (const peer of all.slice(founders, founders + joiners)) this.after(this.random.below(lengthMs / 2), () => peer.start())
     this.#ask()
     this.#trouble()
+    this.demotions?.start()
   }
 
   #trouble(): void {
@@ -374,6 +380,40 @@ export class World implements RpcWorld {
     const perTick = (this.#messages - before.messages) / (lengthMs / tickMs) / this.peers.size
     if (perTick > idleMessagesMax * this.plan.clockSkew)
       throw new Violation('liveness', `${perTick} messages a tick and peer with nothing to say: ${this.#describe()}`)
+  }
+
+  /** The faults end in whatever state the votes are. Only a majority of the voters gets its links back, and must elect a leader. */
+  async #electWithMajority(demotions: Demotions): Promise<void> {
+    demotions.isOn = false
+    this.#heal()
+    this.network.shape(() => true)
+    await this.#until(this.now + lateCallsMs)
+    // A disk that was rolled back may be needed for a majority, and is promised to work only once all members have answered.
+    if ([...this.peers.values()].some(peer => this.rollbacks.isRecovering(peer))) return
+    const chosen = demotions.chooseMajority()
+    const isChosen = (id: PeerId) => chosen.some(peer => peer.id === id)
+    this.network.shape((from, to) => !isChosen(from) || !isChosen(to))
+    const limit = this.now + duringFaultMs + healingMsPerEntry * Math.max(...chosen.map(peer => peer.disk.durable.lastIndex))
+    while (!chosen.some(({ core }) => core.role === 'leader' && core.status().hasCommittedInTerm)) {
+      if (this.now >= limit) throw new Violation('liveness', `[${chosen.map(({ name }) => name)}] elect no leader: ${this.#describe()}`)
+      await this.#until(this.now + tickMs)
+    }
+    this.count('elected by a bare majority')
+  }
+
+  /** All members but two fail, one at a time, and the rest answers after each. Then all return, and vote again. */
+  async #failOneByOne(demotions: Demotions): Promise<void> {
+    this.isSteady = false
+    demotions.isOn = true
+    const running = [...this.peers.values()]
+    while (running.length > 2) {
+      running.splice(this.random.below(running.length), 1)[0]?.crash()
+      await this.#requireService(running)
+      for (const limit = this.now + healingMs; !demotions.areDone; await this.#until(this.now + tickMs))
+        if (this.now >= limit) throw new Violation('liveness', `a dead member keeps its vote: ${this.#describe()}`)
+    }
+    this.#heal()
+    await this.#settle()
   }
 
   /**

@@ -89,8 +89,9 @@ export class TestPeers implements AsyncDisposable {
       store,
       signal,
       snapshots = {},
+      restartWaitMs,
       origin = randomBytes(8).toString('hex')
-    }: { origin?: string; store?: Store; signal?: AbortSignal; snapshots?: Partial<SnapshotLimits> } = {}
+    }: { origin?: string; store?: Store; signal?: AbortSignal; snapshots?: Partial<SnapshotLimits>; restartWaitMs?: number } = {}
   ): Promise<TestPeer> {
     const id = peerId(number)
     const opened = store ?? (await openStore(this.folderOf(number), { engine: 'leveldb' }))
@@ -127,12 +128,14 @@ export class TestPeers implements AsyncDisposable {
         random: below => Math.floor(nextRandom() * below),
         origin,
         admissions: invitations,
+        mayVote: () => true,
         onFatal: error => this.fatal.push(error)
       },
       {
         timing: this.timing,
         proposals: { timeoutMs: this.proposalTimeoutMs, countMax: 5_000, bytesMax: 16 << 20 },
         snapshots: { log: longLog, transfer: { chunkBytes: 1_000, bytesPerSecond: 1e9, idleMs: 1_000 }, ...snapshots },
+        restartWaitMs,
         self: newcomer(number)
       }
     )

@@ -86,6 +86,10 @@ export class KuboWorld implements AsyncDisposable {
     for (const { process } of this.daemons) await process.logs('copies were checked after a start')
   }
 
+  folderOf(number: number): string {
+    return this.#all.folderOf(number)
+  }
+
   async kill(number: number): Promise<void> {
     await this.peer(number).process.kill()
   }

@@ -19,6 +19,7 @@ export const releases = {
 } as const
 /** The last release: its clusters must be upgradable one peer at a time. */
 export const released = releases['0.4.0']
+export const release050 = '0e1bb1727a61a2d496504d34b28dc3499d639c04'
 
 interface Checkout extends AsyncDisposable {
   readonly folder: string

@@ -69,7 +69,7 @@ export function testCluster(options?: TestClusterOptions): Promise<TestCluster> 
   return starting
 }
 
-/** Resolves once each peer knows the Kubos of all. */
+/** Resolves once each peer votes, and knows the Kubos of all. */
 export async function startCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   const { peers = 1, wallMs = systemClock.wallMs, prepare } = options
   await using opened = new AsyncDisposableStack()
@@ -164,7 +164,7 @@ async function isComplete(members: readonly Member[]): Promise<boolean> {
   const overviews = await Promise.all(members.map(({ peer }) => peer.overview()))
   return overviews.every(({ peers, voters }) => {
     const ready = peers.filter(({ freeBytes, recordsAgeMs }) => freeBytes !== null && recordsAgeMs !== null)
-    return ready.length === members.length && (members.length < 3 || voters === 3)
+    return ready.length === members.length && voters === members.length
   })
 }
 

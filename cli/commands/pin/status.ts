@@ -193,11 +193,12 @@ function peerTable(peers: readonly PeerHealth[], omitted: readonly string[] = []
   )
 }
 
-function describeConsensus({ peers, leader, term, answeredBy, voters, votersReached }: Overview): string {
+function describeConsensus({ peers, leader, term, answeredBy, voters, votersReached, spareVoters }: Overview): string {
   const nameOf = (id: string | null) => peers.find(peer => peer.id === id)?.name || id
   // Peers that agree by etcd have no votes.
   const votes = voters === 0 ? '' : `; ${votersReached} of ${counted(voters, 'voter')} reached`
-  return `${nameOf(answeredBy)} answers; ${leader === null ? 'no peer leads' : `${nameOf(leader)} leads`} in term ${term}${votes}`
+  const spare = spareVoters === undefined ? '' : `, ${spareVoters || 'none'} may fail`
+  return `${nameOf(answeredBy)} answers; ${leader === null ? 'no peer leads' : `${nameOf(leader)} leads`} in term ${term}${votes}${spare}`
 }
 
 function describePins(overview: Overview): string {

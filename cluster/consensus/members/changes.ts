@@ -1,6 +1,6 @@
 /**
- * Membership changes: joining, updating name and addresses, promotion to voter, removal. Any member accepts a request and forwards it to
- * the leader, which carries them out one at a time.
+ * Membership changes: joining, updating name and addresses, promotion to voter, demotion to learner, removal. Any member accepts a request
+ * and forwards it to the leader, which carries them out one at a time.
  */
 
 import { z } from 'zod'
@@ -10,11 +10,12 @@ import { parseMultiaddr, parsePeerId } from '../../../src/text/codec.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { bytes, converted, type Decoded, type Endpoint, empty, endpoint, tuple, uint } from '../../net/endpoint.ts'
 import { hasMember, hasVoter } from '../../raft/membership.ts'
+import { voters } from '../../raft/quorum.ts'
 import type { Configuration, FollowerProgress } from '../../raft/types.ts'
 import { configurationBytes } from '../codec.ts'
 import type { Driver } from '../driver.ts'
 import type { DriverParts } from '../settings.ts'
-import { type Newcomer, withNewcomer, withoutMember, withVoter } from './member-codec.ts'
+import { type Newcomer, withNewcomer, withoutMember, withRole } from './member-codec.ts'
 import { removedError } from './view.ts'
 
 /** Decides which peers may become members, by what the cluster has agreed. */
@@ -63,9 +64,12 @@ export const join = endpoint('consensus/join', { request, response: welcome, tim
 export const admit = endpoint('consensus/admit', { request, response: welcome, timeoutMs: changeMs, isOpen: true })
 const renew = endpoint('consensus/renew', { request, response: empty, timeoutMs: null })
 const promote = endpoint('consensus/promote', { request, response: empty, timeoutMs: null })
+const demote = endpoint('consensus/demote', { request, response: empty, timeoutMs: null })
 const remove = endpoint('consensus/remove', { request, response: empty, timeoutMs: null })
 type Change = Endpoint<MemberRequest, Welcome | null>
 
+/** Fewer voters could not bear a failure either, and would keep fewer copies of each change. */
+export const votersMin = 3
 /** Entries that a learner may lag behind when it is promoted. It gets them while the promotion is being committed. */
 const promotionLag = 256
 const retryMs = 250
@@ -90,7 +94,7 @@ export class MemberChanges {
   }
 
   serve(): void {
-    for (const change of [join, admit, renew, promote, remove] as Change[]) {
+    for (const change of [join, admit, renew, promote, demote, remove] as Change[]) {
       change.serve(this.#parts.rpc, (request, { from, signal }) => {
         this.#requireAuthorized(from, request)
         return this.#atLeader(change, request, deadline(changeMs, signal))
@@ -106,6 +110,22 @@ export class MemberChanges {
   /** Promotes a learner to voter. @throws ClusterError `refused` if it is far behind, `no_leader` */
   async promote(member: Newcomer, { signal }: Abortable): Promise<void> {
     await this.#atLeader(promote, { hops: 0, member }, deadline(changeMs, signal), signal)
+  }
+
+  /** See `Consensus.demoteSilent`. It is not forwarded, because the next leader may reach that member. */
+  async demoteSilent(id: PeerId, { signal }: Abortable): Promise<boolean> {
+    try {
+      return await this.#demote(id, { votersMin, signal: deadline(changeMs, signal) })
+    } catch (error) {
+      signal?.throwIfAborted()
+      throw error instanceof ClusterError ? error : noLeader('the change of the voters was not agreed in time')
+    }
+  }
+
+  /** See `Consensus.demoteReplaced`. */
+  async demoteReplaced(id: PeerId, { signal }: Abortable): Promise<void> {
+    const member = { id, name: '', addresses: [] }
+    await this.#atLeader(demote, { hops: 0, member }, deadline(changeMs, signal), signal)
   }
 
   /** Removes a member. @throws ClusterError `refused` for the last voter, `no_leader` */
@@ -180,8 +200,11 @@ export class MemberChanges {
       case promote:
         await this.#change(present => {
           this.#requireCaughtUp(member.id)
-          return withVoter(present, member.id)
+          return withRole(present, member.id, 'voter')
         }, signal)
+        return null
+      case demote:
+        await this.#demote(member.id, { votersMin: 1, signal })
         return null
       default:
         await this.#remove(member.id, signal)
@@ -202,6 +225,20 @@ export class MemberChanges {
       this.#requireAdmitted(present, member.id, { isInvited })
       return withNewcomer(present, member)
     }, signal)
+  }
+
+  /** It is decided when its turn has come, because an earlier change may have taken a vote too. @returns whether the vote was taken */
+  async #demote(id: PeerId, { votersMin, signal }: { readonly votersMin: number; readonly signal: AbortSignal }): Promise<boolean> {
+    const { driver, rpc } = this.#parts
+    let next: Configuration | undefined
+    await this.#change(present => {
+      const isSilent = id !== rpc.self && !rpc.isConnected(id)
+      // A leader that is cut off finds all others silent.
+      const hasMajorityWithout = driver.members.reach.objectionToRemoval(id) === null
+      next = isSilent && hasMajorityWithout && voters(present).length > votersMin ? withRole(present, id, 'learner') : undefined
+      return next
+    }, signal)
+    return next !== undefined
   }
 
   /**
@@ -235,11 +272,20 @@ export class MemberChanges {
     if (objection !== undefined) throw cannotStart(objection)
   }
 
+  /**
+   * A vote for a member that cannot use it would raise the majority. So the member must have acknowledged the present configuration over
+   * its present connection: the request may be old, or have come by way of a third member.
+   */
   #requireCaughtUp(id: PeerId): void {
+    const { driver, rpc } = this.#parts
     const follower = this.#progress(id)
-    const behind = this.#parts.driver.core.commit - (follower?.match ?? 0)
-    if (follower === undefined || follower.isVoter || behind <= promotionLag) return
-    throw new ClusterError({ code: 'refused' }, `peer ${id} is ${behind} entries behind: it gets its vote when it has caught up`)
+    if (follower === undefined || follower.isVoter) return
+    const { commit, configurationIndex } = driver.core
+    if (rpc.isConnected(id) && follower.match >= Math.max(configurationIndex, commit - promotionLag)) return
+    throw new ClusterError(
+      { code: 'refused' },
+      `peer ${id} is ${commit - follower.match} entries behind: it gets its vote when it has caught up`
+    )
   }
 
   #progress(id: PeerId): FollowerProgress | undefined {

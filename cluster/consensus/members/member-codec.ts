@@ -35,10 +35,11 @@ export function withNewcomer(configuration: Configuration, newcomer: Newcomer): 
   return { members: [...configuration.members.filter(({ id }) => id !== newcomer.id), next] }
 }
 
-/** The configuration with a vote for the learner `id`; `undefined` if there is no such learner. */
-export function withVoter(configuration: Configuration, id: string): Configuration | undefined {
-  const learner = configuration.members.find(member => member.id === id && !member.isVoter)
-  return learner && { members: [...configuration.members.filter(member => member !== learner), { ...learner, isVoter: true }] }
+/** The configuration in which `id` is a voter, or a learner; `undefined` if it is that already, or no member. */
+export function withRole({ members }: Configuration, id: string, role: 'voter' | 'learner'): Configuration | undefined {
+  const isVoter = role === 'voter'
+  const changed = members.find(member => member.id === id && member.isVoter !== isVoter)
+  return changed && { members: [...members.filter(member => member !== changed), { ...changed, isVoter }] }
 }
 
 /** The configuration without `id`; `undefined` if that is no member. */

@@ -1,6 +1,7 @@
 /**
  * This peer's own membership. A newcomer begins as a learner: it gets the log and has no vote, so adding it never lowers availability.
- * Once it has caught up, it requests its promotion until it is a voter. It also publishes a changed name or address.
+ * Once it has caught up, it requests its promotion until it is a voter. So does a member that was demoted while it was away.
+ * It also publishes a changed name or address.
  */
 
 import { messageOf } from '../../../src/errors.ts'
@@ -15,6 +16,8 @@ export interface OwnMembershipParts extends Pick<DriverParts, 'storage' | 'store
   readonly changes: MemberChanges
   readonly tasks: Tasks
   readonly readBarrier: (options: Abortable) => Promise<void>
+  /** While this is false, the peer does not ask for a vote. */
+  readonly mayVote: () => boolean
   /** This peer has state worth serving from now on. */
   readonly onReady: () => void
 }
@@ -88,6 +91,7 @@ export class OwnMembership {
     if (!this.#isReady) await this.#becomeReady(stop)
     // Only after catching up: a former member that replays the log would find its old vote there.
     if (this.#hasVote) return true
+    if (!this.#parts.mayVote()) return false
     await this.#parts.changes.promote(self, { signal: stop })
     return this.#hasVote
   }

@@ -69,8 +69,8 @@ function titleOf(members: readonly Member[]): string {
 
 /** How many more peers may fail before the majority is lost. This says nothing about copies. */
 function faultTolerance(members: readonly Member[]): string {
-  const { voters = 0, votersReached = 0 } = live.overview ?? {}
-  const spare = votersReached - Math.floor(voters / 2) - 1
+  const { voters = 0, votersReached = 0, spareVoters } = live.overview ?? {}
+  const spare = spareVoters ?? votersReached - Math.floor(voters / 2) - 1
   if (members.length === 1) return 'With three, any one of them may fail.'
   if (members.some(member => !isUnreachable(member) && isDown(member))) return 'The copies in an unreachable Kubo cannot be read.'
   if (live.overview?.leader === null && voters === 0) return 'Pins cannot be changed now.'
@@ -78,7 +78,7 @@ function faultTolerance(members: readonly Member[]): string {
   if (spare < 0) return 'The majority is lost, so pins cannot be changed.'
   if (spare === 0) return 'If one more fails, pins cannot be changed.'
   const amount = numberWord(spare)
-  return `${amount.charAt(0).toUpperCase()}${amount.slice(1)}${votersReached < voters ? ' more' : ''} may fail${spare > 1 ? ' at once' : ''}, and pins can still be changed.`
+  return `${amount.charAt(0).toUpperCase()}${amount.slice(1)}${members.some(isUnreachable) ? ' more' : ''} may fail${spare > 1 ? ' at once' : ''}, and pins can still be changed.`
 }
 
 function rowOf(member: Member): TableRow {
@@ -88,7 +88,7 @@ function rowOf(member: Member): TableRow {
   const { used, free, max } = spaceOf(member)
   const isOffline = isUnreachable(member)
   const tagList = Object.values(tags).join(', ')
-  const roleLabel = role === 'leader' ? 'leader' : isVoter ? 'voter' : 'not a voter yet'
+  const roleLabel = role === 'leader' ? 'leader' : isVoter ? 'voter' : 'no vote'
   const state = isOffline
     ? [h('span.alarm', 'unreachable'), member.silentMs > 0 && h('small', `for ${formatDuration(member.silentMs)}`)]
     : kuboError !== ''

@@ -113,6 +113,7 @@ export const overviewJson = object<Overview>({
   term: field('term', count),
   voters: field('voters', count),
   votersReached: field('voters_reached', count),
+  spareVoters: optional('spare_voters', count),
   peers: field('peers', list(peerHealthJson)),
   pins: field('pins', count),
   copies: field('copies', partialRecord(statuses, count)),

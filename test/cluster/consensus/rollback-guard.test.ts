@@ -65,6 +65,23 @@ test('a restored leader and a follower that was away elect neither of them, so a
   assert.deepEqual(peers.fatal, [])
 })
 
+test('a restarted peer waits for all members, because those that answer may have lost their votes since its image', async () => {
+  await using peers = await TestPeers.open()
+  const all = [1, 2, 3, 4, 5]
+  await Promise.all(all.map(number => peers.start(number, peers.found(...all))))
+  const leader = await until('a leader', () => peers.leader())
+  const [restarted, silent] = all.filter(number => number !== leader) as [number, number]
+  await peers.get(silent).kill()
+  await peers.get(restarted).kill()
+
+  const { consensus } = await peers.start(restarted, peers.found(...all), { restartWaitMs: 60_000 })
+  await sleep(1_000)
+
+  assert.equal(consensus.status().leader, null)
+  await peers.start(silent, peers.found(...all))
+  await until('it follows the leader', () => consensus.status().leader !== null)
+})
+
 test('a peer that comes back with the session of its former process stops, instead of answering with old results', async () => {
   await using peers = await TestPeers.open()
   const origin = '0123456789abcdef'

@@ -83,6 +83,8 @@ function observed({
     awayMs: id => (connected.includes(id) ? 0 : awayMs),
     dutyOf: () => 'full',
     otherClusters: [],
+    voteObstacle: undefined,
+    isStalled: () => false,
     lagging: [],
     features: [tokenHealth(() => hasTokens), gatewayHealth, heldHealth(() => 0), indexHealth]
   }

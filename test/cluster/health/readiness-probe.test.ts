@@ -19,7 +19,13 @@ test('the route needs no login, fails without a majority, and does not say why',
 function probeOf(states: readonly object[], readBarrier = async () => {}) {
   const members = peerIds.slice(0, 2).map((id, at) => ({ id, isAlive: true, freeBytes: 1, ...states[at] }))
   const consensus = { status: () => ({ isReady: true, isAvailable: true }) as never, readBarrier }
-  return new ReadinessProbe({ self: members[0]?.id ?? assert.fail(), consensus, members: () => members, clock: { monotonicMs: () => 0 } })
+  return new ReadinessProbe({
+    self: members[0]?.id ?? assert.fail(),
+    consensus,
+    members: () => members,
+    isReplacing: () => false,
+    clock: { monotonicMs: () => 0 }
+  })
 }
 
 test('a sick Kubo always fails the probe, and a full one only while another has room', async () => {

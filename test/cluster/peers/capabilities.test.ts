@@ -19,6 +19,7 @@ function refusal(reports: Readonly<Record<string, Pick<Report, 'version' | 'feat
     isInUse: {
       'minimum-everywhere': () => false,
       'wait-available': () => false,
+      demotion: () => false,
       invitations: () => isInUse,
       machines: () => false,
       tokens: () => false,

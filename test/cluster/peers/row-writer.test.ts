@@ -24,6 +24,7 @@ function writerOf({ id, consensus, pinset }: TestPeer | EtcdPeer, reported?: rea
     isInUse: {
       'minimum-everywhere': () => false,
       'wait-available': () => false,
+      demotion: () => false,
       invitations: no,
       machines: no,
       tokens: no,

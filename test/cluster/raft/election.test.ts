@@ -311,3 +311,19 @@ test('a follower waits longer for an idle leader, and not for one that sent entr
   }
   assert.equal(untilCampaign(resting.raft), electionTicks + 7)
 })
+
+test('a connected majority elects a leader although a learner has the longest log, and one voter takes it for a voter', () => {
+  const founding = configuration(['a', 'b', 'c'], ['d'])
+  const promotion = { index: 2, term: 1, type: 'configuration', configuration: configuration(['a', 'b', 'c', 'd']) } as const
+  // As leader, b has appended the promotion of d. Then a has elected c, which has sent its first entry only to d, and died.
+  const group = new Group(founding, {
+    a: { log: entries([1]), hardState: { term: 3, vote: 'c', commit: 1 } },
+    b: { log: [...entries([1]), promotion], hardState: { commit: 1 } },
+    d: { log: entries([1, 3]), hardState: { commit: 1 } }
+  })
+  group.stop('c')
+
+  group.tick(20 * electionTicks)
+
+  assert.ok(group.leader === 'a' || group.leader === 'b', `${group.leader} leads`)
+})

@@ -30,6 +30,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
     isInUse: {
       'minimum-everywhere': () => false,
       'wait-available': () => false,
+      demotion: () => false,
       invitations: () => false,
       machines: () => false,
       tokens: () => pinset.tokens.byName.size > 0,

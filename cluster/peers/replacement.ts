@@ -1,0 +1,224 @@
+/**
+ * A peer that returns with an empty folder replaces its former self. It has a new identity, so without this each new disk would leave a dead
+ * voter behind, and the second one would cost a cluster of three its majority.
+ *
+ * The newcomer is admitted like any other, and then does all steps itself, so that they also work with etcd or an older leader:
+ *
+ * | step | the newcomer has a vote | it is ready |
+ * |---|---|---|
+ * | 1. It waits until all members say that the former one is silent. If that one answers, both stay. | no | no |
+ * | 2. The former member loses its vote. This comes first, so that the majority never depends on a peer that has just started. | from then on | no |
+ * | 3. It takes the duty and the pins of the former member, except those of which that one may have the last copy. | yes | no |
+ * | 4. The former member is removed. If it may have a last copy it stays, `health` says so, and step 3 is repeated later. | yes | yes |
+ *
+ * Each step follows from the agreed state, so a restart continues. Only the fact that this peer is new is stored, until it has no former
+ * self left. Otherwise two established members with the same name and address would remove each other at their first outage.
+ */
+import { ClusterError, messageOf } from '../../src/errors.ts'
+import { chosenPeersOf, withChosenPeers } from '../../src/pin-requests.ts'
+import { batches } from '../../src/runtime/batches.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
+import type { Log } from '../../src/runtime/log.ts'
+import type { Pause, Worker } from '../../src/runtime/worker.ts'
+import type { Cid, PeerId, Pin } from '../../src/types.ts'
+import type { ClusterMember, Consensus } from '../consensus/consensus.ts'
+import { findMax } from '../copies/endpoints.ts'
+import type { LastCopies, LastCopiesOptions } from '../copies/last-copies.ts'
+import type { EmitEvent } from '../health/events.ts'
+import { namedMax } from '../health/name-lists.ts'
+import type { Report } from '../health/report.ts'
+import type { Relocated, Relocator } from '../pins/relocator.ts'
+import { type Candidate, canTake } from '../placement/allocator.ts'
+import type { Allocation } from '../state/group-rows.ts'
+import { key } from '../state/keys.ts'
+import type { Pinset } from '../state/pinset.ts'
+import type { Store } from '../state/store.ts'
+import type { StoreCheck } from '../state/store-check.ts'
+import type { MachineDuties } from './duties.ts'
+import { formerSelvesOf } from './former-selves.ts'
+
+export interface ReplacementParts {
+  readonly me: ClusterMember
+  readonly consensus: Pick<Consensus, 'status' | 'members' | 'isReady' | 'readBarrier' | 'removeMember' | 'demoteReplaced'>
+  readonly store: Pick<Store, 'get' | 'write'>
+  readonly storeCheck: Pick<StoreCheck, 'passed'>
+  readonly pinset: Pick<Pinset, 'list'> & { readonly groups: Pick<Pinset['groups'], 'ready'> }
+  readonly relocator: Pick<Relocator, 'agree'>
+  readonly duties: Pick<MachineDuties, 'inherit'>
+  readonly candidates: () => readonly Candidate[]
+  readonly isConnected: (peer: PeerId) => boolean
+  readonly reportOf: (peer: PeerId) => Pick<Report, 'away'> | undefined
+  /** The members whose version demotes nobody. */
+  readonly olderMembers: () => readonly string[]
+  readonly lastCopies: (peer: PeerId, options: LastCopiesOptions) => Promise<LastCopies>
+  /** Commits that a peer stays out until it is invited again. */
+  readonly exclude: (peer: PeerId, options: Abortable) => Promise<void>
+  /** Called when {@link Replacement.reportSection} has changed. */
+  readonly onChange: () => void
+  readonly emit: EmitEvent
+  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly log: Log
+}
+
+const storeKey = key('p/newcomer')
+const intervalMs = 250
+/** The members notice a dead peer within seconds. One that some of them still reach after this time is alive. */
+const noticedMs = 15_000
+/** With more last copies than this, no pin is taken over, and the leader's repair moves those that have a copy. */
+const lastCopiesMax = 100_000
+/** A pin that a client changes during its move is left for the next pass. */
+const passesMax = 3
+/** A pin that is still being fetched looks like a last copy, so the check is repeated: soon at first, and in a twentieth of the time at most. */
+const recheck = { firstMs: 2_000, msMax: 600_000, restFactor: 20 } as const
+
+export class Replacement {
+  readonly #parts: ReplacementParts
+  #isNewcomer: boolean
+  /** Former selves that have turned out to be alive. */
+  readonly #answering = new Set<PeerId>()
+  /** Former selves that stay for now, with the pins of which they may have the last copy. */
+  readonly #kept = new Map<PeerId, Pick<LastCopies, 'count' | 'named'>>()
+  readonly #reachedSinceMs = new Map<PeerId, number>()
+  #recheckMs: number = recheck.firstMs
+
+  /** @param options.isFolderEmpty at this start */
+  constructor(parts: ReplacementParts, { isFolderEmpty }: { readonly isFolderEmpty: boolean }) {
+    this.#parts = parts
+    this.#isNewcomer = isFolderEmpty
+  }
+
+  /** Call it before consensus starts. */
+  async load(): Promise<void> {
+    this.#isNewcomer ||= (await this.#parts.store.get(storeKey)) !== undefined
+  }
+
+  /** Call it once the folder belongs to a cluster. */
+  async save(): Promise<void> {
+    if (this.#isNewcomer) await this.#parts.store.write([{ type: 'put', key: storeKey, value: Uint8Array.of(1) }], { sync: false })
+  }
+
+  /** While this is true, the peer is not ready. */
+  get isPending(): boolean {
+    return this.#pending.length > 0
+  }
+
+  get mayVote(): boolean {
+    const { voters } = this.#parts.consensus.status()
+    return !this.#pending.some(({ id }) => voters.includes(id))
+  }
+
+  get reportSection(): Report['replacing'] {
+    const formerSelves = this.#formerSelves.map(({ id }) => {
+      const { count = 0, named = [] } = this.#kept.get(id) ?? {}
+      return { peer: id, lastCopies: { count, named: [...named] } }
+    })
+    return formerSelves.length > 0 ? formerSelves : undefined
+  }
+
+  readonly worker: Worker = { name: 'replacement', intervalMs, work: signal => this.#work({ signal }) }
+
+  get #formerSelves(): readonly ClusterMember[] {
+    const { me, consensus } = this.#parts
+    return this.#isNewcomer ? formerSelvesOf(me, consensus.members).filter(({ id }) => !this.#answering.has(id)) : []
+  }
+
+  get #pending(): readonly ClusterMember[] {
+    return this.#formerSelves.filter(({ id }) => !this.#kept.has(id))
+  }
+
+  async #work(options: Abortable): Promise<Pause> {
+    const { consensus, store, clock, log } = this.#parts
+    if (!this.#isNewcomer) return 'done'
+    if (!consensus.isReady) return intervalMs
+    if (this.#formerSelves.length === 0) {
+      this.#isNewcomer = false
+      await store.write([{ type: 'delete', key: storeKey }], { sync: false })
+      return 'done'
+    }
+    const startMs = clock.monotonicMs()
+    try {
+      for (const former of this.#formerSelves) if (this.#isSilent(former.id)) await this.#replace(former, options)
+    } catch (error) {
+      if (!(error instanceof ClusterError)) throw error
+      log.info({ reason: messageOf(error) }, 'former peer not replaced yet')
+      return recheck.firstMs
+    }
+    if (this.isPending || this.#formerSelves.length === 0) return intervalMs
+    const pauseMs = Math.max(this.#recheckMs, recheck.restFactor * (clock.monotonicMs() - startMs))
+    this.#recheckMs = Math.min(recheck.msMax, 2 * this.#recheckMs)
+    return pauseMs
+  }
+
+  /** This peer has the address of `former`, so its own failure to reach that one proves nothing. The others have to say so too. */
+  #isSilent(former: PeerId): boolean {
+    const { me, consensus, isConnected, reportOf, clock } = this.#parts
+    const { leader, members } = consensus.status()
+    const witnesses = members.flatMap(({ id }) => (id !== me.id && (id === leader || isConnected(id)) ? [reportOf(id)] : []))
+    const isReached = witnesses.some(report => report !== undefined && !report.away?.some(([id]) => id === former))
+    if (!isReached) this.#reachedSinceMs.delete(former)
+    const reachedMs = isReached ? clock.monotonicMs() - this.#reachedSince(former) : 0
+    if (isConnected(former) || reachedMs >= noticedMs) this.#answering.add(former)
+    return !this.#answering.has(former) && leader !== null && !isReached && !witnesses.includes(undefined)
+  }
+
+  #reachedSince(former: PeerId): number {
+    const sinceMs = this.#reachedSinceMs.get(former) ?? this.#parts.clock.monotonicMs()
+    this.#reachedSinceMs.set(former, sinceMs)
+    return sinceMs
+  }
+
+  async #replace({ id, name }: ClusterMember, { signal }: Abortable): Promise<void> {
+    const { me, consensus, storeCheck, pinset, duties, lastCopies, exclude, onChange, emit } = this.#parts
+    // With an older leader, the vote ends with the removal.
+    if (this.#parts.olderMembers().length === 0) await consensus.demoteReplaced?.(id, { signal })
+    await duties.inherit(me.id, { from: id, signal })
+    // Kubo may be starting too, and it may have the copies of the former member.
+    if (this.#own?.freeBytes == null) return
+    await unlessAborted(storeCheck.passed(), signal)
+    await pinset.groups.ready({ signal })
+    const last = await lastCopies(id, { successor: me.id, namedMax: lastCopiesMax, signal })
+    if (last.count <= lastCopiesMax) await this.#takePins(id, { except: new Set(last.named), signal })
+    await consensus.readBarrier({ signal })
+    const held = await lastCopies(id, { isHeld: true, signal })
+    if (last.count + held.count > 0) {
+      this.#kept.set(id, { count: last.count + held.count, named: [...last.named, ...held.named].slice(0, namedMax) })
+      return onChange()
+    }
+    if (!this.#isSilent(id)) return
+    await exclude(id, { signal })
+    await consensus.removeMember(id, { signal })
+    emit('member replaced', `${name} has returned with an empty folder, and has replaced its former self ${id}`)
+  }
+
+  /** Pins that this peer cannot take, or that others keep changing, stay. The leader finds holders for them after the removal. */
+  async #takePins(former: PeerId, { except, signal }: { readonly except: ReadonlySet<Cid> } & Abortable): Promise<void> {
+    const { me, pinset, relocator } = this.#parts
+    const where = (allocation: Allocation): boolean => [...allocation.allocations, ...chosenPeersOf(allocation)].includes(former)
+    for (let hasConflicts = true, pass = 0; hasConflicts && pass < passesMax; pass++) {
+      hasConflicts = false
+      for await (const pins of batches(pinset.list({ where }), findMax)) {
+        const own = this.#own
+        // A cordoned machine keeps the pins that it has.
+        if (!canTake(own && { ...own, isCordoned: false, isKuboBlocked: false }) || !this.#isSilent(former)) return
+        const moves = pins.filter(({ cid }) => !except.has(cid)).map(pin => moveOf(pin, { from: former, to: me.id }))
+        const moved = await Array.fromAsync(relocator.agree(moves, { signal }))
+        hasConflicts ||= moved.length < moves.length
+      }
+    }
+  }
+
+  get #own(): Candidate | undefined {
+    const { me, candidates } = this.#parts
+    return candidates().find(({ id }) => id === me.id)
+  }
+}
+
+function moveOf(before: Pin, { from, to }: Readonly<Record<'from' | 'to', PeerId>>): Relocated {
+  const renamed = (peers: readonly PeerId[]): PeerId[] => [...new Set(peers.map(id => (id === from ? to : id)))]
+  const holders = renamed(before.allocations)
+  // Holders are sorted, except that those beyond the maximum come last.
+  const hasSurplus = before.replicationMax > 0 && holders.length > before.replicationMax
+  const metadata = withChosenPeers(before.metadata, renamed(chosenPeersOf(before)))
+  return { before, after: { ...before, metadata, allocations: hasSurplus ? holders : holders.toSorted() } }
+}
