@@ -52,18 +52,23 @@ const failure: CopyRecord = {
 export async function writeFolders(cluster: Cluster, shared: string): Promise<number> {
   mkdirSync(shared, { mode: 0o700 })
   const indexMs = await writePins(cluster, shared)
-  const tables = join(shared, 'leveldb')
   for (const [number, folder] of cluster.folders.entries()) {
-    mkdirSync(join(folder, 'leveldb'), { recursive: true, mode: 0o700 })
-    // LevelDB never changes a table, so the peers can share them.
-    for (const file of readdirSync(tables))
-      (file.endsWith('.ldb') ? linkSync : copyFileSync)(join(tables, file), join(folder, 'leveldb', file))
+    copyFolder(join(shared, 'leveldb'), join(folder, 'leveldb'))
     await using store = await openStore(folder, { engine: 'leveldb' })
     await writeRecords(store, cluster, number)
     await writeMembership(store, cluster, number)
   }
   rmSync(shared, { recursive: true })
   return indexMs
+}
+
+/** LevelDB never changes a table, so the copies share them. */
+export function copyFolder(from: string, to: string): void {
+  mkdirSync(to, { recursive: true, mode: 0o700 })
+  for (const entry of readdirSync(from, { withFileTypes: true })) {
+    const copy = entry.isDirectory() ? copyFolder : entry.name.endsWith('.ldb') ? linkSync : copyFileSync
+    copy(join(from, entry.name), join(to, entry.name))
+  }
 }
 
 async function writePins({ pins, members }: Cluster, folder: string): Promise<number> {

@@ -6,8 +6,10 @@
  * Environment: MEMBERS (default 5); RUNNING, how many of them run and vote (all). If some do not, those count as dead from the start,
  * and DELAY is `repin_delay` in seconds (600), which should outlast the start.
  * IDLE, the seconds for which idle peers are measured (60); TMPDIR (/var/tmp).
+ * TEMPLATES, a folder on the same disk that keeps the peers' folders for later runs, because ten million pins take 20 minutes to write.
  */
-import { mkdtemp, rm } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { initFolder } from '../cli/folder/peer-folder.ts'
@@ -19,7 +21,7 @@ import { DaemonProcess } from '../test/support/daemon-process.ts'
 import { installPackage } from '../test/support/package.ts'
 import { until } from '../test/support/until.ts'
 import { cpuMs, memoryMiB, settled } from './processes.ts'
-import { writeFolders } from './repair-scale-folders.ts'
+import { copyFolder, writeFolders } from './repair-scale-folders.ts'
 import { pinsHeldBy } from './repair-scale-list.ts'
 
 const pins = Number(process.argv[2] ?? 300_000)
@@ -51,19 +53,29 @@ if (!isPartial) await measureRest()
 await measureRepair()
 
 async function prepare(): Promise<void> {
+  const template = join(process.env.TEMPLATES ?? folder, `${pins}-pins-${runningCount}-of-${memberCount}`)
+  if (!existsSync(template)) await writeTemplate(template)
+  for (const number of running) copyFolder(join(template, `peer-${number}`), join(folder, `peer-${number}`))
+  const kubos: readonly string[] = JSON.parse(await readFile(join(template, 'kubos.json'), 'utf8'))
+  const command = [process.execPath, join(import.meta.dirname, 'repair-scale-kubo.ts'), String(pins), ...kubos] as const
+  await opened.use(new DaemonProcess(command, { env: process.env })).says('listening')
+}
+
+async function writeTemplate(template: string): Promise<void> {
+  const draft = join(folder, 'draft')
   const members = []
   const kubos: string[] = []
   for (const number of numbers) {
-    const { identity } = await initFolder(join(folder, `peer-${number}`), {}, { force: true, variables: {} })
+    const { identity } = await initFolder(join(draft, `peer-${number}`), {}, { force: true, variables: {} })
     members.push({ id: identity.id, name: `peer-${number}`, addresses: [parseMultiaddr(addressOf(number, 'peers'))] })
     kubos.push(`${portOf(number, 'kubo')}:${(await createIdentity()).id}`)
   }
   say('writing the folders')
-  const folders = running.map(number => join(folder, `peer-${number}`, 'data'))
-  const indexMs = await writeFolders({ pins, members, folders }, join(folder, 'shared'))
+  const folders = running.map(number => join(draft, `peer-${number}`, 'data'))
+  const indexMs = await writeFolders({ pins, members, folders }, join(draft, 'shared'))
   say(`indexing the pins took ${seconds(indexMs)} of processor time`)
-  const command = [process.execPath, join(import.meta.dirname, 'repair-scale-kubo.ts'), String(pins), ...kubos] as const
-  await opened.use(new DaemonProcess(command, { env: process.env })).says('listening')
+  await writeFile(join(draft, 'kubos.json'), JSON.stringify(kubos))
+  await rename(draft, template)
 }
 
 async function start(): Promise<readonly DaemonProcess[]> {
@@ -125,7 +137,13 @@ async function measureRepair(): Promise<void> {
   await sleep(20_000)
   const alive = peers.filter(({ isRunning }) => isRunning)
   say(`then ${Math.round(((await fetched()) - before) / 20)} copies a second; ${alive.map(({ pid }) => memoryMiB(pid)).join(', ')} MiB`)
-  say(`peaks: ${alive.map(({ pid }) => memoryMiB(pid, 'VmHWM')).join(', ')} MiB; elections: ${(await client.overview()).term - firstTerm}`)
+  const elections = (await client.overview()).term - firstTerm
+  say(`peaks: ${alive.map(({ pid }) => memoryMiB(pid, 'VmHWM')).join(', ')} MiB; elections: ${elections}`)
+  if (elections > 0) for (const [number, { output }] of peers.entries()) showLeaderChanges(number, output)
+}
+
+function showLeaderChanges(number: number, output: string): void {
+  for (const line of output.split('\n')) if (/consensus changed|is asked to lead/.test(line)) console.log(`peer-${number}: ${line}`)
 }
 
 function variablesOf(number: number): NodeJS.ProcessEnv {
