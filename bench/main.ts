@@ -30,6 +30,7 @@ const benchmarks: Readonly<Record<string, string>> = {
   restoring: 'a simulation of the repair after a lost peer',
   scale: 'up to a million agreed pins',
   scrub: 'a scrub, beside ipfs repo verify',
+  'small-uploads': 'small uploads between distant members and beside large ones, also with ipfs-cluster',
   status: 'the latency of statuses',
   stored: 'peers and Kubos with many stored pins',
   sync: 'the cost of syncing blocks'

@@ -102,6 +102,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
     copiedBytes: async () => ({
       ...core.content.blocks.fetchedBytes,
       pipeline: core.pipelines.receiver.fetchedBytes,
+      offer: core.content.kubos.offeredBytes,
       bitswap: await core.ipfs.kubo.bitswap.receivedBytes()
     }),
     canTakePins: () => readiness.canTakePins(),

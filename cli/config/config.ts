@@ -278,7 +278,7 @@ export const rows = {
         'concurrent_pins',
         integer({ least: 1, most: 1_000 }),
         10,
-        'Number of pins that Kubo fetches at the same time; fewer while it answers slowly.'
+        'Number of new pins that Kubo fetches at the same time, and of large ones; fewer while it answers slowly. Pins that clients wait for, and two of each further owner, run beside them.'
       ),
       priorityPinMaxAgeMs: row('priority_pin_max_age', duration(), 86_400_000, 'Pins younger than this are fetched first.'),
       priorityPinMaxRetries: row(
@@ -446,7 +446,7 @@ export const rows = {
       'pipeline_copies',
       flag,
       true,
-      'Whether holders pass large content on to each other, an upload already while it arrives. With false, this peer neither starts nor joins such a pipeline, and its Kubo fetches each pin after it is agreed.',
+      'Whether holders pass large content on to each other, an upload already while it arrives, and a small upload is sent while its pin is being agreed. With false, this peer takes part in neither, and its Kubo fetches each pin after it is agreed.',
       rare
     ),
     strictPinning: row(

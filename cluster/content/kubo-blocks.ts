@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream'
 import { blockFindingJson } from '../../src/api/json/blocks.ts'
 import { type Codec, field, type Json, object, objectOf, optional } from '../../src/api/json/fields.ts'
 import { choice, cid, count, flag, list } from '../../src/api/json/values.ts'
+import { blockCid } from '../../src/blocks/cids.ts'
 import { examine } from '../../src/blocks/links.ts'
 import type { Block, FoundBlock, MissingBlock, SizedBlock } from '../../src/blocks/types.ts'
 import { decodeBlocks, decodeSeries, EndOfBlocks, encodeBlocks } from '../../src/client/block-stream.ts'
@@ -17,6 +18,7 @@ import { unjoined } from '../../src/runtime/unjoined.ts'
 import { Watchdog } from '../../src/runtime/watchdog.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { SwarmGuard } from '../admission/swarm-guard.ts'
+import type { Bitswap } from '../kubo/bitswap.ts'
 import type { BlockBatches } from '../kubo/block-batches.ts'
 import type { FaultyBlock } from '../kubo/block-faults.ts'
 import type { GateOptions, Purpose } from '../kubo/block-gate.ts'
@@ -28,17 +30,20 @@ import { SharedStreams } from './shared-streams.ts'
 export interface KuboBlocksParts {
   readonly self: PeerId
   readonly kubo: Pick<BlockBatches, 'readEach' | 'statEach' | 'write'>
+  readonly bitswap: Pick<Bitswap, 'supply'>
   readonly replacer: Pick<BlockReplacer, 'replace' | 'obstacle'>
   readonly cache: Pick<BlockCache, 'get'>
   readonly guard: Pick<SwarmGuard, 'requireSource' | 'requireReader'>
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
+  /** @throws ClusterError `not_ready` while this peer cannot know the deny rules */
+  readonly requireState: () => void
   readonly tasks: Pick<Tasks, 'run'>
   readonly clock: Pick<Clock, 'every' | 'sleep'>
 }
 
 export interface BlockRequest {
   readonly action: (typeof actions)[number]
-  /** To read or to find, in version 1. */
+  /** To read or to find, in version 1. With `offer`: the root, as its pin names it. */
   readonly cids: readonly Cid[]
   readonly ahead: number
   /** With `find`: only the sizes are wanted. */
@@ -54,7 +59,7 @@ export interface TransferOptions extends Abortable {
 
 interface AskOptions extends TransferOptions {
   readonly blocks?: readonly Block[]
-  /** Of a write into this peer's Kubo. Only restores write into another, so a member applies their rules to all that it is sent. */
+  /** Of a write into this peer's Kubo. Only restores write into another, so a member applies their rules to each write that it is sent. */
   readonly purpose?: Purpose
   /** Reads from another member that have the same key share a stream, and fail together. 0.4.0 does not serve that. */
   readonly streamKey?: string
@@ -64,7 +69,7 @@ type Note = FoundBlock | MissingBlock | SizedBlock
 type Item = Block | Note
 
 const service = 'blocks'
-const actions = ['read', 'find', 'write'] as const
+const actions = ['read', 'find', 'write', 'offer'] as const
 const requestJson = object<BlockRequest>({
   action: field('action', choice(actions, 'read')),
   cids: field('cids', list(cid)),
@@ -78,19 +83,27 @@ const noteJson: Pick<Codec<Note, Json>, 'read' | 'write'> = {
   write: note => ('links' in note || 'kind' in note ? blockFindingJson.write(note) : sizedJson.write(note))
 }
 /** Time for the next item. A write has only one, after Kubo has synced thousands of files. */
-export const silenceMs = { read: 25_000, find: 25_000, write: 240_000 } as const
+export const silenceMs = { read: 25_000, find: 25_000, write: 240_000, offer: 25_000 } as const
+
+/** Opening a stream takes three round trips, which is all that an offer can save. So its stream stays open between rare uploads. */
+const offerStreams = { idleMs: 3_600_000, pendingMax: Number.POSITIVE_INFINITY } as const
 
 export class KuboBlocks {
+  /** Those that other members have offered and Kubo has stored, since the peer started. */
+  offeredBytes = 0
   readonly #parts: KuboBlocksParts
   /** Bad blocks that `find` has called replaceable. An import would leave them as they are. */
   readonly #toReplace = new Recent<Cid, true>(100_000)
   readonly #shared: SharedStreams<Item>
+  readonly #offers: SharedStreams<Item>
 
   constructor(parts: KuboBlocksParts) {
     const { carrier, tasks, clock } = parts
     this.#parts = parts
     const decode = (stream: Duplex) => decodeSeries(recycled(stream), noteJson, blockBuffer)
-    this.#shared = new SharedStreams({ open: peer => carrier.open(peer, service), decode, tasks, clock })
+    const streams = { open: (peer: PeerId) => carrier.open(peer, service), decode, tasks, clock }
+    this.#shared = new SharedStreams(streams)
+    this.#offers = new SharedStreams(streams, offerStreams)
   }
 
   /** Serves the other members until the result is disposed of. What may be read is decided by the member that has the client. */
@@ -121,6 +134,33 @@ export class KuboBlocks {
     } catch (error) {
       throw limit.signal.aborted ? limit.signal.reason : error
     }
+  }
+
+  /**
+   * Has the Kubo of another member store all blocks of a pin that it is about to get, if its admission allows that.
+   *
+   * @param content.blocks the root first
+   * @throws ClusterError as {@link ask}
+   */
+  async offer(
+    peer: PeerId,
+    { root, blocks }: { readonly root: Cid; readonly blocks: readonly Block[] },
+    { signal }: { readonly signal: AbortSignal }
+  ): Promise<void> {
+    const request = await encoded({ action: 'offer', cids: [root], ahead: 0 }, blocks)
+    using answer = await this.#offers.send(peer, request, { key: 'offer', signal })
+    await Array.fromAsync(answer.read(signal))
+  }
+
+  /** The root goes last, and in the one way that wakes a `pin/add` which already waits for it. */
+  async #takeOffer([cid]: readonly Cid[], [root, ...below]: readonly Block[], from: PeerId, signal: AbortSignal): Promise<void> {
+    const { kubo, bitswap, guard, requireState } = this.#parts
+    if (cid === undefined || root?.cid !== blockCid(cid)) throw invalid('the offer does not begin with its root')
+    requireState()
+    await guard.requireSource(from, { signal })
+    if (below.length > 0) await kubo.write(below, { purpose: 'pipeline', signal })
+    await bitswap.supply({ cid, bytes: root.bytes }, { purpose: 'pipeline', signal })
+    for (const { bytes } of [root, ...below]) this.offeredBytes += bytes.length
   }
 
   async *#local(
@@ -206,13 +246,14 @@ export class KuboBlocks {
 
   async *#answer([request, ...blocks]: readonly (BlockRequest | Block)[], from: PeerId, signal: AbortSignal): AsyncGenerator<Item> {
     if (request === undefined || 'bytes' in request) throw invalid('the stream of blocks begins without a request')
+    if (request.action === 'offer') return await this.#takeOffer(request.cids, blocks as Block[], from, signal) // only blocks follow a request
     if (request.action === 'read') await this.#parts.guard.requireReader(from, { signal })
     yield* this.#local(request, blocks as Block[], { purpose: 'restore', signal }) // only blocks follow a request
   }
 }
 
-async function encoded(request: BlockRequest): Promise<Uint8Array> {
-  return Buffer.concat(await Array.fromAsync(encodeBlocks([request], requestJson)))
+async function encoded(request: BlockRequest, blocks: readonly Block[] = []): Promise<Uint8Array> {
+  return Buffer.concat(await Array.fromAsync(encodeBlocks([request, ...blocks], requestJson)))
 }
 
 function noteOf({ cid, fault, message }: FaultyBlock): MissingBlock {

@@ -5,7 +5,7 @@
 import type { Duplex } from 'node:stream'
 import { EndOfBlocks } from '../../src/client/block-stream.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../src/runtime/mutexes.ts'
 import type { PeerId } from '../../src/types.ts'
 import { unreachablePeer } from '../net/link.ts'
@@ -27,30 +27,38 @@ export interface Answer<Item> extends Disposable {
 interface Shared<Item> {
   readonly name: string
   readonly opened: Promise<{ readonly stream: Duplex; readonly items: AsyncIterator<Item | EndOfBlocks> }>
-  /** The requests so far, and those of them that have not ended. */
-  requests: number
+  /** The requests that have not ended. */
   pending: number
+  /** Ends the wait for the closing of an idle stream. */
+  idle?: AbortController | undefined
 }
 
-/** Two pending requests keep a stream busy. A third shows that it falls behind, as when TCP's window limits it, and gets another stream. */
-const pendingMax = 2
-/** A stream is closed after this time without a request. */
-const idleMs = 3_000
+interface SharedStreamsSettings {
+  /** With more pending requests than this, another stream is opened. */
+  readonly pendingMax: number
+  /** A stream is closed after this time without a request. */
+  readonly idleMs: number
+}
+
+/** Two pending requests keep a stream busy. A third shows that it falls behind, as when TCP's window limits it. */
+const forBatches: SharedStreamsSettings = { pendingMax: 2, idleMs: 3_000 }
 
 export class SharedStreams<Item> {
   readonly #parts: SharedStreamsParts<Item>
+  readonly #settings: SharedStreamsSettings
   readonly #streams = new Map<string, Shared<Item>>()
   readonly #turns = new Mutexes<Shared<Item>>()
 
-  constructor(parts: SharedStreamsParts<Item>) {
+  constructor(parts: SharedStreamsParts<Item>, settings = forBatches) {
     this.#parts = parts
+    this.#settings = settings
   }
 
   /** Sends the request at once, and resolves when the answers before its own have been read. @throws ClusterError as `Carrier.open` */
   async send(peer: PeerId, request: Uint8Array, { key, signal }: { readonly key: string } & Abortable): Promise<Answer<Item>> {
     using owned = new DisposableStack()
     const shared = this.#withRoom(peer, key)
-    shared.requests++
+    shared.idle?.abort(null)
     shared.pending++
     owned.defer(() => this.#leave(shared))
     const { stream, items } = await unlessAborted(shared.opened, signal)
@@ -80,27 +88,30 @@ export class SharedStreams<Item> {
     for (let number = 0; ; number++) {
       const name = `${peer} ${key} ${number}`
       const shared = this.#streams.get(name) ?? this.#open(peer, name)
-      if (shared.pending < pendingMax) return shared
+      if (shared.pending < this.#settings.pendingMax) return shared
     }
   }
 
   #leave(shared: Shared<Item>): void {
     const { tasks, clock } = this.#parts
-    const { requests } = shared
     if (--shared.pending > 0) return
-    tasks.run('idle stream of blocks', async signal => {
+    const idle = new AbortController()
+    shared.idle = idle
+    tasks.run('idle stream of blocks', async stop => {
       const opened = await shared.opened.catch(() => undefined)
-      await clock.sleep(idleMs, { signal })
-      if (shared.requests !== requests) return
+      if (opened === undefined || opened.stream.destroyed) return
+      using limit = new AbortScope([stop, idle.signal])
+      await clock.sleep(this.#settings.idleMs, limit).catch(() => {})
+      if (idle.signal.aborted) return
       this.#forget(shared)
-      opened?.stream.destroy()
+      opened.stream.destroy()
     })
   }
 
   #open(peer: PeerId, name: string): Shared<Item> {
     const { open, decode } = this.#parts
     const opened = open(peer).then(stream => ({ stream, items: decode(stream) }))
-    const shared = { name, opened, requests: 0, pending: 0 }
+    const shared = { name, opened, pending: 0 }
     const forget = () => this.#forget(shared)
     opened.then(({ stream }) => stream.once('close', forget), forget)
     this.#streams.set(name, shared)

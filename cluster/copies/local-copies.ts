@@ -78,10 +78,13 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
         signal.throwIfAborted()
         // Subscribe before reading the status, so that no change in between is missed.
         woken = Promise.withResolvers<void>()
-        using _tracked = tracker.prioritize(cid, wake, { wantsProgress: !ignoresProgress })
+        using _tracked = tracker.prioritize(cid, wake, { wantsProgress: !ignoresProgress, isBrief: waitMs === 0 })
         using _agreed = pinset.watch(cid, wake)
         const status = await read()
-        if (isOver || known !== (status === 'not_applied' ? notStarted : fingerprint(status))) return status
+        const now = status === 'not_applied' ? notStarted : fingerprint(status)
+        // Kubo reports progress just before each result. To answer with that would cost the caller another round trip.
+        const isOnlyProgress = ignoresProgress && now.startsWith(notStarted) && known.startsWith(notStarted)
+        if (isOver || (known !== now && !isOnlyProgress)) return status
         await woken.promise
       }
     } finally {

@@ -51,6 +51,9 @@ const largeBytes = 64 << 20
 const quickMs = 2_000
 /** Time for Kubo to fetch the root block of new content. */
 const rootMs = 5_000
+/** Kubo first asks the connected nodes for a block, and after a second starts a provider lookup, of which it runs eight at a time. */
+const connectedMs = 900
+const lookupsMax = { ofOwner: 2, ofAll: 4 } as const
 const pageWaitMs = 100
 const measureWaitMs = 500
 const dayMs = 86_400_000
@@ -59,6 +62,8 @@ export class Sizes {
   readonly #parts: SizesParts
   /** `null`: the root states no size. */
   readonly #stated = new Recent<Cid, number | null>(statedMax)
+  /** The owner of each root that is being looked up in the network. */
+  readonly #lookups: string[] = []
   readonly #jobs = new Map<string, Job>()
   readonly #quick: Lane = { queue: [], callsMax: 8, limitMs: quickMs, calls: 0 }
   readonly #slow: Lane = { queue: [], callsMax: 1, limitMs: null, calls: 0 }
@@ -112,15 +117,35 @@ export class Sizes {
   /**
    * The bytes of content that is about to be pinned: measured if all of it is here and is read quickly, or else as its root states them.
    * @param options.earlier an estimate that saves asking Kubo
+   * @param options.owner whose share of the lookups it uses
    */
-  async estimate(pin: KuboPin, { earlier, signal }: Abortable & { readonly earlier?: number | undefined } = {}): Promise<number | null> {
+  async estimate(
+    pin: KuboPin,
+    { earlier, owner = '', signal }: Abortable & { readonly earlier?: number | undefined; readonly owner?: string } = {}
+  ): Promise<number | null> {
     const { kubo } = this.#parts
     const size = (await this.#known([pin]))[0] ?? earlier
     if (size !== undefined) return size
     const measured = await kubo.measure(pin, { signal: deadline(quickMs, signal) }).catch(() => null)
     if (measured !== null) await this.#keep(pin, measured)
     if (measured !== null || pin.mode === 'direct') return measured
-    return kubo.sizeOf(pin.cid, { signal: deadline(rootMs, signal) }).catch(() => null)
+    return this.#statedAnywhere(pin.cid, owner, { signal })
+  }
+
+  /** A root that no connected node sends is looked up only within the owner's share. Otherwise its size is learned when it is fetched. */
+  async #statedAnywhere(cid: Cid, owner: string, { signal }: Abortable): Promise<number | null> {
+    using limit = new AbortScope([signal], { ms: rootMs })
+    const stated = this.#parts.kubo.sizeOf(cid, { signal: limit.signal }).catch(() => null)
+    using soon = new AbortScope([], { ms: connectedMs })
+    const early = await unlessAborted(stated, soon.signal).catch(() => undefined)
+    if (early !== undefined) return early
+    const lookups = this.#lookups
+    if (lookups.length >= lookupsMax.ofAll || lookups.filter(other => other === owner).length >= lookupsMax.ofOwner) {
+      limit.abort(new Error('other roots use the provider lookups'))
+      return null
+    }
+    lookups.push(owner)
+    return await stated.finally(() => lookups.splice(lookups.indexOf(owner), 1))
   }
 
   /**

@@ -172,6 +172,8 @@ const shape = z.object({
     .optional(),
   /** Peers that it is removing from the cluster. */
   leaving: z.array(z.string()).optional(),
+  /** It takes the blocks of small uploads before their pins (`pipeline/small-uploads.ts`). */
+  takesOffers: z.boolean().optional(),
   /** The members that this one replaces, with the pins that keep each a member because it may have their last copy. */
   replacing: z.array(z.object({ peer: z.string(), lastCopies: somePins })).optional(),
   /** The first CIDs that it should hold and its Kubo does not have. */

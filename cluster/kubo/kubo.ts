@@ -153,8 +153,7 @@ export class Kubo implements AsyncDisposable {
    * @throws ClusterError `timeout` if no block arrives
    */
   pin(pin: NamedPin, { signal, onProgress, isWorthWaiting }: PinOptions = {}): Promise<void> {
-    const label = pin.name === '' ? '' : `&name=${encodeURIComponent(nameInKubo(pin.name))}`
-    const path = `pin/add?arg=${pin.cid}&recursive=${pin.mode === 'recursive'}&progress=true${label}${pin.isQuiet ? quietly : ''}`
+    const path = `pin/add?arg=${pin.cid}&recursive=${pin.mode === 'recursive'}&progress=true${nameOption(pin.name)}${pin.isQuiet ? quietly : ''}`
     const attempt: Attempt = async (idleMs, report) => {
       let isPinned = false
       let last: FetchProgress = { nodes: 0, bytes: null }
@@ -180,8 +179,11 @@ export class Kubo implements AsyncDisposable {
    *
    * @returns the bytes of their blocks; 0 if Kubo does not report them
    */
-  async pinTogether(cids: readonly Cid[], { isQuiet, signal }: Pick<NamedPin, 'isQuiet'> & Abortable = {}): Promise<number> {
-    const path = `pin/add?${cids.map(cid => `arg=${cid}`).join('&')}&progress=true${isQuiet ? quietly : ''}`
+  async pinTogether(
+    cids: readonly Cid[],
+    { name = '', isQuiet, signal }: Partial<Pick<NamedPin, 'name' | 'isQuiet'>> & Abortable = {}
+  ): Promise<number> {
+    const path = `pin/add?${cids.map(cid => `arg=${cid}`).join('&')}&progress=true${nameOption(name)}${isQuiet ? quietly : ''}`
     let isPinned = false
     let bytes = 0
     const onLine = (line: unknown) => {
@@ -555,4 +557,8 @@ function isEmptyDagError(error: unknown): boolean {
 /** Kubo's errors differ only in their text. */
 function hasMessage(error: unknown, pattern: RegExp): boolean {
   return isFault(error, 'kubo_error') && pattern.test(error.message)
+}
+
+function nameOption(name: string): string {
+  return name === '' ? '' : `&name=${encodeURIComponent(nameInKubo(name))}`
 }

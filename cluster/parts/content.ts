@@ -35,7 +35,18 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts, { gate,
   })
   reports.start()
   const cache = opened.use(new BlockCache(clock))
-  const kubos = new KuboBlocks({ self, cache, kubo: batches, replacer, guard, carrier: network.carrier, tasks, clock })
+  const kubos = new KuboBlocks({
+    self,
+    cache,
+    kubo: batches,
+    bitswap: ipfs.kubo.bitswap,
+    requireState: agreed.requireState,
+    replacer,
+    guard,
+    carrier: network.carrier,
+    tasks,
+    clock
+  })
   opened.use(kubos.start())
   const blocks = new BlockTransfer({
     self,

@@ -86,7 +86,7 @@ export function coreApi(core: Core): CoreApi & StopPlanApi {
       return pin
     },
     allocations: ({ consistency, signal, reader, owner, scope, ...filter } = {}) =>
-      lists.of('pins', { signal, reader: isSmallList(filter) ? undefined : reader }, async () => {
+      lists.of('pins', { signal, scope, reader: isSmallList(filter) ? undefined : reader }, async () => {
         await requireFresh({ consistency, signal })
         const found = pinset.find(filter, { view: owners.viewOf({ owner, scope }, time.passedMs()), signal })
         return owner === undefined ? found : allWithMatched(found)
@@ -109,7 +109,7 @@ export function coreApi(core: Core): CoreApi & StopPlanApi {
       return network && placement.isPinned ? core.networkCheck.annotate(placement, { signal }) : placement
     },
     requested: ({ consistency, signal, reader, scope, ...filter } = {}) =>
-      lists.of('requests', { signal, reader }, async () => {
+      lists.of('requests', { signal, scope, reader }, async () => {
         await requireFresh({ consistency, signal })
         return pinset.requested({ ...filter, prefix: scope?.prefix })
       }),

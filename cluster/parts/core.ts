@@ -84,6 +84,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
     invitations: peers.invitations,
     replacement: peers.replacement,
     pins,
+    owners,
     relocator,
     view: copies.view,
     roster: peers.roster,

@@ -15,8 +15,10 @@ import type { Invitations } from '../peers/invitations.ts'
 import type { PeerRemovalParts } from '../peers/removal.ts'
 import type { Replacement } from '../peers/replacement.ts'
 import type { Roster } from '../peers/roster.ts'
+import type { Owners } from '../pins/owners.ts'
 import type { Pins } from '../pins/pins.ts'
 import type { Relocator } from '../pins/relocator.ts'
+import type { SmallUploads } from '../pipeline/small-uploads.ts'
 import type { PipelineSource } from '../pipeline/source.ts'
 import type { MemberKubos } from '../tracker/overdue/supplier.ts'
 import type { Pipelines } from '../tracker/pipelined-fetch.ts'
@@ -34,6 +36,7 @@ export interface LaterParts {
   readonly replacement: Pick<Replacement, 'mayVote'>
   /** The tracker reallocates a pin if its Kubo is full, and `Pins` needs the tracker. */
   readonly pins: Pick<Pins, 'giveAway'>
+  readonly owners: Pick<Owners, 'latestPrefixOf'>
   /** A removal reads the copies and reallocates pins. Both need the roster, which needs the removals. */
   readonly relocator: Pick<Relocator, 'relocate' | 'agree'>
   readonly view: Pick<CopiesView, 'snapshot' | 'copiesAt'>
@@ -52,6 +55,7 @@ export interface LaterParts {
   readonly pipelines: {
     readonly holder: Pipelines
     readonly source: Pick<PipelineSource, 'receiversOf'>
+    readonly smallUploads: Pick<SmallUploads, 'offer'>
     readonly receiver: { readonly isBusy: boolean }
   }
 }

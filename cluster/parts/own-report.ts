@@ -32,7 +32,7 @@ interface HealthSources {
 }
 
 export function ownReport(
-  { settings: { version, invitesOnly }, clock, pinset, network, agreed, ipfs }: LowerLayers,
+  { settings: { version, invitesOnly, hasPipelines }, clock, pinset, network, agreed, ipfs }: LowerLayers,
   {
     neighbours,
     swarmGuard,
@@ -61,6 +61,7 @@ export function ownReport(
     features: [...capabilities.names],
     wallMs: clock.wallMs(),
     ...(invitesOnly && { invitesOnly }),
+    ...(hasPipelines && agreed.consensus.isReady && { takesOffers: true }),
     away: absences.own,
     ...(network.relayed.length > 0 && { relayed: network.relayed.map(([peer, relay]) => [peer, relay]) }),
     ...(restoring && { restoring: { ...restoring, isAnyRepinnable: shortPins.isAnyRepinnable } }),

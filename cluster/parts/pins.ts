@@ -30,7 +30,8 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, feature
   const uploads = {
     requireDecodable: (cid: Cid, options: Abortable) => requireDecodable(ipfs.kubo, cid, options),
     noteArrival: (pin: Pin) => later.parts.arrivals.noteUpload(pin),
-    receiversOf: (cid: Cid) => later.parts.pipelines.source.receiversOf(cid)
+    receiversOf: (cid: Cid) => later.parts.pipelines.source.receiversOf(cid),
+    offer: (pin: Pin, before: Pin | undefined) => later.parts.pipelines.smallUploads.offer(pin, before)
   }
   const pins = new Pins({ ...shared, self, uploads, resolve, isUnder: owners.isUnder, tracker }, settings.pins)
   const rowsMax = settings.etcd === null ? Number.POSITIVE_INFINITY : etcdRowsMax

@@ -6,6 +6,7 @@ import type { Pins } from '../pins/pins.ts'
 import { PipelineHolder } from '../pipeline/holder.ts'
 import { LinkProbe } from '../pipeline/link-probe.ts'
 import { PipelineReceiver } from '../pipeline/receiver.ts'
+import { SmallUploads } from '../pipeline/small-uploads.ts'
 import { PipelineSource } from '../pipeline/source.ts'
 import type { AdmissionParts } from './admission.ts'
 import type { ContentParts } from './content.ts'
@@ -35,6 +36,14 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
   })
   const probe = new LinkProbe({ rpc, carrier: rpc.carrier, clock })
   const holder = new PipelineHolder({ ...shared, probe, pinset, isRateLimited: settings.restoring.bytesPerSecond > 0 })
+  const smallUploads = new SmallUploads({
+    ...shared,
+    self: lower.self,
+    batches: kubo.batches,
+    kubos: content.kubos,
+    takesOffers: peer => settings.hasPipelines && lower.monitor.of(peer)?.report.takesOffers === true,
+    tasks
+  })
   const start = (): void => {
     if (settings.hasPipelines) for (const role of [source, receiver, holder, probe]) role.start()
   }
@@ -56,5 +65,5 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
     admit: async (port, options) => (port === 'proxy' && settings.proxyKubo !== null ? undefined : admission.uploads.admit(options)),
     refusal: () => (settings.proxyKubo === null ? admission.uploads.refusal() : undefined)
   }
-  return { source, receiver, holder, uploads, start }
+  return { source, receiver, holder, smallUploads, uploads, start }
 }

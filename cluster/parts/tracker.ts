@@ -34,6 +34,8 @@ export function buildTracker(
   const graceMsMax = () => settings.restoring.delayMs ?? Number.POSITIVE_INFINITY
   const desired = new DesiredPins({
     isHolder: pin => holds(self, pin),
+    ownerOf: pin => later.parts.owners.latestPrefixOf(pin),
+    hasArrived: pin => later.parts.arrivals.of(pin) === 'arrived',
     confirm: (peer, pin, options) => verifier.confirm(peer, pin, options),
     pinset,
     storeCheck,

@@ -1,8 +1,10 @@
 /**
  * Limits how many lists are sent to clients at the same time. Each takes hundreds of kilobytes and, if there are many pins, seconds of CPU
  * time. Further lists queue for a slot. If the queue is full, clients are asked to retry later.
+ *
+ * A free slot goes to the owner with the fewest lists. A slow reader may keep its slot for hours, so an owner without a list gets one at once.
  */
-import type { ListOptions, Reader } from '../../src/api/call-options.ts'
+import type { ListOptions, Reader, Scoped } from '../../src/api/call-options.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -61,7 +63,7 @@ export class ListLimiter {
    *
    * @throws ClusterError `overloaded` before `open` is called
    */
-  of<T>(kind: ListKind, options: ListOptions, open: () => Promise<AsyncIterable<T>>): AsyncIterable<T> {
+  of<T>(kind: ListKind, options: ListOptions & Scoped, open: () => Promise<AsyncIterable<T>>): AsyncIterable<T> {
     const begin = async () => {
       await this.enter(kind, options)
       return open()
@@ -70,8 +72,8 @@ export class ListLimiter {
   }
 
   /** Waits for a slot. For callers that open the list themselves and pass it to {@link timeSliced}. @throws ClusterError `overloaded` */
-  async enter(kind: ListKind, { reader, signal }: ListOptions): Promise<void> {
-    if (reader !== undefined) await this.#queues[kind].enter(reader, signal)
+  async enter(kind: ListKind, { reader, scope, signal }: ListOptions & Scoped): Promise<void> {
+    if (reader !== undefined) await this.#queues[kind].enter(reader, scope?.prefix ?? '', signal)
   }
 
   /** Yields the items, and lets other work run in between. */
@@ -117,6 +119,7 @@ class TimeSlicedIterator<T> implements AsyncIterator<T, unknown, undefined> {
 }
 
 interface Waiting {
+  readonly owner: string
   readonly sinceMs: number
   readonly begin: () => void
   readonly refuse: (error: unknown) => void
@@ -133,6 +136,8 @@ class Queue {
   readonly #refused: RateLimitedLine
   readonly #settings: ListLimiterSettings
   readonly #active = new Map<Reader, ReaderProgress>()
+  /** The number of active lists of each owner that has any. */
+  readonly #owners = new Map<string, number>()
   /** Lists that wait, the oldest first. */
   readonly #waiting = new Set<Waiting>()
   /** Checks readers and waiting lists. Runs only while a list waits. */
@@ -144,19 +149,29 @@ class Queue {
     this.#settings = settings
   }
 
-  async enter(reader: Reader, signal: AbortSignal | undefined): Promise<void> {
+  async enter(reader: Reader, owner: string, signal: AbortSignal | undefined): Promise<void> {
     signal?.throwIfAborted()
     // One response may consist of several lists.
     if (this.#active.has(reader)) return
-    const { activeMax, waitingMax } = this.#settings
-    if (this.#active.size >= activeMax) {
-      if (this.#waiting.size >= waitingMax) throw this.#overloaded()
-      await this.#wait(reader, signal)
-    } else this.#begin(reader)
+    if (this.#hasSlotFor(owner)) return this.#begin(reader, owner)
+    if (this.#waiting.size >= this.#settings.waitingMax) throw this.#overloaded()
+    await this.#wait(reader, owner, signal)
+  }
+
+  #hasSlotFor(owner: string): boolean {
+    return this.#active.size < this.#settings.activeMax * (this.#owners.has(owner) ? 1 : 2)
+  }
+
+  /** The oldest list of the owner that has the fewest active ones. */
+  get #next(): Waiting | undefined {
+    const activeOf = ({ owner }: Waiting): number => this.#owners.get(owner) ?? 0
+    let next: Waiting | undefined
+    for (const waiting of this.#waiting) if (next === undefined || activeOf(waiting) < activeOf(next)) next = waiting
+    return next
   }
 
   /** The slot is taken before the promise resolves, so that no other list can take it in between. */
-  #wait(reader: Reader, signal: AbortSignal | undefined): Promise<void> {
+  #wait(reader: Reader, owner: string, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       const leave = () => {
         this.#waiting.delete(waiting)
@@ -167,10 +182,11 @@ class Queue {
       }
       const stop = () => waiting.refuse(signal?.reason)
       const waiting: Waiting = {
+        owner,
         sinceMs: this.#clock.monotonicMs(),
         begin: () => {
           leave()
-          this.#begin(reader)
+          this.#begin(reader, owner)
           resolve()
         },
         refuse: error => {
@@ -187,12 +203,16 @@ class Queue {
     })
   }
 
-  #begin(reader: Reader): void {
+  #begin(reader: Reader, owner: string): void {
     this.#recordProgress(reader)
+    this.#owners.set(owner, (this.#owners.get(owner) ?? 0) + 1)
     reader.onDone(() => {
+      const left = (this.#owners.get(owner) ?? 1) - 1
+      if (left === 0) this.#owners.delete(owner)
+      else this.#owners.set(owner, left)
       this.#active.delete(reader)
-      const [next] = this.#waiting
-      if (this.#active.size < this.#settings.activeMax) next?.begin()
+      const next = this.#next
+      if (next && this.#hasSlotFor(next.owner)) next.begin()
     })
   }
 

@@ -1,7 +1,7 @@
 /** Says who owns a request: the token under whose prefix its name is. */
 import type { OfOwner, TokenScope } from '../../src/api/call-options.ts'
 import { refused } from '../../src/errors.ts'
-import { type PinRequest, requestId, requestsOf } from '../../src/pin-requests.ts'
+import { hasRequests, type PinRequest, requestId, requestsOf } from '../../src/pin-requests.ts'
 import type { Cid, OwnedRequest, Pin } from '../../src/types.ts'
 import type { OwnerView } from '../state/pin-match.ts'
 import type { Tokens } from '../state/tokens.ts'
@@ -27,6 +27,12 @@ export class Owners {
   prefixOf(name: string): string | undefined {
     const { names, lengths } = this.#current()
     return lengths.map(length => name.slice(0, length)).find(prefix => names.has(prefix))
+  }
+
+  /** The prefix of the newest request of a pin, whose owner is the one that waits for it. */
+  latestPrefixOf(pin: Pin): string | undefined {
+    const { name } = hasRequests(pin) ? requestsOf(pin).reduce((one, other) => (other.created > one.created ? other : one)) : pin
+    return this.prefixOf(name)
   }
 
   /** Whether a token with this name exists, and its prefix begins with `prefix`. */

@@ -69,6 +69,8 @@ export interface PinsParts {
     noteArrival(pin: Pin): Promise<void>
     /** The members that have received blocks of an upload while it arrived. */
     receiversOf(cid: Cid): readonly PeerId[]
+    /** See `SmallUploads.offer`. */
+    offer(pin: Pin, before: Pin | undefined): void
   }
   /** Cluster time: the wall-clock time that a majority of the voters has reached. `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
@@ -148,7 +150,8 @@ export class Pins {
         const pin = operation.type === 'pin' ? { ...operation.pin, version } : (before as Pin) // only an existing pin is removed
         return { ...(this.#seen(pin, call) ?? pin), replaced: (before && this.#seen(before, call)) ?? null }
       }
-      return { ...prepared, answer }
+      const onChecked = () => call.isUploaded && operation.type === 'pin' && this.#parts.uploads.offer(operation.pin, before)
+      return { ...prepared, answer, onChecked }
     })
   }
 
@@ -389,10 +392,11 @@ export class Pins {
     for (let attempt = 1; ; attempt++) {
       if (attempt === 2) locks.use(await this.#locks.lock(cid, { signal }))
       const before = await pinset.get(cid)
-      const { operation, answer, addition } = await decide(before)
+      const { operation, answer, addition, onChecked } = await decide(before)
       if (operation === null) return answer(before?.version ?? 0)
       using permit = scope && addition && (await hooks().quotas.enter(scope, [addition], { signal }))
       if (permit?.refusals[0]) throw permit.refusals[0]
+      if (attempt === 1) onChecked?.()
       const guarded = operation.type === 'pin' && permit?.quota ? { ...operation, quota: permit.quota } : operation
       const { index, result } = await this.agree(guarded, { signal })
       if (result.status === 'done') return answer(index)
@@ -524,6 +528,8 @@ interface Decision<Answer> {
   /** `null` if the pin needs no change. */
   readonly operation: PinOperation | null
   readonly addition?: Addition | undefined
+  /** Called when only the agreement is left. */
+  readonly onChecked?: () => void
   /** The result for the caller, once the operation was applied at `index`. */
   readonly answer: (index: number) => Answer
 }

@@ -13,11 +13,15 @@ import type { PinGroups } from '../state/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { StoreCheck } from '../state/store-check.ts'
 import { cidOfRow, type TrashRows } from '../state/trash.ts'
-import type { Tracker, Wanted, WantedVersion } from './tracker-api.ts'
+import { repairOwner, type Tracker, type Wanted, type WantedVersion } from './tracker-api.ts'
 
 export interface DesiredPinsParts {
   /** Whether this peer is a holder of the pin. */
   readonly isHolder: (pin: Allocation) => boolean
+  /** See `Wanted.owner`. */
+  readonly ownerOf: (pin: Pin) => string | undefined
+  /** Whether some member has had the whole content. */
+  readonly hasArrived: (pin: Pin) => boolean
   /** Has another holder ask its Kubo for the copy. @returns the peer id of that Kubo; `null` unless the copy is confirmed */
   readonly confirm: (peer: PeerId, pin: Pin, options: { readsBlocks: boolean } & Abortable) => Promise<string | null>
   readonly pinset: Pick<Pinset, 'get' | 'onChange' | 'onExpected' | 'onReplaced' | 'onTrashChange' | 'trashCounts' | 'watch'> & {
@@ -67,7 +71,7 @@ export class DesiredPins {
 
   async wantedPin(cid: Cid): Promise<Wanted | undefined> {
     const pin = await this.#parts.pinset.get(cid)
-    return pin && this.#parts.isHolder(pin) ? pin : undefined
+    return pin && this.#parts.isHolder(pin) ? { ...pin, owner: this.#parts.ownerOf(pin) } : undefined
   }
 
   /** The CIDs whose copies are held, in the order of CID bytes, after `after`. */
@@ -95,8 +99,8 @@ export class DesiredPins {
         for (const { cid, before, after, index } of changes) {
           if (after === undefined) this.#removed.set(cid, true)
           else this.#removed.delete(cid)
-          if (after && this.#parts.isHolder(after)) tracker.want(after)
-          else if (before && this.#parts.isHolder(before)) tracker.release(cid, index)
+          if (after && this.#parts.isHolder(after)) tracker.want({ ...after, owner: this.#ownerOf(after, before) })
+          else if (before && this.#parts.isHolder(before)) tracker.release(cid, index, after ? repairOwner : this.#parts.ownerOf(before))
         }
       })
     )
@@ -157,6 +161,13 @@ export class DesiredPins {
       signal?.throwIfAborted()
       return false
     }
+  }
+
+  /** A pin that no member has had yet stays with its owner when it moves, or an import would fill the share of the repairs. */
+  #ownerOf(pin: Pin, before: Pin | undefined): string | undefined {
+    const { isHolder, hasArrived, ownerOf } = this.#parts
+    const isMove = before !== undefined && !isHolder(before) && before.timestamp === pin.timestamp
+    return isMove && hasArrived(before) ? repairOwner : ownerOf(pin)
   }
 
   async #isStoreTrusted(cid: Cid, { signal }: Abortable): Promise<boolean> {

@@ -248,7 +248,11 @@ export class Executor {
       const isSaturated =
         this.#adding - queue.count('stalled') - queue.count('lookup') - queue.count('long') >= this.#settings.concurrentPins
       const isLast = isSaturated || (waiter() !== null && this.#adding === this.#begun)
-      if (isBatched && (await this.batches.join({ cid: pin.cid, isQuiet: pin.isQuiet ?? false, signal, missingMs }, { isLast }))) return
+      if (
+        isBatched &&
+        (await this.batches.join({ cid: pin.cid, name: pin.name, isQuiet: pin.isQuiet ?? false, signal, missingMs }, { isLast }))
+      )
+        return
       signal.throwIfAborted()
       // An aborted batch may have pinned it.
       if (isBatched && (await kubo.hasPin(pin, { signal }))) return

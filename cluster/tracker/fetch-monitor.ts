@@ -8,7 +8,7 @@ import type { Attempt } from './executor.ts'
 import { isRunning, type Operation, type Running, stallMs } from './operation.ts'
 import type { RunningFetch } from './overdue/oversized-blocks.ts'
 import type { PartialCopies } from './partial-copies.ts'
-import type { Lane, Queue } from './queue.ts'
+import type { LaneName, Queue } from './queue.ts'
 
 export interface FetchMonitorParts {
   readonly kubo: Pick<Kubo, 'providers' | 'isCollecting'>
@@ -50,7 +50,7 @@ interface Tick {
 /** A running pin as one tick has found it. */
 interface Observation {
   readonly operation: Operation
-  readonly lane: Lane
+  readonly lane: LaneName
   readonly idleMs: number
   readonly ageMs: number
 }
@@ -66,6 +66,8 @@ const pauseMs = 2_000
 const lateRootMs = 600
 /** After this time a fetch moves to the lane `long`. */
 const longMs = 10_000
+/** A pin still counts as awaited for this time, because there are gaps between the long polls of a client. */
+const pollGapMs = 5_000
 /** A stalled pin keeps its slot for this time if others wait. If only retries wait, the time doubles with each attempt. */
 const timeSliceMs = 10_000
 /** Concurrent provider lookups. Each queries dozens of nodes. */
@@ -79,8 +81,8 @@ export class FetchMonitor {
   readonly #parts: FetchMonitorParts
   readonly #queue: Queue
   readonly #attempts = new Set<Attempt>()
-  /** Those that were ever seen with a waiter, because a long poll has gaps. */
-  readonly #awaited = new WeakSet<Attempt>()
+  /** When each was last seen with a waiter. */
+  readonly #awaitedMs = new WeakMap<Attempt, number>()
   #ticker: Disposable | null = null
   #ticksToSkip = 0
   #lookups = 0
@@ -180,7 +182,7 @@ export class FetchMonitor {
     const operation = attempt.operation()
     const { cid, state, progress, providersAfterMs } = operation
     if (!isRunning(state)) return
-    if (attempt.waiter() !== null) this.#awaited.add(attempt)
+    if (attempt.waiter() !== null) this.#awaitedMs.set(attempt, nowMs)
     // A pin that has read a node may be what the garbage collection waits for.
     const isBlocked = this.#blockedProbes > 0 && !progress?.nodes
     if (isBlocked || state.isBlocked) attempt.report({ type: 'blocked', isBlocked })
@@ -191,7 +193,7 @@ export class FetchMonitor {
     if (idleMs >= pauseMs && nowMs - this.#probedMs >= pauseMs) void this.#probeForCollection()
     this.#yieldIfBlocking(attempt, state, idleMs)
     const lane = this.#queue.laneOf(cid)
-    if (lane === undefined || lane === 'quick') return
+    if (lane === undefined) return
     if (lane !== 'lookup') this.#changeLane(attempt, { operation, lane, idleMs, ageMs }, tick)
     if (idleMs >= providersAfterMs && this.#lookups < lookupsMax) void this.#findProviders(attempt, idleMs)
   }
@@ -205,35 +207,29 @@ export class FetchMonitor {
     attempt.abort(new Preempted())
   }
 
-  /** Moves a pin that has stalled, has resumed or has run for long to the lane for such pins. */
+  /** Moves a pin that has stalled, has resumed, is awaited or has run for long to the lane for such pins. */
   #changeLane(attempt: Attempt, { operation, lane, idleMs, ageMs }: Observation, tick: Tick): void {
     const queue = this.#queue
     const { cid, progress, isLarge } = operation
-    const isStalled = idleMs >= (progress?.nodes ? pauseMs : firstBlockMs)
-    if (isStalled && lane !== 'stalled') {
-      tick.mayFindSlot &&= !queue.isFull('stalled') || (queue.hasWaiting('main') && this.#abortLongestStalled(() => timeSliceMs))
-      if (tick.mayFindSlot) queue.move(cid, 'stalled')
-    } else if (!isStalled && lane === 'stalled') {
+    const isAwaited = tick.nowMs - (this.#awaitedMs.get(attempt) ?? Number.NEGATIVE_INFINITY) < pollGapMs
+    if (idleMs >= (progress?.nodes ? pauseMs : firstBlockMs)) {
+      if (lane !== 'stalled' && this.#findStalledSlot(tick)) queue.move(cid, 'stalled')
+    } else if (lane === 'stalled') {
       // Progress in the first seconds of an attempt does not count: Kubo also reports the blocks that it has already.
-      if (ageMs - idleMs >= pauseMs) queue.move(cid, queue.isFull('long') ? 'main' : 'long')
-    } else if (lane === 'main' && ageMs >= longMs) {
-      if (!queue.isFull('long')) queue.move(cid, 'long')
-      else if (queue.hasWaiting('main') && !isLarge) this.#leaveMain(attempt)
+      if (ageMs - idleMs >= pauseMs) queue.move(cid, queue.hasRoom(cid, 'long') ? 'long' : 'main')
+    } else if (isAwaited) {
+      if (queue.hasRoom(cid, 'awaited')) queue.move(cid, 'awaited')
+    } else if (lane !== 'long' && ageMs >= longMs) {
+      if (queue.hasRoom(cid, 'long')) queue.move(cid, 'long')
+      else if (lane === 'awaited' || (queue.hasWaiting('main') && !isLarge)) attempt.abort(new Preempted())
     }
   }
 
-  /**
-   * The lane `long` is full, and others wait for `main`. A pin that a client or a repair waits for must not go behind hours of other
-   * fetches, so it takes the slot of the one that nobody waits for, and that has begun last.
-   */
-  #leaveMain(attempt: Attempt): void {
+  #findStalledSlot(tick: Tick): boolean {
     const queue = this.#queue
-    const mayGiveWay = (other: Attempt): boolean =>
-      queue.laneOf(other.operation().cid) === 'long' && !this.#awaited.has(other) && !other.signal.aborted
-    const other = this.#awaited.has(attempt) ? [...this.#attempts].findLast(mayGiveWay) : undefined
-    if (other === undefined) return attempt.abort(new Preempted())
-    other.abort(new Preempted())
-    queue.move(attempt.operation().cid, 'long')
+    const areOthersWaiting = queue.hasWaiting('main') || queue.hasWaiting('awaited')
+    tick.mayFindSlot &&= !queue.isFull('stalled') || (areOthersWaiting && this.#abortLongestStalled(() => timeSliceMs))
+    return tick.mayFindSlot
   }
 
   async #probeForCollection(): Promise<void> {

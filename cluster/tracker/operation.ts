@@ -14,6 +14,8 @@ export interface Operation extends Facts {
   readonly cid: Cid
   /** The newest version of the wanted pin. `null` to unpin. */
   readonly pin: Wanted | null
+  /** See `Wanted.owner`. */
+  readonly owner: string
   /** A new object each time the operation is queued, fails or is cancelled. */
   readonly state: State
   /** Why the last attempt failed. Empty if none has failed since the pin was last requested. */
@@ -79,11 +81,11 @@ export type History = Partial<Pick<Operation, 'error' | 'errorCode' | 'attempts'
 
 export type OperationEvent =
   | { readonly type: 'want'; readonly pin: Wanted }
-  | { readonly type: 'release'; readonly version: number }
+  | { readonly type: 'release'; readonly version: number; readonly owner?: string | undefined }
   /** Replaces any operation, whatever its version. */
   | { readonly type: 'schedule'; readonly pin: Wanted | null; readonly history: History }
   | { readonly type: 'cancel'; readonly reason: string }
-  /** `recover` is a user's request, and forgets the failures. `retry` is the end of the backoff. `evict` drops a failure from memory. */
+  /** `recover` is a user's request, and forgets the failures. `retry` is the end of the backoff. `evict` leaves a waiting operation to the reconciler. */
   | { readonly type: 'recover' | 'retry' | 'evict' | 'start' }
   | AttemptEvent
 
@@ -131,7 +133,7 @@ function next(cid: Cid, operation: Operation | undefined, event: OperationEvent,
       return create(cid, event.pin, operation, {}, context)
     case 'release':
       if (operation && (operation.pin ? operation.pin.version > event.version : operation.state.name !== 'failed')) return operation
-      return create(cid, null, operation, {}, context)
+      return { ...create(cid, null, operation, {}, context), owner: event.owner ?? '' }
     case 'schedule':
       return create(cid, event.pin, operation, event.history, context)
     default:
@@ -154,7 +156,7 @@ function advance(operation: Operation, event: OperationEvent, context: Context):
     case 'retry':
       return state.name === 'failed' ? enqueue(operation, context) : operation
     case 'evict':
-      return state.name === 'failed' ? undefined : operation
+      return state.name === 'failed' || isUntried(operation) ? undefined : operation
     case 'learned':
       return { ...operation, ...event.facts }
     case 'succeeded':
@@ -192,6 +194,7 @@ function create(cid: Cid, pin: Wanted | null, replaced: Operation | undefined, h
   const operation: Operation = {
     cid,
     pin: pin && slim(pin),
+    owner: pin?.owner ?? replaced?.owner ?? '',
     state: { name: 'cancelled', wasRunning: false },
     error,
     errorCode,
@@ -253,6 +256,11 @@ export function statusOf({ state, error, pin }: Operation) {
   if (error !== '' || state.name === 'failed' || state.name === 'cancelled') return pin ? 'pin_error' : 'unpin_error'
   if (state.name === 'pinning' || state.name === 'unpinning') return state.name
   return pin ? 'pin_queued' : 'unpin_queued'
+}
+
+/** Whether the operation waits, and knows nothing that the reconciler could not find again. */
+export function isUntried({ state, attempts, interruptions, followsPin, isAdopted, damage }: Operation): boolean {
+  return state.name === 'queued' && attempts + interruptions === 0 && !followsPin && !isAdopted && damage === ''
 }
 
 export function isRunning(state: State): state is Running {

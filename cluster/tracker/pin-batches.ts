@@ -3,6 +3,7 @@
  * the other, so one that must be fetched would delay the rest. Batches are therefore used only while single pins have been quick.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
+import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { NamedPin } from '../kubo/kubo-pin.ts'
@@ -17,6 +18,7 @@ export interface PinBatchesParts {
 
 interface Member {
   readonly cid: Cid
+  readonly name: string
   readonly isQuiet: boolean
   /** When Kubo last reported that it lacks the pin, on the monotonic clock. */
   readonly missingMs: number
@@ -27,6 +29,8 @@ interface Member {
 /** How long a pin waits for others to join its batch: about as long as Kubo takes to pin a few. */
 const lingerMs = 20
 const batchMax = 16
+/** Each name in a batch needs a call of its own, so with more names than this a batch would gain nothing. */
+const namesMax = 8
 /** A pin that took no longer than this had nothing to fetch. */
 const quickMs = 250
 /** Batching begins after this many quick pins in a row. */
@@ -47,6 +51,8 @@ const pauseMs = { first: 2_000, max: 32_000 }
 export class PinBatches {
   readonly #parts: PinBatchesParts
   readonly #pending = new Map<Cid, Member>()
+  /** The names of the latest pins. */
+  readonly #names = new Recent<string, true>(namesMax)
   #quickInARow = 0
   #pause = { ms: 0, untilMs: Number.NEGATIVE_INFINITY }
   /** Only one batch is in flight, because Kubo pins one CID at a time anyway. Meanwhile the next one fills. */
@@ -64,9 +70,14 @@ export class PinBatches {
     return this.#quickInARow >= quickMin && this.#parts.clock.monotonicMs() >= this.#pause.untilMs
   }
 
-  /** Whether `pin` may join a batch now. A call has one name and one mode for all its pins. */
+  /**
+   * Whether `pin` may join a batch now. Call it once for each pin. Kubo gives all pins of a call one mode and one name, so a name that is
+   * new is not worth a batch. A customer's pins without a name all have that of the prefix.
+   */
   accepts({ mode, name }: NamedPin): boolean {
-    return this.arePinsQuick && mode === 'recursive' && name === ''
+    const isRepeated = name === '' || this.#names.get(name) === true
+    this.#names.set(name, true)
+    return this.arePinsQuick && mode === 'recursive' && isRepeated
   }
 
   /** Runs the call of a single pin, and notes whether it was quick. */
@@ -146,9 +157,11 @@ export class PinBatches {
         missingMs >= recentMs || !(await kubo.hasPin({ cid, mode: 'recursive' }, { signal: end.signal }))
       const stillMissing = await Promise.all(members.map(isMissing))
       // Kubo announces all pins of a call, or none.
-      for (const isQuiet of [false, true]) {
-        const cids = members.filter((member, index) => stillMissing[index] && member.isQuiet === isQuiet).map(({ cid }) => cid)
-        const bytes = cids.length > 0 && (await kubo.pinTogether(cids, { isQuiet, signal: end.signal }))
+      const missing = members.filter((_, index) => stillMissing[index])
+      for (const call of Map.groupBy(missing, ({ name, isQuiet }) => `${isQuiet} ${name}`).values()) {
+        const cids = call.map(({ cid }) => cid)
+        const { name, isQuiet } = call[0] as Member // no group is empty
+        const bytes = await kubo.pinTogether(cids, { name, isQuiet, signal: end.signal })
         if (bytes) onBatchBytes(bytes)
       }
       isPinned = true

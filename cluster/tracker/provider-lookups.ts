@@ -35,7 +35,7 @@ interface Watch {
 /** The slots grow while lookups succeed. More than eight keep Kubo's busy, because each call spends its first second without one. */
 export const lookupSlots = { min: 4, first: 6, max: 12 } as const
 /** Beyond the slots, so that a new pin does not wait for those of an earlier list. */
-const extraSlots = { new: 2, awaited: 8 } as const
+const slotsForNew = 2
 /** Pins that were scheduled within this time count as one list. */
 const listMs = 5_000
 const retrySlots = 3
@@ -43,7 +43,7 @@ const retrySlots = 3
 const probeMs = { root: 1_100, origins: 5_000, inner: 4_000 } as const
 /** Two lookups, because the first may have waited in Kubo. */
 const turnMs = 21_000
-/** While lookups fail, no more pins than this wait, or they would fill the tracker's memory and keep out those that need none. */
+/** While lookups fail, no more pins of one owner than this wait, or they would fill the tracker's memory and keep out those that need none. */
 const fruitlessWaitingMax = 2_000
 const locateMs = 3_000
 const configMs = 60_000
@@ -116,23 +116,23 @@ export class ProviderLookups {
   }
 
   #isSlotFree(attempt: Attempt): boolean {
-    const used = this.#parts.queue.count('lookup')
-    if (attempt.waiter() !== null) return used < this.#slots + extraSlots.awaited
-    if (isRetry(attempt)) return used < retrySlots
-    return used < this.#slots || (used < this.#slots + extraSlots.new && !this.#isInList(attempt))
+    const { queue } = this.#parts
+    const used = queue.count('lookup')
+    if (isRetry(attempt) && attempt.waiter() === null) return used < retrySlots
+    return queue.hasRoom(attempt.operation().cid, 'lookup') || (used < this.#slots + slotsForNew && !this.#isInList(attempt))
   }
 
   /** Whether several pins that are about as new, or newer, have slots already. */
   #isInList({ operation }: Attempt): boolean {
     const listStartMs = operation().sinceMs - listMs
     const notOlder = [...this.#watches.keys()].filter(other => this.#hasSlot(other) && other.operation().sinceMs > listStartMs)
-    return notOlder.length >= extraSlots.new
+    return notOlder.length >= slotsForNew
   }
 
   #checkTurn(attempt: Attempt, watch: Watch): void {
     const { queue, clock } = this.#parts
     const [hasFound, idleMs] = [this.#hasFound(attempt), this.#idleMsOf(attempt)]
-    const isNeeded = queue.waitingForLookup > 0 || clock.monotonicMs() - this.#refusedMs < turnMs
+    const isNeeded = queue.hasWaiting('lookup') || clock.monotonicMs() - this.#refusedMs < turnMs
     if (!hasFound && !(isNeeded && idleMs >= turnMs)) return
     // A waiting client would see the pin fail.
     if (!hasFound && attempt.waiter() === null)
@@ -165,7 +165,7 @@ export class ProviderLookups {
 
   #defer(attempt: Attempt): void {
     const { queue, clock } = this.#parts
-    const isOverflow = this.#slots === lookupSlots.min && queue.waitingForLookup >= fruitlessWaitingMax
+    const isOverflow = this.#slots === lookupSlots.min && queue.waitingBeside(attempt.operation().cid, 'lookup') >= fruitlessWaitingMax
     if (attempt.waiter() !== null || !(isRetry(attempt) || isOverflow)) return attempt.abort(new Preempted('lookup'))
     this.#refusedMs = clock.monotonicMs()
     attempt.abort(notProvided('no block arrived from the connected nodes, and other pins use all provider lookups'))

@@ -1,33 +1,42 @@
 /**
  * Orders the attempts that wait for Kubo, and limits how many run. A CID has one job at a time.
  *
- * Running pins are in four lanes, so that neither pins without a provider nor large ones delay the others. Each pin begins in `main`. If
- * no block arrives it moves to `stalled`, and after fetching for a while to `long`. `lookup` is for those that search for providers
- * (`provider-lookups.ts`). Operations that fetch nothing use the lane `quick`.
+ * In one queue, ten pins without a provider, or ten large ones, would hold up all others. So jobs run in lanes, each with a limit of its
+ * own, and `fetch-monitor.ts` moves them as it learns what they are:
  *
- * In `main`, pins that a client waits for start first, then those with priority, then the rest. To prevent starvation, every fourth start
- * goes to a lower class. Last of all come postponed pins, whose root was asked for in vain: each would hold a slot as long as dozens of others.
+ * | lane | its jobs |
+ * |---|---|
+ * | `main` | new pins, for their first seconds |
+ * | `awaited` | pins that a client waits for. The lane is wide, so they start at once, and they stay however long they take |
+ * | `stalled` | pins for which no block arrives, and retries |
+ * | `lookup` | pins that search for providers (`provider-lookups.ts`) |
+ * | `long` | pins that have been fetching for a while |
+ * | `unpin` | removals, which therefore never wait for a pin |
+ *
+ * Each lane is shared among owners (`lane.ts`). Of one owner's pins in `main`, those with priority start first, but every fourth start goes
+ * to the rest. Last come postponed pins, whose root was asked for in vain: each would hold a slot as long as dozens of others.
  */
 import type { Cid } from '../../src/types.ts'
+import { type Flow, Lane, type LaneJob } from './lane.ts'
 
-export type Lane = 'main' | 'stalled' | 'lookup' | 'long' | 'quick'
+const laneNames = ['awaited', 'main', 'stalled', 'lookup', 'long', 'unpin'] as const
+export type LaneName = (typeof laneNames)[number]
 
-export interface Job {
-  readonly cid: Cid
-  readonly lane: Lane
+export interface Job extends LaneJob {
+  readonly lane: LaneName
   readonly isPriority: boolean
-  /** A client waits for it. */
-  readonly isAwaited: boolean
   /** When its operation was first scheduled. */
   readonly sinceMs: number
   /** Resolves once the job has ended, also if it failed. Never rejects. */
   readonly run: () => Promise<void>
 }
 
+/** See `lane.ts`. Stalled pins need none, because they take turns. Kubo runs eight lookups, and a list of dead pins gets four. */
+const shares: Readonly<Record<LaneName, number>> = { awaited: 8, main: 2, stalled: 0, lookup: 2, long: 2, unpin: 1 }
 const fairShare = 4
 /** A postponed pin may only be slow to find, so one in so many starts is its turn. */
 const postponedShare = 128
-/** How far `upcoming` looks into each class of waiting jobs. */
+/** How far `upcoming` looks into the waiting jobs of each flow and rank. */
 const upcomingMax = 1_000
 /** Kubo is overloaded if a lookup takes longer than this on average. Usually it takes some milliseconds. */
 const slowMs = 500
@@ -37,30 +46,16 @@ const latencyWeight = 0.2
 const adaptMs = 1_000
 
 export class Queue {
-  readonly #limits: Record<Lane, number>
+  readonly #lanes: Readonly<Record<LaneName, Lane<Job>>>
   readonly #mainMax: number
-  /** The first four wait for the lane `main`. */
-  readonly #waiting = {
-    awaited: new Map<Cid, Job>(),
-    priority: new Map<Cid, Job>(),
-    normal: new Map<Cid, Job>(),
-    postponed: new Map<Cid, Job>(),
-    stalled: new Map<Cid, Job>(),
-    lookup: new Map<Cid, Job>(),
-    awaitedLong: new Map<Cid, Job>(),
-    long: new Map<Cid, Job>(),
-    quick: new Map<Cid, Job>()
-  }
-  readonly #running = new Map<Cid, Lane>()
-  /** The jobs that have returned to `main` from another lane. They can exceed its limit many times, and stay for hours. */
-  readonly #returned = new Set<Cid>()
+  readonly #waiting = new Map<Cid, Job>()
+  /** Each with the lane in which it runs now. */
+  readonly #running = new Map<Cid, Job>()
   /** The running jobs that had been postponed. */
   readonly #startedLate = new Set<Cid>()
-  readonly #counts: Record<Lane, number> = { main: 0, stalled: 0, lookup: 0, long: 0, quick: 0 }
   /** Waiting jobs that {@link upcoming} has returned. */
   readonly #announced = new WeakSet<Job>()
   readonly #ends = new Set<Promise<void>>()
-  #starts = 0
   #latencyMs = 0
   #adaptedMs = Number.NEGATIVE_INFINITY
   #isLingering = false
@@ -69,36 +64,40 @@ export class Queue {
   #isStopped = false
 
   /** @param limits how many jobs may run at a time in each lane */
-  constructor(limits: Readonly<Record<Lane, number>>) {
-    this.#limits = { ...limits }
+  constructor(limits: Readonly<Record<LaneName, number>>) {
+    const lanes = laneNames.map(name => [name, new Lane<Job>({ limit: limits[name], share: shares[name] })])
+    this.#lanes = Object.fromEntries(lanes)
     this.#mainMax = limits.main
   }
 
   /** Adds a job. It replaces a waiting job of the same CID. */
   add(job: Job): void {
     this.remove(job.cid)
-    const { lane, isAwaited, isPriority } = job
-    if (lane === 'main') this.#waiting[isAwaited ? 'awaited' : isPriority ? 'priority' : 'normal'].set(job.cid, job)
-    else this.#waiting[lane === 'long' && isAwaited ? 'awaitedLong' : lane].set(job.cid, job)
+    this.#waiting.set(job.cid, job)
+    this.#lanes[job.lane].add(job, job.lane === 'main' && job.isPriority ? 'priority' : 'normal')
     this.#startJobs()
   }
 
-  /** A client begins to wait for the pin. */
-  prioritize(cid: Cid): void {
-    const { priority, normal, postponed, stalled, lookup } = this.#waiting
-    const job = priority.get(cid) ?? normal.get(cid) ?? postponed.get(cid) ?? stalled.get(cid) ?? lookup.get(cid)
-    if (job) this.add({ ...job, lane: 'main', isAwaited: true })
-    const large = this.#waiting.long.get(cid)
-    if (large) this.add({ ...large, isAwaited: true })
+  /**
+   * A client begins to wait for the job.
+   *
+   * @param options.isBrief it only asks for the status. A large pin then keeps its place, or a monitor that asks would start them all
+   */
+  prioritize(cid: Cid, { isBrief = false }: { readonly isBrief?: boolean } = {}): void {
+    const running = this.#running.get(cid)
+    if (running?.isAwaited === false && !isBrief) this.#replaceRunning(running, { ...running, isAwaited: true })
+    const job = this.#waiting.get(cid)
+    if (job === undefined || (job.lane === 'long' && isBrief)) return
+    const lane = job.lane === 'lookup' || job.lane === 'unpin' ? job.lane : 'awaited'
+    if (!job.isAwaited || job.lane !== lane) this.add({ ...job, lane, isAwaited: true })
   }
 
-  /** Lets the other jobs of `main` go first, unless this one runs already, or a client waits for it. */
+  /** Lets the owner's other jobs of `main` go first, unless this one runs already, or a client waits for it. */
   postpone(cid: Cid): void {
-    const { priority, normal, postponed } = this.#waiting
-    const job = priority.get(cid) ?? normal.get(cid)
-    if (job === undefined) return
-    this.remove(cid)
-    postponed.set(cid, job)
+    const job = this.#waiting.get(cid)
+    if (job?.lane !== 'main') return
+    this.#lanes.main.remove(job)
+    this.#lanes.main.add(job, 'postponed')
   }
 
   /** Whether the running job of `cid` had been postponed. */
@@ -107,77 +106,89 @@ export class Queue {
   }
 
   remove(cid: Cid): void {
-    for (const jobs of Object.values(this.#waiting)) jobs.delete(cid)
+    const job = this.#waiting.get(cid)
+    this.#waiting.delete(cid)
+    if (job) this.#lanes[job.lane].remove(job)
   }
 
   /** Adapts the limit of `main` to the latency of a lookup in Kubo: multiplicative decrease while it is slow, additive increase after. */
   adaptTo(latencyMs: number, nowMs: number): void {
     this.#latencyMs += latencyWeight * (latencyMs - this.#latencyMs)
     if (nowMs - this.#adaptedMs < adaptMs) return
-    const before = this.#limits.main
-    if (this.#latencyMs > slowMs) this.#limits.main = Math.max(1, Math.floor((before * 2) / 3))
-    else if (this.#latencyMs < slowMs / 2) this.#limits.main = Math.min(this.#mainMax, before + 1)
-    if (this.#limits.main === before) return
+    const { main } = this.#lanes
+    const before = main.limit
+    if (this.#latencyMs > slowMs) main.limit = Math.max(1, Math.floor((before * 2) / 3))
+    else if (this.#latencyMs < slowMs / 2) main.limit = Math.min(this.#mainMax, before + 1)
+    if (main.limit === before) return
     this.#adaptedMs = nowMs
     this.#startJobs()
   }
 
-  get waitingForLookup(): number {
-    return this.#waiting.lookup.size
-  }
-
   limitLookups(slots: number): void {
-    this.#limits.lookup = slots
+    this.#lanes.lookup.limit = slots
     this.#startJobs()
   }
 
   /** The lane in which the job of `cid` runs. `undefined` if none runs. */
-  laneOf(cid: Cid): Lane | undefined {
-    return this.#running.get(cid)
+  laneOf(cid: Cid): LaneName | undefined {
+    return this.#running.get(cid)?.lane
   }
 
-  isFull(lane: Lane): boolean {
-    return this.#counts[lane] >= this.#limits[lane]
+  isFull(lane: LaneName): boolean {
+    return this.count(lane) >= this.#lanes[lane].limit
+  }
+
+  /** Whether the running job of `cid` may move to `lane`: that has a free slot, or the job is within the share of its flow. */
+  hasRoom(cid: Cid, lane: LaneName): boolean {
+    const job = this.#running.get(cid)
+    return !this.isFull(lane) || (job !== undefined && this.#lanes[lane].hasShare(job))
   }
 
   /** The number of running jobs in `lane`. */
-  count(lane: Lane): number {
-    return this.#counts[lane]
+  count(lane: LaneName): number {
+    return this.#lanes[lane].running
   }
 
   /** Whether a job waits for a slot in `lane`. */
-  hasWaiting(lane: 'main' | 'stalled'): boolean {
-    if (lane === 'main' && this.#isLingering) return false
-    const { awaited, priority, normal, postponed, stalled } = this.#waiting
-    return (lane === 'main' ? awaited.size + priority.size + normal.size + postponed.size : stalled.size) > 0
+  hasWaiting(lane: LaneName): boolean {
+    return this.#lanes[lane].waiting > 0 && !(lane === 'main' && this.#isLingering)
+  }
+
+  /** How many jobs wait for `lane` in the flow of the running job of `cid`. */
+  waitingBeside(cid: Cid, lane: LaneName): number {
+    const job = this.#running.get(cid)
+    return job ? this.#lanes[lane].waitingBeside(job) : 0
+  }
+
+  /** The jobs of `owner` that wait for `lane`, and that no client waits for. Those that would start last come first. */
+  *waitingOf(owner: string, lane: LaneName): Iterable<Cid> {
+    const flow = this.#lanes[lane].flows.find(flow => flow.owner === owner && !flow.isAwaited)
+    if (flow) for (const rank of ['postponed', 'normal', 'priority'] as const) yield* flow.waiting[rank].keys()
   }
 
   /** Up to `count` of the CIDs that start next in `main`, each only once. None if fewer than `least` are new, or no job may start. */
   upcoming({ least, count }: { readonly least: number; readonly count: number }): readonly Cid[] {
-    const { priority, normal } = this.#waiting
-    if (this.#isHalted || priority.size + normal.size < least) return []
-    const isNew = (job: Job) => !this.#announced.has(job)
-    const jobs = [priority, normal].flatMap(jobs => jobs.values().take(upcomingMax).filter(isNew).take(count).toArray()).slice(0, count)
+    const { main } = this.#lanes
+    if (this.#isHalted || main.waiting < least) return []
+    const flows = main.contenders
+    const newIn = (jobs: Map<Cid, Job>) => [...jobs.values().take(upcomingMax)].filter(job => !this.#announced.has(job))
+    const ofFlow = ({ waiting }: Flow<Job>) =>
+      [...newIn(waiting.priority), ...newIn(waiting.normal)].slice(0, Math.ceil(count / flows.length))
+    const jobs = flows.flatMap(ofFlow).slice(0, count)
     if (jobs.length < least) return []
     for (const job of jobs) this.#announced.add(job)
     return jobs.map(({ cid }) => cid)
   }
 
   /** Moves a running job to another lane, even if that is full. */
-  move(cid: Cid, lane: Lane): void {
-    const before = this.#running.get(cid)
-    if (before === undefined || before === lane) return
-    this.#running.set(cid, lane)
-    if (lane === 'main') this.#returned.add(cid)
-    else this.#returned.delete(cid)
-    this.#counts[before]--
-    this.#counts[lane]++
-    this.#startJobs()
+  move(cid: Cid, lane: LaneName): void {
+    const job = this.#running.get(cid)
+    if (job !== undefined && job.lane !== lane) this.#replaceRunning(job, { ...job, lane })
   }
 
   /**
-   * Starts no job of `main` until {@link endLinger} is called, a client waits for one, or there are enough to fill the lane. Jobs that
-   * already wait for a slot are not delayed further, so it does nothing then.
+   * Starts no job of `main` until {@link endLinger} is called, or there are enough to fill the lane. Jobs that already wait for a slot are
+   * not delayed further, so it does nothing then.
    */
   linger(): void {
     this.#isLingering ||= !this.hasWaiting('main')
@@ -224,73 +235,68 @@ export class Queue {
     return this.#isPaused || this.#suspensions > 0 || this.#isStopped
   }
 
-  #startJobs(): void {
-    if (this.#isHalted) return
-    const { awaited, priority, normal } = this.#waiting
-    if (awaited.size > 0 || priority.size + normal.size >= this.#limits.main) this.#isLingering = false
-    for (const lane of ['main', 'stalled', 'lookup', 'long', 'quick'] as const) {
-      if (lane === 'main' && this.#isLingering) continue
-      // A pin that has left `stalled` for a full `main` may stall again, so its slot stays reserved.
-      const reserved = lane === 'stalled' ? Math.max(0, this.#counts.main - this.#limits.main) : 0
-      while (this.#counts[lane] + reserved < this.#limits[lane]) {
-        const job = this.#take(lane)
-        if (job === undefined) break
-        this.#start(job, lane)
-      }
-    }
-    // A job that a client or a repair waits for does not wait for those that have returned.
-    while (awaited.size > 0 && this.#counts.main - this.#returned.size < this.#limits.main) {
-      const job = this.#take('main', [awaited])
-      if (job === undefined) break
-      this.#start(job, 'main')
-    }
+  #replaceRunning(before: Job, after: Job): void {
+    this.#lanes[before.lane].leave(before)
+    this.#lanes[after.lane].enter(after)
+    this.#running.set(after.cid, after)
+    this.#startJobs()
   }
 
-  /** Takes the next job for `lane` whose CID has no running job. */
-  #take(lane: Lane, classes = this.#classesOf(lane)): Job | undefined {
+  #startJobs(): void {
+    if (this.#isHalted) return
+    const { main } = this.#lanes
+    if (main.waiting >= main.limit) this.#isLingering = false
+    for (const name of laneNames) while (this.hasWaiting(name) && this.#startNext(name));
+  }
+
+  /** @returns whether a job has started */
+  #startNext(name: LaneName): boolean {
+    const { [name]: lane, main } = this.#lanes
+    // A pin that has left `stalled` for a full `main` may stall again, so its slot stays reserved.
+    const reserved = name === 'stalled' ? Math.max(0, main.running - main.limit) : 0
+    const hasSlot = lane.running + reserved < lane.limit
+    for (const flow of lane.contenders) {
+      const job = hasSlot || lane.hasShare(flow) ? this.#nextOf(flow, name) : undefined
+      if (job === undefined) continue
+      if (flow.waiting.postponed.has(job.cid)) this.#startedLate.add(job.cid)
+      this.#start(job)
+      return true
+    }
+    return false
+  }
+
+  /** The next job of a flow whose CID has no running job. */
+  #nextOf(flow: Flow<Job>, lane: LaneName): Job | undefined {
+    const mayStart = ({ cid }: Job): boolean => !this.#running.has(cid)
     // The newest gets the next lookup, or a new pin would wait for all the dead ones of a list.
-    for (const jobs of classes)
-      for (const job of lane === 'lookup' ? [...jobs.values()].sort((a, b) => b.sinceMs - a.sinceMs) : jobs.values()) {
-        const { cid } = job
-        if (this.#running.has(cid)) continue
-        jobs.delete(cid)
-        if (jobs === this.#waiting.postponed) this.#startedLate.add(cid)
-        return job
-      }
+    if (lane === 'lookup') return [...flow.waiting.normal.values()].sort((one, other) => other.sinceMs - one.sinceMs).find(mayStart)
+    for (const jobs of this.#ranksOf(flow)) {
+      const job = jobs.values().find(mayStart)
+      if (job) return job
+    }
     return undefined
   }
 
-  #classesOf(lane: Lane): readonly Map<Cid, Job>[] {
-    if (lane === 'main') return this.#mainOrder()
-    return lane === 'long' ? [this.#waiting.awaitedLong, this.#waiting.long] : [this.#waiting[lane]]
-  }
-
-  #mainOrder(): readonly Map<Cid, Job>[] {
-    const { postponed } = this.#waiting
-    const others = this.#orderOfClasses()
+  #ranksOf({ starts, waiting: { priority, normal, postponed } }: Flow<Job>): readonly Map<Cid, Job>[] {
+    const { main } = this.#lanes
+    const others = starts % fairShare === fairShare - 1 ? [normal, priority] : [priority, normal]
     // While `stalled` is full, a pin without a provider stays in `main` for seconds.
-    if (this.#starts % postponedShare === 0 && !this.isFull('stalled')) return [postponed, ...others]
-    const leavesSlot = this.#counts.main < Math.max(1, this.#limits.main - 1)
+    if (starts % postponedShare === 0 && !this.isFull('stalled')) return [postponed, ...others]
+    const leavesSlot = main.running < Math.max(1, main.limit - 1)
     return leavesSlot ? [...others, postponed] : others
   }
 
-  #orderOfClasses(): readonly Map<Cid, Job>[] {
-    const { awaited, priority, normal } = this.#waiting
-    const position = this.#starts % (2 * fairShare)
-    if (position === fairShare - 1) return [normal, priority, awaited]
-    return position === 2 * fairShare - 1 ? [priority, normal, awaited] : [awaited, priority, normal]
-  }
-
-  #start(job: Job, lane: Lane): void {
-    if (lane === 'main') this.#starts++
-    this.#running.set(job.cid, lane)
-    this.#counts[lane]++
+  #start(job: Job): void {
+    const { cid } = job
+    this.#lanes[job.lane].enter(job)
+    this.remove(cid)
+    this.#running.set(cid, job)
     const end = job.run().finally(() => {
+      const ended = this.#running.get(cid) ?? job
       this.#ends.delete(end)
-      this.#counts[this.#running.get(job.cid) ?? lane]--
-      this.#running.delete(job.cid)
-      this.#startedLate.delete(job.cid)
-      this.#returned.delete(job.cid)
+      this.#lanes[ended.lane].leave(ended)
+      this.#running.delete(cid)
+      this.#startedLate.delete(cid)
       this.#startJobs()
     })
     this.#ends.add(end)

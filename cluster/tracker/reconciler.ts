@@ -137,6 +137,9 @@ export class Reconciler {
   /** Whether a retry was left out since the last retry pass began. */
   #needsRetryPass = false
   #retryPass: { after?: Cid } | null = null
+  /** Whether an unpin was left out since the last pass for unpins began. */
+  #needsUnpinPass = false
+  #unpinPass: { after?: Cid } | null = null
   #hasForgottenUnpins = false
   #isSweepRequested = false
   #hasSwept = false
@@ -194,6 +197,7 @@ export class Reconciler {
   drop(cid: Cid, kind: 'pin' | 'unpin'): void {
     this.#reconciling.delete(cid)
     this.fallBehind()
+    this.#needsUnpinPass ||= kind === 'unpin'
     this.backlog[`${kind}s`]++
     this.#droppedDuringSweep[`${kind}s`]++
   }
@@ -333,6 +337,8 @@ export class Reconciler {
     // An operation may be dropped during a refill. If none is running afterwards, nothing else would start the next refill.
     while (this.#isBehind ? hasCapacity() : this.#hasRetries && hasCapacity('retries'))
       if (!(await this.#succeeds(this.#isBehind ? this.#refill(signal) : this.#retry(signal), signal))) break
+    while ((this.#needsUnpinPass || this.#unpinPass) && hasCapacity('unpins') && (!this.#isBehind || !hasCapacity()))
+      if (!(await this.#succeeds(this.#refillUnpins(signal), signal))) break
     const sweepMs = this.#isSweepRequested ? Math.min(next.dueMs, next.earliestMs) : next.dueMs
     return Math.max(0, Math.min(sweepMs, next.retriesMs) - clock.monotonicMs())
   }
@@ -440,6 +446,7 @@ export class Reconciler {
     // Failures that were evicted during the sweep stay counted, because the merge may have read their records before that.
     this.backlog.failures = counted.failures + this.#droppedDuringSweep.failures
     this.#retriesLeft = counted.retries
+    this.#needsUnpinPass ||= counted.unpins > 0
   }
 
   /** Continues the pass over the backlog until memory is full again. */
@@ -472,6 +479,23 @@ export class Reconciler {
     this.#refillCursor = null
     this.#isBehind = this.#needsAnotherPass
     if (!this.#isBehind) Object.assign(this.backlog, { pins: 0, unpins: 0 })
+  }
+
+  /** A refill stops while pins fill the memory, which an import can do for days. This pass finds the unpins meanwhile. */
+  async #refillUnpins(signal: AbortSignal): Promise<void> {
+    const { isOwned, hasCapacity } = this.#parts
+    if (this.#unpinPass === null) this.#needsUnpinPass = false
+    const pass = (this.#unpinPass ??= {})
+    if (this.#isBehind)
+      for await (const { cid, difference } of this.#merge({ after: pass.after, signal })) {
+        if (difference !== 'unpins' || isOwned(cid)) continue
+        this.backlog.unpins = Math.max(0, this.backlog.unpins - 1)
+        await this.reconcile(cid)
+        pass.after = cid
+        if (!hasCapacity('unpins')) return
+      }
+    this.#unpinPass = null
+    if (!this.#needsUnpinPass) this.backlog.unpins = 0
   }
 
   /** Continues the retry pass until its share of the memory is full. A sweep does not move its cursor, so every pin gets a turn. */

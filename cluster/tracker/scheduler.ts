@@ -20,6 +20,7 @@ import type { KuboFailures } from './kubo-failures.ts'
 import {
   isProgressing,
   isRunning,
+  isUntried,
   missingBytesOf,
   type Operation,
   type OperationEvent,
@@ -29,10 +30,11 @@ import {
 } from './operation.ts'
 import type { PartialCopies } from './partial-copies.ts'
 import type { ProviderLookups } from './provider-lookups.ts'
-import type { Queue } from './queue.ts'
+import type { LaneName, Queue } from './queue.ts'
 import type { Reconciler } from './reconciler.ts'
 import type { SpaceGuard } from './space-guard.ts'
 import type { Wanted } from './tracker-api.ts'
+import { type Kind, Window } from './window.ts'
 
 export interface SchedulerParts {
   readonly queue: Queue
@@ -69,7 +71,7 @@ const noRate = new Rate(20_000)
 export class Scheduler {
   readonly #parts: SchedulerParts
   readonly #settings: SchedulerSettings
-  readonly #windowMax: number
+  readonly #window: Window
   readonly #operations = new Map<Cid, Operation>()
   /** Aborts the running attempt of a CID. */
   readonly #aborts = new Map<Cid, AbortController>()
@@ -91,7 +93,7 @@ export class Scheduler {
   constructor(parts: SchedulerParts, settings: SchedulerSettings) {
     this.#parts = parts
     this.#settings = settings
-    this.#windowMax = settings.windowMax ?? 10_000
+    this.#window = new Window(settings.windowMax ?? 10_000)
   }
 
   get operations(): ReadonlyMap<Cid, Operation> {
@@ -119,17 +121,17 @@ export class Scheduler {
 
   /** Whether the reconciler may add operations. Half of the memory is reserved for new pins, so that they do not wait behind a backlog. */
   get hasCapacity(): boolean {
-    return this.#operations.size < this.#windowMax / 2
+    return this.#operations.size < this.#window.max / 2
   }
 
-  /** Like {@link hasCapacity}, for a missing copy: that has a quarter of the memory even if unpins fill their half. */
-  get hasCapacityForPin(): boolean {
-    return this.hasCapacity || this.#operations.size - this.counts.unpinning < this.#windowMax / 4
+  /** Like {@link hasCapacity}, but each kind has a quarter of the memory however many of the other kind there are. */
+  hasCapacityFor(kind: Kind): boolean {
+    return this.hasCapacity || this.#window.sizeOf(kind) < this.#window.max / 4
   }
 
   /** For a pin that has failed before. Those that wait stay below a quarter of the memory, at which a refill is woken. */
   get hasCapacityForRetry(): boolean {
-    return this.hasCapacityForPin && (this.counts.failed < this.#windowMax / 5 || !this.#parts.queue.hasWaiting('stalled'))
+    return this.hasCapacityFor('pin') && (this.counts.failed < this.#window.max / 5 || !this.#parts.queue.hasWaiting('stalled'))
   }
 
   /** Whether there are too few operations for their records to share a write. */
@@ -152,9 +154,9 @@ export class Scheduler {
   }
 
   /** Registers a client that waits for `cid`, until the result is disposed. Its operation moves to the front of the queue. */
-  addWaiter(cid: Cid, waiter: Waiter, listener: () => void): Disposable {
+  addWaiter(cid: Cid, waiter: Waiter, listener: () => void, options?: { readonly isBrief?: boolean }): Disposable {
     const subscription = this.#waiters[waiter].watch(cid, listener)
-    this.#parts.queue.prioritize(cid)
+    this.#parts.queue.prioritize(cid, options)
     return subscription
   }
 
@@ -163,7 +165,7 @@ export class Scheduler {
     const { cid, origins } = pin
     // While the repeated unpin ran, a refill would pass over the CID.
     this.#deferred.delete(cid)
-    if (!this.#fits(cid)) return this.#parts.backlog.drop(cid, 'pin')
+    if (!this.#makeRoom(cid, 'pin', pin.owner)) return this.#parts.backlog.drop(cid, 'pin')
     const before = this.#operations.get(cid)
     const after = this.dispatch(cid, { type: 'want', pin })
     if (after === before || after?.state !== before?.state) return
@@ -173,10 +175,8 @@ export class Scheduler {
   }
 
   /** See `Tracker.release`. */
-  release(cid: Cid, version: number): void {
-    // Thousands of unpins take minutes, so they must leave room for new pins.
-    const isWithinShare = this.counts.unpinning < this.#windowMax / 2 || this.#operations.has(cid) || this.waiterOf(cid) !== null
-    if (isWithinShare && this.#fits(cid)) this.dispatch(cid, { type: 'release', version })
+  release(cid: Cid, version: number, owner?: string): void {
+    if (this.#makeRoom(cid, 'unpin', owner)) this.dispatch(cid, { type: 'release', version, owner })
     else this.#parts.backlog.drop(cid, 'unpin')
   }
 
@@ -190,6 +190,10 @@ export class Scheduler {
     if (after === before) return after
     if (before) this.#counts[statusOf(before)]--
     if (after) this.#counts[statusOf(after)]++
+    if (before?.pin !== after?.pin || before?.owner !== after?.owner) {
+      if (before) this.#window.count(before, -1)
+      if (after) this.#window.count(after, 1)
+    }
     this.#measure(cid, event, before, after)
     if (before) this.#notePartialCopy(before, event)
     if (after) this.#update(before, after)
@@ -260,9 +264,21 @@ export class Scheduler {
       partial.onProgress(cid, event.progress, clock.monotonicMs() - state.progressMs)
   }
 
-  /** A pin that a client waits for always fits, because the number of clients is limited. */
-  #fits(cid: Cid): boolean {
-    return this.#operations.size < this.#windowMax || this.#operations.has(cid) || this.waiterOf(cid) !== null
+  /** An operation that a client waits for always fits, because the number of clients is limited. @returns whether it fits */
+  #makeRoom(cid: Cid, kind: Kind, owner = ''): boolean {
+    if (this.#window.hasRoom(kind) || this.#operations.has(cid) || this.waiterOf(cid) !== null) return true
+    const { queue, backlog } = this.#parts
+    const donor = this.#window.donorFor(owner, kind)
+    const candidates = donor === undefined ? [] : Iterator.from(queue.waitingOf(donor, kind === 'pin' ? 'main' : 'unpin'))
+    const evicted = candidates.find(other => {
+      const operation = this.#operations.get(other)
+      return operation !== undefined && isUntried(operation) && queue.laneOf(other) === undefined
+    })
+    if (evicted === undefined) return this.#window.hasShare(owner, kind)
+    queue.remove(evicted)
+    backlog.drop(evicted, kind)
+    this.dispatch(evicted, { type: 'evict' })
+    return true
   }
 
   #update(before: Operation | undefined, after: Operation): void {
@@ -286,7 +302,8 @@ export class Scheduler {
     // A pin that was already there has no new progress, so the numbers of its last fetch are kept.
     else if (progress) this.#fetched.set(cid, progress)
     this.#notify(cid)
-    if (this.#operations.size < this.#windowMax / 4) this.#parts.backlog.wake()
+    const areUnpinsFew = pin === null && this.#window.sizeOf('unpin') < this.#window.max / 8
+    if (areUnpinsFew || this.#operations.size < this.#window.max / 4) this.#parts.backlog.wake()
     if (this.#operations.size === 0) this.#parts.onIdle()
   }
 
@@ -296,15 +313,21 @@ export class Scheduler {
     for (const listener of this.listeners) listener(cid)
   }
 
-  #enqueue({ cid, pin, state, isLarge, isPriority, attempts, sinceMs }: Operation): void {
+  #enqueue(operation: Operation): void {
     const { queue, tasks } = this.#parts
-    // A pin that is wanted again right after its removal starts at once, before a garbage collection takes its blocks.
-    const isQuick = pin === null || this.#justUnpinned.get(cid)
+    const { cid, pin, owner, isPriority, sinceMs } = operation
+    const lane = this.#laneFor(operation)
     if (pin) this.#justUnpinned.delete(cid)
-    const isAwaited = this.waiterOf(cid) !== null
-    const fetchLane = isLarge ? 'long' : attempts > 0 && !isAwaited ? 'stalled' : 'main'
-    const lane = isQuick ? 'quick' : 'awaitsLookup' in state ? 'lookup' : fetchLane
-    queue.add({ cid, lane, isPriority, isAwaited, sinceMs, run: () => tasks.runToEnd('pin', () => this.#attempt(cid)) })
+    const run = () => tasks.runToEnd('pin', () => this.#attempt(cid))
+    queue.add({ cid, lane, owner, isPriority, isAwaited: this.waiterOf(cid) !== null, sinceMs, run })
+  }
+
+  #laneFor({ cid, pin, state, isLarge, attempts }: Operation): LaneName {
+    if (pin === null) return 'unpin'
+    if ('awaitsLookup' in state) return 'lookup'
+    // A pin that is wanted again right after its removal starts at once, before a garbage collection takes its blocks.
+    if (this.waiterOf(cid) !== null || this.#justUnpinned.get(cid)) return 'awaited'
+    return isLarge ? 'long' : attempts > 0 ? 'stalled' : 'main'
   }
 
   async #attempt(cid: Cid): Promise<void> {
@@ -376,7 +399,7 @@ export class Scheduler {
     // Only the first failure is an event. The status shows the others.
     if (attempts === 1) emit('pins failed', `${cid} ${pin ? 'could not be pinned' : 'could not be removed'}: ${reason}`)
     // Failed operations must not fill the memory. Those above an eighth of it are evicted, and retried after the next sweep.
-    if (!(await this.#recordFailure(after)) || this.counts.failed <= this.#windowMax / 8) return
+    if (!(await this.#recordFailure(after)) || this.counts.failed <= this.#window.max / 8) return
     backlog.onEvicted()
     this.dispatch(cid, { type: 'evict' })
   }

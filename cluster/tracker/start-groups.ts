@@ -40,6 +40,7 @@ export class StartGroups {
   /** A client that waits for one pin will probably wait for its next one too. */
   onWaiter(): void {
     this.#lastPinMs = Number.NEGATIVE_INFINITY
+    this.#parts.queue.endLinger()
   }
 
   async #linger(): Promise<void> {

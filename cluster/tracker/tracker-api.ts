@@ -17,7 +17,12 @@ export interface Wanted {
   readonly version: number
   /** The content of which this is a new version. */
   readonly pinUpdate?: Cid | null
+  /** Whose share of the queues it uses: the prefix of a customer, or {@link repairOwner}. All other pins share one. */
+  readonly owner?: string | undefined
 }
+
+/** The owner of copies that replace lost ones, or move. No prefix of a token has a control character. */
+export const repairOwner = '\0repair'
 
 export interface LocalStatus {
   readonly status: Extract<
@@ -74,7 +79,7 @@ export interface Tracker extends AsyncDisposable {
   /** Has Kubo hold `pin` from now on. For each newer version, Kubo is asked again whether it has the pin. Returns at once. */
   want(pin: Wanted): void
   /** Removes a pin from Kubo as soon as no needed copy is lost by that. Manual pins stay. Returns at once. */
-  release(cid: Cid, version: number): void
+  release(cid: Cid, version: number, owner?: string): void
   /** Call it if a hold of `cid` has ended: its copy may have to go now. Returns at once. */
   review(cid: Cid): void
   /** Call it for a restored pin whose content no Kubo has. While it is wanted and missing here, it counts as lost instead of new. */
@@ -113,9 +118,10 @@ export interface Tracker extends AsyncDisposable {
   lookUpEarly(cid: Cid): void
   /**
    * Hint: a client waits for `cid`, so its operation goes before others. Until the result is disposed, `listener` is called after each
-   * change of status or progress. With `wantsProgress: false` the pin may join a batch, which reports no progress.
+   * change of status or progress. With `wantsProgress: false` the pin may join a batch, which reports no progress. With `isBrief` the
+   * client only asks for the status.
    */
-  prioritize(cid: Cid, listener: () => void, options?: { readonly wantsProgress?: boolean }): Disposable
+  prioritize(cid: Cid, listener: () => void, options?: { readonly wantsProgress?: boolean; readonly isBrief?: boolean }): Disposable
 
   /** Whether Kubo has the pin now, and it is not known to be damaged. `false` while the CID has an operation. */
   hasPin(pin: Pick<Wanted, 'cid' | 'mode'>, options?: Abortable): Promise<boolean>

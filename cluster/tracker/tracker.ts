@@ -76,6 +76,8 @@ export interface TrackerSettings extends SchedulerSettings, ExecutorSettings, Re
   readonly stalledMax?: number
 }
 
+/** Pins that clients wait for run ten times as many at once as others, up to this number. */
+const awaitedMax = 100
 /** Time limit for Kubo to confirm a pin. It is below the 5 s that other peers wait for an answer. */
 const confirmMs = 3_000
 /** The longest wait for the operation of a renewed pin before its blocks are checked. */
@@ -113,7 +115,14 @@ export class KuboTracker implements Tracker {
     const isHeld = (cid: Cid) => holds.isHeld(cid)
     const tasks = new Tasks(logFailures(parts.log))
     const records = new Records(parts.store)
-    const queue = new Queue({ main: concurrentPins, long: concurrentPins, stalled: stalledMax, lookup: lookupSlots.first, quick: 4 })
+    const queue = new Queue({
+      awaited: Math.max(concurrentPins, Math.min(10 * concurrentPins, awaitedMax)),
+      main: concurrentPins,
+      long: concurrentPins,
+      stalled: stalledMax,
+      lookup: lookupSlots.first,
+      unpin: 4
+    })
     const onUnreachable = (reason: string) => this.#presence.lost(reason)
     this.#tasks = tasks
     this.#queue = queue
@@ -148,7 +157,8 @@ export class KuboTracker implements Tracker {
         isInterrupted: cid => this.#scheduler.deferred.has(cid) && this.#executor.interrupted.get(cid) === true,
         hasCapacity: kind => {
           if (kind === 'retries') return this.#scheduler.hasCapacityForRetry
-          return kind === 'pins' ? this.#scheduler.hasCapacityForPin : this.#scheduler.hasCapacity
+          if (kind === 'pins' || kind === 'unpins') return this.#scheduler.hasCapacityFor(kind === 'pins' ? 'pin' : 'unpin')
+          return this.#scheduler.hasCapacity
         },
         schedule: (cid, pin, history) => this.#scheduler.dispatch(cid, { type: 'schedule', pin, history })
       },
@@ -356,8 +366,8 @@ export class KuboTracker implements Tracker {
     this.#scheduler.want(pin)
   }
 
-  release(cid: Cid, version: number): void {
-    this.#scheduler.release(cid, version)
+  release(cid: Cid, version: number, owner?: string): void {
+    this.#scheduler.release(cid, version, owner)
   }
 
   review(cid: Cid): void {
@@ -396,8 +406,8 @@ export class KuboTracker implements Tracker {
     else this.#executor.unannounced.delete(cid)
   }
 
-  prioritize(cid: Cid, listener: () => void, { wantsProgress = true }: { readonly wantsProgress?: boolean } = {}): Disposable {
-    const subscription = this.#scheduler.addWaiter(cid, wantsProgress ? 'progress' : 'result', listener)
+  prioritize(cid: Cid, listener: () => void, { wantsProgress = true, isBrief = false } = {}): Disposable {
+    const subscription = this.#scheduler.addWaiter(cid, wantsProgress ? 'progress' : 'result', listener, { isBrief })
     this.#startGroups.onWaiter()
     this.#executor.batches.prioritize(cid, { wantsProgress })
     if (this.hasOperation(cid) && this.#scheduler.isNearlyIdle) this.#records.hurry()

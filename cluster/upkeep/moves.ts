@@ -212,9 +212,7 @@ export class Moves {
     let checkedMs = progressMs
     let bytes = 0
     for (;;) {
-      const polled = isShared
-        ? this.#polls.next(peer, pin, { isUrgent: hasSource, signal })
-        : view.copy(peer, pin, { known, waitMs, signal })
+      const polled = isShared ? this.#polls.next(peer, pin, { signal }) : view.copy(peer, pin, { known, waitMs, signal })
       // This fails only if `signal` aborts. The size of the pin must not stay charged then.
       const copy = await polled.catch(() => undefined)
       if (copy === undefined) return { bytes, isPinned: false }

@@ -159,7 +159,9 @@ export const copiedBytesCounter = {
   unit: 'bytes',
   help: 'Bytes of blocks that have come to the Kubo of this peer from other nodes',
   labels: {
-    way: 'pipeline; stream, for a prefetch; overdue, for blocks that Bitswap did not bring; or bitswap, as counted by Kubo since its start'
+    way:
+      'pipeline; offer, for a small upload; stream, for a prefetch; overdue, for blocks that Bitswap did not bring; ' +
+      'or bitswap, as counted by Kubo since its start'
   }
 } as const
 

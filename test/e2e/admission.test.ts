@@ -63,6 +63,13 @@ const ways = {
     prepare: ({ laptop }) => addFile(laptop, 9 * mib),
     send: async (world, file) => (await beginPipeline(world, file)).abort()
   },
+  'the blocks of a small upload, which are offered': {
+    prepare: ({ laptop }) => addFile(laptop, 16_384, '&chunker=size-4096'),
+    async send(world, file) {
+      await upload(`${world.donor.peer.proxy}/api/v0`, file, '&chunker=size-4096&wrap-with-directory=true')
+      await untilDecided(world, file.folder)
+    }
+  },
   'a slow fetch of small blocks, which are prefetched': {
     prepare: ({ origin }) => addFile(origin, mib / 2, '&chunker=size-4096'),
     send: pinFolder
@@ -163,6 +170,8 @@ test('without a reason to refuse them, each way brings blocks', async t => {
       await way.send(world, file)
       await until('blocks have come', () => storedOf(world, file) > 0, timeoutMs)
     })
+  const metrics = await (await fetch(`http://${world.target.peer.metrics}/metrics`)).text()
+  assert.match(metrics, /^flotilla_copied_bytes_total\{way="offer"\} [1-9]/m)
 })
 
 for (const [cause, { needsSmallDisk, hidesKeys, applies = () => true, impose, settle }] of Object.entries(reasons))
@@ -210,6 +219,7 @@ async function openWorld({ disk, hidesKeys }: { disk?: string | undefined; hides
     const peer = await daemons.start(number, {
       CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.address,
       CLUSTER_IPFSHTTP_PINTIMEOUT: '4s',
+      CLUSTER_METRICS_ENABLESTATS: 'true',
       CLUSTER_DISK_METRICTTL: '2s',
       CLUSTER_FLOTILLA_PINWAIT: 'committed',
       CLUSTER_FLOTILLA_LOGLEVEL: 'debug'

@@ -7,4 +7,9 @@ export function timeOf(nowMs: () => number = () => Date.now()): DeadlineTime {
   return { latestMs: nowMs, passedMs: nowMs, awaitClocks: async () => {} }
 }
 
-export const uploads: PinsParts['uploads'] = { requireDecodable: async () => {}, noteArrival: async () => {}, receiversOf: () => [] }
+export const uploads: PinsParts['uploads'] = {
+  requireDecodable: async () => {},
+  noteArrival: async () => {},
+  receiversOf: () => [],
+  offer() {}
+}

@@ -286,6 +286,8 @@ export class PlacementWorld implements Disposable {
     )
     const candidates = (): readonly Candidate[] => roster.candidates
     const desired = new DesiredPins({
+      ownerOf: () => undefined,
+      hasArrived: () => true,
       storeCheck: { hasPassed: true, passedRecently: async () => {} },
       clock,
       isHolder: pin => holds(id, pin),

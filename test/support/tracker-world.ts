@@ -96,8 +96,9 @@ export class TrackerWorld implements AsyncDisposable {
   }
 
   release(cid: Cid): void {
+    const { owner } = this.wanted.get(cid) ?? {}
     this.disagree(cid)
-    this.tracker.release(cid, this.#version)
+    this.tracker.release(cid, this.#version, owner)
   }
 
   disagree(cid: Cid): void {

@@ -52,8 +52,8 @@ export class Quotas implements QuotaHook {
   }
 
   /** The estimate that a new request of this token is stored with. Without a limit of bytes, Kubo is not asked. */
-  async sizeOf({ bytesMax }: TokenScope, ...call: Parameters<Sizes['estimate']>): Promise<number | null> {
-    return bytesMax === null ? null : this.#parts.sizes.estimate(...call)
+  async sizeOf({ bytesMax, prefix }: TokenScope, ...[pin, options]: Parameters<Sizes['estimate']>): Promise<number | null> {
+    return bytesMax === null ? null : this.#parts.sizes.estimate(pin, { ...options, owner: prefix })
   }
 
   /** Checks the additions in their order. Each counts for those after it. */

@@ -50,7 +50,7 @@ export function buildTrash(core: Core): TrashFeature {
     delayMs: () => longestDelayMs(core),
     api: {
       trash: ({ consistency, reader, ...query } = {}) =>
-        lists.of('pins', { signal: query.signal, reader: isSmallList(query) ? undefined : reader }, async () => {
+        lists.of('pins', { signal: query.signal, scope: query.scope, reader: isSmallList(query) ? undefined : reader }, async () => {
           await requireFresh({ consistency, signal: query.signal })
           return trash.list(owners.scoped(query))
         }),

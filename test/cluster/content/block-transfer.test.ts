@@ -69,7 +69,18 @@ function open(holders: readonly PeerId[]) {
     const replacer = { replace: async () => new Map(), obstacle: async () => undefined }
     const allow = async () => {}
     const guard = { requireSource: allow, requireReader: allow }
-    const blocks = new KuboBlocks({ self, kubo, cache: new Map(), guard, replacer, carrier, tasks, clock })
+    const blocks = new KuboBlocks({
+      bitswap: { supply: () => assert.fail() },
+      requireState() {},
+      self,
+      kubo,
+      cache: new Map(),
+      guard,
+      replacer,
+      carrier,
+      tasks,
+      clock
+    })
     blocks.start()
     return blocks
   })

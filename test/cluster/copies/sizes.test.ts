@@ -9,7 +9,7 @@ import type { KuboPin } from '../../../cluster/kubo/kubo-pin.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
-import { testCid } from '../../support/cids.ts'
+import { inline, testCid } from '../../support/cids.ts'
 import { MemoryDisk } from '../../support/memory-store.ts'
 import { examplePin } from '../../support/pins.ts'
 import { until } from '../../support/until.ts'
@@ -113,4 +113,28 @@ test('the next holder is asked only if one has no copy or does not answer', asyn
   assert.deepEqual(await ask('measuring'), [null, 1])
   assert.deepEqual(await ask(new Error('unknown call'), null, 0), [0, 3])
   assert.deepEqual(await ask(), [null, 3])
+})
+
+test('of many roots that no connected node has, two of each owner are looked up in the network', async () => {
+  const waiting: string[] = []
+  const sizeOf = (cid: Cid, { signal }: { signal?: AbortSignal | undefined } = {}) =>
+    new Promise<number>((_, reject) => {
+      waiting.push(cid)
+      signal?.addEventListener('abort', () => reject(waiting.splice(waiting.indexOf(cid), 1)))
+    })
+  const kubo = { sizeOf, measure: () => Promise.reject(new Error('not here')), complete: () => assert.fail() }
+  const store = new MemoryDisk().open({ isOver: false })
+  const sizes = new Sizes({ kubo, store, isRecorded: async () => false, tasks: new Tasks(() => {}) })
+  const end = new AbortController()
+  const estimate = (owner: string, number: number) =>
+    sizes.estimate({ cid: inline(`${owner}${number}`), mode: 'recursive' }, { owner, signal: end.signal })
+  const ofA = Array.from({ length: 20 }, (_, number) => estimate('a/', number))
+  const ofB = estimate('b/', 0)
+
+  await Promise.all(ofA.slice(2))
+  await new Promise(resolve => setTimeout(resolve, 100))
+
+  assert.deepEqual(waiting, [inline('a/0'), inline('a/1'), inline('b/0')])
+  end.abort()
+  await Promise.all([...ofA, ofB])
 })

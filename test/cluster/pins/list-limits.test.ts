@@ -42,10 +42,11 @@ function world() {
   const log = { warn: (_fields: object, event: string) => lines.push(event) }
   const lists = new ListLimiter({ clock: { ...systemClock, monotonicMs: () => nowMs, every }, log: log as never }, settings)
   /** The state of a list that has been asked for. */
-  const ask = (signal?: AbortSignal) => {
+  const ask = (signal?: AbortSignal, prefix?: string) => {
+    const scope = prefix === undefined ? undefined : { name: prefix, prefix, pinsMax: null, bytesMax: null }
     const reader = new FakeReader()
     const asked = { reader, state: 'waits', error: undefined as unknown }
-    lists.enter('pins', { reader, signal }).then(
+    lists.enter('pins', { reader, scope, signal }).then(
       () => (asked.state = 'begun'),
       error => Object.assign(asked, { state: 'refused', error })
     )
@@ -157,4 +158,19 @@ test('long lists leave time for others, and end with their reader', async () => 
   gone.abort(new Error('gone'))
   for (const { status } of await Promise.allSettled(reading)) assert.equal(status, 'rejected')
   assert.equal(open, 0)
+})
+
+test('an owner gets a list at once beside those of another, however long those take', async () => {
+  const { ask } = world()
+  const ofA = Array.from({ length: settings.activeMax + 1 }, () => ask(undefined, 'a/'))
+  const ofB = [ask(undefined, 'b/'), ask(undefined, 'b/')]
+  const states = async () => {
+    await new Promise(resolve => setImmediate(resolve))
+    return [ofA.at(-1), ...ofB].map(asked => asked?.state)
+  }
+  assert.deepEqual(await states(), ['waits', 'begun', 'waits'])
+
+  ofB[0]?.reader.finish()
+
+  assert.deepEqual(await states(), ['waits', 'begun', 'begun'])
 })

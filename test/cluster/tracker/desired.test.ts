@@ -4,6 +4,7 @@ import { CopyVerifier } from '../../../cluster/copies/verify.ts'
 import { holds } from '../../../cluster/placement/allocator.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import { DesiredPins } from '../../../cluster/tracker/desired.ts'
+import { repairOwner, type Wanted } from '../../../cluster/tracker/tracker-api.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
@@ -27,6 +28,8 @@ class Member {
   readonly reportedKubos = new Map<PeerId, string | null>()
   readonly lost = new Set<PeerId>()
   readonly trackerCalls: string[] = []
+  readonly owners: (string | undefined)[] = []
+  hasArrived = true
   readonly clock = new ManualClock()
   readonly storeCheck = { hasPassed: true, passedRecently: async () => {} }
   readonly desired: DesiredPins
@@ -51,6 +54,8 @@ class Member {
       onReplaced: () => ({ [Symbol.dispose]: () => {} })
     }
     this.desired = new DesiredPins({
+      ownerOf: ({ name }) => name,
+      hasArrived: () => this.hasArrived,
       storeCheck: this.storeCheck,
       clock: this.clock,
       isHolder: pin => holds(id, pin),
@@ -67,8 +72,14 @@ class Member {
       [Symbol.asyncDispose]: async () => void this.trackerCalls.push('stop'),
       lookUpEarly: () => {},
       review: () => void this.trackerCalls.push('review'),
-      want: ({ version }: { version: number }) => void this.trackerCalls.push(`want ${version}`),
-      release: (_cid: Cid, index: number) => void this.trackerCalls.push(`release ${index}`),
+      want: ({ version, owner }: Wanted) => {
+        this.trackerCalls.push(`want ${version}`)
+        this.owners.push(owner)
+      },
+      release: (_cid: Cid, index: number, owner?: string) => {
+        this.trackerCalls.push(`release ${index}`)
+        this.owners.push(owner)
+      },
       recover: async () => 0,
       hasPin: async () => this.hasPin,
       verify: async () => {
@@ -293,4 +304,19 @@ test('an unpin is deferred during the first check of the store, and resumes afte
   Object.assign(member.storeCheck, { hasPassed: true, passedRecently: () => Promise.reject(new Error('damaged')) })
   assert.equal(await member.desired.isSpare(cid, {}), true)
   assert.equal(await member.desired.isSpare(inline('only missing'), {}), false)
+})
+
+test('a move is work of the repair, unless no member has had the content; a pin and an unpin are work of their owner', () => {
+  const [first] = three()
+  first.desired.onStatus({ isAvailable: true, removedAt: null })
+  const of = (allocations: readonly PeerId[]) => ({ ...on(allocations), name: 'acme/' })
+  first.apply(of([a]), 1)
+  first.apply(of([b]), 2)
+  first.apply(of([a]), 3)
+  first.apply(undefined, 4)
+  assert.deepEqual(first.owners.splice(0), ['acme/', repairOwner, repairOwner, 'acme/'])
+  first.hasArrived = false
+  first.apply(of([b]), 5)
+  first.apply(of([a]), 6)
+  assert.deepEqual(first.owners, ['acme/'])
 })

@@ -137,7 +137,7 @@ for (const [what, movingMs, slots] of [
   test(`retried pins take no more slots than there are if ${what}`, async () => {
     const clock = new ManualClock()
     const never = () => new Promise<never>(() => {})
-    const queue = new Queue({ main: 2, long: 2, stalled: 10, lookup: 1, quick: 1 })
+    const queue = new Queue({ main: 2, long: 2, stalled: 10, lookup: 1, unpin: 1, awaited: 4 })
     const monitor = new FetchMonitor(
       {
         ...idleTrackerParts,
@@ -182,7 +182,7 @@ for (const [what, movingMs, slots] of [
         monitor.watch(attempt)
         return never()
       }
-      queue.add({ cid, lane: 'stalled', isPriority: false, isAwaited: false, sinceMs: 0, run })
+      queue.add({ cid, lane: 'stalled', isPriority: false, isAwaited: false, owner: '', sinceMs: 0, run })
     }
     while (clock.monotonicMs() < 14_750) {
       clock.jump(250)

@@ -12,6 +12,8 @@ import { until } from '../../support/until.ts'
 class World {
   readonly alone: Cid[] = []
   readonly together: (readonly Cid[])[] = []
+  /** The name of each call in `together`. */
+  readonly names: string[] = []
   readonly dead = new Set<Cid>()
   /** What Kubo has. */
   readonly pins = new Set<Cid>()
@@ -35,8 +37,9 @@ class World {
         if (this.dead.has(cid)) throw new Error(`no ${cid}`)
         this.pins.add(cid)
       },
-      pinTogether: async (cids: readonly Cid[], { signal }: Abortable = {}) => {
+      pinTogether: async (cids: readonly Cid[], { signal, name = '' }: Abortable & { name?: string } = {}) => {
         this.together.push(cids)
+        this.names.push(name)
         this.runningMost = Math.max(this.runningMost, ++this.running)
         try {
           if (signal?.aborted) throw signal.reason
@@ -102,7 +105,7 @@ test('after ten quick pins, those that no client waits for linger and share a ca
   assert.deepEqual([world.alone, world.together], [[], [cids]])
 })
 
-test('before that, and with a name or another mode, each has a call of its own', async () => {
+test('before that, and with a new name or another mode, each has a call of its own', async () => {
   const world = new World()
   await Promise.all(many(9, 'first').map(cid => world.pin(cid)))
   assert.equal(world.alone.length, 9)
@@ -111,10 +114,27 @@ test('before that, and with a name or another mode, each has a call of its own',
   assert.equal(world.alone.length, 12)
   // One that was slow had something to fetch, and so may the next.
   world.pinMs = 300
-  await world.pin(inline('slow'), { name: 'n' })
+  await world.pin(inline('slow'), { name: 'other' })
   world.pinMs = 1
   await Promise.all(many(9, 'again').map(cid => world.pin(cid)))
   assert.deepEqual([world.alone.length, world.together.length], [22, 0])
+})
+
+test('pins with a name that repeats share a call, but not with those of another name', async () => {
+  const world = new World()
+  await world.warm()
+  for (const name of ['a/', 'b/']) await world.pin(inline(name), { name })
+  const [ofA, ofB] = [many(3, 'of a'), many(2, 'of b')]
+  const pins = [...ofA.map(cid => world.pin(cid, { name: 'a/' })), ...ofB.map(cid => world.pin(cid, { name: 'b/' }))]
+  await world.pass(20)
+  await Promise.all(pins)
+  assert.deepEqual(
+    [world.together, world.names],
+    [
+      [ofA, ofB],
+      ['a/', 'b/']
+    ]
+  )
 })
 
 test('a pin whose progress a client watches has its own call, also if it is already lingering', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Lane, Queue } from '../../../cluster/tracker/queue.ts'
+import { type LaneName, Queue } from '../../../cluster/tracker/queue.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { until } from '../../support/until.ts'
@@ -12,24 +12,25 @@ class Bench {
   readonly #ends = new Map<string, () => void>()
 
   constructor({ pins = 2 } = {}) {
-    this.queue = new Queue({ main: pins, stalled: 2, long: 1, lookup: 1, quick: 1 })
+    this.queue = new Queue({ main: pins, stalled: 2, long: 1, lookup: 1, unpin: 1, awaited: 4 })
   }
 
   add(
     name: string,
     {
       lane = 'main',
+      owner = '',
       isPriority = false,
       isAwaited = false,
       sinceMs = 0,
       cid = inline(name)
-    }: { lane?: Lane; isPriority?: boolean; isAwaited?: boolean; sinceMs?: number; cid?: Cid } = {}
+    }: { lane?: LaneName; owner?: string; isPriority?: boolean; isAwaited?: boolean; sinceMs?: number; cid?: Cid } = {}
   ): void {
     const run = () => {
       this.started.push(name)
       return new Promise<void>(resolve => this.#ends.set(name, resolve))
     }
-    this.queue.add({ cid, lane, isPriority, isAwaited, sinceMs, run })
+    this.queue.add({ cid, lane, owner, isPriority, isAwaited, sinceMs, run })
   }
 
   async end(name: string): Promise<void> {
@@ -59,7 +60,7 @@ test('a few pins run at a time, the others wait in order', async () => {
 test('unpins run beside pins, and neither waits behind the other', async () => {
   const bench = new Bench({ pins: 1 })
   for (const name of ['a', 'b']) bench.add(name)
-  for (const name of ['x', 'y']) bench.add(name, { lane: 'quick' })
+  for (const name of ['x', 'y']) bench.add(name, { lane: 'unpin' })
   assert.deepEqual(bench.started, ['a', 'x'])
   await bench.end('x')
   assert.deepEqual(bench.started, ['a', 'x', 'y'])
@@ -70,7 +71,7 @@ test('a CID has one job at a time, and the newest waiting job replaces older one
   const cid = inline('same')
   bench.add('pin', { cid })
   bench.add('again', { cid })
-  bench.add('unpin', { cid, lane: 'quick' })
+  bench.add('unpin', { cid, lane: 'unpin' })
   bench.add('other')
   assert.deepEqual(bench.started, ['pin', 'other'])
   await bench.end('pin')
@@ -108,25 +109,31 @@ test('a paused queue starts nothing, a stopped one waits for what runs', async (
   assert.deepEqual(bench.started, ['b', 'c'])
 })
 
-test('awaited pins start first, but do not starve the others', async () => {
+test('pins that a client waits for start beside a full lane, and a question about the status starts no large pin', () => {
   const bench = new Bench({ pins: 1 })
-  for (let number = 1; number <= 8; number++) bench.add(`young ${number}`, { isPriority: true })
-  bench.add('old')
-  bench.queue.prioritize(inline('young 7'))
-  for (let number = 1; number <= 6; number++) bench.add(`awaited ${number}`, { isAwaited: true })
-  for (let round = 0; round < 9; round++) await bench.end(bench.started.at(-1) ?? '')
-  assert.deepEqual(bench.started, [
-    'young 1',
-    'young 7',
-    'awaited 1',
-    'old',
-    'awaited 2',
-    'awaited 3',
-    'awaited 4',
-    'young 2',
-    'awaited 5',
-    'awaited 6'
-  ])
+  for (const name of ['a', 'b', 'c']) bench.add(name)
+  for (const name of ['large 1', 'large 2', 'large 3']) bench.add(name, { lane: 'long' })
+  bench.queue.prioritize(inline('c'), { isBrief: true })
+  bench.queue.prioritize(inline('large 2'), { isBrief: true })
+  bench.queue.prioritize(inline('large 3'))
+  assert.deepEqual(bench.started, ['a', 'large 1', 'c', 'large 3'])
+})
+
+test('an owner that is alone has all slots, another gets its share at once, and then both get the same number', async () => {
+  const bench = new Bench({ pins: 6 })
+  const startedOf = (owner: string) => bench.started.filter(name => name.startsWith(owner)).length
+  for (const owner of ['a', 'b']) for (let number = 0; number < 20; number++) bench.add(`${owner}${number}`, { owner })
+  assert.deepEqual([startedOf('a'), startedOf('b')], [6, 2])
+  for (const name of ['a0', 'a1', 'a2', 'a3']) await bench.end(name)
+  assert.deepEqual([startedOf('a') - 4, startedOf('b')], [3, 3])
+})
+
+test('the shares of many owners at most double the limit, and each owner gets a turn', async () => {
+  const bench = new Bench({ pins: 2 })
+  for (let owner = 0; owner < 10; owner++) for (const job of [1, 2, 3]) bench.add(`${owner} ${job}`, { owner: `${owner}` })
+  assert.equal(bench.started.length, 4)
+  for (let at = 0; at < 10; at++) await bench.end(bench.started[at] ?? '')
+  assert.equal(new Set(bench.started.map(name => name[0])).size, 10)
 })
 
 test('a pin that moves to another lane frees its slot', async () => {
@@ -167,14 +174,14 @@ test('fewer pins start while Kubo answers slowly, and no more than configured on
 })
 
 test('postponed jobs start last and leave a slot free, but do not starve, and go first for a client', async () => {
-  const queue = new Queue({ main: 4, long: 1, stalled: 10, lookup: 1, quick: 1 })
+  const queue = new Queue({ main: 4, long: 1, stalled: 10, lookup: 1, unpin: 1, awaited: 4 })
   const started: string[] = []
   const add = (name: string, end: Promise<void>) => {
     const run = () => {
       started.push(name)
       return end
     }
-    queue.add({ cid: inline(name), lane: 'main', isPriority: true, isAwaited: false, sinceMs: 0, run })
+    queue.add({ cid: inline(name), lane: 'main', isPriority: true, isAwaited: false, owner: '', sinceMs: 0, run })
   }
   queue.pause()
   for (let number = 0; number < 10; number++) {
@@ -200,13 +207,4 @@ test('the next lookup goes to the pin that was scheduled last, not to the one th
   await bench.end('running')
   assert.deepEqual(bench.started, ['running', 'newest'])
   bench.endAll()
-})
-
-test('a pin that a client waits for does not wait for those that have returned from stalled', () => {
-  const bench = new Bench({ pins: 1 })
-  bench.add('returns', { lane: 'stalled' })
-  bench.queue.move(inline('returns'), 'main')
-  bench.add('other')
-  for (const name of ['awaited', 'next']) bench.add(name, { isAwaited: true })
-  assert.deepEqual(bench.started, ['returns', 'awaited'])
 })

@@ -746,7 +746,7 @@ test('large pins hold up no small ones, and each of them ends', async () => {
   for (const one of large) await world.untilStatus(one, 'pinned')
 })
 
-test('a large pin that a client or a repair waits for takes the slot of one that nobody waits for', async () => {
+test('a large pin that a client or a repair waits for runs beside those that fill the other lanes', async () => {
   await using world = await TrackerWorld.open({ tracker: { concurrentPins: 1 } })
   world.tracker.start()
   const enough = Promise.withResolvers<void>()
@@ -758,8 +758,9 @@ test('a large pin that a client or a repair waits for takes the slot of one that
   await world.untilStatus(first, 'pinning')
   for (const one of [awaited, cid]) world.want(one)
   await world.untilStatus(cid, 'pinned')
-  await world.untilStatus(first, 'pin_queued')
-  assert.equal((await world.status(awaited)).status, 'pinning')
+  await world.clock.sleep(30_000)
+  for (const one of [first, awaited])
+    assert.deepEqual([(await world.status(one)).status, world.fake.count(`pin/add ${one}`)], ['pinning', 1])
 })
 
 test('stopping waits for running attempts, and may be repeated', async () => {

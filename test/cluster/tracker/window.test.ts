@@ -47,7 +47,7 @@ test('pins, unpins and changes that did not fit end in their newest version', as
   for (const one of back) world.want(one, { name: 'third' })
   for (const one of gone) assert.match((await world.status(one)).status, /^unpin/)
   for (const one of [...renamed, ...back]) assert.match((await world.status(one)).status, /^pin(_queued|ning)$/)
-  assert.ok(inMemory(world) <= 40)
+  assert.ok(inMemory(world) <= 40 + 20, 'unpins have half as much again')
   gate.resolve()
   world.fake.faults.clear()
   await world.idle()

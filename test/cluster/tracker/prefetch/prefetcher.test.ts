@@ -482,9 +482,9 @@ test('a suspension ends the prefetch of a backlog, and a Kubo that refuses it is
 
 test('the queue names each of the next 1,000 waiting pins once, and none while it is suspended', () => {
   const dags = new Dags()
-  const queue = new Queue({ main: 0, long: 0, stalled: 0, lookup: 1, quick: 0 })
+  const queue = new Queue({ main: 0, long: 0, stalled: 0, lookup: 1, unpin: 0, awaited: 4 })
   const cids = Array.from({ length: 1_500 }, () => dags.leaf())
-  for (const cid of cids) queue.add({ cid, lane: 'main', isPriority: false, isAwaited: false, sinceMs: 0, run: async () => {} })
+  for (const cid of cids) queue.add({ cid, lane: 'main', isPriority: false, isAwaited: false, owner: '', sinceMs: 0, run: async () => {} })
   const next = () => queue.upcoming({ least: 32, count: 600 })
   {
     using _suspension = queue.suspend()

@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import { SmallUploads } from '../../../cluster/pipeline/small-uploads.ts'
+import type { Candidate } from '../../../cluster/placement/allocator.ts'
+import { Tasks } from '../../../src/runtime/lifetime.ts'
+import { openLog } from '../../../src/runtime/log.ts'
+import type { Cid, PeerId } from '../../../src/types.ts'
+import { Dags } from '../../support/dags.ts'
+import { peerId } from '../../support/newcomer.ts'
+import { examplePin } from '../../support/pins.ts'
+
+const [self, second, third, fourth] = [1, 2, 3, 4].map(peerId) as [PeerId, PeerId, PeerId, PeerId]
+
+function world({
+  states = {},
+  answer = async () => {}
+}: {
+  states?: Record<string, Partial<Candidate>>
+  answer?: () => Promise<void>
+} = {}) {
+  const dags = new Dags()
+  const offers: [PeerId, readonly Cid[]][] = []
+  const uploads = new SmallUploads({
+    self,
+    batches: { get: async cid => ({ cid, bytes: dags.blocks.get(cid) ?? assert.fail() }) },
+    kubos: {
+      offer(peer, { blocks }) {
+        offers.push([peer, blocks.map(({ cid }) => cid)])
+        return answer()
+      }
+    },
+    candidates: () => [self, second, third, fourth].map(id => ({ id, isAlive: true, freeBytes: 1e9, ...states[id] })),
+    takesOffers: peer => peer !== fourth,
+    tasks: new Tasks((_, error) => assert.ifError(error)),
+    log: openLog({ level: 'silent', name: 'test' })
+  })
+  const offer = async (cid: Cid, allocations: PeerId[], before?: PeerId[]) => {
+    const pin = { ...examplePin, cid, mode: 'recursive', allocations } as const
+    uploads.offer(pin, before && { ...pin, allocations: before })
+    await turn()
+    return offers.splice(0)
+  }
+  return { dags, offer }
+}
+
+test('all blocks go to the new holders that can take them, the root first', async () => {
+  const { dags, offer } = world()
+  const root = dags.chain(3)
+  const peersOf = async (...call: Parameters<typeof offer>) => (await offer(...call)).map(([peer]) => peer)
+
+  assert.deepEqual(await offer(root, [self, second]), [[second, [...dags.below(root)].map(({ cid }) => cid)]])
+  assert.deepEqual(await peersOf(root, []), [second, third])
+  assert.deepEqual(await peersOf(root, [second, third], [second]), [third])
+})
+
+test('a full member gets nothing, and neither does any of larger content', async () => {
+  const { dags, offer } = world({ states: { [second]: { freeBytes: 0 } } })
+  assert.deepEqual(await offer(dags.chain(1), [second]), [])
+  assert.deepEqual(await offer(dags.chain(17), [third]), [])
+})
+
+test('a member that does not answer has eight offers at most', async () => {
+  const hang = Promise.withResolvers<void>()
+  const { dags, offer } = world({ answer: () => hang.promise })
+  const root = dags.chain(1)
+  let sent = 0
+  for (let count = 0; count < 10; count++) sent += (await offer(root, [second])).length
+  assert.equal(sent, 8)
+
+  hang.reject(new Error('the stream broke off'))
+  await turn()
+
+  assert.equal((await offer(root, [second])).length, 1)
+})
