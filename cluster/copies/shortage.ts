@@ -52,6 +52,8 @@ export interface ShortageCounterParts extends CopyCountParts {
   readonly spreadOver: () => readonly string[]
   /** Changes if a member reports that it has applied a change, has gained a copy, or that a pin has failed. */
   readonly reportsKey: () => string
+  /** The number of queued, running and failed pins in the members' reports. */
+  readonly unfinished: () => number
   /** Changes with the lost copies and pins that the members report. */
   readonly lossesKey: () => string
   /** Lists the pins for which this peer has found no holders. `undefined` if it does not lead. */
@@ -112,6 +114,8 @@ interface Rest {
   /** It applies while the inputs are those from the start of that count. */
   idleFactor: number
   inputsKey: string
+  /** The higher of the numbers before and after that count, because reports lag. */
+  unfinished: number
 }
 
 export class ShortageCounter {
@@ -175,7 +179,7 @@ export class ShortageCounter {
   readonly worker: Worker<Rest> = {
     name: 'short pins',
     intervalMs,
-    setUp: () => ({ endMs: 0, tookMs: 0, idleFactor: restFactor, inputsKey: '' }),
+    setUp: () => ({ endMs: 0, tookMs: 0, idleFactor: restFactor, inputsKey: '', unfinished: 0 }),
     work: (stop, rest) => this.#countIfDue(rest, stop)
   }
 
@@ -193,6 +197,7 @@ export class ShortageCounter {
 
     const reported = () => [this.withoutCopy, this.isAnyRepinnable]
     const before = reported()
+    const unfinished = this.#parts.unfinished()
     const count = await this.#count({ signal: stop })
     if (count !== null) observer.onCountEnd()
     this.#last = count ?? (this.#last && { ...this.#last, membersKey: null })
@@ -201,14 +206,17 @@ export class ShortageCounter {
     const isIdle = count?.haveAllAnswered && isDeepStrictEqual(count.tally.figures, previous?.tally.figures)
     rest.idleFactor = isIdle ? Math.min(idleRest.factorMax, rest.idleFactor * idleRest.growth) : restFactor
     rest.inputsKey = inputsKey
+    rest.unfinished = Math.max(unfinished, this.#parts.unfinished())
     rest.endMs = clock.monotonicMs()
     rest.tookMs = rest.endMs - startMs
   }
 
-  #costlyRestMs({ lossesKey, haveAllAnswered, haveAllListed }: Count, { tookMs }: Rest): number {
+  #costlyRestMs({ lossesKey, haveAllAnswered, haveAllListed }: Count, { tookMs, unfinished }: Rest): number {
     const { members, observer } = this.#parts
     const isAnyAtStake = lossesKey !== this.#parts.lossesKey() || observer.isWatching || members().some(({ isSilent }) => isSilent)
-    if (isAnyAtStake || !haveAllAnswered || !haveAllListed) return 0
+    // After a refill or an import, the figures are far out of date, and the next count is cheaper.
+    const hasHalved = this.#parts.unfinished() < unfinished / 2
+    if (isAnyAtStake || hasHalved || !haveAllAnswered || !haveAllListed) return 0
     return Math.min(costlyRest.msMax, tookMs * (tookMs / costlyRest.stepMs))
   }
 

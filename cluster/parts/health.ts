@@ -78,6 +78,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
     ...holders,
     spreadOver: () => settings.placement.spreadOver,
     reportsKey: () => roster.peers.map(({ id }) => countsKeyOf(copiesReportOf(id))).join(),
+    unfinished: () => roster.peers.reduce((sum, { id }) => sum + unfinishedOf(copiesReportOf(id)), 0),
     lossesKey: () => roster.peers.map(({ id }) => lossesKeyOf(copiesReportOf(id))).join(),
     onChange: scheduleReport,
     observer: upkeep.repinner,
@@ -158,6 +159,11 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
 function countsKeyOf(report: CopiesReport | undefined): string {
   const { queued = 0, pinning = 0, failed, unpinning, pinned } = report?.counts ?? {}
   return [queued + pinning, failed, unpinning, pinned, report?.applied].join(' ')
+}
+
+function unfinishedOf(report: CopiesReport | undefined): number {
+  const { queued = 0, pinning = 0, failed = 0 } = report?.counts ?? {}
+  return queued + pinning + failed
 }
 
 function lossesKeyOf(report: CopiesReport | undefined): string {

@@ -77,6 +77,7 @@ class World extends CopiesWorld {
     const counter = new ShortageCounter({
       observer: noObserver,
       reportsKey: () => '',
+      unfinished: () => 0,
       lossesKey: () => '',
       ...this.partsOf(leader),
       rpc: this.peer(leader).rpc,

@@ -41,6 +41,7 @@ class World extends CopiesWorld implements AsyncDisposable {
       arrivals: noArrivals,
       observer: noObserver,
       reportsKey: () => ids.map(id => this.peer(id).records.size).join(),
+      unfinished: () => ids.reduce((sum, id) => sum + this.peer(id).records.size, 0),
       lossesKey: () => this.lossesKey,
       onChange: () => {},
       wasWithout: () => false
@@ -165,6 +166,22 @@ test('a long rest ends as soon as a report or the pinset changes', async () => {
   world.pins.delete(inline('0'))
   world.pinset.index++
   await world.passSeconds(15)
+  assert.equal(world.short.current?.short, 0)
+})
+
+test('the long rest after a costly count ends once most unfinished pins are done', async () => {
+  await using world = new World([[a, b], [b], [b, c]])
+  const { get } = world.pinset
+  world.pinset.get = cid => world.clock.sleep(2_000).then(() => get(cid))
+  for (const { cid } of world.sorted) world.peer(b).lack(cid)
+  await world.passSeconds(30)
+  assert.equal(world.short.current?.short, 3)
+
+  world.peer(b).records.delete(inline('0'))
+  await world.passSeconds(30)
+  assert.equal(world.short.current?.short, 3)
+  world.peer(b).records.clear()
+  await world.passSeconds(30)
   assert.equal(world.short.current?.short, 0)
 })
 
