@@ -224,6 +224,7 @@ export class Neighbours implements AsyncDisposable {
         this.#setConnected(neighbour, addresses !== undefined)
         // The Kubos also reconnect by themselves. The far end of a tunnel has another address, and is reported by the other peer.
         if (addresses) neighbour.isThroughPeers = addresses.some(address => address === neighbour.tunnel)
+        if (addresses && hasNeedlessTunnel(neighbour, addresses)) await this.#closeTunnel(neighbour, stop)
       }
     } catch {
       stop.throwIfAborted()
@@ -235,6 +236,12 @@ export class Neighbours implements AsyncDisposable {
       }
     }
     this.#pollAtMs = this.#nowMs + jittered(this.#isKuboUp ? pollMs : probeMs)
+  }
+
+  /** After a failure, the next poll tries again. */
+  async #closeTunnel(neighbour: Neighbour, signal: AbortSignal): Promise<void> {
+    neighbour.isThroughPeers = false
+    await this.#parts.swarm.disconnect(`${neighbour.tunnel}/p2p/${neighbour.id}`, { signal }).catch(() => {})
   }
 
   async #updatePeerings(stop: AbortSignal): Promise<void> {
@@ -342,6 +349,16 @@ export class Neighbours implements AsyncDisposable {
  */
 function hasOutdatedTunnel({ isConnected, isThroughPeers, addresses, dialled = [] }: Neighbour): boolean {
   return isConnected && isThroughPeers && addresses.length > 0 && !addresses.some(address => dialled.includes(address))
+}
+
+/**
+ * Whether there is a direct connection beside the tunnel, as when the other Kubo has dialled at the same moment. It comes from a host of that
+ * Kubo, whereas both ends of a tunnel are at the host of this peer.
+ */
+function hasNeedlessTunnel({ tunnel, addresses }: Neighbour, connections: readonly string[]): boolean {
+  if (tunnel === undefined || !connections.includes(tunnel)) return false
+  const hostOf = (address: string): string | undefined => address.split('/')[2]
+  return connections.map(hostOf).some(host => host !== hostOf(tunnel) && addresses.map(hostOf).includes(host))
 }
 
 /**

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dialable, type MemberKubo, Neighbours } from '../../../cluster/kubo/neighbours.ts'
+import { Swarm } from '../../../cluster/kubo/swarm.ts'
 import { type Log, openLog } from '../../../src/runtime/log.ts'
 import type { KuboIdentity, PeerId } from '../../../src/types.ts'
 import { until as untilWithin } from '../../support/tracker-world.ts'
@@ -186,6 +187,26 @@ test('a tunnel is given up when its Kubo has moved, but not when it has gained a
     'swarm/disconnect /ip4/127.0.0.1/tcp/7/to/peer-of-b/p2p/b',
     `swarm/connect ${moved}`
   ])
+})
+
+test('a tunnel is closed, and not reported, once there is a direct connection beside it', async t => {
+  await using world = new World()
+  const { fake } = world
+  const tunnel = '/ip4/127.0.0.1/tcp/7/to/peer-of-b'
+  fake.remoteAddresses.set('b', tunnel)
+  world.hasWayThroughPeers = true
+  fake.faults.set('swarm/connect /ip4/10.0.0.2/tcp/4001/p2p/b', { type: 'error', message: 'dial backoff' })
+  world.others = [member('b')]
+  await until('a tunnel', () => world.neighbours.throughPeers.length === 1)
+  const connections = [tunnel, '/ip4/127.0.0.1/tcp/50000']
+  const listing = t.mock.method(Swarm.prototype, 'remoteAddresses', async () => new Map([['b', connections]]))
+  await until('more polls', () => listing.mock.callCount() > 3)
+  assert.equal(world.neighbours.throughPeers.length, 1, 'the far end of the other tunnel is no direct connection')
+
+  connections.push('/ip4/10.0.0.2/tcp/50001')
+
+  await until('it is closed', () => fake.calls.includes(`swarm/disconnect ${tunnel}/p2p/b`))
+  assert.deepEqual(world.neighbours.throughPeers, [])
 })
 
 test('the Kubos of members are peerings before they are dialled, and no longer once their members or this peer have left', async () => {
