@@ -102,9 +102,13 @@ export function checkQuorum(node: Node): void {
   if (heard < majority(ids.length)) becomeFollower(node, node.term, null)
 }
 
-/** Whether this node ignores a vote request because it heard from its leader recently. Never during a leadership transfer. */
+/**
+ * Whether this node ignores a vote request because it leads, or heard from its leader recently. Never during a leadership transfer.
+ * On a leader, `electionElapsed` is the time since its last check of the quorum, which can exceed the election timeout.
+ */
 export function isVoteIgnored(node: Node, { isTransfer }: MessageOf<'vote'>): boolean {
-  return !isTransfer && node.leader !== null && node.electionElapsed < node.settings.electionTicks
+  const hasHeardLeader = node.leader !== null && node.electionElapsed < node.settings.electionTicks
+  return !isTransfer && (node.role === 'leader' || hasHeardLeader)
 }
 
 /**

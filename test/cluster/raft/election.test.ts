@@ -312,6 +312,17 @@ test('a follower waits longer for an idle leader, and not for one that sent entr
   assert.equal(untilCampaign(resting.raft), electionTicks + 7)
 })
 
+test('a leader gives no vote to a follower that has stalled, at any time between its checks of the quorum', () => {
+  const a = createRaft('a', { founding: three, settings: { idleGraceTicks: 7 } })
+  lead(a, ['c'])
+  for (let ticks = 0; ticks < 4 * electionTicks; ticks++) {
+    a.tick()
+    a.step({ type: 'heartbeat_reply', from: 'c', to: 'a', term: 1, token: 0 })
+    for (const isPreVote of [true, false]) a.step(request('a', { term: 2, isPreVote }))
+    assert.deepEqual([only(flush(a), 'vote_reply'), a.role], [[], 'leader'])
+  }
+})
+
 test('a connected majority elects a leader although a learner has the longest log, and one voter takes it for a voter', () => {
   const founding = configuration(['a', 'b', 'c'], ['d'])
   const promotion = { index: 2, term: 1, type: 'configuration', configuration: configuration(['a', 'b', 'c', 'd']) } as const
