@@ -303,6 +303,8 @@ export class MemberChanges {
           await clock.sleep(pendingMs, { signal })
           continue
         }
+        // A stopping peer waits for nothing. Its latest configuration may never be committed, so "it is so already" would be no answer.
+        if (driver.core.configurationIndex > driver.core.commit) throw noLeader('the leader is stopping')
         const wanted = next(driver.core.configuration)
         const refused = wanted === undefined ? null : await driver.change(wanted, { signal })
         if (refused === null) return
