@@ -96,6 +96,10 @@ test('a member whose snapshot comes from a leader that freezes turns to the new 
   for (const seed of [899, 1246]) assert.equal((await simulate(seed)).failure, null)
 })
 
+test('a leader that stops welcomes no peer whose membership is not committed', async () => {
+  assert.equal((await simulate(1461, { profile: 'votes' })).failure, null)
+})
+
 test('every planted bug has a name of its own', () => {
   assert.ok(mutations.length >= 24)
   assert.equal(new Set(mutations.map(({ name }) => name)).size, mutations.length)

@@ -1,6 +1,6 @@
 /** The profile `votes`: leaders take the votes of members that they do not reach, far sooner than a peer would, and the members ask for them back. */
 import { majority, voters } from '../../cluster/raft/quorum.ts'
-import type { Configuration, NodeId } from '../../cluster/raft/types.ts'
+import type { NodeId } from '../../cluster/raft/types.ts'
 import type { SimPeer } from './peer.ts'
 import { leaderOf } from './trouble.ts'
 import { Violation } from './violation.ts'
@@ -20,6 +20,7 @@ export class Demotions {
     const world = this.#world
     world.after(world.random.between(1, 2 * intervalMs), () => {
       const peer = world.random.any(world.running().filter(({ core }) => core.role === 'leader'))
+      if (peer === undefined) for (const member of world.running()) this.#countUnaware(member)
       const voter = peer && world.random.any(peer.consensus?.status().voters ?? [])
       if (this.isOn && voter)
         peer.consensus?.demoteSilent(voter, {}).then(
@@ -65,7 +66,7 @@ export class Demotions {
       if (next === undefined) break
       chosen.add(next)
     }
-    for (const peer of chosen) this.#countUnaware(peer, committed.configuration)
+    for (const peer of chosen) this.#countUnaware(peer)
     return [...chosen]
   }
 
@@ -78,8 +79,11 @@ export class Demotions {
     return ids.length <= 3 || [...peers.values()].every(({ id, isUp }) => isUp || !ids.includes(id))
   }
 
-  #countUnaware({ id, core }: SimPeer, committed: Configuration): void {
-    const isVoter = voters(committed).includes(id)
+  /** Call it while there is no leader, because only an election depends on what a member takes itself for. */
+  #countUnaware({ id, core }: SimPeer): void {
+    const known = this.#world.running().flatMap(peer => peer.core.configurations)
+    const [latest] = known.toSorted((one, other) => other.index - one.index)
+    const isVoter = voters(latest?.configuration ?? core.configuration).includes(id)
     if (isVoter !== voters(core.configuration).includes(id)) this.#world.count(`unaware of its ${isVoter ? 'promotion' : 'demotion'}`)
   }
 }
