@@ -82,6 +82,8 @@ export interface ExecutorSettings {
    * one.
    */
   readonly areAllNamed?: boolean | undefined
+  /** Only a follower sets this: it checks each pin against its stated size, so none may join a batch. */
+  readonly needsProgress?: boolean | undefined
 }
 
 interface PinOptions extends Pick<Attempt, 'signal' | 'waiter'> {
@@ -243,7 +245,8 @@ export class Executor {
     try {
       if (predecessor && (await updates.make(predecessor, pin, options))) return
       // A batch reports no progress.
-      const isBatched = this.batches.accepts(pin) && waiter() !== 'progress' && !options.isLikelyToStall && announced === undefined
+      const needsProgress = this.#settings.needsProgress || waiter() === 'progress'
+      const isBatched = this.batches.accepts(pin) && !needsProgress && !options.isLikelyToStall && announced === undefined
       // The batch need not wait if a client does and no other pin is about to join, or if the queue can start no other.
       const isSaturated =
         this.#adding - queue.count('stalled') - queue.count('lookup') - queue.count('long') >= this.#settings.concurrentPins

@@ -55,7 +55,8 @@ const trackerSettings = {
   priorityMaxAgeMs: 86_400_000,
   priorityMaxRetries: 5,
   takesOver: false,
-  areAllNamed: true
+  areAllNamed: true,
+  needsProgress: true
 }
 /** A follower has no trash that holds copies, no members that could take a pin, and no events or reports. */
 const withoutCluster: Pick<TrackerParts, 'holds' | 'sizeOf' | 'onNoSpace' | 'graceMsMax' | 'emit' | 'onIdle' | 'onKuboChange'> = {
