@@ -12,7 +12,6 @@ import { configKeys, optInServer } from '../config/config.ts'
 import type { Variables } from '../config/environment.ts'
 import { at, configFileOf, formatConfig, readText, replaceConfig, withValuesOfFiles } from '../config/file.ts'
 import { withIpv6IfNeeded } from '../config/ipv6.ts'
-import { withJsonValue } from '../config/json-edit.ts'
 import { credentials, isRecord } from '../config/kinds.ts'
 import { changesFromVariables } from '../config/parse.ts'
 import type { Row } from '../config/rows.ts'
@@ -23,7 +22,7 @@ export async function removeCopiedVariables(folder: string, { variables, log }: 
   const file = configFileOf(folder)
   try {
     if ((await exists(markerOf(folder))) || !(await isWritable(file))) return
-    const { text, keys } = withoutCopies(await readText(file), await withValuesOfFiles(variables))
+    const { text, keys } = await withoutCopies(await readText(file), await withValuesOfFiles(variables))
     if (keys.length > 0) {
       await replaceConfig(file, text)
       log.info({ file, keys }, 'copies of variables removed from the configuration')
@@ -52,10 +51,12 @@ function isWritable(file: string): Promise<boolean> {
 }
 
 /** Gives each copied key the value that a new file has. The secret stays, as it does in a new file. */
-function withoutCopies(original: string, variables: Variables): { text: string; keys: readonly string[] } {
+async function withoutCopies(original: string, variables: Variables): Promise<{ text: string; keys: readonly string[] }> {
   const json: unknown = JSON.parse(original)
   // `init` writes every key. A file without this one was written by hand or by ipfs-cluster.
   if (at(json, ['flotilla', 'close_timeout']) === undefined) return { text: original, keys: [] }
+  // Loaded late, because few starts need the parser.
+  const { withJsonValue } = await import('../config/json-edit.ts')
   const set = changesFromVariables(variables)
   const fresh: unknown = JSON.parse(formatConfig(withIpv6IfNeeded({})))
   const keys: string[] = []

@@ -290,8 +290,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'never-connects-the-kubos-again',
     file: 'kubo/neighbours',
-    line: '=> !isDialling && member',
-    wrong: '=> !isDialling && this.#nowMs < 5_000 && member'
+    line: 'retryAtMs <= nowMs',
+    wrong: 'retryAtMs <= nowMs && nowMs < 5_000'
   },
   // ---- holds ----
   {
