@@ -162,7 +162,7 @@ export class Pipeline {
     else this.#advance()
   }
 
-  /** A garbage collection is none, because reading and importing blocks take no lock. */
+  /** Why a member cannot take part now. One whose Kubo collects garbage still can, because reading and importing blocks take no lock. */
   #outageOf(peer: PeerId): string | undefined {
     const member = this.#members.get(peer)
     if (member === undefined) return 'is no member'

@@ -1,8 +1,29 @@
 /**
  * Decides which member sends which batch of blocks to which other. It is pure: time comes in as a parameter.
  *
- * A batch goes to one receiver at a time, from its predecessor, so each member sends it once. Receivers take the oldest batches
- * that they can get, in a stable order, because two senders to one receiver would lose packets at its link. A slow receiver goes to the end.
+ * **The fault.** If all holders fetch a large pin from the one member that has it, that member's link carries it once for each of them. In a
+ * chain, each member passes on what it has just received, so all copies take little longer than one. But a fixed chain runs at the speed of its
+ * slowest member, and stops at a dead one. So the schedule routes each batch by itself, and changes the order of the receivers.
+ *
+ * **States.** A *hop* is one batch on its way from a sender to a receiver.
+ *
+ * | of | state | meaning |
+ * |---|---|---|
+ * | a hop | awaited | it counts against its sender's `window`, and no other receiver begins that batch meanwhile |
+ * | | late | it has taken too long. It goes on, but counts for neither, and its receiver begins no other hop on that link |
+ * | a receiver | in order | it is served by region and by when it joined, and reads from the nearest member before it |
+ * | | demoted | a later receiver has read from the same sender much faster, so it was moved to the end of the order |
+ *
+ * **Invariants.**
+ *
+ * - A batch has at most one awaited hop. It is then sent on by its latest holder, so each member sends it about once.
+ * - A receiver has every batch before its `cursor`, except those that were forgotten, which it gets when it pins. It takes the oldest ones first.
+ * - The order changes only by a demotion, or when a receiver joins or leaves. Two senders to one receiver would lose packets at its link.
+ * - Every hop that `next` returns ends with `complete` or `retry`.
+ *
+ * **An example.** S has the content, and the order is A, B. Batch 0 goes from S to A. When it has arrived, it goes from A to B, while S sends
+ * batch 1 to A. Now A's link becomes slow, and its hops from S take long. B takes a batch that no hop is bringing directly from S, as it may to
+ * measure that link, and gets it in a fifth of the time. So A is demoted: the order is B, A, and B no longer waits for A.
  */
 import type { Cid, PeerId } from '../../src/types.ts'
 import { SlowdownDetector } from './slowdown.ts'
@@ -49,7 +70,7 @@ interface Turn {
 
 /** A link is idle during a hop's round trips and write, so a sender runs several at a time. Each further one delays the members behind it. */
 export const hopsMax = { near: 4, far: 7, receiver: 8 } as const
-/** Nobody waits for a hop that takes this long, and longer than a full window would on the fastest link. */
+/** The least age of a late hop. If all links are slow, the limit is higher: the time that a full window takes on the fastest of them. */
 const lateMs = 2_000
 /** A receiver goes to the end if one behind it has read from the same sender this many times as fast. */
 const fasterFactor = 2.5

@@ -1,18 +1,42 @@
 /**
- * Finds the CIDs that need an operation, by comparing three lists: the wanted pins, the records, and Kubo's pins.
+ * Finds the copies that this peer should have and lacks, or has and should not.
  *
- * - A sweep compares all three, periodically and on request. First the records of Kubo's pins are corrected where they differ, and their
- *   CIDs are remembered as hashes. Then records and wanted pins are merged in the order of CID bytes.
- * - A refill compares only wanted pins and records, while there is a backlog: operations that did not fit into memory.
- * - A retry pass reads the records that had failed before the last sweep was due. Each dead pin takes minutes, so they get a small share of
- *   the memory and a cursor of their own. Otherwise each sweep would fill the memory with the same dead pins, and never reach the others.
- * - The removal check notices pins that were removed in Kubo by hand. It is cheaper than a sweep, because it looks up no record.
+ * **The fault.** Normally each change of the pinset starts an operation at once. That alone loses work: the peer restarts with operations
+ * under way, an import of a million pins does not fit into memory, or Kubo loses pins with its disk or through a `pin rm` by hand. Nothing
+ * would ever mention those pins again. So the reconciler compares three lists: the *wanted pins*, which the cluster has allocated to this
+ * peer; the *records*, in which this peer notes what it last saw of each copy; and *Kubo's pins*. Each difference gets an operation.
  *
- * Sweeps and removal checks cost the peer and its Kubo time for each pin, so their intervals grow with the number of Kubo's pins.
+ * **The passes.** Only a sweep and the removal check ask Kubo. The others trust the records, and stop at a cursor when the memory is full.
  *
- * A copy that the trash holds needs one operation, which records that. From then on it is no difference, until the hold ends.
+ * | pass | runs | reads | state |
+ * |---|---|---|---|
+ * | sweep | at the start, periodically and on request | all three lists | `#hasSwept`, `#comparedMs` |
+ * | refill | while operations were left out of memory | wanted pins and records | `#isBehind`, `#refillCursor`, `#needsAnotherPass` |
+ * | unpin pass | while pins fill the memory and unpins were left out | the same, for unpins only | `#needsUnpinPass`, `#unpinPass` |
+ * | retry pass | when there is no other backlog | records that failed before the last sweep | `#needsRetryPass`, `#retryPass` |
+ * | removal check | between sweeps | Kubo's pins and the records | `#spotCursor` |
  *
- * Lists go stale while they are read, so every difference passes through {@link Reconciler.reconcile}, which reads that CID again.
+ * Retries have their own cursor and a small part of the memory because a dead pin takes minutes. Otherwise each sweep would fill the memory
+ * with the same dead pins, and never reach the others. Sweeps and removal checks take time for each pin, so they get rarer as Kubo grows.
+ *
+ * **Invariants.**
+ *
+ * - If `isPartial` is false, every wanted pin has a copy or an operation in memory. Status lists rely on that, and show a pin without an
+ *   operation as pinned. So whatever leaves a pin without its operation calls `drop`, `fallBehind` or `onEvicted`.
+ * - Only a whole pass that has left nothing out clears `#isBehind`. A `#needs…Pass` flag is cleared when its pass begins, and set whenever
+ *   something is left out, since that CID may lie before the cursor. The numbers in `backlog` are estimates.
+ * - Lists go stale while they are read. So no operation starts from a list: {@link Reconciler.reconcile} reads that CID again.
+ * - While a CID has an operation, only that operation writes its record (`isOwned`), and the passes skip it.
+ * - Each sweep has a *generation*, which goes into every record written from then on. A record that Kubo's list lacks counts as gone only if
+ *   its generation is older, because a newer one may describe a pin that Kubo made after it began the list.
+ * - A removed pin whose content the trash holds gets one unpin operation, which keeps the copy and marks its record as held. The passes
+ *   then ignore that copy until the hold ends.
+ *
+ * **An example.** The peer holds 30,000 pins, and Kubo comes back with an empty disk. The removal check misses one pin, and requests a sweep.
+ * Kubo lists nothing, so the sweep marks each record as not pinned. The first 10,000 get operations, which fills the memory. The rest are only
+ * counted, and `#isBehind` is set. As fetches end, refills start operations until the memory is full again, each from the cursor of the last.
+ * Meanwhile a client adds a pin that does not fit and sorts before the cursor: `drop` sets `#needsAnotherPass`. So at the end of the list the
+ * refill starts over, finds that pin, reaches the end with nothing left out, and clears `#isBehind`.
  */
 
 import { isFault, messageOf } from '../../src/errors.ts'

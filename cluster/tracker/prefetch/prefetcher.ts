@@ -1,6 +1,37 @@
 /**
- * Gets blocks into Kubo sooner than `pin/add` would: beside a slow fetch, and ahead of a backlog of pins. It pins nothing, and decides
- * only which pins of a backlog go last. `pin/add` runs as without it, so whatever fails here only costs time.
+ * Gets blocks into Kubo sooner than `pin/add` would.
+ *
+ * **The fault.** `pin/add` asks for 32 blocks at a time, and learns of a block only from its parent. Between distant machines it therefore
+ * spends its time on round trips: a tree of small files, a long chain, or a backlog of small pins leaves the link almost idle. The prefetcher
+ * asks for many blocks at once, so that `pin/add` finds them in Kubo. It has three *ways*:
+ *
+ * | way | for | how |
+ * |---|---|---|
+ * | levels (`levels.ts`) | a slow fetch of small blocks | *rounds* of Bitswap, each for up to 200 blocks, breadth first |
+ * | streams (`stream.ts`) | a chain, or large blocks from far away | a member walks the DAG itself, and sends the blocks without being asked for each |
+ * | backlog | many waiting pins | rounds for the roots of the pins that start next. Those whose roots do not come are postponed |
+ *
+ * **States of a fetch.** Each progress report of `pin/add` is a sample of its pace.
+ *
+ * | state | meaning |
+ * |---|---|
+ * | watched | it has never been slow, and costs only the samples |
+ * | open | it has been slow, and has a `SlowFetch`. No way runs, because none suits it, or it waits for its turn, for space or for the rate limit |
+ * | served | one way runs (`running`). When that ends, `#serve` chooses again |
+ * | failed | its levels have failed (`hasFailed`). It is open again at `retryAtMs`, if it is still slow |
+ *
+ * **Invariants.**
+ *
+ * - It pins nothing, and `pin/add` runs as it would without it. So a failure here only costs time, and is logged at level `debug`.
+ * - A prefetch ends with its fetch, and asks for no denied block.
+ * - The checks of free space see only the progress of `pin/add`. So levels stay within `leadBlocksMax` of it, large streamed blocks are added
+ *   to it, and nothing is prefetched without `spareBytesMin`.
+ * - At most `roundsMax` rounds run at a time, each for `roundMs`, because the blocks that `pin/add` wants may wait behind them.
+ *
+ * **An example.** A folder of 10,000 small files is pinned from 80 ms away. After a second, `pin/add` has 50 blocks, so the fetch is slow, and is
+ * opened. Its blocks are small, so levels begin: they read the folder's blocks from Kubo, and ask for 200 files in each round. `pin/add` now
+ * finds those files locally and becomes fast, but the levels go on, or it would be slow again. If they get 2,500 blocks ahead they pause, until
+ * a report shows that it has caught up. When `pin/add` returns, the fetch is disposed, which aborts any round that is left.
  */
 import { blockCid, rawCid } from '../../../src/blocks/cids.ts'
 import { messageOf } from '../../../src/errors.ts'
