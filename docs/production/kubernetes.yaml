@@ -145,7 +145,7 @@ spec:
             - { name: tmp, mountPath: /tmp }
       containers:
         - name: flotilla
-          image: registry.example.com/flotilla:0.5.0
+          image: registry.example.com/flotilla:0.6.0
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           # The service goes on sending new connections to a stopping pod for a moment.
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }

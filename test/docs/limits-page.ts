@@ -3,20 +3,13 @@ import assert from 'node:assert/strict'
 import { awaitedMax } from '../../cli/commands/pin/pin.ts'
 import { configKeys } from '../../cli/config/config.ts'
 import { windowMax } from '../../cluster/consensus/proposals/proposals.ts'
-import { blocksPerSecondMax } from '../../cluster/features/block-index/indexer.ts'
 import { indexWaitMs, lookupsMax } from '../../cluster/features/block-index/locator.ts'
-import { missesPerSecondMax } from '../../cluster/features/block-index/lookup-queues.ts'
 import { leakMs, unpinnedQuotasMax } from '../../cluster/features/customers/upload-limits.ts'
-import { roundMs, roundPins } from '../../cluster/features/customers/usage.ts'
 import { heldRowsMax } from '../../cluster/features/trash/removals.ts'
 import { trashKeepMs, trashRowsMax } from '../../cluster/features/trash/trash.ts'
-import { socketsMax as tunnelsMax } from '../../cluster/kubo/swarm-tunnels.ts'
-import { carrierStreamsMax } from '../../cluster/net/carrier.ts'
 import { socketsMax as httpSocketsMax } from '../../cluster/net/network.ts'
-import { circuitsMax } from '../../cluster/net/relay.ts'
 import { listLimits, smallListMax } from '../../cluster/pins/list-limits.ts'
 import { ownerBytesMax, pinBytesMax } from '../../cluster/pins/request-edits.ts'
-import { sessionsMax } from '../../cluster/repositories/gc-sessions.ts'
 import { sizeMs } from '../../cluster/repositories/repositories.ts'
 import { operationBytesMax } from '../../cluster/state/state-machine.ts'
 import { limits as gatewayLimits } from '../../proxy/gateway/server.ts'
@@ -25,7 +18,6 @@ import { clientWaitingMax, requestsMax, stallMs, waitingMax, waitMs } from '../.
 import { catchUpMs } from '../../proxy/gateway/versions.ts'
 import { bodyMaxBytes, graceBytes } from '../../proxy/http/api-server.ts'
 import { lingerBytesMax, lingerMs } from '../../proxy/http/closing.ts'
-import { waitingMax as delayedRefusalsMax } from '../../proxy/http/refused-secrets.ts'
 import { bodyBytesMax as argumentsBytesMax } from '../../proxy/kubo/commands/arguments.ts'
 import { nameBytesMax } from '../../proxy/kubo/commands/context.ts'
 import { headBytesMax } from '../../proxy/kubo/http/head.ts'
@@ -58,7 +50,6 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
     'removals in the trash',
     `${trashKeepMs / 86_400_000} days, and ${trashRowsMax.toLocaleString('en')}; those whose content is held stay longer, and do not count`
   ],
-  ['connections on which other members', `${carrierStreamsMax.perPeer} of one member, ${carrierStreamsMax.total} together`],
   ['deny rules', `${denyRulesMax.toLocaleString('en')}, each with a reason of ${denyReasonMax} characters`],
   [
     '[names]',
@@ -70,8 +61,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['results beyond', `${pageLimits.tiedMax}`],
   ['requests that the pinning service looks at', `${pageLimits.scannedMax}`],
   ['filter in the body', `${mib(trashFilterBytesMax)}, or about 200,000 CIDs or entries`],
-  ['its recent uploads', `${unpinnedQuotasMax} quotas, of which one is forgotten in ${seconds(leakMs)}`],
-  ['pins of customers', `${(roundPins.idle * 1_000) / roundMs} a second`],
+  ['its recent uploads', `${unpinnedQuotasMax} times the quota; the allowance refills by one quota in ${leakMs / 60_000} minutes`],
   ['line of an import', mib(lineBytesMax)],
   [
     'body of `POST /pins/changes`',
@@ -81,8 +71,6 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['head of a request to the IPFS proxy', mib(headBytesMax)],
   ['name of a pin through', `${nameBytesMax} bytes`],
   ['head of a request to the gateway', kib(gatewayLimits.maxHeaderBytes + graceBytes)],
-  ['connections between other members', `${circuitsMax}`],
-  ['connections between Kubos', `${tunnelsMax}`],
   ['requests through the gateway', `${requestsMax}`],
   [
     'requests of one client of the gateway',
@@ -93,8 +81,6 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['how long a reader of the gateway', seconds(stallMs)],
   ['connections to the gateway', `${gatewayLimits.connectionsMax}`],
   ['lookups of blocks', `${lookupsMax}`],
-  ['blocks that one gateway', `${missesPerSecondMax} a second`],
-  ['blocks that a peer adds', `${blocksPerSecondMax} a second`],
   ['how long a lookup waits', seconds(indexWaitMs)],
   ['silence of Kubo', seconds(idleTimeoutMs)],
   ['how long the gateway waits for a version', seconds(catchUpMs)],
@@ -102,13 +88,10 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['pins that one `pin add --wait`', `${awaitedMax}`],
   ['lists at a time', `${listLimits.activeMax}`],
   ['how long a list waits', seconds(listLimits.waitMs)],
-  ['lists that wait', `${listLimits.waitingMax}`],
   ['how long a client may stall', seconds(listLimits.stallTimeoutMs)],
   ['how long a reader of `GET', seconds(defaultStallTimeoutMs)],
   ['largest list that skips the queue', `${smallListMax}`],
   ['changes that wait', `${windowMax}`],
-  ['garbage collections', `${sessionsMax}`],
-  ['refusals of wrong passwords', `${delayedRefusalsMax}`],
   ['requests by HTTP over libp2p', `${httpSocketsMax.perConnection} of one connection, ${httpSocketsMax.total} together`],
   ['until the head of a REST request', seconds(defaultOf('api.restapi.read_header_timeout'))],
   ['a REST connection', seconds(defaultOf('api.restapi.idle_timeout'))],

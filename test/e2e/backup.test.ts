@@ -1,4 +1,5 @@
 /** Content goes from one cluster through a backup into another, and into a plain Kubo. The tests build on each other. */
+
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -13,6 +14,7 @@ import type { Cid, Pin } from '../../src/types.ts'
 import { bin, start } from '../support/command.ts'
 import { kuboProgram, type TestKubo } from '../support/kubo.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
+import { blocksOf } from '../support/page-blocks.ts'
 import { examplePin } from '../support/pins.ts'
 import { rclone, withoutRclone } from '../support/seaweed.ts'
 import { streamOf } from '../support/stream.ts'
@@ -39,10 +41,7 @@ describe('a backup of two peers with one copy of each pin', () => {
 
   /** Runs the blocks of the page that have this marker. */
   async function followPage(marker: string, which: (script: string) => boolean, env: Readonly<Record<string, string>>): Promise<string> {
-    const page = await readFile(new URL('../../docs/backup.md', import.meta.url), 'utf8')
-    const scripts = [...page.matchAll(/^```sh with=(\w+)\n([\s\S]*?)^```$/gm)].flatMap(([, name, script = '']) =>
-      name === marker && which(script) ? script : []
-    )
+    const scripts = blocksOf('backup.md').flatMap(({ needs, script }) => (needs === marker && which(script) ? script : []))
     assert.equal(scripts.length, 1)
     const script = `flotilla() { '${process.execPath}' '${bin}' "$@"; }\n${scripts.join('').replaceAll('/mnt/backup', target()).replaceAll(' CID ', ` ${cids.tree} `)}`
     const PATH = [join(folder, 'bin'), dirname(rclone ?? '/bin/sh'), process.env.PATH].join(':')

@@ -2,38 +2,19 @@
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { delimiter, join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { DaemonProcess } from '../support/daemon-process.ts'
 import { type Machine, Machines, type RunningCluster, stopAll } from '../support/go-cluster.ts'
 import { isLongRun } from '../support/long-run.ts'
 import { ipfsClusterFolder, withoutIpfsCluster } from '../support/optional-programs.ts'
+import { blocksOf } from '../support/page-blocks.ts'
 import { until } from '../support/until.ts'
 import { content, pinned } from './ipfs-cluster-ctl-calls.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 const skip = withoutIpfsCluster
-
-interface Step {
-  readonly line: number
-  /** Names of machines: a, b, c. */
-  readonly hosts: readonly string[]
-  readonly script: string
-  readonly until: string | undefined
-  readonly isDaemon: boolean
-}
-
-async function stepsOf(path: string): Promise<readonly Step[]> {
-  const text = await readFile(join(root, path), 'utf8')
-  return [...text.matchAll(/^```sh(.*)\n([\s\S]*?)^```$/gm)].map(({ 1: words = '', 2: script = '', index }) => ({
-    line: text.slice(0, index).split('\n').length,
-    hosts: (/host=([\w,]+)/.exec(words)?.[1] ?? 'a').split(','),
-    script: script.trim(),
-    until: /until="([^"]+)"/.exec(words)?.[1],
-    isDaemon: /\bdaemon\b/.test(words)
-  }))
-}
 
 /** What a shell on that machine finds: the programs, each talking to the peer that runs there. */
 async function shellOf({ home, rest }: Machine): Promise<Readonly<Record<string, string>>> {
@@ -84,8 +65,7 @@ for (const consensus of isLongRun ? (['crdt', 'raft'] as const) : (['raft'] as c
       await pinned(first, [everywhere, twice, old])
 
       let isBack = false
-      for (const { line, hosts, script, until: sign, isDaemon } of await stepsOf('docs/coming-from-ipfs-cluster.md')) {
-        const at = `docs/coming-from-ipfs-cluster.md, line ${line}`
+      for (const { location: at, hosts, script, until: sign, isDaemon } of blocksOf('coming-from-ipfs-cluster.md')) {
         const named = hosts.map(name => byName.get(name) ?? first)
         if (script.startsWith('systemctl disable')) {
           await go?.[Symbol.asyncDispose]()
