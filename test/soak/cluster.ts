@@ -17,12 +17,15 @@ export interface Machine {
 }
 
 export const copies = 2
+/** By the place of a machine. So each pin belongs on the first machine and on one other, and has to return there after a fault. */
+const regions = ['eu', 'us', 'us']
 
 /** Those of docs/production.md. Delays of minutes and days are shortened, so that a run sees their ends. */
 const settings: Variables = {
   CLUSTER_MDNSINTERVAL: '0s',
   CLUSTER_REPLICATIONFACTORMIN: String(copies),
   CLUSTER_REPLICATIONFACTORMAX: String(copies),
+  CLUSTER_BALANCED_ALLOCATEBY: 'tag:region,freespace',
   CLUSTER_FLOTILLA_REQUIRETOKEN: 'true',
   CLUSTER_FLOTILLA_ADMISSION: 'invitation',
   CLUSTER_FLOTILLA_REPINDELAY: '15s',
@@ -155,6 +158,13 @@ export class Cluster implements AsyncDisposable {
     })
   }
 
+  async isSpread(): Promise<void> {
+    await waitFor('either region may fail', async () => {
+      const { tolerance } = await this.client.overview()
+      return !tolerance?.domains.some(({ failures }) => failures > 0) && `the cluster tolerates ${JSON.stringify(tolerance)}`
+    })
+  }
+
   async destroyMachines(): Promise<void> {
     await Promise.all(this.machines.splice(0).map(destroy))
   }
@@ -174,6 +184,7 @@ export class Cluster implements AsyncDisposable {
       FLOTILLA_PATH: folder,
       FLOTILLA_HOST: at('rest'),
       CLUSTER_PEERNAME: name,
+      CLUSTER_TAGS_TAGS: `region:${regions[place]}`,
       CLUSTER_LISTENMULTIADDRESS: at('peers'),
       CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS: at('rest'),
       CLUSTER_RESTAPI_BASICAUTHCREDENTIALS: this.#login,

@@ -93,6 +93,7 @@ export async function soak(run: Run, resources: Resources, { minutes, losesConte
   run.say('the load has ended')
   await run.calm()
   await run.check(cluster.hasAllCopies())
+  await run.check(cluster.isSpread())
   await run.check(followerHasAll(volunteer, customers.ledger))
   // Nobody else can make up for a loss from here on.
   await endOutsiders()
