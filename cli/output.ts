@@ -100,7 +100,7 @@ function isNumeric(cells: readonly (string | number | undefined)[]): boolean {
 }
 
 /** `12.3 GB`; `-` if it is unknown. */
-export function sizeOf(bytes: number | null): string {
+export function sizeOrDash(bytes: number | null): string {
   return bytes === null ? '-' : formatSize(bytes)
 }
 
@@ -114,7 +114,7 @@ export function roughly(ms: number): string {
 
 /** `48.0 MB/s` and `about 3m left`, as far as they are known. */
 export function estimateTexts({ bytesPerSecond, leftMs }: Pick<Transfer, 'bytesPerSecond' | 'leftMs'>): readonly string[] {
-  const rate = bytesPerSecond === undefined ? [] : [`${sizeOf(Math.round(bytesPerSecond))}/s`]
+  const rate = bytesPerSecond === undefined ? [] : [`${sizeOrDash(Math.round(bytesPerSecond))}/s`]
   if (leftMs === undefined) return rate
   // With the hours alone, 119 minutes would read as one hour.
   const minutes = leftMs >= 3_600_000 && leftMs < 36_000_000 ? ` ${Math.floor(leftMs / 60_000) % 60}m` : ''

@@ -8,7 +8,7 @@ import { pipeline, type Readable } from 'node:stream'
 import { constants, createGunzip, createGzip } from 'node:zlib'
 import { ClusterError, invalid, messageOf } from '../src/errors.ts'
 import { diskFaultOf } from '../src/runtime/disk-fault.ts'
-import { ProgressLine, sizeOf } from './output.ts'
+import { ProgressLine, sizeOrDash } from './output.ts'
 
 const chunkBytes = 64 << 10
 
@@ -44,7 +44,7 @@ export async function spooledInput(bytes: AsyncIterable<Uint8Array>): Promise<St
   const counting = async function* () {
     for await (const chunk of bytes) {
       received += chunk.length
-      line.show(`${sizeOf(received)} received`)
+      line.show(`${sizeOrDash(received)} received`)
       yield chunk
     }
   }

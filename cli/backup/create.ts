@@ -21,7 +21,7 @@ import { type LeftOut, pinsOfLines, pinsUnder } from './pins.ts'
 import { type Changes, EarlierPins, type PinWithPast, requireSamePassphrase, wasWhole } from './previous-run.ts'
 import type { Snapshot } from './repository/catalog.ts'
 import type { Trend } from './repository/documents.ts'
-import type { Draft } from './repository/draft.ts'
+import type { SnapshotDraft } from './repository/draft.ts'
 import { comparable, nextTrend, snapshotsBeforeDrops } from './repository/drops.ts'
 import { repairOlder } from './repository/repair.ts'
 import type { Repository } from './repository/repository.ts'
@@ -121,7 +121,7 @@ function newDrop(earlier: readonly Snapshot[], { drops }: Trend): Created['drop'
 interface Parts {
   readonly cluster: Cluster
   readonly repository: Repository
-  readonly draft: Draft
+  readonly draft: SnapshotDraft
 }
 
 class Run {

@@ -6,7 +6,7 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import { estimateAfterMs, timeLeftMs } from '../../src/runtime/estimates.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
-import { estimateTexts, sizeOf } from '../output.ts'
+import { estimateTexts, sizeOrDash } from '../output.ts'
 
 const dagPb = 0x70
 /** What a pause saves up for a burst, and what may be owed without a wait. */
@@ -64,6 +64,6 @@ export class Meter {
     const pinsPerSecond = this.bytes === 0 ? (1_000 * done) / elapsedMs : undefined
     const leftMs =
       elapsedMs < estimateAfterMs ? undefined : timeLeftMs({ pins: done, bytes: this.bytes }, left, { bytesPerSecond, pinsPerSecond })
-    return [`${done} of ${total} pins`, sizeOf(this.bytes), ...estimateTexts({ bytesPerSecond, leftMs })].join(', ')
+    return [`${done} of ${total} pins`, sizeOrDash(this.bytes), ...estimateTexts({ bytesPerSecond, leftMs })].join(', ')
   }
 }

@@ -6,7 +6,7 @@ import { ClusterError, refused } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import { sizeOf } from '../output.ts'
+import { sizeOrDash } from '../output.ts'
 import { copiesOf } from '../state/copies.ts'
 import { hasExpired, isInService, isRunning } from '../state/fill.ts'
 import { unpackLinks } from './repository/index-file.ts'
@@ -36,7 +36,7 @@ export async function measureRestore(pins: AsyncIterable<Pin>, parts: Parts): Pr
   const count = await visitBlocks(pins, parts, copies => {
     size.blocks += copies.length
     size.bytes += bytesOf(copies)
-    onProgress(`measuring the content: ${sizeOf(size.bytes)} so far`)
+    onProgress(`measuring the content: ${sizeOrDash(size.bytes)} so far`)
   })
   const takers = (await cluster.overview({ signal })).peers.filter(peer => isRunning(peer) && isInService(peer))
   const isKnown = takers.length > 0 && takers.every(({ freeBytes }) => freeBytes !== null)
@@ -56,10 +56,10 @@ export async function requireSpace(pins: AsyncIterable<Pin>, { bytes, freeBytes 
   let lackedBytes = 0
   await visitBlocks(newPins(pins, parts), parts, async copies => {
     lackedBytes += bytesOf(await lackedByAll(copies, peers, parts))
-    onProgress(`comparing with the Kubos: they lack ${sizeOf(lackedBytes)} so far`)
+    onProgress(`comparing with the Kubos: they lack ${sizeOrDash(lackedBytes)} so far`)
     if (lackedBytes <= freeBytes) return
     const advice = 'add a peer or disk space, raise Datastore.StorageMax, or restore a part with --prefix or --cid'
-    throw refused(`the content does not fit into the ${sizeOf(freeBytes)} that the Kubos have free, so nothing was restored: ${advice}`)
+    throw refused(`the content does not fit into the ${sizeOrDash(freeBytes)} that the Kubos have free, so nothing was restored: ${advice}`)
   })
 }
 

@@ -7,7 +7,7 @@ import { withPositional } from '../arguments.ts'
 import { command } from '../command.ts'
 import { connect } from '../connection.ts'
 import { parseMetadata } from '../option-values.ts'
-import { ago, noteLine, printJson, printLine, printLines, section, sizeOf } from '../output.ts'
+import { ago, noteLine, printJson, printLine, printLines, section, sizeOrDash } from '../output.ts'
 
 const listCommand = command({
   command: ['ls', 'list'],
@@ -32,7 +32,7 @@ function described(publication: Publication): readonly string[] {
   const rows = [
     [
       'pins',
-      `${pins}, ${sizeOf(bytes)}${waiting > 0 ? `; ${waiting} wait for their sizes` : ''}${chosen.length > 0 ? ` (${chosen.join(', ')})` : ''}`
+      `${pins}, ${sizeOrDash(bytes)}${waiting > 0 ? `; ${waiting} wait for their sizes` : ''}${chosen.length > 0 ? ` (${chosen.join(', ')})` : ''}`
     ],
     ['list', publishedAt === null ? 'is being made' : `signed ${ago(publishedAt)}${hasNames ? ', with names' : ''}`],
     ...(progress ? [['next list', `${progress.done} of ${progress.pins} pins are done`]] : []),
@@ -57,7 +57,7 @@ export function followersOf({ copies }: Pick<Publication, 'copies'>): string {
   if (reportedAt === null) return `none has reported${more}`
   const doubts = failed > 0 ? `, ${failed} failed it` : ''
   const gone = silent > 0 ? `, ${silent} silent for an hour or more, whose copies do not count now` : ''
-  return `${followers} with ${sizeOf(space)}; ${proven} passed the block check${doubts}${gone}; the last reported ${ago(reportedAt)}${more}`
+  return `${followers} with ${sizeOrDash(space)}; ${proven} passed the block check${doubts}${gone}; the last reported ${ago(reportedAt)}${more}`
 }
 
 const removeCommand = command({

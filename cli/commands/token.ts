@@ -24,7 +24,19 @@ import { command, group } from '../command.ts'
 import { canAsk, confirm, yesOption } from '../confirm.ts'
 import { type CommonOptions, connect } from '../connection.ts'
 import { parseSize, parseValidity } from '../option-values.ts'
-import { ago, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, section, shellWord, sizeOf, tableOf } from '../output.ts'
+import {
+  ago,
+  momentOf,
+  noteLine,
+  ProgressLine,
+  printJson,
+  printLine,
+  printLines,
+  section,
+  shellWord,
+  sizeOrDash,
+  tableOf
+} from '../output.ts'
 import { restorableNames, undoLines, withDomains } from './names/restore.ts'
 import { fateOfContent } from './pin/remove.ts'
 
@@ -265,7 +277,7 @@ function describeToken(token: CallerRights & Partial<ListedToken>): readonly str
     ['Pins', `${pins} of ${pinsMax ?? unlimited}`],
     [
       'Bytes',
-      `${sizeOf(bytes)} of ${bytesMax === null ? unlimited : sizeOf(bytesMax)}${unsizedPins ? `, and ${counted(unsizedPins, 'pin')} of unknown size` : ''}`
+      `${sizeOrDash(bytes)} of ${bytesMax === null ? unlimited : sizeOrDash(bytesMax)}${unsizedPins ? `, and ${counted(unsizedPins, 'pin')} of unknown size` : ''}`
     ],
     ['Copies', copiesMax === null ? unlimited : `at most ${copiesMax} of each new pin`]
   ]
@@ -294,7 +306,7 @@ function rowOf(token: ListedToken): readonly string[] {
     may,
     prefix || '-',
     pins === null ? '-' : pinsMax === null ? String(pins) : `${pins} of ${pinsMax}`,
-    `${sizeOf(bytes)}${token.unsizedPins ? '+' : ''}${bytesMax === null ? '' : ` of ${sizeOf(bytesMax)}`}`,
+    `${sizeOrDash(bytes)}${token.unsizedPins ? '+' : ''}${bytesMax === null ? '' : ` of ${sizeOrDash(bytesMax)}`}`,
     dayOf(createdAt),
     createdBy || '-',
     token.isRemoving ? 'removing' : token.isExpired ? 'expired' : expireAt === null ? '-' : dayOf(expireAt),

@@ -1,7 +1,7 @@
 /** The output of `follow ls`. */
 import type { ExceptionStatus, FollowStatus, NotHeldReason } from '../../cluster/features/followers/volunteer/follower.ts'
 import { counted } from '../../src/text/counted.ts'
-import { ago, momentOf, noteLine, printLine, printLines, roughly, section, sizeOf } from '../output.ts'
+import { ago, momentOf, noteLine, printLine, printLines, roughly, section, sizeOrDash } from '../output.ts'
 import type { FollowConfig, WrittenStatus } from './follow-file.ts'
 
 type Row = readonly [label: string, text: string]
@@ -29,7 +29,7 @@ export function printStatus(config: FollowConfig, status: WrittenStatus | undefi
   const given = config.follows.reduce((sum, { space }) => sum + space, 0)
   if (status?.kuboMaxBytes != null && status.kuboMaxBytes < given)
     printLine(
-      `Your Kubo stores ${sizeOf(status.kuboMaxBytes)} at most, and you give ${sizeOf(given)}: raise Datastore.StorageMax in its configuration, and restart it.`
+      `Your Kubo stores ${sizeOrDash(status.kuboMaxBytes)} at most, and you give ${sizeOrDash(given)}: raise Datastore.StorageMax in its configuration, and restart it.`
     )
   for (const { name, end, except } of config.follows) {
     const list = status?.lists.find(list => list.name === name)
@@ -50,12 +50,12 @@ function described(
       ? 'no list yet'
       : listPins === 0 && status.notHeld === undefined
         ? 'not read from your Kubo yet'
-        : `${counted(listPins, 'pin')}, ${sizeOf(listBytes)}; signed until ${momentOf(listValidUntil)}`
+        : `${counted(listPins, 'pin')}, ${sizeOrDash(listBytes)}; signed until ${momentOf(listValidUntil)}`
   const rows = [
-    ['you hold', `${counted(pins, 'pin')}, ${sizeOf(bytes)} of the ${sizeOf(space)} that you give`],
+    ['you hold', `${counted(pins, 'pin')}, ${sizeOrDash(bytes)} of the ${sizeOrDash(space)} that you give`],
     ...(missing === 0
       ? []
-      : [[pause === '' && isRunning ? 'on the way' : 'to fetch', `${counted(missing, 'pin')}, ${sizeOf(missingBytes)}`]]),
+      : [[pause === '' && isRunning ? 'on the way' : 'to fetch', `${counted(missing, 'pin')}, ${sizeOrDash(missingBytes)}`]]),
     ...notHeld(status),
     ...delisted(status),
     ...except.map(text => exception(text, status.exceptions)),
@@ -76,7 +76,7 @@ function notHeld({ notHeld, listPins, pins, missing }: FollowStatus): readonly R
   if (notHeld === undefined) return listPins > pins + missing ? [['not held', `at least ${counted(listPins - pins - missing, 'pin')}`]] : []
   return Object.entries(reasons).flatMap(([reason, words]): readonly Row[] => {
     const amount = notHeld[reason as NotHeldReason] // a key of `reasons`
-    return amount === undefined ? [] : [['not held', `${counted(amount.pins, 'pin')}, ${sizeOf(amount.bytes)}: ${words}`]]
+    return amount === undefined ? [] : [['not held', `${counted(amount.pins, 'pin')}, ${sizeOrDash(amount.bytes)}: ${words}`]]
   })
 }
 
@@ -84,7 +84,7 @@ function delisted({ delisted, name }: FollowStatus): readonly Row[] {
   if (!delisted?.pins) return []
   const { pins, bytes, unpinsAt } = delisted
   const when = unpinsAt === null ? '' : `in ${roughly(Math.max(0, unpinsAt - Date.now()))}, or `
-  const what = `${counted(pins, 'pin')} of yours, ${sizeOf(bytes)}: no longer in the list`
+  const what = `${counted(pins, 'pin')} of yours, ${sizeOrDash(bytes)}: no longer in the list`
   return [['delisted', `${what}; unpinning ${pins > 1 && when ? 'begins ' : ''}${when}by "flotilla follow tidy ${name}"`]]
 }
 
@@ -110,5 +110,5 @@ function nextChoice({ notHeld, pins, missing, listPins, choosesAt }: FollowStatu
 function lackOfSpace({ scarceSpace }: FollowStatus): readonly Row[] {
   if (scarceSpace == null) return []
   const ways = '"ipfs repo gc" removes what no pin and no file of yours needs; or raise Datastore.StorageMax, or free the disk'
-  return [['problem', `your Kubo has room for only ${sizeOf(scarceSpace)} of it: ${ways}`]]
+  return [['problem', `your Kubo has room for only ${sizeOrDash(scarceSpace)} of it: ${ways}`]]
 }

@@ -9,7 +9,7 @@ import { kuboAddress } from '../../src/text/address.ts'
 import type { Config } from '../config/config.ts'
 import { inHome } from '../config/environment.ts'
 import { HttpClient } from '../http-client.ts'
-import { sizeOf } from '../output.ts'
+import { sizeOrDash } from '../output.ts'
 import { type Machine, type Step, userSteps } from './machine.ts'
 import { kuboProgramSteps, requireSupportedKubo } from './programs.ts'
 import { unitFileOf, unitState, writeUnitFile } from './units.ts'
@@ -71,7 +71,8 @@ async function storageStep(machine: Machine, folder: string): Promise<Step> {
   await requireMounted(machine, folder)
   const { bavail, bsize } = await statfs(existsSync(folder) ? folder : dirname(folder))
   const freeBytes = bavail * bsize
-  if (freeBytes < freeBytesMin) throw cannotStart(`the disk of ${folder} has only ${sizeOf(freeBytes)} free: choose another with --content`)
+  if (freeBytes < freeBytesMin)
+    throw cannotStart(`the disk of ${folder} has only ${sizeOrDash(freeBytes)} free: choose another with --content`)
   const megabytes = Math.floor((freeBytes * storageShare) / 1e6)
   const dropIn = [
     '# "flotilla install" has written this file once, and does not change it.',
@@ -85,7 +86,7 @@ async function storageStep(machine: Machine, folder: string): Promise<Step> {
     `BindPaths=${folder}`
   ]
   return {
-    text: `Keep up to ${sizeOf(megabytes * 1e6)} of content in ${folder}`,
+    text: `Keep up to ${sizeOrDash(megabytes * 1e6)} of content in ${folder}`,
     async apply() {
       await mkdir(folder, { recursive: true, mode: 0o700 })
       await machine.run(['chown', 'ipfs:', folder])

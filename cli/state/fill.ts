@@ -5,6 +5,7 @@
  * Until it is pinned, a garbage collection may take the content. Kubo pins only complete content, so if its pin stalls, the blocks
  * are sent again.
  */
+
 import { hash } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
@@ -14,6 +15,7 @@ import type { BlockSink, BlockSource, MissingBlock } from '../../src/blocks/type
 import { walk } from '../../src/blocks/walk.ts'
 import { ClusterError, ignoreNotPinned, isFault, messageOf } from '../../src/errors.ts'
 import { requestsOf } from '../../src/pin-requests.ts'
+import { nextBackoff } from '../../src/runtime/backoff.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
@@ -325,7 +327,7 @@ class Filler {
       }
       open = open.filter(isOpen)
       if (!polled.some(isOpen)) continue
-      pollMs = polled.every(isOpen) ? Math.min(2 * pollMs, pollMsMax) : pollMs
+      pollMs = polled.every(isOpen) ? nextBackoff(pollMs, pollMsMax) : pollMs
       await clock.sleep(pollMs, { signal })
     }
   }

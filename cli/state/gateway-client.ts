@@ -1,7 +1,9 @@
 /** Requests to one HTTP gateway: its login, redirects, its rate limit, time limits, and when it is given up. */
+
 import { setTimeout } from 'node:timers/promises'
 import { emptyCid } from '../../src/blocks/cids.ts'
 import { ClusterError, invalid, messageOf, tryParse } from '../../src/errors.ts'
+import { backoffAfter } from '../../src/runtime/backoff.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { Watchdog } from '../../src/runtime/watchdog.ts'
@@ -149,7 +151,7 @@ export class GatewayClient implements AsyncDisposable {
 
   #slowDown(answer: GatewayAnswer): void {
     const inARow = this.#pause.inARow + 1
-    const waitMs = Math.max(retryAfterMs(answer), Math.min(waitMsMax, firstWaitMs * 2 ** (inARow - 1)))
+    const waitMs = Math.max(retryAfterMs(answer), backoffAfter(inARow, { firstMs: firstWaitMs, maxMs: waitMsMax }))
     const said = `answers ${statusText(answer.statusCode)}`
     this.#pause = { untilMs: this.#clock.monotonicMs() + waitMs, inARow }
     if (waitMs > retryAfterMsMax) this.giveUp(`it ${said}, and asks to wait ${Math.ceil(waitMs / 60_000)} minutes`)

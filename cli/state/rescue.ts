@@ -9,7 +9,7 @@ import { ClusterError } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { ImportOptions, Pin } from '../../src/types.ts'
-import { Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine, sizeOf } from '../output.ts'
+import { Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine, sizeOrDash } from '../output.ts'
 import { type Filled, fillCluster } from './fill.ts'
 import { GatewayClient } from './gateway-client.ts'
 import { GatewaySource } from './gateway-source.ts'
@@ -46,9 +46,9 @@ export class Rescue implements AsyncDisposable {
   async run(client: FlotillaClient, { pins, notes }: ImportSource, { json, ...options }: ImportOptions & { json: boolean }): Promise<void> {
     const tally = { pins: 0, whole: 0, incomplete: 0, expired: 0, blocks: 0, bytes: 0 }
     const startMs = performance.now()
-    const fetched = () => `${sizeOf(tally.bytes)} in ${counted(tally.blocks, 'block')} fetched`
+    const fetched = () => `${sizeOrDash(tally.bytes)} in ${counted(tally.blocks, 'block')} fetched`
     const progress = () =>
-      `${tally.pins} of ${counted(notes.pins, 'pin')}, ${fetched()}, ${sizeOf(Math.round((1_000 * tally.bytes) / (performance.now() - startMs)))}/s`
+      `${tally.pins} of ${counted(notes.pins, 'pin')}, ${fetched()}, ${sizeOrDash(Math.round((1_000 * tally.bytes) / (performance.now() - startMs)))}/s`
     const outcomes = fillCluster(client, pins, {
       sources: this.#gateways.map(gateway => new GatewaySource(gateway)),
       // It is an import all the same, and the Kubos may find the rest in the network.

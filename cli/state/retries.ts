@@ -1,7 +1,9 @@
 /** Retries a request after rate limiting or a transient failure, which hosted pinning services produce in the middle of a long list. */
+
 import { STATUS_CODES } from 'node:http'
 import { setTimeout } from 'node:timers/promises'
 import { ClusterError } from '../../src/errors.ts'
+import { backoffAfter } from '../../src/runtime/backoff.ts'
 
 interface Reply {
   readonly statusCode: number
@@ -37,7 +39,7 @@ export async function withRetries<R extends Reply>(
     const { statusCode: status } = reply
     if (status !== 429 && (status < 500 || status === 501 || (status === 500 && isProbe))) return reply
     await reply.body.dump()
-    const waitMs = Math.max(retryAfterMs(reply), Math.min(waitMsMax, firstWaitMs * 2 ** (attempt - 1)))
+    const waitMs = Math.max(retryAfterMs(reply), backoffAfter(attempt, { firstMs: firstWaitMs, maxMs: waitMsMax }))
     if (attempt === attemptsMax || waitMs > retryAfterMsMax) {
       const why =
         waitMs > retryAfterMsMax ? `and asks to wait ${Math.ceil(waitMs / 60_000)} minutes` : `to ${attemptsMax} attempts in a row`

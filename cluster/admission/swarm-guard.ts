@@ -14,13 +14,13 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Report } from '../health/report.ts'
-import { isKeyless, type SwarmKind, swarmKind } from '../kubo/swarm-kind.ts'
+import { type SwarmKind, swarmKind } from '../kubo/swarm-kind.ts'
 import { empty, endpoint, typed } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { key } from '../state/keys.ts'
 import type { Store } from '../state/store.ts'
 
-export type SwarmReport = Pick<Report, 'name' | 'ipfsId' | 'ipfsAddresses' | 'kuboSetup' | 'kuboSwarm'>
+export type SwarmReport = Pick<Report, 'name' | 'ipfsId' | 'kuboSetup' | 'kuboSwarm'>
 
 export interface SwarmGuardParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -112,12 +112,6 @@ export class SwarmGuard {
     throw notInOneSwarm()
   }
 
-  /** COMPAT(0.4.0): such a peer does not check its sources, and does not say whether it reads for its Kubo or for a client. */
-  async requireReader(peer: PeerId, options: Abortable): Promise<void> {
-    if (this.#parts.reports().get(peer)?.kuboSwarm !== undefined || (await this.#isConnected(peer, options))) return
-    if ((await this.#parts.inspect(options)).kind !== 'public') throw notInOneSwarm()
-  }
-
   /** Call it before the Kubo of `peer` gets an upload in place of this peer's, which is down. */
   async requireSubstitute(peer: PeerId, options: Abortable): Promise<void> {
     const { kind, partners } = this.#lastSeen
@@ -189,23 +183,10 @@ export class SwarmGuard {
   }
 
   async #inspectAt(peer: PeerId, { signal }: Abortable): Promise<KuboSwarm> {
-    const { rpc, reports } = this.#parts
-    const report = reports().get(peer)
-    if (report !== undefined && report.kuboSwarm === undefined) return { id: report.ipfsId, kind: this.#kindAtOlder(report) }
     const fallback = (error: unknown): never => {
       throw error instanceof ClusterError ? error : new ClusterError({ code: 'timeout' }, messageOf(error), { cause: error })
     }
-    return inspectKubo.callOr(rpc, peer, null, { signal, fallback })
-  }
-
-  /**
-   * COMPAT(0.4.0): such a peer cannot be asked. Kubos that address filters keep apart announce nothing, and must get their copies during an
-   * upgrade. So they count as public as long as no upgraded peer has found a key.
-   */
-  #kindAtOlder({ ipfsAddresses, kuboSetup }: SwarmReport): SwarmKind {
-    if (ipfsAddresses.some(isKeyless)) return 'public'
-    const isFiltered = kuboSetup?.addressFilters !== undefined || this.#parts.hasAddressFilters()
-    return isFiltered && this.kind === 'public' && !this.isOutside ? 'public' : 'unknown'
+    return inspectKubo.callOr(this.#parts.rpc, peer, null, { signal, fallback })
   }
 
   async #load(): Promise<void> {

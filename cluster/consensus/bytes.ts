@@ -32,7 +32,7 @@ let block = Buffer.alloc(0)
 let used = 0
 
 /** @returns `length` uninitialized bytes */
-export function allocate(length: number): Buffer {
+export function allocateBytes(length: number): Buffer {
   if (length > sharedMax) return Buffer.allocUnsafeSlow(length)
   if (used + length > block.length) {
     block = Buffer.allocUnsafeSlow(blockBytes)
@@ -44,7 +44,7 @@ export function allocate(length: number): Buffer {
 
 /** A copy for the log. Received bytes lie in Node's buffer pool, where an entry of 200 bytes could keep 64 KiB alive. */
 export function copyForLog(bytes: Uint8Array): Buffer {
-  const copy = allocate(bytes.length)
+  const copy = allocateBytes(bytes.length)
   copy.set(bytes)
   return copy
 }

@@ -10,7 +10,7 @@ import { decode as decodeCbor, encode as encodeCbor } from 'cborg'
 import { z } from 'zod'
 import { bytes, converted } from '../net/endpoint.ts'
 import type { Configuration, Entry, Message, NodeId } from '../raft/types.ts'
-import { allocate, copyForLog, readNumber, writeNumber } from './bytes.ts'
+import { allocateBytes, copyForLog, readNumber, writeNumber } from './bytes.ts'
 
 const entryTypes = ['normal', 'empty', 'configuration'] as const satisfies readonly Entry['type'][]
 const messageTypes = [
@@ -59,7 +59,7 @@ export function encodeEntry(entry: Entry): Uint8Array {
   if (known) return known
   const data = dataOf(entry)
   const end = headBytes + data.length
-  const result = allocate(end + crcBytes)
+  const result = allocateBytes(end + crcBytes)
   result[0] = entryTypes.indexOf(entry.type)
   writeNumber(result, entry.index, 1)
   writeNumber(result, entry.term, 9)

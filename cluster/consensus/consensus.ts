@@ -72,8 +72,6 @@ export interface ConsensusStatus {
   readonly removedAt: number | null
   /** Bytes received so far of a snapshot of the whole state. Absent if none is being received. */
   readonly receivedBytes?: number | undefined
-  /** The leader, if this peer needs its snapshot and has refused that as damaged. */
-  readonly damagedSource?: PeerId | undefined
   /** What an administrator has to know, in whole sentences. */
   readonly problems?: readonly string[] | undefined
   /** Why only removals can be agreed, in whole sentences. Absent if there is no such limit. */

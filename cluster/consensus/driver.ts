@@ -35,8 +35,7 @@ const housekeepingTicks = 4
 const fewEntries = 4
 
 /** The status, with the fields that only Raft has. */
-export interface DriverStatus
-  extends Pick<ConsensusStatus, 'role' | 'leader' | 'applied' | 'removedAt' | 'receivedBytes' | 'damagedSource' | 'problems'> {
+export interface DriverStatus extends Pick<ConsensusStatus, 'role' | 'leader' | 'applied' | 'removedAt' | 'receivedBytes' | 'problems'> {
   readonly term: number
   readonly commit: number
   readonly members: readonly RaftMember[]
@@ -218,7 +217,6 @@ export class Driver implements AsyncDisposable {
       members,
       removedAt,
       receivedBytes: this.#snapshots.receivedBytes,
-      damagedSource: this.#snapshots.damagedSource,
       problems
     }
   }

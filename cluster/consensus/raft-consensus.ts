@@ -1,6 +1,8 @@
 /** Consensus by Raft. It founds a cluster, or joins one through any member, and then starts the driver and everything around it. */
+
 import { ClusterError, cannotStart, invalid, isFault, messageOf } from '../../src/errors.ts'
 import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
+import { Listeners } from '../../src/runtime/listeners.ts'
 import type { PeerId } from '../../src/types.ts'
 import { operationBytesMax } from '../state/state-machine.ts'
 import type { Consensus, ConsensusStatus, Objection, Outage, Proposed } from './consensus.ts'
@@ -50,7 +52,7 @@ export class RaftConsensus implements Consensus {
   readonly #introductions: Introductions
   readonly #subscriptions = new DisposableStack()
   readonly #tasks: Tasks
-  readonly #listeners = new Set<(status: ConsensusStatus) => void>()
+  readonly #listeners = new Listeners<[status: ConsensusStatus]>()
   #clusterId = ''
   #isStarted = false
 
@@ -178,8 +180,7 @@ export class RaftConsensus implements Consensus {
   }
 
   onChange(listener: (status: ConsensusStatus) => void): Disposable {
-    this.#listeners.add(listener)
-    return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
+    return this.#listeners.add(listener)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -233,6 +234,6 @@ export class RaftConsensus implements Consensus {
       this.#introductions.broadcast()
       if (status.role === 'learner') this.#ownMembership.ensureVoter()
     }
-    for (const listener of this.#listeners) listener(status)
+    this.#listeners.notify(status)
   }
 }

@@ -71,7 +71,7 @@ export class FailedReads {
   }
 
   /**
-   * Returns at once. `peer` may be this peer, or one of version 0.4.0, which refuses the call.
+   * Returns at once. `peer` may be this peer.
    * @param path decoded. It is ignored unless it begins with a CID, with or without `/ipfs/`
    */
   report(peer: PeerId, path: string): void {

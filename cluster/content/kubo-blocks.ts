@@ -33,7 +33,7 @@ export interface KuboBlocksParts {
   readonly bitswap: Pick<Bitswap, 'supply'>
   readonly replacer: Pick<BlockReplacer, 'replace' | 'obstacle'>
   readonly cache: Pick<BlockCache, 'get'>
-  readonly guard: Pick<SwarmGuard, 'requireSource' | 'requireReader'>
+  readonly guard: Pick<SwarmGuard, 'requireSource'>
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   /** @throws ClusterError `not_ready` while this peer cannot know the deny rules */
   readonly requireState: () => void
@@ -61,7 +61,7 @@ interface AskOptions extends TransferOptions {
   readonly blocks?: readonly Block[]
   /** Of a write into this peer's Kubo. Only restores write into another, so a member applies their rules to each write that it is sent. */
   readonly purpose?: Purpose
-  /** Reads from another member that have the same key share a stream, and fail together. 0.4.0 does not serve that. */
+  /** Reads from another member that have the same key share a stream, and fail together. */
   readonly streamKey?: string
 }
 
@@ -247,7 +247,6 @@ export class KuboBlocks {
   async *#answer([request, ...blocks]: readonly (BlockRequest | Block)[], from: PeerId, signal: AbortSignal): AsyncGenerator<Item> {
     if (request === undefined || 'bytes' in request) throw invalid('the stream of blocks begins without a request')
     if (request.action === 'offer') return await this.#takeOffer(request.cids, blocks as Block[], from, signal) // only blocks follow a request
-    if (request.action === 'read') await this.#parts.guard.requireReader(from, { signal })
     yield* this.#local(request, blocks as Block[], { purpose: 'restore', signal }) // only blocks follow a request
   }
 }

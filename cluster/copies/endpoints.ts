@@ -30,7 +30,7 @@ const sentStatus = typed<LocalStatus>(
 )
 
 const localStatus = converted(sentStatus, {
-  decode: (sent): LocalStatus => (sent.status === 'pin_error' ? { ...sent, errorCode: receivedCode(sent.errorCode, sent.error) } : sent),
+  decode: (sent): LocalStatus => (sent.status === 'pin_error' ? { ...sent, errorCode: receivedCode(sent.errorCode) } : sent),
   encode: status => status
 })
 
@@ -152,7 +152,7 @@ export const recoverWaitMs = 60_000
 /** Recovers one pin, or all for `null`. */
 export const recoverCopy = endpoint('pins/recover', { request: binaryCid.nullable(), response: empty, timeoutMs: recoverWaitMs + 5_000 })
 export const cancelFetch = endpoint('pins/cancel', { request: binaryCid, response: empty, timeoutMs: 5_000 })
-/** Tells a former holder that another member has made the copy which kept failing there with this error. 0.4.0 does not serve it. */
+/** Tells a former holder that another member has made the copy which kept failing there with this error. */
 export const copyReplaced = endpoint('copies/replaced', { request: z.string(), response: empty, timeoutMs: 5_000 })
 
 /** `unsure`: Kubo has the pin, but it is damaged, cannot be checked, or has an operation. Or Kubo does not answer, and had the pin before. */
@@ -199,7 +199,7 @@ const measurements = z.array(z.union([z.int().nonnegative(), z.literal('measurin
 
 /** The measured bytes of pins that the peer's Kubo has; see `Measurement`. */
 export const measureCopies = endpoint('copies/sizes', { request: pinsToFind, response: measurements, timeoutMs: 5_000 })
-/** The same, but for a large pin the size that it states is enough. 0.4.0 does not serve it. */
+/** The same, but for a large pin the size that it states is enough. */
 export const estimateCopies = endpoint('copies/stated-sizes', { request: pinsToFind, response: measurements, timeoutMs: 5_000 })
 
 /** The same, but any pin is read only if it states no size. 0.5.0 does not serve it. */

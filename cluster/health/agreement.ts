@@ -4,8 +4,6 @@
  */
 import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
-import type { ConsensusStatus } from '../consensus/consensus.ts'
-import { type DetectedProblem, detected, ofPeer } from './problem.ts'
 import type { Report } from './report.ts'
 
 export interface AgreementParts {
@@ -42,14 +40,6 @@ export class Agreement {
   differs(peer: PeerId): number | undefined {
     return this.#differing.get(peer)
   }
-}
-
-/** COMPAT(0.4.0): such a leader does not check its own store, so only the receiver of its snapshot can name the damage. */
-export function damagedSourceProblems({ damagedSource, members }: Pick<ConsensusStatus, 'damagedSource' | 'members'>): DetectedProblem[] {
-  if (damagedSource === undefined) return []
-  const name = members.find(({ id }) => id === damagedSource)?.name || damagedSource
-  const summary = `The state that ${name} sends is damaged, so this peer refuses it and cannot catch up`
-  return [detected('state-differs', ofPeer(damagedSource, 'act'), summary, `Stop ${name}, and replace it`)]
 }
 
 function layoutOf(hash: string): string {

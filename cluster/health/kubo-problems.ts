@@ -33,7 +33,7 @@ export const failingKubo: PeerCheck = ({ id, name, kuboError }, report) => {
   const outlook = isReported(reasons.kuboFailing, report)
     ? 'New pins go to other peers meanwhile, as far as these can take them'
     : 'It gets new pins again, and this problem ends when it has made a copy'
-  return detected('kubo-cannot-pin', ofPeer(id, 'act'), what, remedyFor(receivedCode(report.kuboFailure?.code, error)), outlook)
+  return detected('kubo-cannot-pin', ofPeer(id, 'act'), what, remedyFor(receivedCode(report.kuboFailure?.code)), outlook)
 }
 
 function remedyFor(code: CopyErrorCode): string {

@@ -2,7 +2,9 @@
  * The last report of each other peer, with its age. Reports never expire, because placement must not stop when they are late; only
  * consensus decides who is a member.
  */
+
 import type { Clock } from '../../src/runtime/clock.ts'
+import { Listeners } from '../../src/runtime/listeners.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Report } from './report.ts'
 
@@ -15,7 +17,7 @@ export interface LastReport {
 export class Monitor {
   readonly #clock: Clock
   readonly #reports = new Map<PeerId, { readonly report: Report; readonly atMs: number }>()
-  readonly #listeners = new Set<(peer: PeerId, report: Report) => void>()
+  readonly #listeners = new Listeners<[peer: PeerId, report: Report]>()
 
   constructor({ clock }: { clock: Clock }) {
     this.#clock = clock
@@ -23,13 +25,12 @@ export class Monitor {
 
   receive(peer: PeerId, report: Report): void {
     this.#reports.set(peer, { report, atMs: this.#clock.monotonicMs() })
-    for (const listener of this.#listeners) listener(peer, report)
+    this.#listeners.notify(peer, report)
   }
 
   /** Called after each report. Must neither throw nor wait. */
   onReport(listener: (peer: PeerId, report: Report) => void): Disposable {
-    this.#listeners.add(listener)
-    return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
+    return this.#listeners.add(listener)
   }
 
   /** The last report of `peer`, however old. */

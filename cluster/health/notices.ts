@@ -7,6 +7,7 @@
 import { type Notice, type NoticedProblem, type NoticeReceiver, NoticeRefusedError } from '../../src/api/notice.ts'
 import { messageOf } from '../../src/errors.ts'
 import { problemTitles } from '../../src/problem-codes.ts'
+import { backoffAfter } from '../../src/runtime/backoff.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
@@ -248,7 +249,7 @@ export class Notices {
       const at = clock.wallMs()
       const times = (this.#failure?.times ?? 0) + 1
       this.#failure = { error: messageOf(error), at, since: since ?? at, times }
-      this.#nextMs = clock.monotonicMs() + Math.min(paceMs * 2 ** (times - 1), retryMsMax)
+      this.#nextMs = clock.monotonicMs() + backoffAfter(times, { firstMs: paceMs, maxMs: retryMsMax })
       for (const { id } of error instanceof NoticeRefusedError ? problems : []) {
         const incident = this.#incidents.get(id)
         if (incident !== undefined) incident.refusals++

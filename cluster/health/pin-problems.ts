@@ -38,7 +38,7 @@ export function lostEverywhere(view: HealthView): readonly DetectedProblem[] {
 /** Pins whose copies are all on members that do not answer, or whose Kubos do not. No repair can help, because it would need a source. */
 export function unreachablePins(view: HealthView): readonly DetectedProblem[] {
   const silent = silentPeers(view)
-  const { count, named } = unreachableOf(view)
+  const { count, named } = withoutCopyOf(view)?.unreachable ?? { count: 0, named: [] }
   // A holder that has lost its own copy reports such a pin as lost, which says the same.
   const reportedAsLost = (lostEverywhere(view)[0]?.figures.pins ?? 0) - (withoutCopyOf(view)?.lost.count ?? 0)
   if (silent.length === 0 || count <= reportedAsLost) return []
@@ -77,13 +77,6 @@ export function neverArrivedNotes(view: HealthView): readonly string[] {
 
 function silentPeers({ peers }: HealthView): HealthView['peers'] {
   return peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '')
-}
-
-function unreachableOf(view: HealthView): NonNullable<Report['withoutCopy']>['lost'] {
-  const counts = withoutCopyOf(view)
-  // COMPAT(0.4.0): as the leader, it reports only a number, which includes the lost pins.
-  const total = view.leaderReport?.shortage?.unreachable ?? 0
-  return counts?.unreachable ?? { count: total - (counts?.lost.count ?? 0), named: [] }
 }
 
 /** The leader counts. Without one, each peer does. */

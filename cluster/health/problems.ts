@@ -6,7 +6,6 @@ import { counted } from '../../src/text/counted.ts'
 import { formatSize } from '../../src/text/size.ts'
 import type { MachineDuty, PeerHealth, PeerId } from '../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../consensus/consensus.ts'
-import { damagedSourceProblems } from './agreement.ts'
 import { reasons } from './availability.ts'
 import { wrongClocks } from './clocks.ts'
 import { connectivityProblems } from './connectivity-problems.ts'
@@ -73,7 +72,6 @@ function coreProblems(observed: Observed, view: HealthView): readonly DetectedPr
     ...lostEverywhere(view),
     ...unreachablePins(view),
     ...unavailable(consensus, observed),
-    ...damagedSourceProblems(consensus),
     ...(consensus.problems ?? []).map(text => detectedIn('log-entry-skipped', { about: text, urgency: 'act' }, text)),
     ...(consensus.limitation === undefined ? [] : [detectedIn('etcd-full', { urgency: 'act' }, consensus.limitation)]),
     ...etcdProblems(answering, reportOf),
@@ -156,7 +154,7 @@ function unreachablePeers(view: HealthView, observed: Observed): DetectedProblem
     if (role !== 'unreachable') return []
     const replaced = replacedPeer(peer, view)
     if (replaced) return [replaced]
-    const silence = silentMs >= 1_000 ? ` for ${Math.floor(silentMs / 1_000)} s` : ''
+    const silence = silentMs >= 1_000 ? `: ${own} has not heard from it for ${formatDuration(silentMs - (silentMs % 1_000))}` : ` ${own}`
     const end = observed.known(id)?.report.end
     const reason = end ? `, because it had to stop: ${end}` : ''
     const { urgency, figures, advice } = repinningOf(id, observed, leaderReport?.restoring)
@@ -169,7 +167,7 @@ function unreachablePeers(view: HealthView, observed: Observed): DetectedProblem
       detected(
         'peer-unreachable',
         attributes,
-        `${name} does not answer ${own}${silence}${reason}`,
+        `${name} does not answer${silence}${reason}`,
         // The reason for a stop has its own remedy, and a damaged peer never comes back.
         ...(end ? [] : ['It catches up when it is back']),
         ...advice,

@@ -159,7 +159,7 @@ const shape = z.object({
       moves: transfer.optional(),
       /** A repair, a drain or a balance may give out more pins, also if none is moving now. */
       hasMore: z.boolean().optional(),
-      /** Some pins are known to get new holders if the absent members stay away. 0.4.0 does not report it. */
+      /** Some pins are known to get new holders if the absent members stay away. */
       isAnyRepinnable: z.boolean().optional(),
       /** Pins that should get new holders, but that no other peer can take: their number, and the first few. */
       stuck: somePins.optional(),

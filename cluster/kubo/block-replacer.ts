@@ -4,6 +4,7 @@
  * Kubo skips the write, without an error, while its key cache knows the block (boxo, `tqcache.Put`). No command clears that cache, so its
  * entries are evicted by looking up as many other keys as it holds. With the default size that takes about a second.
  */
+
 import { rawCid } from '../../src/blocks/cids.ts'
 import type { Block } from '../../src/blocks/types.ts'
 import { flawOf } from '../../src/blocks/verify.ts'
@@ -11,6 +12,7 @@ import { isFault, messageOf } from '../../src/errors.ts'
 import { settingOf } from '../../src/kubo/recommended-settings.ts'
 import { isAtLeast } from '../../src/kubo/versions.ts'
 import { type Abortable, AbortScope, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { Listeners } from '../../src/runtime/listeners.ts'
 import { inParallel } from '../../src/runtime/pool.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Bitswap } from './bitswap.ts'
@@ -44,7 +46,7 @@ const cacheAdvice = 'set Datastore.BlockKeyCacheSize to 0, and restart Kubo'
 
 export class BlockReplacer {
   readonly #kubo: ReplacerKubo
-  readonly #listeners = new Set<(cids: readonly Cid[]) => void>()
+  readonly #listeners = new Listeners<[cids: readonly Cid[]]>()
   /** The round that has not begun. Callers share it, and so its evictions. Rounds do not overlap, or their reads would undo those. */
   #next: { readonly jobs: Job[]; readonly ended: Promise<void> } | undefined
   #idle: Promise<unknown> = Promise.resolve()
@@ -61,8 +63,7 @@ export class BlockReplacer {
 
   /** `listener` must neither throw nor wait. */
   onReplaced(listener: (cids: readonly Cid[]) => void): Disposable {
-    this.#listeners.add(listener)
-    return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
+    return this.#listeners.add(listener)
   }
 
   /**
@@ -100,7 +101,7 @@ export class BlockReplacer {
   /** Counts blocks that were bad, and have been read intact since. */
   count(cids: readonly Cid[]): void {
     this.#replaced += cids.length
-    if (cids.length > 0) for (const listener of this.#listeners) listener(cids)
+    if (cids.length > 0) this.#listeners.notify(cids)
   }
 
   /** Reads and hashes one block. If its file is gone, the read also corrects the key cache. */

@@ -71,14 +71,12 @@ export function isFaultOfKubo(code: CopyErrorCode | undefined): boolean {
 }
 
 /** The code of an error that another peer has sent. */
-export function receivedCode(code: string | undefined, text: string): CopyErrorCode {
-  // COMPAT(0.4.0): such a peer sends only the text.
-  if (code === undefined) return codeOfLegacyText(text)
+export function receivedCode(code: string | undefined): CopyErrorCode {
   return copyErrorCodes.find(known => known === code) ?? 'other'
 }
 
 /**
- * The code for an error of a release up to 0.4.0, whose records and peers have only the text. The patterns are the sentences of those
+ * The code for an error of a release up to 0.4.0, whose records have only the text. The patterns are the sentences of those
  * releases, so they never change.
  */
 export function codeOfLegacyText(text: string, { isDamaged = false } = {}): CopyErrorCode {

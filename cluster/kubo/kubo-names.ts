@@ -25,7 +25,7 @@ const routing = z.object({ Routing: z.object({ Type: z.string().nullish() }).nul
 /** Names that may lead to other names, as in Kubo. */
 const depthMax = 32
 
-export class Names {
+export class KuboNames {
   readonly #transport: Pick<Transport, 'json' | 'jsonIfAllowed'>
 
   constructor(transport: Pick<Transport, 'json' | 'jsonIfAllowed'>) {

@@ -22,7 +22,7 @@ import { Blocks } from './blocks.ts'
 import { CopyChecker } from './copy-checker.ts'
 import { type Damage, notProvided, unreadable } from './copy-errors.ts'
 import { DagDifferences } from './dag-differences.ts'
-import { Names } from './kubo-names.ts'
+import { KuboNames } from './kubo-names.ts'
 import { type KuboPin, type NamedPin, nameInKubo } from './kubo-pin.ts'
 import { LocalBlocks, linksIn } from './local-blocks.ts'
 import { PinLock } from './pin-lock.ts'
@@ -115,7 +115,7 @@ export class Kubo implements AsyncDisposable {
   readonly checker: CopyChecker = new CopyChecker(this)
   readonly differences: DagDifferences
   readonly pinLock: PinLock
-  readonly names: Names
+  readonly names: KuboNames
   readonly swarm: Swarm
   readonly providing: Providing
   readonly #settings: KuboSettings
@@ -132,7 +132,7 @@ export class Kubo implements AsyncDisposable {
     this.localBlocks = new LocalBlocks(this.#transport)
     this.differences = new DagDifferences(this, settings.pinTimeoutMs)
     this.pinLock = new PinLock(this.#transport, () => this.id())
-    this.names = new Names(this.#transport)
+    this.names = new KuboNames(this.#transport)
     this.swarm = new Swarm(this.#transport)
     this.providing = new Providing(this.#transport)
   }

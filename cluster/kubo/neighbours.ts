@@ -7,12 +7,12 @@
  */
 
 import { isFault, messageOf } from '../../src/errors.ts'
+import { backoffAfter, jittered } from '../../src/runtime/backoff.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { deadline, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { isLoopback } from '../../src/text/address.ts'
 import type { KuboIdentity, PeerId } from '../../src/types.ts'
-import { jittered, retryMinMs } from './retries.ts'
 import { isRelayed, type Swarm } from './swarm.ts'
 
 /** Another member, with what it last reported of its Kubo. */
@@ -82,6 +82,7 @@ const headStartMs = 2_000
 const directDials = 2
 /** From this dial on, some 15 s after the first, a relayed connection is closed. Until then Kubo may use it for hole punching. */
 const relayedDials = 3
+const retryMinMs = 5_000
 const retryMaxMs = 300_000
 /**
  * A connection that breaks sooner counts as a failed dial, because Kubo's connection manager closes connections above
@@ -338,7 +339,7 @@ export class Neighbours implements AsyncDisposable {
       log.warn({ peer: member.peer, kubo: id, dials: neighbour.dials, reason: messageOf(error) }, 'kubos not connected')
     } finally {
       neighbour.isDialling = false
-      neighbour.retryAtMs = this.#nowMs + jittered(Math.min(retryMaxMs, retryMinMs * 2 ** (neighbour.dials - 1)))
+      neighbour.retryAtMs = this.#nowMs + jittered(backoffAfter(neighbour.dials, { firstMs: retryMinMs, maxMs: retryMaxMs }))
     }
   }
 }

@@ -35,6 +35,6 @@ export async function swarmKindOf(kubo: InspectedKubo, { signal }: Abortable): P
 }
 
 /** Whether only a node without a key can listen on this address. The built-in node of `flotilla up` listens on HTTP. */
-export function isKeyless(address: string): boolean {
+function isKeyless(address: string): boolean {
   return !isRelayed(address) && /\/udp\/\d+\/|\/tcp\/\d+\/http\b/.test(address)
 }

@@ -14,7 +14,7 @@ import type { PeerIdentity } from './identity.ts'
 import { type AcceptTls, provingMs, SharedListener } from './listener.ts'
 import { patchedNoise } from './noise.ts'
 import { protector } from './protector.ts'
-import { addressOf, type Slot, Slots } from './slots.ts'
+import { addressOf, HandshakeSlots, type Slot } from './slots.ts'
 
 export interface HostSettings {
   readonly identity: PeerIdentity
@@ -65,7 +65,7 @@ export async function openHost(
   for (const address of usable) await probe(address)
   let listening = { addresses: (): string[] => [] }
   const upgrading = Promise.withResolvers<Upgrader>()
-  const slots = new Slots(isMember)
+  const slots = new HandshakeSlots(isMember)
   const listener = new SharedListener({ slots, acceptTls })
   const taken = new WeakMap<object, Slot>()
   let secrets = secret === null ? [] : [secret, ...otherSecrets]
@@ -89,7 +89,7 @@ export async function openHost(
       )
     }),
     connectionManager: {
-      // No limit here, because `Slots` enforces one. libp2p would refuse the newest connections and keep the silent ones.
+      // No limit here, because `HandshakeSlots` enforces one. libp2p would refuse the newest connections and keep the silent ones.
       inboundConnectionThreshold: Number.POSITIVE_INFINITY,
       maxIncomingPendingConnections: Number.POSITIVE_INFINITY,
       inboundUpgradeTimeout: provingMs
@@ -132,7 +132,7 @@ export async function openHost(
 }
 
 /** Used only to observe each inbound connection, and each peer that has proven its identity. It denies nothing. */
-function gater(parts: { slots: Slots; listener: SharedListener; taken: WeakMap<object, Slot>; proofs: Proofs }): ConnectionGater {
+function gater(parts: { slots: HandshakeSlots; listener: SharedListener; taken: WeakMap<object, Slot>; proofs: Proofs }): ConnectionGater {
   const { slots, listener, taken, proofs } = parts
   const onIdentified = (peer: { toString(): string }, connection: object): boolean => {
     taken.get(connection)?.free()

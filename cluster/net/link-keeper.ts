@@ -2,9 +2,11 @@
  * Maintains the link to one peer: over an open connection, or else by dialling, or else relayed through another member. A lost link is
  * reopened with exponential backoff. A relayed link moves to a direct connection as soon as there is one.
  */
+
 import type { Connection, Libp2p, PeerId as Libp2pPeerId } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { ClusterError, messageOf } from '../../src/errors.ts'
+import { backoffAfter } from '../../src/runtime/backoff.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -245,7 +247,7 @@ export class LinkKeeper {
   }
 
   async #backOff(failures: number, spentMs: number): Promise<void> {
-    const longestMs = Math.max(retryMinMs, Math.min(retryMaxMs, retryMinMs * 2 ** (failures - 1)) - spentMs)
+    const longestMs = Math.max(retryMinMs, backoffAfter(failures, { firstMs: retryMinMs, maxMs: retryMaxMs }) - spentMs)
     const { node, peer, missingMembers } = this.#parts
     // The peer may have dialled during the attempt that has failed.
     const isConnected = bestConnection(node, peer) !== undefined

@@ -7,7 +7,7 @@ import { Server, Socket } from 'node:net'
 import type { Listener } from '@libp2p/interface'
 import { tcp } from '@libp2p/tcp'
 import { ipPortToMultiaddr } from '@libp2p/utils'
-import { addressOf, type Slot, type Slots } from './slots.ts'
+import { addressOf, type HandshakeSlots, type Slot } from './slots.ts'
 
 /** Time to prove the secret and the identity, or the key of a stream. */
 export const provingMs = 4_000
@@ -22,11 +22,11 @@ const clientHello = [0x16, 0x03, 0x01, null, null, 0x01, 0x00, null, null, 0x03,
 export type AcceptTls = (socket: Socket, slot: Slot) => void
 
 export class SharedListener {
-  readonly #slots: Slots
+  readonly #slots: HandshakeSlots
   readonly #acceptTls: AcceptTls
   readonly #slotOfSocket = new WeakMap<Socket, Slot>()
 
-  constructor({ slots, acceptTls }: { slots: Slots; acceptTls: AcceptTls }) {
+  constructor({ slots, acceptTls }: { slots: HandshakeSlots; acceptTls: AcceptTls }) {
     this.#slots = slots
     this.#acceptTls = acceptTls
   }

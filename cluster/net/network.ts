@@ -2,6 +2,7 @@
  * Calls and messages between peers over libp2p. It maintains a link to every member, and serves inbound links: members may call every
  * method, other peers only the open ones. Without the secret of the network, no peer gets a link.
  */
+
 import assert from 'node:assert/strict'
 import type { Duplex } from 'node:stream'
 import type { Connection, Stream } from '@libp2p/interface'
@@ -9,6 +10,7 @@ import { multiaddr } from '@multiformats/multiaddr'
 import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
+import { Listeners } from '../../src/runtime/listeners.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { PacedReader } from '../../src/runtime/paced-reader.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
@@ -66,7 +68,7 @@ export class Network implements Rpc, AsyncDisposable {
   readonly #resources = new DisposableStack()
   readonly #methods = new Map<string, { readonly handler: CallHandler; readonly isOpen: boolean }>()
   readonly #channels = new Map<string, MessageHandler>()
-  readonly #listeners = new Set<(peer: PeerId, isUp: boolean) => void>()
+  readonly #listeners = new Listeners<[peer: PeerId, isUp: boolean]>()
   /** Links to members, kept up as long as they are members, and links to other peers, kept until they end. */
   readonly #keepers = new Map<PeerId, LinkKeeper>()
   readonly #inbound = new Map<PeerId, Set<InboundLink>>()
@@ -265,8 +267,7 @@ export class Network implements Rpc, AsyncDisposable {
   }
 
   onConnection(listener: (peer: PeerId, isUp: boolean) => void): Disposable {
-    this.#listeners.add(listener)
-    return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
+    return this.#listeners.add(listener)
   }
 
   setMembers(members: readonly Member[]): void {
@@ -358,7 +359,7 @@ export class Network implements Rpc, AsyncDisposable {
 
   #announce(peer: PeerId, isUp: boolean): void {
     if (this.#tasks.signal.aborted || !this.#members.has(peer)) return
-    for (const listener of this.#listeners) listener(peer, isUp)
+    this.#listeners.notify(peer, isUp)
   }
 
   /** Ends the link to a peer that is not a member any more, and stops serving it. */

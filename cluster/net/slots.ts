@@ -25,7 +25,7 @@ export interface Slot {
   free(): void
 }
 
-export class Slots {
+export class HandshakeSlots {
   readonly #isMember: (address: string) => boolean
   /** Connections that have not proven the secret, and those that have. Both oldest first. */
   readonly #silent = new Set<PendingConnection>()

@@ -10,7 +10,7 @@ import type { Report } from '../health/report.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Table } from '../state/table.ts'
 
-/** Add a name only once this version applies all operations of the capability. */
+/** Add a name only once this version applies all operations of the capability. It stays while a supported release asks for it. */
 const coreCapabilities = [
   'invitations',
   'machines',

@@ -24,7 +24,6 @@ export function whyNotReady(status: ConsensusStatus, context: ReadinessContext):
     const { until, why } = context.outage()
     return `this peer cannot answer until ${until}: ${why}`
   }
-  if (status.damagedSource) return `this peer refuses the damaged state of peer ${status.damagedSource}: stop that peer, and replace it`
   if (receivedBytes > 0)
     return `this peer is receiving the state from another one, and cannot answer before it has all: ${formatSize(receivedBytes)} received so far`
   const target = Math.max(agreed, (leader && context.appliedBy(leader)) ?? 0)

@@ -14,8 +14,10 @@
  * Each step follows from the agreed state, so a restart continues. Only the fact that this peer is new is stored, until it has no former
  * self left. Otherwise two established members with the same name and address would remove each other at their first outage.
  */
+
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { chosenPeersOf, withChosenPeers } from '../../src/pin-requests.ts'
+import { nextBackoff } from '../../src/runtime/backoff.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
@@ -146,7 +148,7 @@ export class Replacement {
     }
     if (this.isPending || this.#formerSelves.length === 0) return intervalMs
     const pauseMs = Math.max(this.#recheckMs, recheck.restFactor * (clock.monotonicMs() - startMs))
-    this.#recheckMs = Math.min(recheck.msMax, 2 * this.#recheckMs)
+    this.#recheckMs = nextBackoff(this.#recheckMs, recheck.msMax)
     return pauseMs
   }
 

@@ -1,4 +1,4 @@
-/** The calls of a pipeline. They carry only CIDs: blocks go over the carrier. 0.4.0 serves none of them. */
+/** The calls of a pipeline. They carry only CIDs: blocks go over the carrier. */
 import { z } from 'zod'
 import type { PeerId } from '../../src/types.ts'
 import { binaryCid, type Decoded, empty, endpoint, typed } from '../net/endpoint.ts'

@@ -35,7 +35,7 @@ import {
   supply
 } from './replication.ts'
 import { compact, handleSnapshot, installSnapshot } from './snapshot.ts'
-import { sizeOf } from './tail.ts'
+import { entryBytes } from './tail.ts'
 import { Trace } from './trace.ts'
 import { handleTimeoutNow, startTransfer, tickTransfer } from './transfer.ts'
 import type {
@@ -206,7 +206,7 @@ export class Raft {
       if (node.role !== 'leader') return { refused: 'not_leader' }
       if (node.transfer !== null) return { refused: 'transferring' }
       const entry: Entry = { index: node.log.lastIndex + 1, term: node.term, type: 'normal', data }
-      const bytes = sizeOf(entry)
+      const bytes = entryBytes(entry)
       // One entry always fits. Otherwise an entry above the limit could never be proposed.
       const isFull = node.uncommittedBytes > 0 && node.uncommittedBytes + bytes > node.settings.uncommittedBytesMax
       if (isFull) return { refused: 'overloaded' }

@@ -6,7 +6,7 @@ import type { Progress } from './progress.ts'
 import { agreedIndex } from './quorum.ts'
 import { confirmReads } from './reads.ts'
 import { announceSnapshot } from './snapshot.ts'
-import { sizeOf } from './tail.ts'
+import { entryBytes } from './tail.ts'
 import { continueTransfer } from './transfer.ts'
 import type { Entry, MessageOf } from './types.ts'
 
@@ -61,7 +61,7 @@ function sendEntries(node: Node, follower: Progress, entries: readonly Entry[]):
   send(node, { type: 'append', to: follower.id, term: node.term, previousIndex, previousTerm, entries, commit: node.commit })
   follower.sentCommit = node.commit
   const last = entries.at(-1)
-  const bytes = entries.reduce((sum, entry) => sum + sizeOf(entry), 0)
+  const bytes = entries.reduce((sum, entry) => sum + entryBytes(entry), 0)
   if (last !== undefined) follower.sent(last.index, bytes)
   else if (follower.state === 'probe') follower.isWaiting = true
 }

@@ -38,7 +38,7 @@ export class Tail {
     let to = from
     let bytes = 0
     for (let entry = this.get(to); entry !== undefined; entry = this.get(++to)) {
-      bytes += sizeOf(entry)
+      bytes += entryBytes(entry)
       if (bytes > bytesMax && to > from) break
     }
     return this.slice(from, to - 1)
@@ -73,11 +73,11 @@ export class Tail {
 }
 
 /** Bytes that an entry counts for in the limits on sending: its data, and a little for the rest. */
-export function sizeOf(entry: Entry): number {
+export function entryBytes(entry: Entry): number {
   return 32 + (entry.type === 'normal' ? entry.data.length : entry.type === 'configuration' ? 256 * entry.configuration.members.length : 0)
 }
 
 /** Estimated memory of an entry: its data, its encoded form, and the overhead of an object and two buffers. */
 function memoryOf(entry: Entry): number {
-  return 600 + 2 * sizeOf(entry)
+  return 600 + 2 * entryBytes(entry)
 }

@@ -4,7 +4,7 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { formatTime } from '../../src/text/time.ts'
 import type { LockUser, PinLock } from '../kubo/pin-lock.ts'
-import { stallMs } from '../tracker/operation.ts'
+import { stalledFetchMs } from '../tracker/operation.ts'
 import { longFetchMs, type PartialCopy, sparedUntil } from '../tracker/partial-copies.ts'
 import type { KuboTracker } from '../tracker/tracker.ts'
 
@@ -72,7 +72,7 @@ export class GcAdmission {
   }
 
   #unfinished(part: PartialCopy): ClusterError {
-    const isFetching = this.#parts.clock.wallMs() - part.lastBlock < stallMs
+    const isFetching = this.#parts.clock.wallMs() - part.lastBlock < stalledFetchMs
     const state = isFetching ? `is fetching ${part.cid}` : `has a part of ${part.cid}, which is kept until ${formatTime(sparedUntil(part))}`
     return skipped(`its Kubo ${state}. Collect again once that pin is complete, or give the part up with "flotilla pin cancel"`)
   }

@@ -11,6 +11,7 @@ import type { PinPage } from '../../src/api/pin-page.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Requested, RequestFilter } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
+import { Listeners } from '../../src/runtime/listeners.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
@@ -89,13 +90,13 @@ export class Pinset implements StateMachine, RowMachine {
   readonly #state: Rows
   readonly #store: Store
   readonly #onDamage: PinsetParts['onDamage']
-  readonly #trashListeners = new Set<(changes: readonly TrashChange[]) => void>()
-  readonly #tableListeners = new Set<TableListener>()
-  readonly #listeners = new Set<(changes: readonly PinChange[]) => void>()
+  readonly #trashListeners = new Listeners<[changes: readonly TrashChange[]]>()
+  readonly #tableListeners = new Listeners<[written: readonly WrittenRow[]]>()
+  readonly #listeners = new Listeners<[changes: readonly PinChange[]]>()
   /** Pins as they are stored. `null`: there is none. A promise: it is being read. */
   #recent = new Recent<Cid, Pin | null | Promise<Pin | undefined>>(recentMax)
-  readonly #replacedListeners = new Set<() => void>()
-  readonly #expectedListeners = new Set<(pin: Pin) => void>()
+  readonly #replacedListeners = new Listeners()
+  readonly #expectedListeners = new Listeners<[pin: Pin]>()
   readonly #watchers = new Watchers<Cid>()
   readonly #hashHistory = new HashHistory()
   readonly #pages: PinPages
@@ -339,33 +340,31 @@ export class Pinset implements StateMachine, RowMachine {
 
   /** Called with every batch of changes, in order, after it is stored. Must neither throw nor wait. */
   onChange(listener: (changes: readonly PinChange[]) => void): Disposable {
-    this.#listeners.add(listener)
-    return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
+    return this.#listeners.add(listener)
   }
 
   /** As {@link onChange}, for the trash. Called after the listeners for the pins of the same batch. */
   onTrashChange(listener: (changes: readonly TrashChange[]) => void): Disposable {
-    this.#trashListeners.add(listener)
-    return { [Symbol.dispose]: () => this.#trashListeners.delete(listener) }
+    return this.#trashListeners.add(listener)
   }
 
   /** As {@link onChange}, for a table. It is called after the listeners for the pins of the same batch; see also {@link onReplaced}. */
   onTableChange<Value>(table: Table<unknown, Value>, onRows: (rows: readonly TableRow<Value>[]) => void): Disposable {
     const listener: TableListener = { table, onRows }
-    this.#tableListeners.add(listener)
-    return { [Symbol.dispose]: () => this.#tableListeners.delete(listener) }
+    return this.#tableListeners.add(written => {
+      const rows = written.filter(row => row.table === listener.table)
+      if (rows.length > 0) listener.onRows(rows)
+    })
   }
 
   /** Called with a pin that was proposed. It may never be committed. Must neither throw nor wait. */
   onExpected(listener: (pin: Pin) => void): Disposable {
-    this.#expectedListeners.add(listener)
-    return { [Symbol.dispose]: () => this.#expectedListeners.delete(listener) }
+    return this.#expectedListeners.add(listener)
   }
 
   /** Called when a snapshot has replaced the state: every pin may have changed. Must neither throw nor wait. */
   onReplaced(listener: () => void): Disposable {
-    this.#replacedListeners.add(listener)
-    return { [Symbol.dispose]: () => this.#replacedListeners.delete(listener) }
+    return this.#replacedListeners.add(listener)
   }
 
   /** Called after every change of one pin. Must neither throw nor wait. */
@@ -380,7 +379,7 @@ export class Pinset implements StateMachine, RowMachine {
   }
 
   expect(data: Uint8Array): void {
-    if (this.#expectedListeners.size === 0) return
+    if (this.#expectedListeners.isEmpty) return
     let operation: PinOperation | Unreadable
     try {
       operation = decodeOperation(data, this.tables)
@@ -388,7 +387,7 @@ export class Pinset implements StateMachine, RowMachine {
       // Only a later version knows it. That matters once it is agreed, and `apply` says so.
       return
     }
-    if (operation.type === 'pin') for (const listener of this.#expectedListeners) listener(operation.pin)
+    if (operation.type === 'pin') this.#expectedListeners.notify(operation.pin)
   }
 
   async apply(operations: readonly Operation[]): Promise<Applied> {
@@ -500,7 +499,7 @@ export class Pinset implements StateMachine, RowMachine {
       this.#recent = new Recent(recentMax)
       this.#pages.forget()
       this.groups.invalidate()
-      for (const listener of this.#replacedListeners) listener()
+      this.#replacedListeners.notify()
       this.#watchers.notifyAll()
     }
   }
@@ -525,7 +524,7 @@ export class Pinset implements StateMachine, RowMachine {
     // The views come first, because the listeners for pins read them.
     for (const row of tableRows) this.#views.apply(row)
     this.#pinsCommitted(changes, summaries)
-    if (tableRows.length > 0) this.#tablesCommitted(tableRows)
+    if (tableRows.length > 0) this.#tableListeners.notify(tableRows)
   }
 
   #pinsCommitted(changes: readonly PinChange[], summaries: readonly Summary[]): void {
@@ -537,19 +536,12 @@ export class Pinset implements StateMachine, RowMachine {
     for (const { cid, after } of changes) if (this.#recent.get(cid) !== undefined) this.#recent.set(cid, after ?? null)
     if (changes.length === 0) return
     this.#pages.apply(changes)
-    for (const listener of this.#listeners) listener(changes)
+    this.#listeners.notify(changes)
     for (const { cid } of changes) this.#watchers.notify(cid)
   }
 
-  #tablesCommitted(written: readonly WrittenRow[]): void {
-    for (const { table, onRows } of this.#tableListeners) {
-      const rows = written.filter(row => row.table === table)
-      if (rows.length > 0) onRows(rows)
-    }
-  }
-
   #trashCommitted(changes: readonly TrashChange[]): void {
-    if (changes.length > 0) for (const listener of this.#trashListeners) listener(changes)
+    if (changes.length > 0) this.#trashListeners.notify(changes)
   }
 
   async #loadAll(operations: readonly (PinOperation | Unreadable)[]): Promise<Loaded> {

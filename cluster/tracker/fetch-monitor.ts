@@ -5,7 +5,7 @@ import { deadline } from '../../src/runtime/lifetime.ts'
 import { notProvided } from '../kubo/copy-errors.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { Attempt } from './executor.ts'
-import { isRunning, type Operation, type Running, stallMs } from './operation.ts'
+import { isRunning, type Operation, type Running, stalledFetchMs } from './operation.ts'
 import type { RunningFetch } from './overdue/oversized-blocks.ts'
 import type { PartialCopies } from './partial-copies.ts'
 import type { LaneName, Queue } from './queue.ts'
@@ -202,7 +202,7 @@ export class FetchMonitor {
   #yieldIfBlocking(attempt: Attempt, { startedMs }: Running, idleMs: number): void {
     const { cid, damage } = attempt.operation()
     // A repair takes no lock, and a later attempt waits behind the collection.
-    if (!this.isKuboBlocked || idleMs < stallMs || damage !== '' || startedMs > this.#blockedSinceMs) return
+    if (!this.isKuboBlocked || idleMs < stalledFetchMs || damage !== '' || startedMs > this.#blockedSinceMs) return
     this.#parts.partial.forget(cid)
     attempt.abort(new Preempted())
   }

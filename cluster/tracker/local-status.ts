@@ -1,7 +1,7 @@
 /** The status of a pin on this peer: from its operation or, if there is none, from its record. */
 import { type Rate, rounded } from '../../src/runtime/estimates.ts'
 import type { FetchProgress } from '../../src/types.ts'
-import { type Operation, stallMs, statusOf } from './operation.ts'
+import { type Operation, stalledFetchMs, statusOf } from './operation.ts'
 import { type CopyRecord, isHeldCopy } from './records.ts'
 import type { LocalStatus, Wanted } from './tracker-api.ts'
 
@@ -25,7 +25,7 @@ export function statusFromOperation(operation: Operation, nowMs: number, kuboErr
 
 function progressOf({ progress, size, lastBlock, providers, state }: Operation, nowMs: number, rate?: Rate): FetchProgress | null {
   if (state.name !== 'pinning' || (progress === null && providers === undefined)) return progress
-  const bytesPerSecond = nowMs - state.progressMs < stallMs ? rate?.perSecond(nowMs) : undefined
+  const bytesPerSecond = nowMs - state.progressMs < stalledFetchMs ? rate?.perSecond(nowMs) : undefined
   const missingBytes = Math.max(0, (size ?? 0) - (progress?.bytes ?? 0))
   return {
     nodes: progress?.nodes ?? 0,
@@ -42,7 +42,7 @@ function stallReason({ state, providers }: Operation, nowMs: number): string {
   if (state.name !== 'pinning') return ''
   if (state.isBlocked) return 'its Kubo collects garbage, or is about to, and makes no pins meanwhile'
   const idleMs = nowMs - state.progressMs
-  if (idleMs < stallMs) return ''
+  if (idleMs < stalledFetchMs) return ''
   const pause = `no block has come for ${Math.round(idleMs / 1_000)} s`
   if (providers === undefined) return pause
   if (providers === 0) return `${pause}, and no node says that it has the content`

@@ -113,7 +113,7 @@ export interface Context {
 }
 
 /** A fetch has stalled after this time without a new block. Shorter pauses are normal. */
-export const stallMs = 10_000
+export const stalledFetchMs = 10_000
 /** If Kubo stops answering this many times in a row during one operation, it fails: it may be the cause. */
 const interruptionsMax = 3
 
@@ -214,7 +214,7 @@ function create(cid: Cid, pin: Wanted | null, replaced: Operation | undefined, h
     size: replaced?.size,
     maxBytes: replaced?.maxBytes ?? 0,
     providers: undefined,
-    providersAfterMs: stallMs / 2
+    providersAfterMs: stalledFetchMs / 2
   }
   return errorCode === 'cancelled' ? operation : enqueue(operation, context)
 }
@@ -273,7 +273,7 @@ export function ownsAttempt({ state }: Operation): boolean {
 }
 
 export function isProgressing({ state }: Operation, { monotonicMs }: Pick<Context, 'monotonicMs'>): boolean {
-  return state.name === 'pinning' && monotonicMs - state.progressMs < stallMs
+  return state.name === 'pinning' && monotonicMs - state.progressMs < stalledFetchMs
 }
 
 /** The bytes that a pin has to fetch at most. `undefined` if its size is unknown. */

@@ -2,6 +2,7 @@
  * Has Kubo pin several CIDs in one call, because a call costs as much as pinning blocks that are already there. Kubo pins them one after
  * the other, so one that must be fetched would delay the rest. Batches are therefore used only while single pins have been quick.
  */
+import { nextBackoff } from '../../src/runtime/backoff.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid } from '../../src/types.ts'
@@ -124,7 +125,7 @@ export class PinBatches {
   #pauseBatching(): void {
     const nowMs = this.#parts.clock.monotonicMs()
     const isAgain = nowMs - this.#pause.untilMs < pauseMs.max
-    const ms = isAgain ? Math.min(pauseMs.max, 2 * this.#pause.ms) : pauseMs.first
+    const ms = isAgain ? nextBackoff(this.#pause.ms, pauseMs.max) : pauseMs.first
     this.#pause = { ms, untilMs: nowMs + ms }
     for (const { settle } of this.#pending.values()) settle(false)
     this.#pending.clear()

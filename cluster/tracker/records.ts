@@ -2,6 +2,7 @@
  * What this peer's Kubo holds: one record on disk for each CID, so that a million pins need no memory. A record has one writer at a time: the
  * operation for its CID or, if there is none, the reconciler or the scrubber.
  */
+import { Listeners } from '../../src/runtime/listeners.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 import { type CopyErrorCode, codeOfLegacyText, copyErrorCodes } from '../kubo/copy-errors.ts'
@@ -107,7 +108,7 @@ export class Records {
   /** Lists that are being opened. Each has the records written since, by the CID's bytes as text. */
   readonly #openingLists = new Set<Map<string, CopyRecord | null>>()
   readonly #counts = new Counts()
-  readonly #listeners = new Set<RecordListener>()
+  readonly #listeners = new Listeners<Parameters<RecordListener>>()
   #sweeps = 0
   /** No earlier process has had these records. Known after {@link start}. */
   areNew = false
@@ -213,7 +214,7 @@ export class Records {
     // Without `canWait`, reads see a write only once it has ended: an operation that begins before would write the old record back.
     const written = this.#store.write(changes.flatMap(writesOf), { sync: false, canWait: true })
     if (isHurried) this.#flush()
-    for (const listener of this.#listeners) listener(changes, written)
+    this.#listeners.notify(changes, written)
     this.#writing++
     try {
       await written
@@ -224,8 +225,7 @@ export class Records {
 
   /** Called at the beginning of each write. Must neither throw nor wait. */
   onChange(listener: RecordListener): Disposable {
-    this.#listeners.add(listener)
-    return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
+    return this.#listeners.add(listener)
   }
 
   /**

@@ -3,16 +3,18 @@
  * are performed here. Queues attempts, retries failed ones, and repeats deferred unpins. Operations that do not fit into memory are left
  * to the reconciler.
  */
+
 import { isFault, messageOf } from '../../src/errors.ts'
+import { backoffAfter, jittered } from '../../src/runtime/backoff.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Rate, type Remainder, TransferMeter } from '../../src/runtime/estimates.ts'
 import type { Tasks } from '../../src/runtime/lifetime.ts'
+import { Listeners } from '../../src/runtime/listeners.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
 import { codeOfError, isFaultOfKubo } from '../kubo/copy-errors.ts'
-import { jittered, retryMinMs } from '../kubo/retries.ts'
 import { Watchers } from '../state/watchers.ts'
 import type { Attempt, Executor, Waiter } from './executor.ts'
 import { type FetchMonitor, Preempted } from './fetch-monitor.ts'
@@ -68,6 +70,8 @@ export interface SchedulerSettings {
 const cacheMax = 1_000
 const noRate = new Rate(20_000)
 
+const retryMinMs = 5_000
+
 export class Scheduler {
   readonly #parts: SchedulerParts
   readonly #settings: SchedulerSettings
@@ -83,7 +87,7 @@ export class Scheduler {
   readonly #fetched = new Recent<Cid, FetchProgress>(cacheMax)
   readonly #waiters = { progress: new Watchers<Cid>(), result: new Watchers<Cid>() }
   /** Called with each CID whose status or progress has changed. They must not throw. */
-  readonly listeners = new Set<(cid: Cid) => void>()
+  readonly listeners = new Listeners<[cid: Cid]>()
   readonly #counts = { pin_queued: 0, pinning: 0, pin_error: 0, unpin_queued: 0, unpinning: 0, unpin_error: 0 }
   /** Of the bytes of each pin that has begun. It starts anew with each attempt. */
   readonly #rates = new Map<Cid, Rate>()
@@ -310,7 +314,7 @@ export class Scheduler {
   #notify(cid: Cid): void {
     this.#waiters.progress.notify(cid)
     this.#waiters.result.notify(cid)
-    for (const listener of this.listeners) listener(cid)
+    this.listeners.notify(cid)
   }
 
   #enqueue(operation: Operation): void {
@@ -387,7 +391,7 @@ export class Scheduler {
     if (error instanceof Preempted) return void this.dispatch(cid, { type: error.lane === 'lookup' ? 'deferred' : 'preempted' })
     const isKuboGone = isFault(error, 'kubo_unreachable')
     if (isKuboGone) onUnreachable(messageOf(error))
-    const backoffMs = this.#backoffMs(retryMinMs * 2 ** before.attempts)
+    const backoffMs = this.#backoffMs(retryMinMs, before.attempts + 1)
     const code = codeOfError(error)
     const after = this.dispatch(cid, { type: 'failed', reason: messageOf(error), code, isKuboGone, backoffMs })
     if (after?.state.name !== 'failed') return
@@ -415,11 +419,11 @@ export class Scheduler {
   #defer({ cid, sinceMs }: Operation): void {
     const nowMs = this.#parts.clock.monotonicMs()
     if (this.#deferred.size >= cacheMax) this.#parts.backlog.onUnpinForgotten()
-    else this.#deferred.set(cid, { sinceMs, dueMs: nowMs + this.#backoffMs(Math.max(retryMinMs, nowMs - sinceMs)) })
+    else this.#deferred.set(cid, { sinceMs, dueMs: nowMs + this.#backoffMs(Math.max(retryMinMs, nowMs - sinceMs), 1) })
   }
 
-  #backoffMs(ms: number): number {
-    return jittered(Math.min(this.#settings.recoverIntervalMs, ms))
+  #backoffMs(firstMs: number, failures: number): number {
+    return jittered(backoffAfter(failures, { firstMs, maxMs: this.#settings.recoverIntervalMs }))
   }
 }
 

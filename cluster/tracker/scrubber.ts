@@ -9,7 +9,9 @@
  * A verification counts only for the version of the pin at which its read began. Each move changes the version, so the evidence for one
  * removal never justifies the next.
  */
+
 import { isFault, messageOf } from '../../src/errors.ts'
+import { nextBackoff } from '../../src/runtime/backoff.ts'
 import { type Abortable, AbortScope, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Mutexes } from '../../src/runtime/mutexes.ts'
@@ -197,7 +199,7 @@ export class Scrubber {
     for (const cid of [...this.#postponed.keys()]) {
       if (await this.#parts.wantedPin(cid)) await this.#scrub(new Set([cid]), { afterRound, signal })
       else this.#postponed.delete(cid)
-      if (this.#postponed.has(cid)) return (backoff.ms = Math.min(retryMs.max, 2 * backoff.ms))
+      if (this.#postponed.has(cid)) return (backoff.ms = nextBackoff(backoff.ms, retryMs.max))
     }
     return (backoff.ms = retryMs.min)
   }

@@ -13,7 +13,7 @@ import type { Kubo } from '../kubo/kubo.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import type { Attempt } from './executor.ts'
 import { Preempted } from './fetch-monitor.ts'
-import { isRunning, missingBytesOf, stallMs } from './operation.ts'
+import { isRunning, missingBytesOf, stalledFetchMs } from './operation.ts'
 import type { PartialCopies } from './partial-copies.ts'
 
 export interface SpaceGuardParts {
@@ -195,7 +195,7 @@ export class SpaceGuard {
     const { clock, partial } = this.#parts
     const { cid, state, size } = attempt.operation()
     if (!size || state.name !== 'pinning' || this.#needs.get(attempt)?.isRefused) return 0
-    const isAlive = clock.monotonicMs() - state.progressMs < stallMs || partial.isWorthWaiting(cid)
+    const isAlive = clock.monotonicMs() - state.progressMs < stalledFetchMs || partial.isWorthWaiting(cid)
     return isAlive ? (this.#bytesOf(attempt) ?? 0) : 0
   }
 

@@ -391,7 +391,6 @@ export class KuboTracker implements Tracker {
   }
 
   cancel(cid: Cid): void {
-    // COMPAT(0.4.0): such a leader knows a cancelled pin by this sentence.
     const reason = 'it was cancelled: "flotilla pin recover" with its CID, or another "pin add", begins anew'
     this.#scheduler.dispatch(cid, { type: 'cancel', reason })
   }
@@ -418,8 +417,7 @@ export class KuboTracker implements Tracker {
 
   /** Calls `listener` with each CID whose status or progress has changed, until the result is disposed. It must not throw. */
   onEveryChange(listener: (cid: Cid) => void): Disposable {
-    this.#scheduler.listeners.add(listener)
-    return { [Symbol.dispose]: () => this.#scheduler.listeners.delete(listener) }
+    return this.#scheduler.listeners.add(listener)
   }
 
   /** The pins that Kubo had at the last sweep, and that the cluster has not made. */

@@ -10,7 +10,7 @@ import type { GatewayMetrics } from '../metrics/gateway.ts'
 import { onAnswer } from './client-side.ts'
 import { type Client, type ClientSettings, Clients } from './clients.ts'
 import { endOfTurn } from './end-of-turn.ts'
-import { type Refusal, requestsMax, type SlotSettings, Slots } from './slots.ts'
+import { type Refusal, RequestSlots, requestsMax, type SlotSettings } from './slots.ts'
 
 export type AdmissionSettings = ClientSettings & SlotSettings
 
@@ -24,11 +24,11 @@ export interface AdmissionParts {
 const refusalLogIntervalMs = 60_000
 const proxyLogIntervalMs = 3_600_000
 
-export class Admission implements Disposable {
+export class GatewayAdmission implements Disposable {
   readonly #settings: AdmissionSettings
   readonly #metrics: GatewayMetrics | undefined
   readonly #clients: Clients
-  readonly #slots: Slots
+  readonly #slots: RequestSlots
   readonly #refusals: RateLimitedLine
   readonly #undeclaredProxies: RateLimitedLine
 
@@ -36,7 +36,7 @@ export class Admission implements Disposable {
     this.#settings = settings
     this.#metrics = metrics
     this.#clients = new Clients(settings)
-    this.#slots = new Slots({ clock, onCutOff: reason => metrics?.countCutOff(reason) }, settings)
+    this.#slots = new RequestSlots({ clock, onCutOff: reason => metrics?.countCutOff(reason) }, settings)
     this.#refusals = new RateLimitedLine(log, refusalLogIntervalMs)
     this.#undeclaredProxies = new RateLimitedLine(log, proxyLogIntervalMs)
     metrics?.watchSlots(this.#slots)

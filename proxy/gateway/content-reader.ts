@@ -7,7 +7,7 @@ import { isListing } from './client-urls.ts'
 import { Refusal } from './refusal.ts'
 import type { Site } from './sites.ts'
 import { gone, rootsOf } from './takedown.ts'
-import type { Upstream } from './upstream.ts'
+import type { GatewayUpstream } from './upstream.ts'
 
 /** One request for a path in a site. */
 export interface Question {
@@ -20,7 +20,7 @@ export interface Question {
 }
 
 interface ReaderParts {
-  readonly upstream: Pick<Upstream, 'ask'>
+  readonly upstream: Pick<GatewayUpstream, 'ask'>
   readonly content: Pick<ContentApi, 'isDenied' | 'hasDenyRules'>
 }
 

@@ -6,7 +6,7 @@ import type { ContentApi } from '../../src/api/gateway.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { begin } from '../http/reply.ts'
 import type { Name } from './roots.ts'
-import type { Upstream } from './upstream.ts'
+import type { GatewayUpstream } from './upstream.ts'
 
 export interface IpnsAnswer {
   readonly record: Uint8Array
@@ -44,7 +44,11 @@ export function sendRecord(
  * @returns `undefined` if Kubo finds no record
  * @throws ClusterError `kubo_unreachable`, `kubo_error`
  */
-export async function kuboRecordOf(upstream: Pick<Upstream, 'ask'>, { name }: Name, signal: AbortSignal): Promise<IpnsAnswer | undefined> {
+export async function kuboRecordOf(
+  upstream: Pick<GatewayUpstream, 'ask'>,
+  { name }: Name,
+  signal: AbortSignal
+): Promise<IpnsAnswer | undefined> {
   const request = { method: 'GET', path: `/ipns/${name}`, headers: { host: '127.0.0.1', accept: ipnsRecordType }, holders: [] }
   const answer = await upstream.ask(request, signal)
   // Kubo accepts no record above 10 KiB.

@@ -22,10 +22,10 @@ import { SiteFiles } from './site-files.ts'
 import type { Sites } from './sites.ts'
 import { carFilter } from './takedown.ts'
 import { addressOf, type Target } from './target.ts'
-import type { Upstream } from './upstream.ts'
+import type { GatewayUpstream } from './upstream.ts'
 
 interface ResponderParts {
-  readonly upstream: Pick<Upstream, 'ask'>
+  readonly upstream: Pick<GatewayUpstream, 'ask'>
   readonly content: ContentApi
   readonly sites: Sites
   readonly clock: Clock
@@ -45,7 +45,7 @@ const kuboHost = '127.0.0.1'
 const mutable: HeaderPolicy = { cacheControl: 'public, max-age=0' }
 
 export class Responder {
-  readonly #upstream: Pick<Upstream, 'ask'>
+  readonly #upstream: Pick<GatewayUpstream, 'ask'>
   readonly #content: ContentApi
   readonly #settings: ResponderSettings
   readonly #sites: Sites

@@ -12,10 +12,10 @@ import type { BufferedResponse } from './buffered-answer.ts'
 import { isListing } from './client-urls.ts'
 import { Refusal } from './refusal.ts'
 import { ResponseStore } from './response-store.ts'
-import type { ContentRequest, Upstream } from './upstream.ts'
+import type { ContentRequest, GatewayUpstream } from './upstream.ts'
 
 interface CacheParts {
-  readonly upstream: Pick<Upstream, 'ask'>
+  readonly upstream: Pick<GatewayUpstream, 'ask'>
   readonly clock: Clock
 }
 
@@ -59,7 +59,7 @@ export class ResponseCache implements Disposable {
     return this.#store.bytes
   }
 
-  /** As {@link Upstream.ask}. @throws also Refusal, if a response breaks off while it is read into memory */
+  /** As {@link GatewayUpstream.ask}. @throws also Refusal, if a response breaks off while it is read into memory */
   ask(request: ContentRequest, signal: AbortSignal): Promise<Answer> {
     const key = this.#isEnabled ? keyOf(request) : undefined
     if (key === undefined) return this.#parts.upstream.ask(request, signal)

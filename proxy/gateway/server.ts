@@ -9,7 +9,7 @@ import { defaultCors } from '../http/cors.ts'
 import { disconnectSignal } from '../http/paths.ts'
 import { textErrors } from '../http/reply.ts'
 import type { OpenServer } from '../http/server.ts'
-import { Admission, type AdmissionParts, type AdmissionSettings } from './admission.ts'
+import { type AdmissionParts, type AdmissionSettings, GatewayAdmission } from './admission.ts'
 import { answerCertificateQuestion, certificatesPath } from './certificates.ts'
 import type { Client } from './clients.ts'
 import { addFollowers } from './followers.ts'
@@ -21,7 +21,7 @@ import { keyOf } from './roots.ts'
 import { Router, type RouterSettings, routerPath } from './router.ts'
 import { Sites } from './sites.ts'
 import { targetOf } from './target.ts'
-import { Upstream } from './upstream.ts'
+import { GatewayUpstream } from './upstream.ts'
 
 const otherPorts = 'The APIs have other ports, by default 9094 (REST and dashboard), 9095 (IPFS proxy) and 9097 (pinning service)'
 
@@ -64,11 +64,11 @@ export async function openGatewayServer(parts: GatewayParts, settings: GatewaySe
     isForPages: true,
     acceptsConnect: true
   } as const
-  const upstream = await Upstream.open(settings.nodes, parts.content)
+  const upstream = await GatewayUpstream.open(settings.nodes, parts.content)
   const cache = new ResponseCache({ upstream, clock: parts.clock ?? systemClock }, settings.cacheBytes)
   parts.gatewayMetrics?.watchCache(cache)
   const gateway = new Gateway(cache, parts, settings)
-  const admission = new Admission(parts, settings.clients)
+  const admission = new GatewayAdmission(parts, settings.clients)
   const serverSettings = {
     ...limits,
     ...settings,
@@ -93,7 +93,7 @@ class Gateway {
   readonly #isPinnedOnly: boolean
 
   constructor(
-    upstream: Pick<Upstream, 'ask'>,
+    upstream: Pick<GatewayUpstream, 'ask'>,
     { content, clock = systemClock }: GatewayParts,
     { pinnedOnly, basicAuth, router }: GatewaySettings
   ) {

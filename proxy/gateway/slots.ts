@@ -4,9 +4,11 @@
  *
  * While all slots are taken and others wait, a response is cut off if its reader has stalled, or its client has far more than its share.
  */
+
 import type { Reader } from '../../src/api/call-options.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Recent } from '../../src/runtime/recent.ts'
+import { TokenBucket } from '../../src/runtime/token-bucket.ts'
 import type { Client } from './clients.ts'
 
 export interface SlotSettings {
@@ -66,18 +68,12 @@ interface Request {
   movedMs: number
 }
 
-/** A token bucket. */
-interface Rate {
-  tokens: number
-  atMs: number
-}
-
-export class Slots implements Disposable {
+export class RequestSlots implements Disposable {
   readonly #parts: SlotsParts
   readonly #settings: SlotSettings
   readonly #accounts = new Map<string, Account>()
   readonly #queued = new Set<Account>()
-  readonly #rates = new Recent<string, Rate>(ratesMax)
+  readonly #rates = new Recent<string, TokenBucket>(ratesMax)
   /** Not a `Set`: V8 chains its discarded tables, which would keep ended requests alive until the next full garbage collection. */
   readonly #open: Request[] = []
   #waiting = 0
@@ -131,9 +127,10 @@ export class Slots implements Disposable {
       const request = this.#next()?.waiting[0]
       if (request === undefined) return
       const { account } = request
-      const rate = this.#rateOf(account)
-      if (rate !== undefined) this.#rates.set(account.key, { ...rate, tokens: rate.tokens - 1 })
       request.sinceMs = request.movedMs = this.#parts.clock.monotonicMs()
+      const rate = this.#rateOf(account)
+      rate?.take(1, request.sinceMs)
+      if (rate !== undefined) this.#rates.set(account.key, rate)
       account.open.push(request)
       this.#open.push(request)
       this.#dequeue(request)
@@ -150,16 +147,14 @@ export class Slots implements Disposable {
   #limitReached(account: Account): Refusal['reason'] | undefined {
     const { clientRequestsMax } = this.#settings
     if (account.isLimited && clientRequestsMax > 0 && account.open.length >= clientRequestsMax) return 'client_requests'
-    return (this.#rateOf(account)?.tokens ?? 1) < 1 ? 'client_rate' : undefined
+    return (this.#rateOf(account)?.tokensAt(this.#parts.clock.monotonicMs()) ?? 1) < 1 ? 'client_rate' : undefined
   }
 
-  /** The bucket as it is now; `undefined` if the client has no limit. */
-  #rateOf({ key, isLimited }: Account): Rate | undefined {
+  /** `undefined` if the client has no limit. */
+  #rateOf({ key, isLimited }: Account): TokenBucket | undefined {
     const perSecond = this.#settings.clientRequestsPerSecond
     if (!isLimited || perSecond === 0) return undefined
-    const atMs = this.#parts.clock.monotonicMs()
-    const last = this.#rates.get(key) ?? { tokens: Number.POSITIVE_INFINITY, atMs }
-    return { tokens: Math.min(perSecond * burstSeconds, last.tokens + ((atMs - last.atMs) * perSecond) / 1_000), atMs }
+    return this.#rates.get(key) ?? new TokenBucket({ perSecond, burst: perSecond * burstSeconds })
   }
 
   #refuse(request: Request): void {

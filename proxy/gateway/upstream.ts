@@ -30,7 +30,7 @@ const errorAnswersMax = 3
 /** Larger bodies are paced, so that they do not delay consensus. */
 const unpacedBytesMax = 32 << 10
 
-export class Upstream implements Disposable {
+export class GatewayUpstream implements Disposable {
   readonly #gateways: KuboGateways
   readonly #content: Content
 
@@ -40,8 +40,8 @@ export class Upstream implements Disposable {
   }
 
   /** @param nodes multiaddresses of Kubo's gateways, beginning with that of this peer */
-  static async open(nodes: readonly string[], content: Content): Promise<Upstream> {
-    return new Upstream(new KuboGateways(nodes, { content, proxy: await KuboProxy.load() }), content)
+  static async open(nodes: readonly string[], content: Content): Promise<GatewayUpstream> {
+    return new GatewayUpstream(new KuboGateways(nodes, { content, proxy: await KuboProxy.load() }), content)
   }
 
   /**

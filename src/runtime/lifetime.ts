@@ -1,6 +1,7 @@
 /** Background tasks that end with their owner, and abort signals with timeouts. */
 
 import { isFault, messageOf } from '../errors.ts'
+import { nextBackoff } from './backoff.ts'
 import type { Clock } from './clock.ts'
 import type { Log } from './log.ts'
 import { runWorker, totalsOf, type Worker } from './worker.ts'
@@ -55,7 +56,7 @@ export class Tasks implements AsyncDisposable {
       totalsOf(worker).errors++
       if (clock.monotonicMs() - startMs > backoffMsMax) waitMs = backoffMs
       await clock.sleep(waitMs, { signal })
-      waitMs = Math.min(2 * waitMs, backoffMsMax)
+      waitMs = nextBackoff(waitMs, backoffMsMax)
     }
   }
 

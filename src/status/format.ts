@@ -24,7 +24,7 @@ const [minuteMs, hourMs] = [60_000, 3_600_000]
 export const dayMs = 86_400_000
 
 /** Such as `23 minutes`. */
-export function formatDuration(ms: number): string {
+export function durationInWords(ms: number): string {
   const minutes = Math.max(0, Math.round(ms / minuteMs))
   if (minutes < 1) return ms < 5_000 ? 'a moment' : plural(Math.round(ms / 1_000), 'second')
   if (minutes < 90) return plural(minutes, 'minute')
@@ -34,7 +34,7 @@ export function formatDuration(ms: number): string {
 /** `48 MB/s, about 3 minutes left`, as far as these are known. */
 export function formatEstimate({ bytesPerSecond, leftMs }: Pick<Transfer, 'bytesPerSecond' | 'leftMs'>): string {
   const rate = bytesPerSecond !== undefined && `${formatBytes(bytesPerSecond)}/s`
-  return [rate, leftMs !== undefined && `about ${formatDuration(Math.max(5_000, leftMs))} left`].filter(Boolean).join(', ')
+  return [rate, leftMs !== undefined && `about ${durationInWords(Math.max(5_000, leftMs))} left`].filter(Boolean).join(', ')
 }
 
 /** `120 of 500 pins, 1.2 GB, 48 MB/s, about 3 minutes left` */
@@ -48,12 +48,12 @@ export function formatDone({ pins, pinsLeft, bytes }: Transfer): string {
   return bytes > 0 ? `${count}, ${formatBytes(bytes)}` : count
 }
 
-export const formatTime: (ms: number) => string = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' }).format
+export const formatLocalTime: (ms: number) => string = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' }).format
 export const formatDate: (ms: number) => string = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short', year: 'numeric' })
   .format
 
 export function formatDateTime(ms: number): string {
-  return `${formatDate(ms)}, ${formatTime(ms)}`
+  return `${formatDate(ms)}, ${formatLocalTime(ms)}`
 }
 
 /** `Today`, `Yesterday`, or the date. */
@@ -67,7 +67,7 @@ export function timeAgo(ms: number): string {
   const age = Date.now() - ms
   if (age < minuteMs) return 'just now'
   if (age < hourMs) return `${Math.floor(age / minuteMs)} min ago`
-  return formatDate(ms) === formatDate(Date.now()) ? formatTime(ms) : formatDate(ms)
+  return formatDate(ms) === formatDate(Date.now()) ? formatLocalTime(ms) : formatDate(ms)
 }
 
 /** `tern, heron and egret`. */

@@ -2,7 +2,7 @@
 import { hasAllCopies, isAllReadable } from '../api/json/shortage.ts'
 import type { Overview, Problem, Shortage } from '../types.ts'
 import { entriesOf, needsAction } from './entries.ts'
-import { formatCount, formatDuration, joinNames, plural, sanitize } from './format.ts'
+import { durationInWords, formatCount, joinNames, plural, sanitize } from './format.ts'
 
 export interface Summary {
   readonly title: string
@@ -30,7 +30,7 @@ const staleCountMs = 60_000
 export function summaryOf(state: ClusterState): Summary {
   const { shortage } = state
   const { title, sentences, tab = title.replace(/\.$/, '') } = state.isRestricted ? summarizeOwn(state) : summarize(state)
-  const age = shortage !== null && shortage.ageMs > staleCountMs && `The copies were counted ${formatDuration(shortage.ageMs)} ago.`
+  const age = shortage !== null && shortage.ageMs > staleCountMs && `The copies were counted ${durationInWords(shortage.ageMs)} ago.`
   return { title, tab, text: [...sentences, age].filter(Boolean).join(' ') }
 }
 

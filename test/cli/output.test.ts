@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { momentOf, roughly, sizeOf, tableOf, visible } from '../../cli/output.ts'
+import { momentOf, roughly, sizeOrDash, tableOf, visible } from '../../cli/output.ts'
 import { counted } from '../../src/text/counted.ts'
 import { Random } from '../sim/random.ts'
 
@@ -14,7 +14,7 @@ test('a table is as wide as its cells, numbers and sizes stand to the right, and
 })
 
 test('sizes are for people, also at the edges of their units', () => {
-  const sizes = [null, 0, 999, 1_000, 1e6, 5e18].map(sizeOf)
+  const sizes = [null, 0, 999, 1_000, 1e6, 5e18].map(sizeOrDash)
   assert.deepEqual(sizes, ['-', '0 B', '999 B', '1.0 kB', '1.0 MB', '5000.0 PB'])
 })
 

@@ -104,9 +104,9 @@ async function upgrade(consensus: 'raft' | 'etcd'): Promise<void> {
     if (number < 2) await checkCopiesInMixedCluster(cluster, number)
     if (number < 2) await checkOwnersInMixedCluster(cluster, number, customers)
     if (number < 2) await checkTablesInMixedCluster(cluster, number)
-    // It is large enough for a pipeline, in which old peers take no part.
+    // It is large enough for a pipeline, which runs through old and new peers.
     await upload(0, randomBytes(3 << 20).toString('hex'))
-    const set = { replication_factor_min: '2', replication_factor_max: '-1' }
+    const set = { pin_wait: 'available' }
     if (number < 2) await assert.rejects(client.changeConfig({ set }), /once every member has a version.*peer-2/)
   }
   await until('removals go into the trash', async () => (await collect(first.trash({ limit: 1 }))).length > 0)

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Cid, Overview } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
 import { DaemonWorld } from '../support/daemon-world.ts'
-import { isKnown, release050, releasedProgram } from '../support/releases.ts'
+import { isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
@@ -94,13 +94,13 @@ test('a member whose Kubo is lost keeps its vote, and so does a silent one while
   )
 })
 
-const withoutRelease = !(await isKnown(release050)) && 'this clone has no history'
+const withoutRelease = !(await isKnown(releases['0.5.0'])) && 'this clone has no history'
 
 test('no vote is taken beside a peer of 0.5.0, and one that was demoted gets its vote back', {
   timeout: 400_000,
   skip: withoutRelease
 }, async () => {
-  const command = [process.execPath, await releasedProgram(release050), 'daemon'] as const
+  const command = [process.execPath, await releasedProgram(releases['0.5.0']), 'daemon'] as const
   await using world = await DaemonWorld.open({ spare: ['kubo-3'], variables })
   await world.start(3, { command })
   await settled(world.peers)

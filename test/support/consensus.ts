@@ -13,7 +13,7 @@ import { Pinset } from '../../cluster/state/pinset.ts'
 import { Spaces } from '../../cluster/state/spaces.ts'
 import type { Store } from '../../cluster/state/store.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
-import { openLog } from '../../src/runtime/log.ts'
+import { type Log, openLog } from '../../src/runtime/log.ts'
 import type { MadeInvitation, PeerId } from '../../src/types.ts'
 import { seededRandom } from './long-run.ts'
 import { MemoryNetwork, type MemoryRpc } from './memory-rpc.ts'
@@ -90,8 +90,9 @@ export class TestPeers implements AsyncDisposable {
       signal,
       snapshots = {},
       restartWaitMs,
-      origin = randomBytes(8).toString('hex')
-    }: { origin?: string; store?: Store; signal?: AbortSignal; snapshots?: Partial<SnapshotLimits>; restartWaitMs?: number } = {}
+      origin = randomBytes(8).toString('hex'),
+      log = openLog({ level: 'silent', name: 'test' })
+    }: { log?: Log; origin?: string; store?: Store; signal?: AbortSignal; snapshots?: Partial<SnapshotLimits>; restartWaitMs?: number } = {}
   ): Promise<TestPeer> {
     const id = peerId(number)
     const opened = store ?? (await openStore(this.folderOf(number), { engine: 'leveldb' }))
@@ -124,7 +125,7 @@ export class TestPeers implements AsyncDisposable {
         rpc,
         machine: pinset,
         clock: systemClock,
-        log: openLog({ level: 'silent', name: 'test' }),
+        log,
         random: below => Math.floor(nextRandom() * below),
         origin,
         admissions: invitations,

@@ -15,11 +15,11 @@ export const releases = {
   '0.1.0': 'db92149749ccb11aa318128e0c258ac94e8bd38c',
   '0.2.0': '24a1c79ed6874df561853905596d44207e986522',
   '0.3.0': '0630ecc1780505c1eb5e161df5e7a6de5be982c0',
-  '0.4.0': 'f4de16157e0e1a78a6dfed95f4608b3c5275f16a'
+  '0.4.0': 'f4de16157e0e1a78a6dfed95f4608b3c5275f16a',
+  '0.5.0': '0e1bb1727a61a2d496504d34b28dc3499d639c04'
 } as const
 /** The last release: its clusters must be upgradable one peer at a time. */
-export const released = releases['0.4.0']
-export const release050 = '0e1bb1727a61a2d496504d34b28dc3499d639c04'
+export const released = releases['0.5.0']
 
 interface Checkout extends AsyncDisposable {
   readonly folder: string

@@ -2,7 +2,7 @@
 import { flawOf } from '../../../src/blocks/verify.ts'
 import { refused } from '../../../src/errors.ts'
 import type { Cid } from '../../../src/types.ts'
-import { sizeOf } from '../../output.ts'
+import { sizeOrDash } from '../../output.ts'
 import { archivedPack, type Catalog, type Pack, packFile, readCatalog, type Snapshot, viewOf, writeRecord } from './catalog.ts'
 import type { Verdict } from './documents.ts'
 import { inOrder } from './in-order.ts'
@@ -119,7 +119,7 @@ async function verifyPacks({ target, options }: Repository, blocks: StoredBlocks
     if (damage.length + pack.damage.length > 0) blocks.found.set(pack.name, damage)
     read.packs++
     read.bytes += pack.bytes
-    onProgress(`reading packs: ${sizeOf(read.bytes)} of ${sizeOf(total)}`)
+    onProgress(`reading packs: ${sizeOrDash(read.bytes)} of ${sizeOrDash(total)}`)
   }
   return read
 }

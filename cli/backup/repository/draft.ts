@@ -32,7 +32,7 @@ interface Ending {
   readonly details?: unknown
 }
 
-export class Draft {
+export class SnapshotDraft {
   readonly id: string
   readonly sink: BlockSink = {
     look: wanted => this.look(wanted.map(({ cid }) => cid)),

@@ -10,7 +10,7 @@ import { refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { counted } from '../../../src/text/counted.ts'
 import type { Cid } from '../../../src/types.ts'
-import { sizeOf } from '../../output.ts'
+import { sizeOrDash } from '../../output.ts'
 import { manifestFile, type Pack, packFile, recordIds, type Snapshot, startFile, type Unfinished, viewOf, writeRecord } from './catalog.ts'
 import { idPattern, newId, type Verdict } from './documents.ts'
 import { dropRule, snapshotsBeforeDrops } from './drops.ts'
@@ -222,7 +222,7 @@ class Pruning {
           copiedBytes += to - from
         }
         if (copiedBytes !== this.#survey.usage.get(pack.name)?.bytes) throw damageFound(`the pack ${pack.name} is damaged or gone`)
-        onProgress(`${label}: ${sizeOf(this.#writer.written.bytes)} copied`)
+        onProgress(`${label}: ${sizeOrDash(this.#writer.written.bytes)} copied`)
       }
       await this.#writer.flush()
     } finally {

@@ -3,7 +3,7 @@ import type { BlockSink, BlockSource } from '../../../src/blocks/types.ts'
 import { walk } from '../../../src/blocks/walk.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Snapshot } from './catalog.ts'
-import type { Draft } from './draft.ts'
+import type { SnapshotDraft } from './draft.ts'
 import { isReadable, neededRoots } from './parts.ts'
 import type { Repository } from './repository.ts'
 
@@ -14,7 +14,7 @@ import type { Repository } from './repository.ts'
  */
 export async function repairOlder(
   repository: Repository,
-  draft: Draft,
+  draft: SnapshotDraft,
   { sources, sink = draft.sink, signal }: Abortable & { readonly sources: readonly BlockSource[]; readonly sink?: BlockSink }
 ): Promise<readonly { readonly snapshot: Snapshot; readonly damagedPins: number }[]> {
   const outcomes = []

@@ -7,7 +7,7 @@ import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
 import { environment, pathIn } from '../../config/environment.ts'
 import { archivedPack, type Catalog, nextSequence, readCatalog, type Snapshot, startFile } from './catalog.ts'
 import { documentBytes, newId } from './documents.ts'
-import { Draft } from './draft.ts'
+import { SnapshotDraft } from './draft.ts'
 import { LocalIndex } from './local-index.ts'
 import { Lock, type LockKind, staleMs } from './lock.ts'
 import { type Root, readPart, readRoots } from './parts.ts'
@@ -113,7 +113,7 @@ export class Repository implements AsyncDisposable {
   async begin(
     blocks: StoredBlocks,
     { cluster, origins = [], prefix }: { readonly cluster: string; readonly origins?: readonly string[]; readonly prefix: string }
-  ): Promise<Draft> {
+  ): Promise<SnapshotDraft> {
     const { target } = this
     const { clock, packBytes, signal } = this.options
     const { snapshots, unfinished } = blocks.catalog
@@ -122,7 +122,7 @@ export class Repository implements AsyncDisposable {
     const sequence = nextSequence([...snapshots, ...unfinished.map(({ start }) => start)])
     const start = { time: new Date(wallMs).toISOString(), sequence, cluster, origins: [...origins], prefix }
     await target.put(`snapshots/${id}/${startFile}`, documentBytes(start), { signal })
-    return new Draft({ target, blocks, clock }, { id, start, packBytes, signal })
+    return new SnapshotDraft({ target, blocks, clock }, { id, start, packBytes, signal })
   }
 
   /** Deletes the stale locks and the half-written files of killed runs. A run that was only suspended then fails, and has spoiled nothing. */

@@ -1,8 +1,10 @@
 /** A backup in a bucket of S3, or of a server with its protocol. No file is large enough to need a multipart upload. */
+
 import { hash } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
 import { AwsV4Signer } from 'aws4fetch'
 import { isFault, messageOf, tryParse } from '../../../src/errors.ts'
+import { backoffAfter } from '../../../src/runtime/backoff.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { codeOf } from '../../files.ts'
 import { HttpClient } from '../../http-client.ts'
@@ -158,7 +160,7 @@ export class S3Target implements Target {
   /** Repeats the call while it fails for a reason that may pass. Redirects are not followed. */
   async #send(call: Call): Promise<Answer> {
     for (let attempt = 1; ; attempt++) {
-      let waitMs = 250 * 2 ** (attempt - 1)
+      let waitMs = backoffAfter(attempt, { firstMs: 250, maxMs: Number.POSITIVE_INFINITY })
       try {
         const answer = await this.#sendOnce(call)
         this.#hasAnswered = true

@@ -6,7 +6,7 @@ import { pinnedButNotCopied } from '../../../src/text/stored-upload.ts'
 import type { Pin } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
-import { noteLine, ProgressLine, printJson, printLine, sizeOf } from '../../output.ts'
+import { noteLine, ProgressLine, printJson, printLine, sizeOrDash } from '../../output.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from '../pin/options.ts'
 import { waitForCopies, waitOption, warnIfNotAllocated } from '../pin/wait.ts'
 import { UploadForm } from './upload-form.ts'
@@ -56,9 +56,11 @@ export const addCommand = command({
     using line = new ProgressLine()
     const showProgress = () => {
       const { sentBytes, totalBytes, isMeasured } = form
-      if (!isMeasured) line.show(`${sizeOf(sentBytes)} sent`)
+      if (!isMeasured) line.show(`${sizeOrDash(sentBytes)} sent`)
       else
-        line.show(sentBytes < totalBytes ? `${sizeOf(sentBytes)} of ${sizeOf(totalBytes)} sent` : 'everything is sent, and Kubo stores it')
+        line.show(
+          sentBytes < totalBytes ? `${sizeOrDash(sentBytes)} of ${sizeOrDash(totalBytes)} sent` : 'everything is sent, and Kubo stores it'
+        )
     }
     const timer = setInterval(showProgress, progressMs)
     try {

@@ -5,7 +5,7 @@ import { counted } from '../../../src/text/counted.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
 import { command, group } from '../../command.ts'
-import { momentOf, noteLine, printJson, printLines, sizeOf, tableOf } from '../../output.ts'
+import { momentOf, noteLine, printJson, printLines, sizeOrDash, tableOf } from '../../output.ts'
 import { checkCommand } from './check.ts'
 import { createCommand } from './create.ts'
 import { eraseCommand } from './erase.ts'
@@ -66,7 +66,7 @@ async function listSnapshots({ target, json }: { readonly target: string; readon
     snapshot.id,
     momentOf(snapshot.time),
     snapshot.pins,
-    sizeOf(snapshot.written.bytes),
+    sizeOrDash(snapshot.written.bytes),
     ...(hasClusters ? [clusterOf(snapshot)] : []),
     ...(hasPrefixes ? [snapshot.prefix || '-'] : []),
     `${describeState(snapshot)}${snapshot.erasedPins > 0 ? `, except for erased content in ${counted(snapshot.erasedPins, 'pin')}` : ''}`

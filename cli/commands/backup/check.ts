@@ -5,7 +5,7 @@ import { counted } from '../../../src/text/counted.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { CheckOptions, CheckResult } from '../../backup/repository/check.ts'
 import { command } from '../../command.ts'
-import { Failed, type ProgressLine, printJson, printLine, printLines, sizeOf } from '../../output.ts'
+import { Failed, type ProgressLine, printJson, printLine, printLines, sizeOrDash } from '../../output.ts'
 import { Reporter } from './reporter.ts'
 import { openRepository, withTarget } from './repository.ts'
 
@@ -112,7 +112,8 @@ function* summaryOf(result: CheckResult, snapshots: readonly { readonly isComple
       ? `snapshot ${id} cannot be read: if the storage works and another check says the same, remove it with flotilla backup prune --remove ${id}`
       : `snapshot ${id} has ${counted(verdict, 'damaged pin')}`
   if (rebuiltIndexes > 0) yield `The index of ${counted(rebuiltIndexes, 'pack')} was lost or damaged, and was made again from the data.`
-  const data = read.packs === 0 ? 'No data was read; --read-data does that' : `Read ${counted(read.packs, 'pack')}, ${sizeOf(read.bytes)}`
+  const data =
+    read.packs === 0 ? 'No data was read; --read-data does that' : `Read ${counted(read.packs, 'pack')}, ${sizeOrDash(read.bytes)}`
   yield `Checked ${counted(snapshots.length, 'snapshot')} with ${counted(blocks, 'block')} in ${counted(packs, 'pack')}. ${data}.`
   if (!isRecorded) yield 'The result could not be written to the target, so ls and create do not know it: check again where you can write.'
   else if (bad.some(([, verdict]) => verdict !== 'unreadable'))

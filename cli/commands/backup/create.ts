@@ -9,7 +9,7 @@ import { type PassphraseOptions, readPassphrase } from '../../backup/passphrase.
 import { failureOf, identifyTarget, RefusedRun, reportBackup } from '../../backup/report.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
-import { Failed, incompleteExitCode, momentOf, noteLine, printJson, printLines, shellWord, sizeOf } from '../../output.ts'
+import { Failed, incompleteExitCode, momentOf, noteLine, printJson, printLines, shellWord, sizeOrDash } from '../../output.ts'
 import { openRepository, snapshotJson } from './repository.ts'
 import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
@@ -111,7 +111,7 @@ function* summaryOf({ snapshot, state, repaired, changes }: Created, targetId: s
   const { id, prefix, pins, missingPins, neverHadPins, written } = snapshot
   const saved = [`${counted(pins, 'pin')}${prefix === '' ? '' : ` under ${prefix}`}`, state.summary].filter(text => text !== '')
   yield `Saved ${saved.join(', ')}.`
-  yield `Stored ${counted(written.blocks, 'new block')}, ${sizeOf(written.bytes)}, in the target ${targetId}.`
+  yield `Stored ${counted(written.blocks, 'new block')}, ${sizeOrDash(written.bytes)}, in the target ${targetId}.`
   if (changes) yield `Since ${momentOf(changes.previous.time)}, ${counted(changes.came, 'pin')} came and ${changes.went} went.`
   if (neverHadPins > 0) yield `Listed without content, which the cluster never had: ${counted(neverHadPins, 'pin')}.`
   for (const { snapshot, damagedPins } of repaired)

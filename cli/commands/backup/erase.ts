@@ -9,7 +9,7 @@ import type { Cid, IpfsPath } from '../../../src/types.ts'
 import type { Erased, ErasurePlan } from '../../backup/repository/erase.ts'
 import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
-import { Failed, incompleteExitCode, noteLine, printJson, printLine, printLines, sizeOf, tableOf } from '../../output.ts'
+import { Failed, incompleteExitCode, noteLine, printJson, printLine, printLines, sizeOrDash, tableOf } from '../../output.ts'
 import { reportedTargets } from '../deny/add.ts'
 import { openRepository, withTarget } from './repository.ts'
 
@@ -82,7 +82,7 @@ function* describePlan({ pins, snapshots }: ErasurePlan): Iterable<string> {
 
 function describeResult({ freedBytes, damagedPacks, hasOldVersions }: Erased): readonly string[] {
   if (damagedPacks.length === 0 && hasOldVersions) return ['The bucket STILL HAS the content in old versions of its packs: expire them.']
-  if (damagedPacks.length === 0) return [`No pack has the content now. Freed ${sizeOf(freedBytes)}; all snapshots stay.`]
+  if (damagedPacks.length === 0) return [`No pack has the content now. Freed ${sizeOrDash(freedBytes)}; all snapshots stay.`]
   return [
     ...damagedPacks
       .slice(0, shownMax)

@@ -12,7 +12,7 @@ import type { Entry, FileTree, Link, UnreadableEntry } from '../../backup/files/
 import type { StoredBlocks } from '../../backup/repository/stored-blocks.ts'
 import { command } from '../../command.ts'
 import { inHome } from '../../config/environment.ts'
-import { Failed, incompleteExitCode, noteLine, printJson, printLine, sizeOf } from '../../output.ts'
+import { Failed, incompleteExitCode, noteLine, printJson, printLine, sizeOrDash } from '../../output.ts'
 import { isStdout } from '../../state/export-target.ts'
 import { openRepository, type Session, withTarget } from './repository.ts'
 
@@ -76,7 +76,7 @@ function printEntry(entry: Entry | UnreadableEntry, path: string, { json }: File
   const reason = type === 'unreadable' ? entry.reason : undefined
   const ending = { file: '', folder: '/', symlink: ` -> ${target}`, unreadable: `  UNREADABLE: ${reason}` }[type]
   if (json) printJson({ path, type, cid, size, target, reason })
-  else printLine(`${cid}  ${sizeOf(size).padStart(8)}  ${path}${ending}`)
+  else printLine(`${cid}  ${sizeOrDash(size).padStart(8)}  ${path}${ending}`)
 }
 
 async function writeFiles(output: string, call: FilesCall): Promise<void> {
@@ -85,7 +85,7 @@ async function writeFiles(output: string, call: FilesCall): Promise<void> {
   const { tree, link, progress, repository } = opened
   const extraction = new Extraction(tree, {
     onProgress: ({ written, unchanged, bytes }) =>
-      repository.options.onProgress(`${counted(written + unchanged, 'file')}, ${sizeOf(bytes)}`),
+      repository.options.onProgress(`${counted(written + unchanged, 'file')}, ${sizeOrDash(bytes)}`),
     onFailed(failure) {
       progress.clear()
       if (call.json) printJson({ type: 'failure', ...failure })
@@ -97,7 +97,7 @@ async function writeFiles(output: string, call: FilesCall): Promise<void> {
   progress.clear()
   const others = `${unchanged > 0 ? ` Already there: ${unchanged}.` : ''}${failed > 0 ? ` NOT written: ${failed}.` : ''}`
   if (call.json) printJson({ type: 'summary', ...counts })
-  else printLine(`Verified ${sizeOf(bytes)}, and wrote ${counted(written, 'file')} to ${output}.${others}`)
+  else printLine(`Verified ${sizeOrDash(bytes)}, and wrote ${counted(written, 'file')} to ${output}.${others}`)
   if (failed > 0) throw new Failed(undefined, { exitCode: incompleteExitCode })
 }
 
@@ -114,7 +114,7 @@ async function writeCar(file: string, call: FilesCall): Promise<void> {
   const chunks = async function* () {
     for await (const chunk of carOf(blocks, link.cid, repository.options)) {
       bytes += chunk.length
-      repository.options.onProgress(sizeOf(bytes))
+      repository.options.onProgress(sizeOrDash(bytes))
       yield chunk
     }
   }
@@ -122,7 +122,7 @@ async function writeCar(file: string, call: FilesCall): Promise<void> {
   await writeAtomically(file, chunks()).catch(error => Promise.reject(isSystemError(error) ? cannotWrite(file, error) : error))
   progress.clear()
   if (call.json) printJson({ type: 'summary', cid: link.cid, bytes })
-  else printLine(`Wrote ${link.cid} to ${file}: ${sizeOf(bytes)}, verified.`)
+  else printLine(`Wrote ${link.cid} to ${file}: ${sizeOrDash(bytes)}, verified.`)
 }
 
 interface OpenPath extends Session {

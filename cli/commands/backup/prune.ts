@@ -8,7 +8,7 @@ import type { PruneOptions, PrunePlan } from '../../backup/repository/prune.ts'
 import { parsePolicy } from '../../backup/repository/retention.ts'
 import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
-import { momentOf, noteLine, printJson, printLine, printLines, sizeOf, tableOf } from '../../output.ts'
+import { momentOf, noteLine, printJson, printLine, printLines, sizeOrDash, tableOf } from '../../output.ts'
 import { Reporter } from './reporter.ts'
 import { openRepository, snapshotJson, withTarget } from './repository.ts'
 
@@ -64,7 +64,7 @@ async function pruneAndPrint(
   progress.clear()
   if (!json) printPlan(plan, repository.snapshots)
   const { removed, unused, rewritten, freedBytes } = plan
-  const totals = `${counted(removed.length, 'snapshot')} and ${sizeOf(freedBytes)}`
+  const totals = `${counted(removed.length, 'snapshot')} and ${sizeOrDash(freedBytes)}`
   const isEmpty = removed.length + unused.length + rewritten.length === 0
   if (!dryRun) {
     if (!yes && !isEmpty) await unlessAborted(confirm(`Remove ${totals}? This cannot be undone.`), repository.options.signal)
@@ -96,7 +96,7 @@ function printPlan({ kept, resumableBytes }: PrunePlan, snapshots: readonly Snap
   })
   if (rows.length > 0) printLines(tableOf(['SNAPSHOT', 'TIME', 'PINS', ...(hasPrefixes ? ['PREFIX'] : []), 'STATE', 'PLAN'], rows))
   if (resumableBytes > 0)
-    noteLine(`${sizeOf(resumableBytes)} of an interrupted create stay, so that the next one can resume; --compact removes them.`)
+    noteLine(`${sizeOrDash(resumableBytes)} of an interrupted create stay, so that the next one can resume; --compact removes them.`)
 }
 
 function planJson({ kept, removed, unused, rewritten, freedBytes, resumableBytes }: PrunePlan, isDryRun: boolean) {

@@ -8,7 +8,7 @@ import { restoreStateOptions, type StateOutcome } from '../../backup/saved-state
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { parsePastTime } from '../../option-values.ts'
-import { Failed, incompleteExitCode, momentOf, noteLine, printJson, printLines, sizeOf } from '../../output.ts'
+import { Failed, incompleteExitCode, momentOf, noteLine, printJson, printLines, sizeOrDash } from '../../output.ts'
 import { openRepository } from './repository.ts'
 import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
@@ -128,8 +128,8 @@ export const restoreCommand = command({
 })
 
 function describeSize({ pins, blocks, bytes, freeBytes }: RestoreSize): string {
-  const free = freeBytes === null ? 'The free space of the Kubos is not known' : `The Kubos have ${sizeOf(freeBytes)} free`
-  return `One copy of ${counted(pins, 'pin')} takes ${sizeOf(bytes)}, in ${counted(blocks, 'block')}. ${free}.`
+  const free = freeBytes === null ? 'The free space of the Kubos is not known' : `The Kubos have ${sizeOrDash(freeBytes)} free`
+  return `One copy of ${counted(pins, 'pin')} takes ${sizeOrDash(bytes)}, in ${counted(blocks, 'block')}. ${free}.`
 }
 
 interface Circumstances {
@@ -143,7 +143,8 @@ interface Circumstances {
 function* summaryOf({ pins, added }: Restored, { leftOut, sent, isTrial, pinsIncomplete, isLost }: Circumstances): Iterable<string> {
   const counts = `${counted(pins, 'pin')}; ${added} new to the cluster`
   yield isTrial ? `Would restore ${counts}. Nothing was changed.` : `Whole and pinned in a Kubo: ${counts}.`
-  if (!isTrial) yield `Sent ${counted(sent.blocks, 'block')}, ${sizeOf(sent.bytes)}. "flotilla status" shows how far the other copies are.`
+  if (!isTrial)
+    yield `Sent ${counted(sent.blocks, 'block')}, ${sizeOrDash(sent.bytes)}. "flotilla status" shows how far the other copies are.`
   const way = pinsIncomplete ? 'They are pinned, so the Kubos search the network' : 'Try an earlier snapshot, or --pin-incomplete'
   const sentences = {
     expired: 'Left out, because expired: %. --expired restores such pins.',

@@ -6,7 +6,7 @@ import { invalid } from '../../../src/errors.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
-import { momentOf, printJson, printLine, printLines, roughly, sizeOf, tableOf } from '../../output.ts'
+import { momentOf, printJson, printLine, printLines, roughly, sizeOrDash, tableOf } from '../../output.ts'
 
 export const metricsCommand = command({
   command: 'metrics [name]',
@@ -56,5 +56,5 @@ async function peerNames(client: FlotillaClient): Promise<(peer: PeerId) => stri
 }
 
 function shownValue({ name, value }: Metric): string {
-  return name === 'freespace' && /^\d+$/.test(value) ? sizeOf(Number(value)) : value
+  return name === 'freespace' && /^\d+$/.test(value) ? sizeOrDash(Number(value)) : value
 }

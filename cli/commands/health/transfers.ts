@@ -2,7 +2,7 @@
 
 import { counted } from '../../../src/text/counted.ts'
 import type { BalanceStatus, Overview, Transfer } from '../../../src/types.ts'
-import { estimateTexts, sizeOf } from '../../output.ts'
+import { estimateTexts, sizeOrDash } from '../../output.ts'
 
 /** A line for a balance, one for the moves, and one for each peer that has been fetching for a while. */
 export function describeTransfers({ balance, moves, peers }: Pick<Overview, 'balance' | 'moves' | 'peers'>): readonly string[] {
@@ -21,5 +21,5 @@ export function describeBalance({ text }: Pick<BalanceStatus, 'text'>): string {
 export function transferText(transfer: Transfer): string {
   const { pins, pinsLeft, bytes } = transfer
   const count = pinsLeft === undefined ? `${counted(pins, 'pin')} so far` : `${pins} of ${counted(pins + pinsLeft, 'pin')}`
-  return [count, ...(bytes > 0 ? [sizeOf(bytes)] : []), ...estimateTexts(transfer)].join(', ')
+  return [count, ...(bytes > 0 ? [sizeOrDash(bytes)] : []), ...estimateTexts(transfer)].join(', ')
 }

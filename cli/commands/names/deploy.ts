@@ -10,7 +10,7 @@ import { typedTarget } from '../../../src/text/typed-cid.ts'
 import { command } from '../../command.ts'
 import { type CommonOptions, clientSettings, connect } from '../../connection.ts'
 import { CopiesDisplay } from '../pin/wait.ts'
-import { labelOf, messageOf, messageOption, nameArgument, settingsOf, withSettings } from './settings.ts'
+import { labelOf, messageOption, nameArgument, settingsOf, versionMessageOf, withSettings } from './settings.ts'
 import { readSite, readWhole, type Site } from './site-folder.ts'
 import { SiteUpload } from './site-upload.ts'
 import { newDomains, printSummary } from './summary.ts'
@@ -36,7 +36,7 @@ export const deployCommand = command({
       ),
   async handler(options) {
     const label = labelOf(options.name)
-    const settings = { ...settingsOf(options), message: messageOf(options.message) }
+    const settings = { ...settingsOf(options), message: versionMessageOf(options.message) }
     const site = readSite(options.folder, options)
     await refusePasswords(site.files, readWhole)
     await using client = connect(options)
@@ -64,7 +64,7 @@ export const setCommand = command({
   async handler(options) {
     const label = labelOf(options.name)
     const target = typedTarget(options.cid)
-    const settings = { ...settingsOf(options), message: messageOf(options.message) }
+    const settings = { ...settingsOf(options), message: versionMessageOf(options.message) }
     await using client = connect(options)
     await runAndPrint(client, options, async call => {
       const before = await client.checkName(label, { ...settings, signal: call.signal })

@@ -20,7 +20,7 @@ import { command, group } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { parseDurationOption, parseSize } from '../../option-values.ts'
-import { ago, momentOf, noteLine, printJson, printLine, printLines, roughly, shellWord, sizeOf, tableOf } from '../../output.ts'
+import { ago, momentOf, noteLine, printJson, printLine, printLines, roughly, shellWord, sizeOrDash, tableOf } from '../../output.ts'
 import { setCommand } from './deploy.ts'
 import { exportCommand, importCommand } from './keys.ts'
 import { restoreCommand, undoLines, withDomains } from './restore.ts'
@@ -160,7 +160,7 @@ const trackCommand = command({
           alias: 'label',
           describe: 'Label under which it is kept [default: the domain, or the end of the key]'
         })
-        .option('max-bytes', { type: 'string', describe: `Larger versions are not pinned (initially ${sizeOf(defaultTrackedBytes)})` })
+        .option('max-bytes', { type: 'string', describe: `Larger versions are not pinned (initially ${sizeOrDash(defaultTrackedBytes)})` })
     )
       .example('$0 name track docs.ipfs.tech --max-bytes 2GB', 'a mirror of that site')
       .epilogue('The old version stays until the new one has its copies. "name rm" stops tracking.'),

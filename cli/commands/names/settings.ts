@@ -48,7 +48,7 @@ export function labelOf(text: string): string {
 }
 
 /** Scripts pass whole commit messages, which must not fail a deploy. */
-export function messageOf(text = ''): string {
+export function versionMessageOf(text = ''): string {
   const [first = ''] = text.trim().split(/[\r\n]/, 1)
   const line = first.toWellFormed().replace(/\p{Cc}/gu, ' ')
   if (Buffer.byteLength(line) <= versionTextMax) return line

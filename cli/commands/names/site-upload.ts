@@ -6,7 +6,7 @@ import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { type Base, baseOf, changesSince, uploadDelta } from '../../../src/client/redeploy.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { counted } from '../../../src/text/counted.ts'
-import { noteLine, ProgressLine, printJson, printLine, sizeOf } from '../../output.ts'
+import { noteLine, ProgressLine, printJson, printLine, sizeOrDash } from '../../output.ts'
 import { UploadForm } from '../add/upload-form.ts'
 import type { Site } from './site-folder.ts'
 
@@ -56,12 +56,12 @@ export class SiteUpload {
     for (const domain of domains) printLine(`domain   ${domain}`)
     const counts = kinds.map(([kind, list]) => `${list.length} ${kind}`).join(', ')
     const since = base ? ` since version ${base.number}` : before ? '' : ' in a new name'
-    printLine(`${label}: ${counts}${since}. A deploy would upload ${sizeOf(newBytes)} of ${sizeOf(this.bytes)}.`)
+    printLine(`${label}: ${counts}${since}. A deploy would upload ${sizeOrDash(newBytes)} of ${sizeOrDash(this.bytes)}.`)
   }
 
   async #sendChanges(base: Base, options: AddOptions & Abortable): Promise<AddedFile | undefined> {
     const { calls, site } = this.#parts
-    this.#say(`comparing ${counted(site.files.length, 'file')}, ${sizeOf(this.bytes)}, with version ${base.number}`)
+    this.#say(`comparing ${counted(site.files.length, 'file')}, ${sizeOrDash(this.bytes)}, with version ${base.number}`)
     let done = { readBytes: 0, newBytes: 0 }
     let failure: string | undefined
     using progress = this.#showProgress('compared', () => done.readBytes)
@@ -71,13 +71,13 @@ export class SiteUpload {
       onFallback: reason => (failure = reason)
     })
     progress.dispose()
-    this.#say(failure ?? `uploaded ${sizeOf(done.newBytes)} of new content`)
+    this.#say(failure ?? `uploaded ${sizeOrDash(done.newBytes)} of new content`)
     return root
   }
 
   async #sendAll(options: AddOptions & Abortable): Promise<AddedFile | undefined> {
     const { client, site } = this.#parts
-    this.#say(`uploading ${counted(site.files.length, 'file')}, ${sizeOf(this.bytes)}`)
+    this.#say(`uploading ${counted(site.files.length, 'file')}, ${sizeOrDash(this.bytes)}`)
     const form = UploadForm.ofFiles(site.files)
     using _progress = this.#showProgress('sent', () => form.sentBytes)
     let last: AddedFile | undefined
@@ -89,7 +89,9 @@ export class SiteUpload {
     const shown = new DisposableStack()
     const line = shown.use(new ProgressLine())
     const text = () =>
-      doneBytes() < this.bytes ? `${sizeOf(doneBytes())} of ${sizeOf(this.bytes)} ${verb}` : 'everything is sent, and the peer stores it'
+      doneBytes() < this.bytes
+        ? `${sizeOrDash(doneBytes())} of ${sizeOrDash(this.bytes)} ${verb}`
+        : 'everything is sent, and the peer stores it'
     shown.use(
       process.stderr.isTTY ? setInterval(() => line.show(text()), progressMs) : setInterval(() => this.#say(text()), loggedProgressMs)
     )

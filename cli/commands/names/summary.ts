@@ -5,7 +5,7 @@ import { currentVersion, type Name, nameJson } from '../../../src/api/names.ts'
 import { type DnsRecord, dnsRecords, gatewayAddresses } from '../../../src/client/name-addresses.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { type CommonOptions, contactedHost } from '../../connection.ts'
-import { noteLine, printJson, printLines, section, sizeOf } from '../../output.ts'
+import { noteLine, printJson, printLines, section, sizeOrDash } from '../../output.ts'
 
 interface Summary {
   readonly name: Name
@@ -32,7 +32,7 @@ export async function printSummary(client: FlotillaClient, summary: Summary, opt
     section(`${name.label}: ${title}`, [
       ...(version ? [['CID', `${version.cid}${version.path}`]] : []),
       ...(name.id === null ? [] : [['IPNS', `/ipns/${name.id}`]]),
-      ...(name.tracking ? [['tracks', `${name.tracking.source}, up to ${sizeOf(name.tracking.bytesMax)}`]] : []),
+      ...(name.tracking ? [['tracks', `${name.tracking.source}, up to ${sizeOrDash(name.tracking.bytesMax)}`]] : []),
       ...addresses.map(address => ['open', address]),
       ...name.domains.map(domain => ['domain', `https://${domain}/`]),
       ...rows

@@ -19,7 +19,7 @@ import {
   printJson,
   printLine,
   printLines,
-  sizeOf,
+  sizeOrDash,
   tableOf
 } from '../../output.ts'
 import { describeBalance } from '../health/transfers.ts'
@@ -125,11 +125,11 @@ async function followed(client: FlotillaClient, first: BalanceStatus): Promise<B
 
 /** `1.2 GB of 4.0 GB, 48.0 MB/s, about 1m left` */
 function progressOf({ bytes, bytesMax }: BalanceStatus, moves: Transfer | undefined): string {
-  return [`${sizeOf(bytes)} of ${sizeOf(Math.max(bytes, bytesMax))}`, ...estimateTexts(moves ?? {})].join(', ')
+  return [`${sizeOrDash(bytes)} of ${sizeOrDash(Math.max(bytes, bytesMax))}`, ...estimateTexts(moves ?? {})].join(', ')
 }
 
 function planLines({ isEven, peers, leftOut, unmoved, copies, bytes, bytesMax, isEstimate, movesSince }: BalancePlan): readonly string[] {
-  const amount = `${copies === 1 ? '1 copy' : `${copies} copies`} with ${sizeOf(bytes)}`
+  const amount = `${copies === 1 ? '1 copy' : `${copies} copies`} with ${sizeOrDash(bytes)}`
   const stay = (count: number, why: string) => count > 0 && `${counted(count, 'pin')} ${count === 1 ? 'stays' : 'stay'}: ${why}.`
   const lines = [
     isEven
@@ -137,7 +137,7 @@ function planLines({ isEven, peers, leftOut, unmoved, copies, bytes, bytesMax, i
         ? 'Nothing can move between the disks that take part.'
         : 'The disks are even: nothing has to move.'
       : isEstimate && copies > 0
-        ? `About ${amount} will move, by a sample of the pins. The surplus of the full peers is ${sizeOf(bytesMax)}.`
+        ? `About ${amount} will move, by a sample of the pins. The surplus of the full peers is ${sizeOrDash(bytesMax)}.`
         : copies === 0
           ? `The disks are not even, but no pin${isEstimate ? ' of a sample' : ''} may move or fits.`
           : `${amount} will move.`,
@@ -164,14 +164,15 @@ function printStatus(status: BalanceStatus, moves: Transfer | undefined): void {
 function garbageLine(peers: readonly BalancedPeer[]): string | false {
   const bytes = peers.reduce((sum, { garbageBytes }) => sum + garbageBytes, 0)
   return (
-    bytes > 0 && `The Kubos keep up to ${sizeOf(bytes)} of moved copies until a garbage collection: "flotilla ipfs gc" frees that space.`
+    bytes > 0 &&
+    `The Kubos keep up to ${sizeOrDash(bytes)} of moved copies until a garbage collection: "flotilla ipfs gc" frees that space.`
   )
 }
 
 function peerTable(peers: readonly BalancedPeer[], afterHead: string): readonly string[] {
   const rows = peers.map(({ peer, peerName, capacityBytes, beforeBytes, afterBytes, gains, losses }) => {
-    const use = (bytes: number) => `${Math.round((100 * bytes) / capacityBytes)} % (${sizeOf(bytes)})`
-    return [peerName || peer, sizeOf(capacityBytes), use(beforeBytes), use(afterBytes), gains, losses]
+    const use = (bytes: number) => `${Math.round((100 * bytes) / capacityBytes)} % (${sizeOrDash(bytes)})`
+    return [peerName || peer, sizeOrDash(capacityBytes), use(beforeBytes), use(afterBytes), gains, losses]
   })
   return tableOf(['PEER', 'DISK', 'BEFORE', afterHead, 'GETS', 'GIVES'], rows)
 }

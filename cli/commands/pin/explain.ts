@@ -7,7 +7,7 @@ import type { PinPlacement } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { forEachItem, inputItems } from '../../input-items.ts'
-import { ProgressLine, printJson, printLines, sizeOf, tableOf } from '../../output.ts'
+import { ProgressLine, printJson, printLines, sizeOrDash, tableOf } from '../../output.ts'
 import { noteUnpinnedHint } from './unpinned-hints.ts'
 
 export const pinExplainCommand = command({
@@ -51,7 +51,7 @@ function describe({ cid, isPinned, replicationMin, replicationMax, problem, peer
     .map(({ peer, peerName, isChosen, reason, freeBytes, places }) => [
       isChosen ? 'yes' : 'no',
       peerName || peer,
-      sizeOf(freeBytes),
+      sizeOrDash(freeBytes),
       Object.entries(places)
         .map(([name, value]) => `${name}=${value}`)
         .join(' '),

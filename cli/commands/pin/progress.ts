@@ -2,7 +2,7 @@
 
 import { counted } from '../../../src/text/counted.ts'
 import type { CopyProgress, FetchProgress } from '../../../src/types.ts'
-import { estimateTexts, roughly, sizeOf } from '../../output.ts'
+import { estimateTexts, roughly, sizeOrDash } from '../../output.ts'
 
 const barWidth = 20
 /** Shortest pause between blocks that is mentioned, because blocks arrive in bursts. */
@@ -12,7 +12,7 @@ const pauseMs = 5_000
 export function fetchedText(progress: FetchProgress, nowMs = Date.now()): string {
   const { nodes, bytes, size, lastBlock, providers } = progress
   const share = shareOf({ nodes, bytes, size })
-  const amount = bytes === null ? [] : [size === undefined ? sizeOf(bytes) : `${sizeOf(bytes)} of ${sizeOf(size)}`]
+  const amount = bytes === null ? [] : [size === undefined ? sizeOrDash(bytes) : `${sizeOrDash(bytes)} of ${sizeOrDash(size)}`]
   const percent = share === null ? '' : ` (${Math.floor(100 * share)} %)`
   const pause = lastBlock !== undefined && nowMs - lastBlock >= pauseMs ? [`last one ${roughly(nowMs - lastBlock)} ago`] : []
   const found = providers === undefined ? [] : [`${counted(providers, 'provider')} found`]

@@ -27,7 +27,7 @@ import {
 import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { byName } from '../../members.ts'
-import { momentOf, printJson, printLine, printLines, roleOf, roughly, sizeOf, tableOf } from '../../output.ts'
+import { momentOf, printJson, printLine, printLines, roleOf, roughly, sizeOrDash, tableOf } from '../../output.ts'
 import { copiesOutside, outsideCopies } from '../follower-copies.ts'
 import { describeHeld } from '../health/held.ts'
 import { type RestrictedView, restrictedView } from '../health/restricted-view.ts'
@@ -232,7 +232,7 @@ export function describeScrubs(
     if (scrubEndAgeMs !== undefined) ends.push(`${roughly(scrubEndAgeMs)} ago on ${name || id}`)
     if (scrubbing === undefined) continue
     const { pins, pinsLeft = 0, bytes } = scrubbing
-    running.push(`${name || id} is scrubbing: ${counted(pins, 'pin')} checked, ${counted(pinsLeft, 'pin')} left, ${sizeOf(bytes)} read`)
+    running.push(`${name || id} is scrubbing: ${counted(pins, 'pin')} checked, ${counted(pinsLeft, 'pin')} left, ${sizeOrDash(bytes)} read`)
   }
   return ends.length === 0 ? running : [...running, `The last scrub ended ${ends.join(', ')}`]
 }
@@ -246,7 +246,7 @@ function peerRow(peer: PeerHealth): readonly (string | number)[] {
   // The last known counts of a silent peer would look like current ones.
   const counts = peer.role === 'unreachable' ? ['-', '-', '-', '-'] : [queued, pinning, pinned, failed]
   const checked = peer.inspectionAgeMs === null ? '-' : `${roughly(peer.inspectionAgeMs)} ago`
-  return [shortened(peer.name || peer.id, 24), role, peer.lagEntries ?? '-', sizeOf(peer.freeBytes), ...counts, checked]
+  return [shortened(peer.name || peer.id, 24), role, peer.lagEntries ?? '-', sizeOrDash(peer.freeBytes), ...counts, checked]
 }
 
 function copiesOf({ copies }: Overview): string {

@@ -9,7 +9,7 @@ import { cannotStart, messageOf } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { exists } from '../../folder/peer-folder.ts'
-import { sizeOf } from '../../output.ts'
+import { sizeOrDash } from '../../output.ts'
 import { Blocks } from '../built-in-node/blocks.ts'
 import { type NodePin, Store } from '../built-in-node/store.ts'
 import { kuboClient } from '../local-kubo.ts'
@@ -60,7 +60,7 @@ async function moveOne(layout: PeerLayout, { say, signal }: MigrationOptions): P
   const store = await Store.open(layout.builtInFolder)
   const blocks = new Blocks(store, null)
   const kubo = await kuboClient(layout.kubo.rpc)
-  say(`  ${layout.name}: ${counted(store.pins.size, 'pin')}, ${sizeOf(store.size.bytes)}`)
+  say(`  ${layout.name}: ${counted(store.pins.size, 'pin')}, ${sizeOrDash(store.size.bytes)}`)
   const put = async (cid: CID) => {
     const bytes = await store.read(cid)
     // A damaged block. Pins that need it are reported later.

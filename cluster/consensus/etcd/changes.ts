@@ -15,14 +15,14 @@ import type { Lease } from './lease.ts'
 import type { Transaction, TransactionResponse } from './messages.ts'
 import type { MirrorContext } from './mirror.ts'
 import { type Change, PendingChanges, unknown } from './pending-changes.ts'
-import type { Reads } from './reads.ts'
-import type { Slot, Slots } from './slots.ts'
+import type { EtcdReads } from './reads.ts'
+import type { Slot, TransactionSlots } from './slots.ts'
 import { isNotRestored, newHead, transact } from './transactions.ts'
 
 export interface ChangesParts extends MirrorContext {
   readonly machine: Pick<RowMachine, 'plan'>
-  readonly reads: Pick<Reads, 'barrier'>
-  readonly slots: Slots
+  readonly reads: Pick<EtcdReads, 'barrier'>
+  readonly slots: TransactionSlots
   readonly lease: Pick<Lease, 'id' | 'renewNow'>
   /** The error for callers while nothing can be agreed. */
   readonly unavailable: () => ClusterError

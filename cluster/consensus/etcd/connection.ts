@@ -10,7 +10,7 @@ import { messageOf } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Endpoints } from './endpoints.ts'
 import { codes, EtcdError } from './etcd-error.ts'
-import { Frames, framed } from './frames.ts'
+import { framed, GrpcFrames } from './frames.ts'
 import { loginRequest, readLogin } from './messages.ts'
 import type { EtcdSettings } from './settings.ts'
 
@@ -92,7 +92,7 @@ export class EtcdConnection implements Disposable {
     const call = await this.#open(path, await this.#login(), signal)
     try {
       call.stream.write(framed(request))
-      const frames = new Frames()
+      const frames = new GrpcFrames()
       for await (const bytes of call.stream.iterator({ destroyOnReturn: false })) yield frames.add(bytes)
       await call.end
       throw new EtcdError('etcd has ended the watch', { endpoint: call.session.endpoint })
@@ -136,7 +136,7 @@ export class EtcdConnection implements Disposable {
   async #send(path: string, request: Uint8Array, options: CallOptions & { readonly token: string | undefined }): Promise<Uint8Array> {
     const { timeoutMs = answerMs, signal, onSend, token } = options
     const { stream, session, end, stop } = await this.#open(path, token, signal)
-    const frames = new Frames()
+    const frames = new GrpcFrames()
     let answer: Uint8Array | undefined
     stream.on('data', bytes => {
       for (const message of frames.add(bytes)) answer = message

@@ -1,10 +1,12 @@
+import { Listeners } from '../../../src/runtime/listeners.ts'
+
 /**
  * Which member of etcd a peer uses. Its connections share the choice, so the frequent reads find a bad member within two seconds, and changes and
  * leases do not have to wait for their own, longer timeouts.
  */
 export class Endpoints {
   readonly #all: readonly string[]
-  readonly #listeners = new Set<() => void>()
+  readonly #listeners = new Listeners()
   #attempt: number
 
   /** @param first index of the endpoint to begin with */
@@ -26,11 +28,10 @@ export class Endpoints {
   failOver(attempt: number): void {
     if (attempt !== this.#attempt) return
     this.#attempt++
-    for (const listener of this.#listeners) listener()
+    this.#listeners.notify()
   }
 
   onFailover(listener: () => void): Disposable {
-    this.#listeners.add(listener)
-    return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
+    return this.#listeners.add(listener)
   }
 }

@@ -2,8 +2,10 @@
  * Consensus by etcd. etcd stores what is agreed, one key for each pin, and this peer has a mirror of it. Peers join and leave without votes:
  * a peer needs only etcd and the secret.
  */
+
 import { ClusterError, cannotStart, isFault, messageOf } from '../../../src/errors.ts'
 import { type Abortable, deadline, logFailures, Tasks } from '../../../src/runtime/lifetime.ts'
+import { Listeners } from '../../../src/runtime/listeners.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import type { ClusterMember, Consensus, ConsensusStatus, EtcdMember, Objection, Outage, Proposed } from '../consensus.ts'
@@ -21,11 +23,11 @@ import { Keys } from './keys.ts'
 import { Leadership } from './leadership.ts'
 import { Lease } from './lease.ts'
 import { MemberProbes } from './member-probes.ts'
-import { Membership } from './membership.ts'
+import { EtcdMembership } from './membership.ts'
 import { IncompatibleStateError, Mirror, type MirrorParts } from './mirror.ts'
-import { Reads } from './reads.ts'
+import { EtcdReads } from './reads.ts'
 import type { EtcdSettings } from './settings.ts'
-import { Slots } from './slots.ts'
+import { TransactionSlots } from './slots.ts'
 import { WatchGapError } from './watch-gaps.ts'
 
 export interface EtcdConsensusParts extends Pick<MirrorParts, 'store' | 'state' | 'machine' | 'clock' | 'log'> {
@@ -61,15 +63,15 @@ export class EtcdConsensus implements Consensus {
   readonly #etcd: EtcdConnection
   readonly #watching: EtcdConnection
   readonly #mirror: Mirror
-  readonly #reads: Reads
+  readonly #reads: EtcdReads
   readonly #lease: Lease
   readonly #changes: Changes
   readonly #leadership: Leadership
-  readonly #membership: Membership
+  readonly #membership: EtcdMembership
   readonly #connectivity: Connectivity
   readonly #endpoints: Endpoints
   readonly #probes: MemberProbes
-  readonly #listeners = new Set<(status: ConsensusStatus) => void>()
+  readonly #listeners = new Listeners<[status: ConsensusStatus]>()
   #clusterId = ''
   /** This peer has been a member, with this folder. */
   #wasMember = false
@@ -97,7 +99,7 @@ export class EtcdConsensus implements Consensus {
     this.#connectivity = new Connectivity(settings.etcd, { clock, onChange, onSilence })
     const shared = { ...parts, etcd: this.#etcd, keys }
     this.#mirror = new Mirror({ ...shared, etcd: this.#watching, onChange, onWatchApplied: () => this.#connectivity.noteWatch(null) })
-    this.#reads = new Reads({
+    this.#reads = new EtcdReads({
       ...shared,
       etcd: this.#watching,
       mirror: this.#mirror,
@@ -106,12 +108,12 @@ export class EtcdConsensus implements Consensus {
       onElection: () => this.#etcd.retire()
     })
     this.#lease = new Lease(shared, { seconds: Math.ceil(settings.etcd.leaseMs / 1_000) })
-    const slots = new Slots({ ...shared, lease: this.#lease })
+    const slots = new TransactionSlots({ ...shared, lease: this.#lease })
     const mirrored = { ...shared, mirror: this.#mirror, reads: this.#reads }
     const unavailable = () => this.#connectivity.unavailable()
     this.#changes = new Changes({ ...mirrored, slots, lease: this.#lease, unavailable, onFull }, settings.proposals)
     this.#leadership = new Leadership({ ...mirrored, self: rpc.self, lease: this.#lease, isEligible: () => this.isReady, onChange })
-    this.#membership = new Membership(mirrored, settings.self)
+    this.#membership = new EtcdMembership(mirrored, settings.self)
   }
 
   /**
@@ -267,8 +269,7 @@ export class EtcdConsensus implements Consensus {
   }
 
   onChange(listener: (status: ConsensusStatus) => void): Disposable {
-    this.#listeners.add(listener)
-    return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
+    return this.#listeners.add(listener)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -345,7 +346,7 @@ export class EtcdConsensus implements Consensus {
     } else this.#removedAt = null
     this.#leadership.wake()
     rpc.setMembers(members.filter(({ id }) => id !== rpc.self))
-    for (const listener of this.#listeners) listener(this.status())
+    this.#listeners.notify(this.status())
   }
 
   /** Repeats `work` until etcd has answered. @throws ClusterError `cannot_start` if waiting cannot help */

@@ -11,7 +11,7 @@ export function framed(message: Uint8Array): Uint8Array {
 }
 
 /** Splits a stream of bytes into messages. */
-export class Frames {
+export class GrpcFrames {
   #parts: Buffer[] = []
   #length = 0
   #needed = headBytes

@@ -12,18 +12,18 @@ import type { Admissions } from '../members/changes.ts'
 import { decodeCluster, encodeCluster, encodeMember } from './cluster-metadata.ts'
 import { rangeRequest, readRange, type Step } from './messages.ts'
 import { type MirrorContext, rangeMethod } from './mirror.ts'
-import type { Reads } from './reads.ts'
+import type { EtcdReads } from './reads.ts'
 import { newHead, transact } from './transactions.ts'
 
 export interface MembershipParts extends MirrorContext {
-  readonly reads: Pick<Reads, 'barrier'>
+  readonly reads: Pick<EtcdReads, 'barrier'>
   readonly admissions: Admissions
 }
 
 /** For removals while etcd is full. The leader adds more. */
 const firstSpares = 100
 
-export class Membership {
+export class EtcdMembership {
   readonly #parts: MembershipParts
   readonly #self: ClusterMember
 

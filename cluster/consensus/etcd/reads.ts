@@ -29,7 +29,7 @@ const answerMs = 1_000
 /** After a read that failed. The next one goes to another member. */
 const retryMs = 150
 
-export class Reads {
+export class EtcdReads {
   readonly #parts: ReadsParts
   #running: Promise<unknown> = Promise.resolve()
   /** The read that has not begun yet. */

@@ -63,7 +63,7 @@ export interface SlotsParts extends Pick<MirrorContext, 'etcd' | 'keys'> {
   readonly lease: Pick<Lease, 'id' | 'failure'>
 }
 
-export class Slots {
+export class TransactionSlots {
   readonly #parts: SlotsParts
   readonly #origin = randomBytes(8).toString('hex')
   #made = 0

@@ -5,7 +5,7 @@
  */
 import { key, numberKey, numberOf, prefixRange } from '../../state/keys.ts'
 import type { Rows, WriteOp } from '../../state/store.ts'
-import { allocate, readNumber, writeNumber } from '../bytes.ts'
+import { allocateBytes, readNumber, writeNumber } from '../bytes.ts'
 import { type Outcome, Outcomes, pageOf } from './outcomes.ts'
 
 /** Identifies an operation. Each start of a peer has a new origin. */
@@ -37,7 +37,7 @@ const stampBytes = originBytes + 8 + 8
 
 /** Puts the stamp in front of an operation. */
 export function stamp({ origin, sequence, answeredBelow }: Stamp, operation: Uint8Array): Uint8Array {
-  const data = allocate(stampBytes + operation.length)
+  const data = allocateBytes(stampBytes + operation.length)
   data.write(origin, 0, 'hex')
   writeNumber(data, sequence, originBytes)
   writeNumber(data, answeredBelow, originBytes + 8)

@@ -7,6 +7,7 @@
 import { crc32 } from 'node:zlib'
 import { z } from 'zod'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
+import { nextBackoff } from '../../../src/runtime/backoff.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Rpc } from '../../net/rpc.ts'
@@ -59,6 +60,7 @@ export class SnapshotReceiver {
   #complete: Snapshot | undefined
   /** The sums of the rows that have come. `undefined` if the transfer began before this peer started. */
   #tally: Tally | undefined
+  /** The sender of the last snapshot, if that arrived damaged. */
   #damagedSource: PeerId | undefined
   #isRunning = false
   #receivedBytes = 0
@@ -75,11 +77,6 @@ export class SnapshotReceiver {
   /** Bytes that have come since the start of this peer. `undefined` if no snapshot is coming. */
   get receivedBytes(): number | undefined {
     return this.#incoming && this.#receivedBytes
-  }
-
-  /** The peer that offers a snapshot, if its last one was damaged. */
-  get damagedSource(): PeerId | undefined {
-    return this.#damagedSource === this.#parts.wanted() ? this.#damagedSource : undefined
   }
 
   /** Resumes the transfer that was in progress when this peer stopped. */
@@ -148,7 +145,7 @@ export class SnapshotReceiver {
         if (isFault(error, 'refused') || this.#incoming?.from !== offering) this.#incoming = undefined
         if (this.#damagedSource === offering) pauseMs = longestPauseMs
         await clock.sleep(pauseMs, { signal: stop }).catch(() => {})
-        pauseMs = Math.min(2 * pauseMs, isFault(error, 'overloaded') ? busyPauseMs : longestPauseMs)
+        pauseMs = nextBackoff(pauseMs, isFault(error, 'overloaded') ? busyPauseMs : longestPauseMs)
       }
     }
   }

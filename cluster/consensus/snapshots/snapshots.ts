@@ -56,10 +56,6 @@ export class Snapshots implements AsyncDisposable {
     return this.#receiver.receivedBytes
   }
 
-  get damagedSource(): PeerId | undefined {
-    return this.#receiver.damagedSource
-  }
-
   /** Continues transfers, and compacts the log if it is too long. Called regularly. */
   tick(): void {
     const raft = this.#parts.core()

@@ -4,7 +4,7 @@ import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
 import { backupNotes, backupProblems, backupStatus } from './backup-problems.ts'
 import { type AgreedBackups, backupTable } from './backup-table.ts'
-import { Ledger } from './ledger.ts'
+import { BackupLedger } from './ledger.ts'
 import { Reports } from './reports.ts'
 import { Restoration, type RestoreParts } from './restore.ts'
 import { saveState } from './save.ts'
@@ -20,7 +20,7 @@ export function buildBackup(
   const { capabilities, nowMs } = peers
   const { consensus, requireState } = agreed
   const shared = { consensus, pinset, capabilities, nowMs, requireState, emit }
-  const ledger = new Ledger(shared)
+  const ledger = new BackupLedger(shared)
   const reports = new Reports({ ...shared, ledger, rows })
   return {
     restoredLists: () => pinset.table(backupTable)?.lists ?? null,

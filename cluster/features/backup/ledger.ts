@@ -25,7 +25,7 @@ type Source = Pick<SavedState, 'origins' | 'takenAt' | 'prefix'>
 
 const attemptsMax = 10
 
-export class Ledger {
+export class BackupLedger {
   readonly #parts: LedgerParts
 
   constructor(parts: LedgerParts) {

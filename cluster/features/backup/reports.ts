@@ -7,11 +7,11 @@ import { formatDuration } from '../../../src/text/codec.ts'
 import type { BackupReport } from '../../../src/types.ts'
 import type { RowWriter } from '../../peers/row-writer.ts'
 import { backupTable } from './backup-table.ts'
-import type { Ledger, LedgerParts } from './ledger.ts'
+import type { BackupLedger, LedgerParts } from './ledger.ts'
 import { type AgreedTarget, completeAtAfter, runOf, targetTable, withReport } from './target-table.ts'
 
 export interface ReportsParts extends Pick<LedgerParts, 'pinset' | 'capabilities' | 'nowMs' | 'emit'> {
-  readonly ledger: Pick<Ledger, 'change'>
+  readonly ledger: Pick<BackupLedger, 'change'>
   readonly rows: Pick<RowWriter, 'change'>
 }
 

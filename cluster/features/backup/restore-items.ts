@@ -3,7 +3,7 @@ import type { RestoredItem, RestoreStateOptions, SavedKind, SavedSigner, SavedSt
 import type { Signed } from '../../../src/api/call-options.ts'
 import { invalid, tryParse } from '../../../src/errors.ts'
 import { SigningKey } from '../ipns/keys.ts'
-import type { Ledger } from './ledger.ts'
+import type { BackupLedger } from './ledger.ts'
 
 /** `detail` completes a sentence that begins with the item, such as "The token acme". */
 export type Outcome = Pick<RestoredItem, 'status' | 'detail'>
@@ -26,9 +26,9 @@ const sequenceMax = Number.MAX_SAFE_INTEGER - 2 ** 32
 export class RestoreCall {
   readonly page: SavedState
   readonly options: RestoreStateOptions & Signed
-  readonly #ledger: Ledger
+  readonly #ledger: BackupLedger
 
-  constructor(ledger: Ledger, page: SavedState, options: RestoreStateOptions & Signed) {
+  constructor(ledger: BackupLedger, page: SavedState, options: RestoreStateOptions & Signed) {
     this.#ledger = ledger
     this.page = page
     this.options = options
@@ -40,7 +40,7 @@ export class RestoreCall {
   }
 
   /** @returns `undefined` if the item, which the cluster lacks, is to be added */
-  removal(kind: SavedKind, item: Parameters<Ledger['hasHad']>[1]): Outcome | undefined {
+  removal(kind: SavedKind, item: Parameters<BackupLedger['hasHad']>[1]): Outcome | undefined {
     const hasHad = !this.options.withRemoved && this.#ledger.hasHad(kind, item, this.page)
     if (hasHad === undefined) return perhapsRemoved
     return hasHad ? removed : undefined

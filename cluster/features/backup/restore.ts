@@ -32,14 +32,14 @@ import type { Names } from '../names/names.ts'
 import { denyRuleOf, denyTable } from '../takedown/deny-table.ts'
 import type { Rules } from '../takedown/rules.ts'
 import { backupTable, originsMax } from './backup-table.ts'
-import type { Ledger, LedgerParts } from './ledger.ts'
+import type { BackupLedger, LedgerParts } from './ledger.ts'
 import { conflict, marginMs, type Outcome, present, RestoreCall, raised, restored, signerOf } from './restore-items.ts'
 import { NameRestore } from './restore-name.ts'
 import { prepareRow, type RowRestoreParts } from './saved-rows.ts'
 
 export interface RestoreParts extends Omit<LedgerParts, 'pinset'>, Pick<RowRestoreParts, 'objectionToRow'> {
   readonly pinset: Pick<Pinset, 'tokens' | 'table' | 'tables' | 'count' | 'trashCounts'>
-  readonly ledger: Ledger
+  readonly ledger: BackupLedger
   readonly rows: Pick<RowWriter, 'change'>
   readonly rules: Pick<Rules, 'preview'>
   readonly names: Pick<Names, 'restore'>

@@ -21,12 +21,12 @@ import { type AgreedPublication, publicationTable } from '../followers/publicati
 import { SigningKey } from '../ipns/keys.ts'
 import { type AgreedName, nameTable } from '../names/name-table.ts'
 import { denyTable } from '../takedown/deny-table.ts'
-import type { Ledger, LedgerParts } from './ledger.ts'
+import type { BackupLedger, LedgerParts } from './ledger.ts'
 import { savedRows } from './saved-rows.ts'
 
 export interface SaveParts extends Pick<LedgerParts, 'consensus' | 'nowMs' | 'emit'> {
   readonly pinset: Pick<Pinset, 'tokens' | 'table' | 'tables'>
-  readonly ledger: Pick<Ledger, 'origins' | 'continues'>
+  readonly ledger: Pick<BackupLedger, 'origins' | 'continues'>
 }
 
 export async function* saveState(

@@ -2,10 +2,12 @@
  * The block index of this peer: it exists only while something needs it. It is a cache in a folder of its own, so whatever goes wrong with
  * it is reported, and never stops the peer.
  */
+
 import { rm } from 'node:fs/promises'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { sleepUnlessWoken } from '../../../src/runtime/clock.ts'
 import { type Abortable, AbortScope, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { Listeners } from '../../../src/runtime/listeners.ts'
 import { type Pause, Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { Cid } from '../../../src/types.ts'
 import { damageOf, StoreDamage } from '../../state/damage.ts'
@@ -38,7 +40,7 @@ export class LocalIndex implements BlockIndex {
   readonly #parts: LocalIndexParts
   readonly #settings: LocalIndexSettings
   readonly #needs = new Set<object>()
-  readonly #listeners = new Set<(root: Cid, multihashes: readonly Uint8Array[]) => void>()
+  readonly #listeners = new Listeners<[root: Cid, multihashes: readonly Uint8Array[]]>()
   readonly #wakeup = new Wakeup()
   #leasedUntilMs = Number.NEGATIVE_INFINITY
   /** Whether {@link worker} last found it needed. */
@@ -116,8 +118,7 @@ export class LocalIndex implements BlockIndex {
   }
 
   onIndexed(listener: (root: Cid, multihashes: readonly Uint8Array[]) => void): Disposable {
-    this.#listeners.add(listener)
-    return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
+    return this.#listeners.add(listener)
   }
 
   /** Runs `reader` on the rows. @returns `undefined` if the index is not open, or if `reader` fails: then it is opened again */
@@ -197,9 +198,9 @@ export class LocalIndex implements BlockIndex {
   }
 
   #announce(root: Cid, cids: readonly Uint8Array[]): void {
-    if (this.#listeners.size === 0) return
+    if (this.#listeners.isEmpty) return
     const multihashes = cids.map(cid => blockOf(cid).multihash)
-    for (const listener of this.#listeners) listener(root, multihashes)
+    this.#listeners.notify(root, multihashes)
   }
 
   #endAttempt(): void {

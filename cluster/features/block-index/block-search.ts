@@ -1,6 +1,8 @@
 /** Finds the copies that contain a block, in the indexes of all members. Their pages are in the same order, so they are merged, not collected. */
+
 import { z } from 'zod'
 import { isFault } from '../../../src/errors.ts'
+import { nextBackoff } from '../../../src/runtime/backoff.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { cidBytes, versionsOf } from '../../../src/text/codec.ts'
@@ -76,7 +78,7 @@ export class ClusterSearch implements BlockSearch {
     const { pinset, clock } = this.#parts
     const startMs = clock.monotonicMs()
     let members = await this.#progress(0, { signal })
-    for (let pauseMs = firstPauseMs; members.some(isBuilding); pauseMs = Math.min(2 * pauseMs, progressMs)) {
+    for (let pauseMs = firstPauseMs; members.some(isBuilding); pauseMs = nextBackoff(pauseMs, progressMs)) {
       const leftMs = startMs + waitMs - clock.monotonicMs()
       if (leftMs <= 0) break
       yield { kind: 'progress', members }

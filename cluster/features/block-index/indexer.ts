@@ -4,8 +4,10 @@
  *
  * Every job does the same: it reads the record and the entry of one CID, and removes the difference. So a job may be repeated, or be late.
  */
+
 import { isRaw } from '../../../src/blocks/cids.ts'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
+import { nextBackoff } from '../../../src/runtime/backoff.ts'
 import { type Clock, sleepUnlessWoken } from '../../../src/runtime/clock.ts'
 import { type Abortable, AbortScope, Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
@@ -295,7 +297,7 @@ export class Indexer {
       } else {
         if (retryAtMs === null) {
           retryAtMs = clock.monotonicMs() + backoffMs
-          backoffMs = Math.min(2 * backoffMs, retryMsMax)
+          backoffMs = nextBackoff(backoffMs, retryMsMax)
         }
         await sleepUnlessWoken(clock, retryAtMs - clock.monotonicMs(), { woken, signal })
       }

@@ -1,6 +1,8 @@
-/** Limits the rate of work: each piece costs some milliseconds, and the costs may not run ahead of the clock. A token bucket. */
+/** Limits the rate of work: each piece costs some milliseconds, and the costs may not run ahead of the clock. */
+
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { TokenBucket } from '../../../src/runtime/token-bucket.ts'
 
 /** After a pause, work of this cost is done without waiting. */
 const burstMs = 200
@@ -9,7 +11,8 @@ const waitMsMin = 10
 
 export class Pace {
   readonly #clock: Pick<Clock, 'monotonicMs' | 'sleep'>
-  #paidUntilMs = Number.NEGATIVE_INFINITY
+  /** A token is a millisecond. */
+  readonly #time = new TokenBucket({ perSecond: 1_000, burst: burstMs })
 
   constructor(clock: Pick<Clock, 'monotonicMs' | 'sleep'>) {
     this.#clock = clock
@@ -17,8 +20,7 @@ export class Pace {
 
   /** Call it after a piece of work. Resolves when the next may begin. */
   async pay(costMs: number, { signal }: Abortable): Promise<void> {
-    const nowMs = this.#clock.monotonicMs()
-    this.#paidUntilMs = Math.max(this.#paidUntilMs, nowMs - burstMs) + costMs
-    if (this.#paidUntilMs - nowMs >= waitMsMin) await this.#clock.sleep(this.#paidUntilMs - nowMs, { signal })
+    const debtMs = this.#time.take(costMs, this.#clock.monotonicMs())
+    if (debtMs >= waitMsMin) await this.#clock.sleep(debtMs, { signal })
   }
 }

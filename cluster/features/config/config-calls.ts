@@ -86,11 +86,6 @@ export class ConfigCalls {
     const { keys } = this.#settings
     const after = withChanges(before, changes, keys)
     this.#parts.capabilities.require(configTable, 'a setting can be changed for the whole cluster')
-    // COMPAT(0.4.0): it ignores such factors, and would make pins with those of its file.
-    const hasMinimumEverywhere = (row: StoredConfig): boolean =>
-      row[keys.replicationMax.path] === '-1' && row[keys.replicationMin.path] !== '-1'
-    if (hasMinimumEverywhere(after) && !hasMinimumEverywhere(before))
-      this.#parts.capabilities.require('minimum-everywhere', 'a minimum can be set for pins on every peer')
     // COMPAT(0.5.0): it ignores this value, and its calls would return with fewer copies than the operator has asked for.
     if (changes.some(({ path, text }) => path === keys.pinWait.path && text === 'available'))
       this.#parts.capabilities.require('wait-available', 'pin_wait can be set to available')
@@ -111,9 +106,6 @@ export class ConfigCalls {
       notes.push(
         'Existing copies move too if that spreads them better, unless repinning is disabled: "flotilla peers plan" shows the moves.'
       )
-    // COMPAT(0.4.0): it lacks this capability, and ignores the key.
-    if (isChanged(keys.admission) && !this.#parts.capabilities.has('minimum-everywhere'))
-      notes.push('A member may run 0.4.0, where the secret alone can still make invitations: set flotilla.admission in its file too.')
     if (isChanged(keys.unpinDelayMs)) notes.push('The delay applies to pins that are removed from now on.')
     if (isChanged(keys.isTokenRequired) && isTokenRequired) notes.push('Calls without a login are refused from now on: set FLOTILLA_TOKEN.')
     return notes

@@ -5,8 +5,10 @@
  * Every step is the same idempotent one: compare the entry of a CID with its pin, and write the difference with the totals in one batch. So
  * changes, measurements and a full count can overlap, and memory holds only the totals.
  */
+
 import { isFault } from '../../../src/errors.ts'
 import { ownRequests, requestsOf } from '../../../src/pin-requests.ts'
+import { nextBackoff } from '../../../src/runtime/backoff.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
@@ -248,7 +250,7 @@ export class Usage {
       items.push(...cids.map(cid => ({ tally, cid })))
       tally.cursor = cids.length < limit ? undefined : cids.at(-1)
       tally.dueMs = clock.monotonicMs() + (tally.cursor ? 0 : tally.pauseMs)
-      if (tally.cursor === undefined) tally.pauseMs = Math.min(2 * tally.pauseMs, pauseMsMax)
+      if (tally.cursor === undefined) tally.pauseMs = nextBackoff(tally.pauseMs, pauseMsMax)
     }
     const pins = (await Promise.all([...new Set(items.map(({ cid }) => cid))].map(cid => pinset.get(cid)))).flatMap(pin => pin ?? [])
     if (pins.length === 0) return

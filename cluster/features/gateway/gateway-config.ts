@@ -4,10 +4,10 @@ import { isFault } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { AbortScope } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
-import type { Names } from '../../kubo/kubo-names.ts'
+import type { KuboNames } from '../../kubo/kubo-names.ts'
 
 interface GatewayConfigParts {
-  readonly kubo: Pick<Names, 'gatewayConfig'>
+  readonly kubo: Pick<KuboNames, 'gatewayConfig'>
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly log: Log
   /** Aborts when the peer stops. */

@@ -7,13 +7,13 @@ import { type Abortable, AbortScope, unlessAborted } from '../../../src/runtime/
 import type { Log } from '../../../src/runtime/log.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
 import type { PeerId } from '../../../src/types.ts'
-import type { Names } from '../../kubo/kubo-names.ts'
+import type { KuboNames } from '../../kubo/kubo-names.ts'
 import { binaryCid, endpoint } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
 
 export interface NameResolverParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
-  readonly kubo: Pick<Names, 'resolve'>
+  readonly kubo: Pick<KuboNames, 'resolve'>
   /** See `ContentApi.ownName`. */
   readonly ownName: (name: string) => OwnName | undefined
   /** The other members that are alive. */

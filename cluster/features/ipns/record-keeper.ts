@@ -4,8 +4,10 @@
  * Two members put each record into their Kubos, after a change and every few hours; the first of them then checks that the Kubo of a third
  * finds it. They are chosen by rendezvous hashing among the members that answer, so this needs no leader. Only renewal does.
  */
+
 import { hash } from 'node:crypto'
 import { messageOf, tryParse } from '../../../src/errors.ts'
+import { backoffAfter } from '../../../src/runtime/backoff.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
@@ -230,7 +232,7 @@ export class RecordKeeper {
         if (!limit.signal.aborted) throw error
       } finally {
         entry.failures = isWell ? 0 : entry.failures + 1
-        const waitMs = Math.min(retryMs * 2 ** (entry.failures - 1), retryMsMax, this.#settings.putMs)
+        const waitMs = backoffAfter(entry.failures, { firstMs: retryMs, maxMs: Math.min(retryMsMax, this.#settings.putMs) })
         entry.putAtMs = clock.monotonicMs() + (!isWell ? waitMs : isRepeated ? bootstrapMs : this.#untilNextPutMs(entry))
         entry.putting = undefined
         this.#puts--

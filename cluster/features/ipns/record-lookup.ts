@@ -4,7 +4,7 @@ import { ClusterError, isFault, tryParse } from '../../../src/errors.ts'
 import { type Abortable, AbortScope } from '../../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Blocks } from '../../kubo/blocks.ts'
-import type { Names } from '../../kubo/kubo-names.ts'
+import type { KuboNames } from '../../kubo/kubo-names.ts'
 import { KuboError } from '../../kubo/transport.ts'
 import { type Decoded, endpoint } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
@@ -13,7 +13,7 @@ import { type RecordData, verifiedRecord } from './ipns-record.ts'
 export interface RecordLookupParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly blocks: Pick<Blocks, 'getName'>
-  readonly kubo: Pick<Names, 'hasRouting'>
+  readonly kubo: Pick<KuboNames, 'hasRouting'>
   /** The members that look after the record of a name, in order. */
   readonly keepersOf: (ipns: string) => readonly PeerId[]
   /** A record of somebody else that this peer has seen for a name of the cluster. */

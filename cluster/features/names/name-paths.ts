@@ -2,10 +2,10 @@
 import { asPublished, type OwnName, resolutionOf } from '../../../src/api/gateway-hosts.ts'
 import type { IpfsPath } from '../../../src/types.ts'
 import type { Kubo } from '../../kubo/kubo.ts'
-import type { Names } from '../../kubo/kubo-names.ts'
+import type { KuboNames } from '../../kubo/kubo-names.ts'
 
 interface NamedParts {
-  readonly kubo: Pick<Kubo, 'resolve'> & { readonly names: Pick<Names, 'resolve'> }
+  readonly kubo: Pick<Kubo, 'resolve'> & { readonly names: Pick<KuboNames, 'resolve'> }
   readonly ownName: (name: string) => OwnName | undefined
   readonly hasNames: () => boolean
 }

@@ -1,6 +1,8 @@
 /** Refuses pins of content that was taken down, for all ports. */
+
 import { type DenyRule, takenDown } from '../../../src/api/takedown.ts'
 import type { ClusterError } from '../../../src/errors.ts'
+import { Listeners } from '../../../src/runtime/listeners.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
 import type { DenialHook } from '../../pins/pin-hooks.ts'
 import type { Pinset } from '../../state/pinset.ts'
@@ -9,7 +11,7 @@ import { denyRuleAgainst, denyRuleOf, denyTable } from './deny-table.ts'
 export class Denials implements DenialHook {
   readonly keepRemainder: DenialHook['keepRemainder']
   readonly #pinset: Pick<Pinset, 'table' | 'trash'>
-  readonly #listeners = new Set<(rule: DenyRule) => void>()
+  readonly #listeners = new Listeners<[rule: DenyRule]>()
 
   constructor(pinset: Pick<Pinset, 'table' | 'trash'>, keepRemainder: DenialHook['keepRemainder']) {
     this.keepRemainder = keepRemainder
@@ -36,7 +38,7 @@ export class Denials implements DenialHook {
   async refusalOf(pin: Pick<Pin, 'cid' | 'mode'>, contained?: Cid): Promise<ClusterError | undefined> {
     const rule = (contained && denyRuleOf(this.#pinset, contained)) ?? (await denyRuleAgainst(this.#pinset, pin))
     if (rule === undefined) return undefined
-    for (const listener of this.#listeners) listener(rule)
+    this.#listeners.notify(rule)
     return takenDown(pin.cid, rule.cid)
   }
 
@@ -48,7 +50,6 @@ export class Denials implements DenialHook {
 
   /** Calls `listener` with the rule of each refusal: an upload has left its blocks in Kubo. The listener must neither throw nor wait. */
   onRefused(listener: (rule: DenyRule) => void): Disposable {
-    this.#listeners.add(listener)
-    return { [Symbol.dispose]: () => this.#listeners.delete(listener) }
+    return this.#listeners.add(listener)
   }
 }

@@ -1,9 +1,7 @@
 /** Takedown: deny rules, which keep content from being pinned or served, and the workers that remove it from this Kubo. */
 import { join } from 'node:path'
-import { z } from 'zod'
 import type { TakedownApi } from '../../../src/api/takedown.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
-import { reportSection } from '../../health/report-section.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
 import type { DenialHook } from '../../pins/pin-hooks.ts'
@@ -28,9 +26,6 @@ interface Needs {
   readonly blockIndex: BlockIndexFeature
   readonly trash: TrashFeature
 }
-
-/** COMPAT(0.4.0): such a peer takes a member without this section for one that keeps no remainders. */
-const remaindersSection = reportSection('remainders', z.boolean())
 
 export function buildTakedown(core: Core, { blockIndex: { index, search }, trash: { trash, delayMs } }: Needs): TakedownFeature {
   const { self, clock, settings, store, pinset, network: rpc, pins, changes, owners, copies, health, emit, tasks, log } = core
@@ -116,7 +111,7 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
     },
     hook: denials,
     health: {
-      sections: [takedownSection.from(() => purger.reportSection), remaindersSection.from(() => true)],
+      sections: [takedownSection.from(() => purger.reportSection)],
       problems: ({ answering, checkEach }) => checkEach(answering, unfinishedTakedown)
     },
     async start(subscriptions) {

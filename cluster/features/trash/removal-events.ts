@@ -4,6 +4,7 @@
  *
  * Removals are summed up, and the number of events is limited, so that they do not push all other events out of the history.
  */
+import { nextBackoff } from '../../../src/runtime/backoff.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { Author } from '../../../src/types.ts'
@@ -123,7 +124,7 @@ export class RemovalEvents {
       if (count > 0 && events >= 1) {
         events--
         emit(topic, removalText({ ...group, by: author.name, port: author.port }), { author })
-        Object.assign(group, { count: 0, dueMs: nowMs + pauseMs, pauseMs: Math.min(2 * pauseMs, pauseMsMax) })
+        Object.assign(group, { count: 0, dueMs: nowMs + pauseMs, pauseMs: nextBackoff(pauseMs, pauseMsMax) })
       } else if (count === 0 || isLast || isOverdue) this.#fold(key)
     }
     this.#allowance = { events, atMs: nowMs }

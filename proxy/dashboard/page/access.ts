@@ -2,7 +2,7 @@
 
 import type { ListedToken } from '../../../src/api/customers.ts'
 import { messageOf } from '../../../src/errors.ts'
-import { dayMs, formatCount, formatDateTime, formatDuration, plural, sanitize, timeAgo } from '../../../src/status/format.ts'
+import { dayMs, durationInWords, formatCount, formatDateTime, plural, sanitize, timeAgo } from '../../../src/status/format.ts'
 import { actionButton, asSentence, pageHeader, type TableRow, table } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { live } from './live.ts'
@@ -94,7 +94,7 @@ function rowOf(token: ListedToken, onChange: () => void): TableRow {
   const shownName = sanitize(name, 100)
   const action = (text: string, run: (token: ListedToken, onChange: () => void) => unknown, label = `${text} ${shownName}`) =>
     actionButton(text, () => run(token, onChange), '', label)
-  const expiry = isExpired ? h('span.alarm', 'expired') : expireAt === null ? 'never' : `in ${formatDuration(expireAt - Date.now())}`
+  const expiry = isExpired ? h('span.alarm', 'expired') : expireAt === null ? 'never' : `in ${durationInWords(expireAt - Date.now())}`
   const actions = isRemoving
     ? action('Finish removal…', removeCustomerDialog)
     : [

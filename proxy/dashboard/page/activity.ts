@@ -1,6 +1,6 @@
 /** An area chart of the copies made in the last day, with incidents on its time axis. The pointer or the arrow keys move a cursor. */
 
-import { dayMs, formatCount, formatTime, plural, sanitize } from '../../../src/status/format.ts'
+import { dayMs, formatCount, formatLocalTime, plural, sanitize } from '../../../src/status/format.ts'
 import type { ActivitySlot, ClusterEvent } from '../../../src/types.ts'
 import { type Child, h, svg } from './dom.ts'
 import { endOf } from './events.ts'
@@ -67,11 +67,11 @@ function chart(slots: readonly ActivitySlot[], incidents: readonly Incident[], {
     if (slot === undefined) return
     cursor.setAttribute('class', 'cursor')
     for (const name of ['x1', 'x2']) cursor.setAttribute(name, String(x(selected)))
-    readout.textContent = `${formatTime(slot.start)}: ${plural(slot.pins, 'pin')} added, ${plural(slot.copies, 'copy', 'copies')} made`
+    readout.textContent = `${formatLocalTime(slot.start)}: ${plural(slot.pins, 'pin')} added, ${plural(slot.copies, 'copy', 'copies')} made`
   }
   const peerNames = incidents.flatMap(incident => incident.peerName || [])
   const axisLabels = [0, 0.25, 0.5, 0.75, 1].map((part, at) => {
-    const text = part === 1 ? 'now' : formatTime(first.start + part * (last.start - first.start))
+    const text = part === 1 ? 'now' : formatLocalTime(first.start + part * (last.start - first.start))
     return svg('text', { x: width * part, y: bottom + 20, 'text-anchor': at === 0 ? 'start' : at === 4 ? 'end' : 'middle' }, text)
   })
   return svg(

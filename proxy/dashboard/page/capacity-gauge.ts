@@ -1,6 +1,6 @@
 /** A gauge for one peer. Its fill level is the used part of the disk, or the fetched part of a pin; its width is the size of the disk. */
 
-import { formatBytes, formatCount, formatDuration, formatTransfer, fraction, sanitize } from '../../../src/status/format.ts'
+import { durationInWords, formatBytes, formatCount, formatTransfer, fraction, sanitize } from '../../../src/status/format.ts'
 import { dutyLabel } from '../../../src/text/duty-label.ts'
 import { type Child, h } from './dom.ts'
 import { live, type Member } from './live.ts'
@@ -90,7 +90,7 @@ export function diskGauge(member: Member): HTMLElement {
 }
 
 function diskStatus(member: Member): Child {
-  const downtime = member.silentMs > 0 ? `for ${formatDuration(member.silentMs)}` : 'since it started'
+  const downtime = member.silentMs > 0 ? `for ${durationInWords(member.silentMs)}` : 'since it started'
   if (isUnreachable(member)) return member.duty === 'maintenance' ? `maintenance, offline ${downtime}` : downtime
   if (member.kuboError !== '') return h('span.alarm', 'Kubo unreachable')
   if (isNearlyFull(member)) return h('span.alarm', 'nearly full')

@@ -1,6 +1,6 @@
 /** The Events page: what the peers decided and detected. The end of a problem is shown in the row of its beginning. */
 
-import { formatDuration, formatTime, plural, relativeDay, sanitize } from '../../../src/status/format.ts'
+import { durationInWords, formatLocalTime, plural, relativeDay, sanitize } from '../../../src/status/format.ts'
 import type { ClusterEvent } from '../../../src/types.ts'
 import { button, pageHeader, skeleton, tabs } from './components.ts'
 import { type Child, h } from './dom.ts'
@@ -48,7 +48,7 @@ function titleOf(events: readonly ClusterEvent[] | undefined): Child {
   if (live.isRestricted || live.overview?.problems.length) return 'Events'
   const last = events.find(({ kind }) => kind === 'alert_ends')
   if (last)
-    return `No problems since ${relativeDay(last.timestamp) === 'Today' ? '' : `${relativeDay(last.timestamp)}, `}${formatTime(last.timestamp)}.`
+    return `No problems since ${relativeDay(last.timestamp) === 'Today' ? '' : `${relativeDay(last.timestamp)}, `}${formatLocalTime(last.timestamp)}.`
   return events.length === 0 ? 'No events yet.' : 'No problems.'
 }
 
@@ -66,7 +66,7 @@ function byDay(shown: readonly ClusterEvent[], all: readonly ClusterEvent[]): Ch
 /** @param peer the column with the peer's name, which a narrow list leaves out */
 export function eventRow(event: ClusterEvent, all: readonly ClusterEvent[], peer?: Child): HTMLElement {
   const key = event.id ?? `${event.timestamp} ${event.peer} ${event.text}`
-  return h('li', { 'data-key': key }, h('time', formatTime(event.timestamp)), peer, eventText(event, all))
+  return h('li', { 'data-key': key }, h('time', formatLocalTime(event.timestamp)), peer, eventText(event, all))
 }
 
 /** For a problem, also its duration. */
@@ -79,7 +79,7 @@ function eventText(event: ClusterEvent, all: readonly ClusterEvent[]): HTMLEleme
   const message = h('bdi', { title: sanitize(event.text, 1_000) }, withPinLinks(sanitize(withoutCommands(event.text), 1_000)))
   if (event.kind !== 'alert_begins') return h('p', message, ' ', by, ' ', trash)
   const end = endOf(event, all)
-  const duration = end && `resolved after ${formatDuration(end.timestamp - event.timestamp)}`
+  const duration = end && `resolved after ${durationInWords(end.timestamp - event.timestamp)}`
   return h('p', message, ' ', duration ? h('small.event-note', duration) : h('small.event-note.alarm', 'ongoing'))
 }
 

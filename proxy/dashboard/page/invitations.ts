@@ -1,6 +1,6 @@
 /** Creates, lists and revokes invitations for new peers. */
 
-import { formatDateTime, formatDuration, sanitize, shortId, timeAgo } from '../../../src/status/format.ts'
+import { durationInWords, formatDateTime, sanitize, shortId, timeAgo } from '../../../src/status/format.ts'
 import type { ListedInvitation, MadeInvitation } from '../../../src/types.ts'
 import { actionButton, button, cliHint, codeBlock, openDialog, table, toast, tryChange } from './components.ts'
 import { type Child, h } from './dom.ts'
@@ -49,7 +49,7 @@ export function invitationList(invitations: readonly ListedInvitation[], onChang
       h('code', shortId(id)),
       `by ${sanitize(live.nameOf(madeBy), 60)}, ${timeAgo(createdAt)}`,
       peer === null ? 'any peer, once' : h('code', shortId(peer)),
-      `in ${formatDuration(expireAt - Date.now())}`,
+      `in ${durationInWords(expireAt - Date.now())}`,
       actionButton('Revoke', () => void revoke(id), '', `Revoke invitation ${shortId(id)}`)
     ]
   }))

@@ -13,6 +13,7 @@ import type { TrashedRequest } from '../../../src/api/trash.ts'
 import type { ClientCalls } from '../../../src/client/client-calls.ts'
 import type { FeedNews } from '../../../src/client/resuming-feed.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
+import { backoffAfter } from '../../../src/runtime/backoff.ts'
 import { serviceAddressOf } from '../../../src/text/service-address.ts'
 import type {
   ActivitySlot,
@@ -350,7 +351,7 @@ class LiveState {
       if (isFault(error, 'unauthorized')) return this.#lock()
       this.connection = 'offline'
       this.failure = messageOf(error)
-      this.retryMs = Date.now() + Math.min(retryMaxMs, 1_000 * 2 ** this.#failures++)
+      this.retryMs = Date.now() + backoffAfter(++this.#failures, { firstMs: 1_000, maxMs: retryMaxMs })
       this.onChange()
     }
   }

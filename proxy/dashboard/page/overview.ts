@@ -1,6 +1,6 @@
 /** The Overview page: the headline, open problems, and what each peer holds. */
 
-import { formatBytes, formatTime, plural } from '../../../src/status/format.ts'
+import { formatBytes, formatLocalTime, plural } from '../../../src/status/format.ts'
 import { activitySection } from './activity.ts'
 import { recentPins } from './add-pins.ts'
 import { backupSection } from './backup.ts'
@@ -24,7 +24,7 @@ const latestMax = 5
 export function currentHeadline(): Headline {
   const { overview, connection, updatedAtMs, shortage, isRestricted } = live
   if (connection === 'offline' || overview === undefined) {
-    const text = `Showing data from ${formatTime(updatedAtMs)}. Retrying all peers…`
+    const text = `Showing data from ${formatLocalTime(updatedAtMs)}. Retrying all peers…`
     return { title: 'No peer answers.', text, tab: 'No answer', links: [] }
   }
   return headlineOf({ overview, shortage, isRestricted, hour: new Date().getHours() })

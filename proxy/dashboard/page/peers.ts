@@ -1,10 +1,10 @@
 /** The Peers page: state, space and queue of each member. */
 
 import {
+  durationInWords,
   formatBytes,
   formatCount,
   formatDone,
-  formatDuration,
   formatEstimate,
   fraction,
   numberWord,
@@ -90,7 +90,7 @@ function rowOf(member: Member): TableRow {
   const tagList = Object.values(tags).join(', ')
   const roleLabel = role === 'leader' ? 'leader' : isVoter ? 'voter' : 'no vote'
   const state = isOffline
-    ? [h('span.alarm', 'unreachable'), member.silentMs > 0 && h('small', `for ${formatDuration(member.silentMs)}`)]
+    ? [h('span.alarm', 'unreachable'), member.silentMs > 0 && h('small', `for ${durationInWords(member.silentMs)}`)]
     : kuboError !== ''
       ? h('span.alarm', 'Kubo unreachable')
       : dutyLabel(member) || ((lagEntries ?? 0) > 100 ? 'catching up' : 'up to date')
@@ -107,7 +107,7 @@ function rowOf(member: Member): TableRow {
           max !== null &&
           h(isNearlyFull(member) ? 'span.meter.low' : 'span.meter', { '--level': `${Math.round(100 * fraction(used, max))}%` })
       ],
-      [formatCount(pinned), inspectionAgeMs !== null && h('small', `checked within ${formatDuration(inspectionAgeMs)}`)],
+      [formatCount(pinned), inspectionAgeMs !== null && h('small', `checked within ${durationInWords(inspectionAgeMs)}`)],
       isDown(member) ? 'unknown' : [queueLabel(member) || 'idle', ...fetching.map(text => h('small', text))],
       sanitize(version, 40),
       ...(may('administer') ? [actionButton('Change…', () => changePeer(member), '', `Change… ${sanitize(name, 60)}`)] : [])

@@ -5,12 +5,12 @@ import type { TrashedRequest } from '../../../src/api/trash.ts'
 import { isFault } from '../../../src/errors.ts'
 import { requestedFactors, versionNumberOf } from '../../../src/pin-requests.ts'
 import {
+  durationInWords,
   formatBytes,
   formatDate,
   formatDateTime,
-  formatDuration,
   formatEstimate,
-  formatTime,
+  formatLocalTime,
   joinNames,
   numberWord,
   plural,
@@ -271,9 +271,9 @@ function copyGauge({ id, name }: Member, copy: PeerStatus | undefined, size: num
     unreachable: gaugeLabel('Unreachable', ''),
     none: h('span', 'not a holder')
   }[copyState]
-  const last = progress?.lastBlock === undefined ? '' : `last block ${formatDuration(Date.now() - progress.lastBlock)} ago`
+  const last = progress?.lastBlock === undefined ? '' : `last block ${durationInWords(Date.now() - progress.lastBlock)} ago`
   const estimate = progress?.bytesPerSecond && `${formatBytes(progress.bytes ?? 0)} done, ${formatEstimate(progress)}`
-  const next = nextAttempt !== undefined && nextAttempt > Date.now() ? ` Retrying in ${formatDuration(nextAttempt - Date.now())}.` : ''
+  const next = nextAttempt !== undefined && nextAttempt > Date.now() ? ` Retrying in ${durationInWords(nextAttempt - Date.now())}.` : ''
   return gauge({
     key: id,
     name,
@@ -323,6 +323,6 @@ function historySection(requests: readonly OwnedRequest[], copies: Copies): HTML
     return [createdAt, `Added${createdBy && ` by ${sanitize(createdBy, 60)}`}, asking for ${wanted}`] as const
   })
   const lines = [...arrived, ...added].sort(([one], [other]) => other - one)
-  const items = lines.map(([ms, text]) => h('li', h('time', { title: formatDate(ms) }, formatTime(ms)), h('bdi', text)))
+  const items = lines.map(([ms, text]) => h('li', h('time', { title: formatDate(ms) }, formatLocalTime(ms)), h('bdi', text)))
   return section('History', null, h('ul.events.short', items))
 }

@@ -1,6 +1,6 @@
 /** The list of open problems, each with the buttons that resolve it. */
 
-import { formatBytes, formatCount, formatDuration, formatTime, plural, sanitize } from '../../../src/status/format.ts'
+import { durationInWords, formatBytes, formatCount, formatLocalTime, plural, sanitize } from '../../../src/status/format.ts'
 import { needingAction } from '../../../src/status/summary.ts'
 import type { Problem } from '../../../src/types.ts'
 import { actionButton, toast, tryChange } from './components.ts'
@@ -86,7 +86,7 @@ function viewOf(problem: Problem): ProblemView {
     case 'peer-unreachable':
       if (member === undefined || member.duty === 'maintenance') break
       return {
-        title: `${member.name} has not answered for ${formatDuration(Date.now() - since)}. Will it come back?`,
+        title: `${member.name} has not answered for ${durationInWords(Date.now() - since)}. Will it come back?`,
         text: repinningText(member, figures, since) ?? advice,
         actions: [
           isAdmin && actionButton('Yes, wait for it', () => void startMaintenance(member)),
@@ -114,7 +114,7 @@ function viewOf(problem: Problem): ProblemView {
 function repinningText({ pinned }: Member, figures: Problem['figures'], since: number): string | undefined {
   const { pins_copied: copied, seconds_until_copied: seconds } = figures
   if (seconds !== undefined)
-    return `If it does not, pins that have too few copies without it are copied from their other holders, from ${formatTime(Math.max(Date.now(), since) + seconds * 1_000)} on.`
+    return `If it does not, pins that have too few copies without it are copied from their other holders, from ${formatLocalTime(Math.max(Date.now(), since) + seconds * 1_000)} on.`
   if (copied === undefined) return undefined
   return `Meanwhile its copies are recreated on other peers: ${formatCount(copied)} of ${formatCount(pinned)} so far. If it returns, the rest stays as it is.`
 }
@@ -123,7 +123,7 @@ async function startMaintenance({ id, name, duty = 'full' }: Member): Promise<vo
   const undo = () => void tryChange(() => live.client.setDuty(id, duty))
   if (await tryChange(() => live.client.setDuty(id, 'maintenance', { forMs: maintenanceMs })))
     toast(
-      `${sanitize(name, 60)} is in maintenance for ${formatDuration(maintenanceMs)}. Its pins are not copied elsewhere meanwhile.`,
+      `${sanitize(name, 60)} is in maintenance for ${durationInWords(maintenanceMs)}. Its pins are not copied elsewhere meanwhile.`,
       undo
     )
 }

@@ -1,10 +1,12 @@
 /** The Kubo behind the proxy: connections for requests that pass through, and calls that the proxy makes itself. */
+
 import { type Agent, type IncomingMessage, request as openHttp } from 'node:http'
 import { request as openHttps, Agent as TlsAgent } from 'node:https'
 import type { OnReadOpts, Socket } from 'node:net'
 import { type Readable, Transform, type TransformCallback } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
+import { Listeners } from '../../../src/runtime/listeners.ts'
 import { kuboAddress } from '../../../src/text/address.ts'
 import { brokenChunk } from './body.ts'
 import { KuboAgent, KuboSocket, type KuboTarget } from './kubo-socket.ts'
@@ -62,7 +64,7 @@ export class Upstream implements Disposable {
   readonly authorization: string | null
   /** Value of the `Host` header behind https, where one server may have many names. `null` keeps the header of the client. */
   readonly host: string | null
-  readonly #outageListeners = new Set<(outage: ClusterError) => void>()
+  readonly #outageListeners = new Listeners<[outage: ClusterError]>()
   #state: KuboState = 'up'
 
   /** @param node a multiaddress or a URL @throws ClusterError `invalid` */
@@ -93,13 +95,12 @@ export class Upstream implements Disposable {
   setState(state: KuboState): void {
     if (state === this.#state) return
     this.#state = state
-    if (state !== 'up') for (const listener of [...this.#outageListeners]) listener(this.outage)
+    if (state !== 'up') this.#outageListeners.notify(this.outage)
   }
 
   /** Calls `listener` when an outage begins, until the result is disposed of. */
   onOutage(listener: (outage: ClusterError) => void): Disposable {
-    this.#outageListeners.add(listener)
-    return { [Symbol.dispose]: () => this.#outageListeners.delete(listener) }
+    return this.#outageListeners.add(listener)
   }
 
   /**

@@ -1,4 +1,4 @@
-/** Peers of 0.4.0, and Kubos that are down or hide their keys. The rest is in `test/e2e/private-swarm.test.ts`. */
+/** Kubos that are down or hide their keys. The rest is in `test/e2e/private-swarm.test.ts`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from 'cborg'
@@ -7,7 +7,7 @@ import type { SwarmKind } from '../../../cluster/kubo/swarm-kind.ts'
 import type { PeerId } from '../../../src/types.ts'
 
 const [self, peer, third] = ['self', 'peer', 'third'] as [PeerId, PeerId, PeerId]
-const older: SwarmReport = { name: 'peer', ipfsId: 'other', ipfsAddresses: [] }
+const reported: SwarmReport = { name: 'peer', ipfsId: 'other' }
 const refusal = /swarm\.key/
 
 class World {
@@ -18,7 +18,7 @@ class World {
   readonly missed: PeerId[] = []
   readonly failedHandshakes: PeerId[] = []
   members = [self, peer]
-  readonly reports = new Map([[peer, older]])
+  readonly reports = new Map([[peer, reported]])
   #row: Uint8Array | undefined
 
   /** A new run of the peer, on the same store. */
@@ -41,37 +41,9 @@ class World {
   }
 }
 
-test('a peer of 0.4.0 reads from a Kubo that may be private only while their Kubos are connected', async () => {
-  const world = new World()
-  const guard = await world.start()
-  for (world.kind of ['private', 'unknown'] as const) await assert.rejects(guard.requireReader(peer, {}), refusal)
-  world.kind = 'public'
-  await guard.requireReader(peer, {})
-  world.kind = 'private'
-  world.connected.add('other')
-  await guard.requireReader(peer, {})
-})
-
-test('an unconnected Kubo of a peer of 0.4.0 is a source if it listens on UDP, or has filters while no key is known', async () => {
-  const world = new World()
-  world.kind = 'public'
-  const guard = await world.start()
-  const readFrom = (report: Partial<SwarmReport>) => {
-    world.reports.set(peer, { ...older, ...report })
-    return guard.requireSource(peer, {})
-  }
-  const filtered = { kuboSetup: { version: null, addressFilters: { count: 1, named: [] } } }
-  await assert.rejects(readFrom({ ipfsAddresses: ['/ip4/127.0.0.1/tcp/4001'] }), refusal)
-  await readFrom({ ipfsAddresses: ['/ip4/127.0.0.1/udp/4001/quic-v1'] })
-  await readFrom(filtered)
-  world.members.push(third)
-  world.reports.set(third, { ...older, kuboSwarm: 'private' })
-  await assert.rejects(readFrom(filtered), refusal)
-})
-
 test('a peer that starts without its private Kubo hands uploads only to a Kubo that was connected to it, and still has a key', async () => {
   const world = new World()
-  world.reports.set(peer, { ...older, kuboSwarm: 'private' })
+  world.reports.set(peer, { ...reported, kuboSwarm: 'private' })
   world.connected.add('other')
   await world.start()
   world.connected.clear()
@@ -96,8 +68,8 @@ function beside(kuboSwarm: SwarmKind, { hasPublicThird = false } = {}) {
   const world = new World()
   world.kind = 'public'
   world.other = { id: 'other', kind: kuboSwarm }
-  world.reports.set(peer, { ...older, kuboSwarm })
-  if (hasPublicThird) world.reports.set(third, { ...older, ipfsId: 'third', kuboSwarm: 'public' })
+  world.reports.set(peer, { ...reported, kuboSwarm })
+  if (hasPublicThird) world.reports.set(third, { ...reported, ipfsId: 'third', kuboSwarm: 'public' })
   world.members = [self, ...world.reports.keys()]
   return world
 }

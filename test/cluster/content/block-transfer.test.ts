@@ -68,7 +68,7 @@ function open(holders: readonly PeerId[]) {
     }
     const replacer = { replace: async () => new Map(), obstacle: async () => undefined }
     const allow = async () => {}
-    const guard = { requireSource: allow, requireReader: allow }
+    const guard = { requireSource: allow }
     const blocks = new KuboBlocks({
       bitswap: { supply: () => assert.fail() },
       requireState() {},

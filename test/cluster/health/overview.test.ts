@@ -158,7 +158,7 @@ test('what is wrong is said in sentences, the worst first', () => {
   })
   assert.deepEqual(problems, [
     'There is no leader, so pins cannot be changed: 2 of 3 voters are reached, not reached: peer-c. An election is under way. Reads still work, but may be out of date.',
-    'peer-c does not answer peer-a for 65 s. It catches up when it is back.',
+    'peer-c does not answer: peer-a has not heard from it for 1m5s. It catches up when it is back.',
     'peer-b: pins wait, because Kubo does not answer at /ip4/127.0.0.1/tcp/5001: refused. Start it, or correct ipfs_connector.ipfshttp.node_multiaddress in service.json.',
     'peer-b: 2 pins failed and will be tried again: "flotilla status --filter error" says which and why, "flotilla pin recover <cid>" retries now.',
     'peer-b: its Kubo is full (Datastore.StorageMax), so it takes no new pins: raise that limit if its disk has free space, add a peer, or remove pins.'
@@ -200,7 +200,10 @@ test('a peer that cannot serve says why first, and nothing that contradicts it',
 test('a peer that had to stop is named with the reason that it gave', () => {
   const full = 'the disk of /data is full, or a quota is used up. It comes back by itself when there is free space'
   const [problem] = overviewOf({ connected: [c], reports: { [b]: report({ end: full }) }, ageMs: 3_000 }).problems
-  assert.match(problem ?? '', /^peer-b does not answer peer-a for 3 s, because it had to stop: the disk of \/data is full/)
+  assert.match(
+    problem ?? '',
+    /^peer-b does not answer: peer-a has not heard from it for 3s, because it had to stop: the disk of \/data is full/
+  )
 })
 
 test('an uncaught error is named with its peer', () => {
@@ -345,7 +348,7 @@ test('each problem is data, too: whom it concerns, figures, how bad it is, and w
       'act',
       [c],
       { silent_seconds: 65 },
-      'peer-c does not answer peer-a for 65 s.',
+      'peer-c does not answer: peer-a has not heard from it for 1m5s.',
       [{ text: 'It catches up when it is back.' }, { text: 'If one more peer fails, pins cannot be changed.' }]
     ]
   )

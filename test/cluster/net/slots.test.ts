@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
 import { test } from 'node:test'
 import { multiaddr } from '@multiformats/multiaddr'
-import { addressOf, Slots } from '../../../cluster/net/slots.ts'
+import { addressOf, HandshakeSlots } from '../../../cluster/net/slots.ts'
 import { memberOf, openNetwork, placeOf } from '../../support/network.ts'
 import { until } from '../../support/until.ts'
 
@@ -51,7 +51,7 @@ test('a connection that does not prove the secret is closed', async () => {
 })
 
 test('one address has a bounded number of slots, and the connection that was silent for longest is evicted', () => {
-  const slots = new Slots(() => false)
+  const slots = new HandshakeSlots(() => false)
   const closed: number[] = []
   for (let number = 0; number < 100; number++) slots.take('one', () => closed.push(number))
   assert.equal(slots.taken, 64)
@@ -62,7 +62,7 @@ test('one address has a bounded number of slots, and the connection that was sil
 })
 
 test('many addresses together leave slots for members, and a member gets one even then', () => {
-  const slots = new Slots(address => address.startsWith('member'))
+  const slots = new HandshakeSlots(address => address.startsWith('member'))
   const closed: string[] = []
   const take = (address: string) => slots.take(address, () => closed.push(address))
   for (let number = 0; number < 1_000; number++) take(`stranger ${number}`)
@@ -78,7 +78,7 @@ test('many addresses together leave slots for members, and a member gets one eve
 })
 
 test('a connection whose other side has shown the secret does not go for silent ones', () => {
-  const slots = new Slots(() => false)
+  const slots = new HandshakeSlots(() => false)
   let isClosed = false
   const slot = slots.take('one', () => {
     isClosed = true

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type CutOffReason, type Refusal, requestsMax, type SlotSettings, Slots } from '../../../proxy/gateway/slots.ts'
+import { type CutOffReason, type Refusal, RequestSlots, requestsMax, type SlotSettings } from '../../../proxy/gateway/slots.ts'
 import type { Reader } from '../../../src/api/call-options.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 
@@ -27,7 +27,7 @@ class TestRequest implements Reader {
 function start(settings: Partial<SlotSettings> = {}) {
   const clock = new ManualClock()
   const cutOff: CutOffReason[] = []
-  const slots = new Slots(
+  const slots = new RequestSlots(
     { clock, onCutOff: reason => cutOff.push(reason) },
     { clientRequestsMax: 128, clientRequestsPerSecond: 0, ...settings }
   )

@@ -7,7 +7,7 @@ import { buffer, text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { StreamedAnswer } from '../../../proxy/gateway/answer.ts'
 import { watchSilence } from '../../../proxy/gateway/silence.ts'
-import { Upstream } from '../../../proxy/gateway/upstream.ts'
+import { GatewayUpstream } from '../../../proxy/gateway/upstream.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { until } from '../../support/until.ts'
 
@@ -62,7 +62,7 @@ async function openWorld(...scripts: (Script | null)[]) {
   )
   const ports = servers.map((server, at) => (scripts[at] ? (server.address() as AddressInfo).port : 1))
   let connections = 0
-  const upstream = await Upstream.open([`/ip4/127.0.0.1/tcp/${ports[0]}`], {
+  const upstream = await GatewayUpstream.open([`/ip4/127.0.0.1/tcp/${ports[0]}`], {
     self: '0' as PeerId,
     reportFailedRead() {},
     async connect(peer) {

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { EtcdConnection } from '../../../../cluster/consensus/etcd/connection.ts'
 import { EtcdError } from '../../../../cluster/consensus/etcd/etcd-error.ts'
-import { Slots } from '../../../../cluster/consensus/etcd/slots.ts'
+import { TransactionSlots } from '../../../../cluster/consensus/etcd/slots.ts'
 import { decodeResult, encodeOperation, type PinOperation } from '../../../../cluster/state/operations.ts'
 import { ClusterError, isFault } from '../../../../src/errors.ts'
 import type { Operation } from '../../../chaos/history.ts'
@@ -151,7 +151,7 @@ test('a change is not acknowledged because the answer to its fence was lost', { 
   }
   const cut = () => new EtcdError('the connection was cut', { endpoint: '' })
   const { call } = EtcdConnection.prototype
-  const { mock: fences } = mock.method(Slots.prototype, 'fence')
+  const { mock: fences } = mock.method(TransactionSlots.prototype, 'fence')
   const faults = new Set(['request', 'answer to the fence'])
   mock.method(EtcdConnection.prototype, 'call', async function (this: EtcdConnection, ...args: Parameters<typeof call>) {
     const [path, , options] = args

@@ -1,4 +1,5 @@
 /** A state goes from one peer to another, over a real store. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { SnapshotLimits } from '../../../../cluster/consensus/settings.ts'
@@ -6,6 +7,7 @@ import { chunkEndpoint, packRows, unpackRows } from '../../../../cluster/consens
 import { key } from '../../../../cluster/state/keys.ts'
 import { PinCursor } from '../../../../src/api/pin-page.ts'
 import { isFault } from '../../../../src/errors.ts'
+import { openLog } from '../../../../src/runtime/log.ts'
 import { cidBytes } from '../../../../src/text/codec.ts'
 import { testCid } from '../../../support/cids.ts'
 import { type TestPeer, TestPeers } from '../../../support/consensus.ts'
@@ -152,19 +154,21 @@ test('a damaged leader stops before the last chunk of its snapshot, and the rece
   await using peers = await TestPeers.open()
   await damagedLeader(peers)
   const newcomer = await peers.start(2, peers.join(1), { snapshots: shortLog })
-  await until('the transfer has ended', () => peers.fatal.length > 0 || newcomer.consensus.status().damagedSource)
+  await until('the transfer has ended', () => peers.fatal.length > 0 || newcomer.pinset.count > 0)
   assert.match(String(peers.fatal), /it has 59 pins instead of 60/)
   assert.equal(peers.fatal.length, 1)
   assert.equal(newcomer.pinset.count, 0)
 })
 
-test('COMPAT(0.4.0): a damaged snapshot from a leader that checks nothing is refused, and that leader is named', async () => {
+test('a snapshot that its sender has not found damaged is refused by the receiver', async () => {
   await using peers = await TestPeers.open()
   const leader = await damagedLeader(peers)
   Object.assign(leader.pinset, { tally: undefined })
-  const { consensus, pinset } = await peers.start(2, peers.join(1), { snapshots: shortLog })
-  await until('the transfer has ended', () => pinset.count > 0 || consensus.status().damagedSource)
-  assert.equal(consensus.status().damagedSource, leader.id)
+  const errors: unknown[] = []
+  const log = Object.assign(openLog({ level: 'silent', name: 'test' }), { error: (_: unknown, text: unknown) => errors.push(text) })
+  const { pinset } = await peers.start(2, peers.join(1), { snapshots: shortLog, log })
+  await until('the transfer has ended', () => pinset.count > 0 || errors.length > 0)
+  assert.equal(errors[0], 'a damaged state was refused')
   assert.equal(pinset.count, 0)
   assert.deepEqual(peers.fatal, [])
 })

@@ -6,7 +6,7 @@ import { reportBackup } from '../../../../cli/backup/report.ts'
 import { type OpenStateOptions, openState, saveState } from '../../../../cli/backup/saved-state.ts'
 import { backupProblems, backupStatus } from '../../../../cluster/features/backup/backup-problems.ts'
 import { backupTable, restoresMax } from '../../../../cluster/features/backup/backup-table.ts'
-import { Ledger } from '../../../../cluster/features/backup/ledger.ts'
+import { BackupLedger } from '../../../../cluster/features/backup/ledger.ts'
 import { Reports, targetsMax } from '../../../../cluster/features/backup/reports.ts'
 import { Restoration, type RestoreParts } from '../../../../cluster/features/backup/restore.ts'
 import { saveState as readState } from '../../../../cluster/features/backup/save.ts'
@@ -50,7 +50,7 @@ const books = {
 class Cluster implements AsyncDisposable {
   readonly world: PinsetWorld
   readonly api: Pick<ClusterApi, 'saveState' | 'restoreState' | 'reportBackup' | 'expectBackups'>
-  readonly ledger: Ledger
+  readonly ledger: BackupLedger
   readonly rows: RowWriter
   readonly parts: RestoreParts
   nowMs = startMs
@@ -86,7 +86,7 @@ class Cluster implements AsyncDisposable {
       },
       ...{ nowMs: () => this.nowMs, requireState: () => {}, emit: () => {} }
     } as unknown as RestoreParts & Pick<PinsetWorld, 'pinset'>
-    const ledger = new Ledger(shared)
+    const ledger = new BackupLedger(shared)
     this.ledger = ledger
     this.rows = new RowWriter(shared)
     this.parts = shared

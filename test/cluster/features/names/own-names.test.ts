@@ -5,7 +5,7 @@ import { SigningKey } from '../../../../cluster/features/ipns/keys.ts'
 import { withOwnNames } from '../../../../cluster/features/names/name-paths.ts'
 import { type AgreedName, nameTable } from '../../../../cluster/features/names/name-table.ts'
 import { OwnNames } from '../../../../cluster/features/names/own-names.ts'
-import { Names } from '../../../../cluster/kubo/kubo-names.ts'
+import { KuboNames } from '../../../../cluster/kubo/kubo-names.ts'
 import { OwnNames as NamesInCalls } from '../../../../proxy/kubo/commands/own-names.ts'
 import type { Cid, IpfsPath } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
@@ -40,7 +40,7 @@ test('a DNSLink to a name of the cluster leads to its versions, without asking K
   const names = namesWith({ label: 'books', id })
   const asked: string[] = []
   const json = async (path: string) => asked.push(path) && { Path: `/ipns/${id}/en` }
-  const resolution = await new Names({ json } as never).resolve('site.example', { ownName: text => names.find(text) })
+  const resolution = await new KuboNames({ json } as never).resolve('site.example', { ownName: text => names.find(text) })
   assert.ok(resolution.kind === 'found')
   assert.deepEqual([resolution.root, resolution.path, asked.length], [testCid(1), ['docs', 'en'], 1])
   assert.deepEqual(resolution.own?.versions[0], { number: 2, root: testCid(2), path: ['docs', 'en'] })
@@ -49,7 +49,7 @@ test('a DNSLink to a name of the cluster leads to its versions, without asking K
 test('Kubo is asked for the path of the current version, also behind a DNSLink, and for other names as they are', async () => {
   const own = namesWith({ label: 'books', id, domains: ['books.example'] })
   const json = async (call: string) => ({ Path: call.includes('linked.example') ? `/ipns/${id}` : '/nowhere' })
-  const kubo = { names: new Names({ json } as never), resolve: async (path: string) => path as Cid }
+  const kubo = { names: new KuboNames({ json } as never), resolve: async (path: string) => path as Cid }
   const paths = withOwnNames({ kubo, ownName: name => own.find(name), hasNames: () => true })
   const asked = (name: string) => paths.resolve(`/ipns/${name}/a.html` as IpfsPath)
   for (const name of ['books', id, 'books.example', 'linked.example']) assert.equal(await asked(name), `/ipfs/${testCid(1)}/docs/a.html`)
@@ -61,7 +61,10 @@ test('a path under a name that points into a folder starts at that folder, so it
   const record = signName(new SigningKey(SigningKey.newSeed()), { value: folder, sequence: 1, nowMs: 0 })
   const own = namesWith({ label: 'books', id, record })
   const ownName = (name: string) => own.find(name)
-  const kubo = { names: new Names({ json: async () => ({ Path: `/ipns/${id}` }) } as never), resolve: async (path: string) => path as Cid }
+  const kubo = {
+    names: new KuboNames({ json: async () => ({ Path: `/ipns/${id}` }) } as never),
+    resolve: async (path: string) => path as Cid
+  }
   const paths = withOwnNames({ kubo, ownName, hasNames: () => true })
   for (const name of [id, 'linked.example']) assert.equal(await paths.resolve(`/ipns/${name}/a.html` as IpfsPath), `${folder}/a.html`)
   assert.equal(new NamesInCalls({ ownName } as never).pathOf(`/ipns/${id}/a.html`), `${folder}/a.html`)
