@@ -143,7 +143,7 @@ async function measureRepair(): Promise<void> {
 }
 
 function showLeaderChanges(number: number, output: string): void {
-  for (const line of output.split('\n')) if (/consensus changed|is asked to lead/.test(line)) console.log(`peer-${number}: ${line}`)
+  for (const line of output.split('\n')) if (/"role":"candidate"|is asked to lead/.test(line)) console.log(`peer-${number}: ${line}`)
 }
 
 function variablesOf(number: number): NodeJS.ProcessEnv {

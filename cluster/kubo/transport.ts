@@ -4,9 +4,11 @@
  *
  * @see https://docs.ipfs.tech/reference/kubo/rpc/
  */
+
 import { randomBytes } from 'node:crypto'
 import type { Readable } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Dispatcher } from 'undici'
 import { z } from 'zod'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
@@ -46,6 +48,11 @@ interface Response {
   readonly streamError: string
 }
 
+/**
+ * Node reads megabytes from a socket before it turns to another, and a consumer that only reads the store never waits. So a stream gives the
+ * event loop a turn after this many lines. Otherwise a list of Kubo's pins stops heartbeats for seconds, and the leader is deposed.
+ */
+const linesPerTurn = 500
 /** Upper bounds, in characters, for a body that is read as a whole, and for one line. */
 const textMax = 16 << 20
 const lineMax = 4 << 20
@@ -153,10 +160,12 @@ export class Transport implements AsyncDisposable {
     using limit = new AbortScope([signal])
     const timer = idleMs === undefined ? undefined : setTimeout(() => limit.abort(this.#timeout(idleMs)), idleMs).unref()
     const lines = new JsonLines()
+    let count = 0
     try {
       for await (const chunk of this.#body(path, limit.signal))
         for (const line of lines.push(chunk)) {
           timer?.refresh()
+          if (++count % linesPerTurn === 0) await nextTurn()
           yield schema.parse(line)
           // The time that the consumer has taken does not count.
           timer?.refresh()

@@ -549,6 +549,8 @@ export class Reconciler {
       await records.update(cids, (cid, now) => {
         // An operation has written the record since Kubo made the list, or is about to.
         if ((now && now.generation > generation) || isOwned(cid)) return undefined
+        // Almost all records are of this kind, and comparing their bytes would take a tenth of the sweep.
+        if (now?.isPinned && now.mode === mode && now.error === '' && now.name !== undefined) return undefined
         const timestamp = now?.isPinned && (now.mode === mode || !now.isOurs) ? now.timestamp : clock.wallMs()
         // A damaged copy stays damaged, because Kubo lists pins even if their blocks are missing.
         const { isDamaged = false, error = '', version = 0, name = names?.get(cid), heldBytes } = now ?? {}
