@@ -1,29 +1,32 @@
 /**
  * Decides which member sends which batch of blocks to which other. It is pure: time comes in as a parameter.
  *
- * **The fault.** If all holders fetch a large pin from the one member that has it, that member's link carries it once for each of them. In a
- * chain, each member passes on what it has just received, so all copies take little longer than one. But a fixed chain runs at the speed of its
- * slowest member, and stops at a dead one. So the schedule routes each batch by itself, and changes the order of the receivers.
+ * **The fault.** If all holders fetch a large pin from the one member that has it, that member's link carries it once for each of them. In
+ * a chain, each member passes on what it has just received, so all copies take little longer than one. But a fixed chain runs at the speed
+ * of its slowest member, and stops at a dead one. So the schedule routes each batch by itself, and changes the order of the receivers.
  *
  * **States.** A *hop* is one batch on its way from a sender to a receiver.
  *
  * | of | state | meaning |
  * |---|---|---|
  * | a hop | awaited | it counts against its sender's `window`, and no other receiver begins that batch meanwhile |
- * | | late | it has taken too long. It goes on, but counts for neither, and its receiver begins no other hop on that link |
+ * | | late | it has taken too long. It goes on, but leaves the window, other receivers may begin that batch, and its link gets no further hop |
  * | a receiver | in order | it is served by region and by when it joined, and reads from the nearest member before it |
  * | | demoted | a later receiver has read from the same sender much faster, so it was moved to the end of the order |
  *
  * **Invariants.**
  *
- * - A batch has at most one awaited hop. It is then sent on by its latest holder, so each member sends it about once.
- * - A receiver has every batch before its `cursor`, except those that were forgotten, which it gets when it pins. It takes the oldest ones first.
- * - The order changes only by a demotion, or when a receiver joins or leaves. Two senders to one receiver would lose packets at its link.
- * - Every hop that `next` returns ends with `complete` or `retry`.
+ * - No hop begins for a batch that has an awaited one. The next receiver then reads it from its predecessor, so each member sends it about
+ *   once.
+ * - A receiver has every batch before its `cursor`, except those that were forgotten, which it gets when it pins. It takes the oldest ones
+ *   first.
+ * - The order changes only by a demotion, when a receiver joins or leaves, or when its region becomes known. That mostly gives a receiver
+ *   one sender; two would lose packets at its link.
+ * - Every hop that `next` returns ends with `complete` or `retry`, unless its receiver leaves.
  *
- * **An example.** S has the content, and the order is A, B. Batch 0 goes from S to A. When it has arrived, it goes from A to B, while S sends
- * batch 1 to A. Now A's link becomes slow, and its hops from S take long. B takes a batch that no hop is bringing directly from S, as it may to
- * measure that link, and gets it in a fifth of the time. So A is demoted: the order is B, A, and B no longer waits for A.
+ * **An example.** S has the content, and the order is A, B. Batch 0 goes from S to A. When it has arrived, it goes from A to B, while S
+ * sends batch 1 to A. Now A's link becomes slow, and its hops from S take long. To measure its own link to S, B reads one batch directly
+ * from S, and gets it in a fifth of the time. So A is demoted: the order is B, A, and B no longer waits for A.
  */
 import type { Cid, PeerId } from '../../src/types.ts'
 import { SlowdownDetector } from './slowdown.ts'

@@ -1,35 +1,36 @@
 /**
  * Decides which pins and unpins Kubo works on, and how many at a time.
  *
- * **The fault.** Kubo can take only some fetches at once, and nothing tells in advance whether one takes 10 ms, ten hours, or for ever because
- * no node has the content. In a single queue with ten slots, ten dead or large pins would stop all others. So each attempt, here a *job*, runs
- * in a *lane* with its own limit. A new pin starts in `main`, and `fetch-monitor.ts` moves it on once it shows what kind it is.
+ * **The fault.** Kubo can take only some fetches at once, and nothing tells in advance whether one takes 10 ms, ten hours, or for ever
+ * because no node has the content. In a single queue with ten slots, ten dead or large pins would stop all others. So each attempt, here a
+ * *job*, runs in a *lane* with its own limit. A new pin starts in `main`, and `fetch-monitor.ts` moves it on once it shows what kind it is.
  *
  * | lane | its jobs |
  * |---|---|
  * | `main` | new pins, for their first seconds |
- * | `awaited` | pins that a client waits for. The lane is wide, so they start at once, and they stay however long they take |
+ * | `awaited` | pins that a client waits for. The lane is wide, so they start at once, and they stay while blocks arrive and the client waits |
  * | `stalled` | pins for which no block arrives, and retries |
  * | `lookup` | pins that search for providers (`provider-lookups.ts`) |
  * | `long` | pins that have been fetching for a while |
  * | `unpin` | removals, which therefore never wait for a pin |
  *
  * **States.** A job is *waiting* from `add` until it gets a slot, and then *running* until its `run` resolves. Moving a running job changes
- * only the lane that it counts in; Kubo's fetch goes on. The queue retries nothing: the scheduler adds a new job for that. No job starts while
- * the queue is paused (Kubo is down), suspended (a takedown needs Kubo's pin lock) or stopped.
+ * only the lane that it counts in; Kubo's fetch goes on. The queue retries nothing: the scheduler adds a new job for that. No job starts
+ * while the queue is paused (Kubo is down), suspended (a takedown or a collection needs Kubo's pin lock) or stopped.
  *
  * **Invariants.**
  *
- * - A CID has at most one waiting and one running job, and the first starts only after the second has ended. So a pin and an unpin of one CID
- *   never overlap in Kubo.
+ * - A CID has at most one waiting and one running job, and the waiting one starts only after the running one has ended. So a pin and an
+ *   unpin of one CID never overlap in Kubo.
  * - A job in `#waiting` or `#running` is counted by exactly one lane, the one that it names.
  * - Whatever frees a slot or adds a job ends with `#startJobs`. The queue has no timer that would make up for a missed call.
- * - Owners share each lane (`lane.ts`), and no rank of one owner starves. In `main`, pins with priority start first, but every fourth start
- *   goes to the others. Postponed pins, whose root was asked for in vain, come last, and get one start in 128.
+ * - Owners share each lane (`lane.ts`). In `main`, pins with priority start first, but every fourth start goes to the others. Postponed
+ *   pins, whose root was asked for in vain, come last, but get one start in 128 unless `stalled` is full.
  *
- * **An example.** A customer imports 1,000 pins, of which the first ten are dead. They take all ten slots of `main`. No block arrives, so within
- * a second the monitor moves them to `stalled`, and the next ten start. Nine of those end at once. The tenth is large, and moves to `long` after
- * ten seconds. Meanwhile a client calls `ipfs pin add`: `prioritize` puts its job into `awaited`, where it starts ahead of the import.
+ * **An example.** A customer imports 1,000 pins, of which the first ten are dead. They take all ten slots of `main`. No block arrives, so
+ * within a second the monitor moves them to `stalled`, and the next ten start. Nine of those end at once. The tenth is large, and moves to
+ * `long` after ten seconds. Meanwhile a client calls `ipfs pin add`: `prioritize` puts its job into `awaited`, where it starts ahead of the
+ * import.
  */
 import type { Cid } from '../../src/types.ts'
 import { type Flow, Lane, type LaneJob } from './lane.ts'

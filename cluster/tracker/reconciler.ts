@@ -4,7 +4,8 @@
  * **The fault.** Normally each change of the pinset starts an operation at once. That alone loses work: the peer restarts with operations
  * under way, an import of a million pins does not fit into memory, or Kubo loses pins with its disk or through a `pin rm` by hand. Nothing
  * would ever mention those pins again. So the reconciler compares three lists: the *wanted pins*, which the cluster has allocated to this
- * peer; the *records*, in which this peer notes what it last saw of each copy; and *Kubo's pins*. Each difference gets an operation.
+ * peer; the *records*, in which this peer notes what it last saw of each copy; and *Kubo's pins*. A missing copy gets a pin operation, and
+ * an unwanted copy of ours an unpin. Manual pins stay.
  *
  * **The passes.** Only a sweep and the removal check ask Kubo. The others trust the records, and stop at a cursor when the memory is full.
  *
@@ -26,17 +27,18 @@
  * - Only a whole pass that has left nothing out clears `#isBehind`. A `#needs…Pass` flag is cleared when its pass begins, and set whenever
  *   something is left out, since that CID may lie before the cursor. The numbers in `backlog` are estimates.
  * - Lists go stale while they are read. So no operation starts from a list: {@link Reconciler.reconcile} reads that CID again.
- * - While a CID has an operation, only that operation writes its record (`isOwned`), and the passes skip it.
- * - Each sweep has a *generation*, which goes into every record written from then on. A record that Kubo's list lacks counts as gone only if
- *   its generation is older, because a newer one may describe a pin that Kubo made after it began the list.
+ * - While a CID has an operation (`isOwned`), the passes skip it, and leave its record alone.
+ * - Each sweep has a *generation*, and operations from then on write a higher one into their records. A record that Kubo's list lacks
+ *   counts as gone only if its generation is older, because a newer one may describe a pin that Kubo made after it began the list.
  * - A removed pin whose content the trash holds gets one unpin operation, which keeps the copy and marks its record as held. The passes
  *   then ignore that copy until the hold ends.
  *
- * **An example.** The peer holds 30,000 pins, and Kubo comes back with an empty disk. The removal check misses one pin, and requests a sweep.
- * Kubo lists nothing, so the sweep marks each record as not pinned. The first 10,000 get operations, which fills the memory. The rest are only
- * counted, and `#isBehind` is set. As fetches end, refills start operations until the memory is full again, each from the cursor of the last.
- * Meanwhile a client adds a pin that does not fit and sorts before the cursor: `drop` sets `#needsAnotherPass`. So at the end of the list the
- * refill starts over, finds that pin, reaches the end with nothing left out, and clears `#isBehind`.
+ * **An example.** The peer holds 30,000 pins, and Kubo comes back with an empty disk. Its return requests a sweep. Kubo lists nothing, so
+ * the sweep marks each record as not pinned. The first 5,000 get operations, which fills the half of the memory that passes may use. The
+ * rest are only counted, and `#isBehind` is set. As fetches end, refills start operations until the memory is full again, each from the
+ * cursor of the last. Meanwhile an import fills the other half, and one of its pins does not fit and sorts before the cursor: `drop` sets
+ * `#needsAnotherPass`. So at the end of the list the refill starts over, finds that pin, reaches the end with nothing left out, and clears
+ * `#isBehind`.
  */
 
 import { isFault, messageOf } from '../../src/errors.ts'

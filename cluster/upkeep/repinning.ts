@@ -1,15 +1,16 @@
 /**
  * The repair loop, in which the leader gives pins the holders that they lack.
  *
- * **The fault.** When a machine dies, each of its pins is one failure closer to being lost, and there may be millions. So the repair has to begin
- * at once, with the pins that have one copy left. But most absent members come back within minutes, and copying everything at once would
- * saturate the links. The loop therefore waits for `repin_delay`, orders the pins by urgency, and limits the moves that are under way.
+ * **The fault.** When a machine dies, each of its pins is one failure closer to being lost, and there may be millions. So the repair must
+ * be quick, and begin with the pins that have one copy left. But most absent members come back within minutes, and copying everything at
+ * once would saturate the links. The loop therefore waits for `repin_delay`, orders the pins by urgency, and limits the moves that are
+ * under way.
  *
- * A *move* only changes the holders of a pin, by an agreed change. No content passes through here: the tracker of the new holder sees that it
- * has a new pin, and fetches it. A former holder removes its copy only after the others have verified theirs (`tracker/desired.ts`).
+ * A *move* only changes the holders of a pin, by an agreed change. No content passes through here: the tracker of the new holder sees that
+ * it has a new pin, and fetches it. A former holder removes its copy only after the others have verified theirs (`tracker/desired.ts`).
  *
- * **States.** Each run of the loop looks at the members, and then does the first of these that has work. After work it runs again at once, and
- * otherwise after a second. So a member that returns, or a more urgent pin, takes effect after one batch.
+ * **States.** Each run of the loop looks at the members, and then does the first of these that has work. After work it runs again at once,
+ * and otherwise after a second. So a member that returns, or a more urgent pin, takes effect after one batch.
  *
  * | state | what a run does |
  * |---|---|
@@ -18,23 +19,28 @@
  * | a need of `holder-rules.ts` has work: `last copy`, `short`, `without source`, `filling` | see below |
  * | no copy is missing | lets `spreader.ts` move copies to better places |
  *
- * For the most urgent need, a run replaces holders whose copies keep failing (`failing-copies.ts`), or else moves the pins that are ready, or
- * else has `repair-queue.ts` read the next ones. Moves wait for the limits of `moves.ts`, and count until the new holder has its copy.
+ * For the most urgent need, a run replaces holders whose copies keep failing (`failing-copies.ts`), or else moves the pins that are ready,
+ * or else has `repair-queue.ts` read the next ones. Moves wait for the limits of `moves.ts`, and count until the new holder has its copy,
+ * fails or stalls.
  *
- * A holder is *away* while it or its Kubo does not answer, and *lost* after `repin_delay` of that. Only lost and drained holders are replaced.
- * A new leader also waits for up to 30 s, and pins are filled up to their maximum only after all members have run for as long.
+ * A holder is *away* while it or its Kubo does not answer, and *lost* after `repin_delay` of that, unless it is in maintenance
+ * (`peers/roster.ts`). One that is only away keeps its pins. A drained holder is replaced, and a lost one if the pin is below its minimum
+ * without it; if it is better placed, it stays listed beside its replacement (`placement/allocator.ts`). A new leader also waits for up to
+ * 30 s, and pins are filled up to their maximum only after all members have run for as long.
  *
  * **Invariants.**
  *
- * - The loop stores nothing. The work is derived from the pinset and the members, so a new leader goes on where the last one stopped.
+ * - The loop stores nothing. The work is derived from the pinset and the members, so a new leader goes on where the last one stopped. It
+ *   only does not know that leader's running moves and failing copies.
  * - It reads only pins that need a move. The index groups pins by their holders and factors, and the rules judge whole groups.
  * - The queue may be stale. So each pin is judged again right before its move, and the move is agreed only for the version that was read.
  *
- * **An example.** Members A to E hold pins with two copies each, and C dies. For ten minutes nothing moves. Then C is lost, and the four groups
- * that include it get the need `last copy`. One run reads a page of their pins, and asks the other holders which of them they really have: pin X
- * is on A and becomes ready, while Y never arrived at B and is left for `without source`. The next run moves X from A and C to A and D, in one
- * batch with as many others as the limits allow. That takes X out of its group. D fetches X from A, which frees the slot for the next pin.
- * If C now returns, no group has a need any more, and the ready pins fail the second check. C is no holder of X, and removes its copy.
+ * **An example.** Members A to E hold pins with two copies each, and C dies. For ten minutes nothing moves. Then C is lost, and the four
+ * groups that include it get the need `last copy`. One run reads a page of their pins, and asks the other holders which of them they really
+ * have: pin X is on A and becomes ready, while Y never arrived at B and is left for `without source`. The next run moves X from A and C to
+ * A and D, in one batch with as many others as the limits allow. That takes X out of its group. D fetches X from A, which frees the slot
+ * for the next pin. If C now returns, no group has a need any more, and the ready pins fail the second check. C is no holder of X, and
+ * removes its copy.
  */
 
 import { ClusterError, messageOf } from '../../src/errors.ts'

@@ -3,21 +3,18 @@ import assert from 'node:assert/strict'
 import { awaitedMax } from '../../cli/commands/pin/pin.ts'
 import { configKeys } from '../../cli/config/config.ts'
 import { windowMax } from '../../cluster/consensus/proposals/proposals.ts'
-import { indexWaitMs, lookupsMax } from '../../cluster/features/block-index/locator.ts'
 import { leakMs, unpinnedQuotasMax } from '../../cluster/features/customers/upload-limits.ts'
 import { heldRowsMax } from '../../cluster/features/trash/removals.ts'
 import { trashKeepMs, trashRowsMax } from '../../cluster/features/trash/trash.ts'
-import { socketsMax as httpSocketsMax } from '../../cluster/net/network.ts'
-import { listLimits, smallListMax } from '../../cluster/pins/list-limits.ts'
+import { listLimits } from '../../cluster/pins/list-limits.ts'
 import { ownerBytesMax, pinBytesMax } from '../../cluster/pins/request-edits.ts'
 import { sizeMs } from '../../cluster/repositories/repositories.ts'
 import { operationBytesMax } from '../../cluster/state/state-machine.ts'
 import { limits as gatewayLimits } from '../../proxy/gateway/server.ts'
 import { idleTimeoutMs } from '../../proxy/gateway/silence.ts'
-import { clientWaitingMax, requestsMax, stallMs, waitingMax, waitMs } from '../../proxy/gateway/slots.ts'
+import { requestsMax, stallMs, waitMs } from '../../proxy/gateway/slots.ts'
 import { catchUpMs } from '../../proxy/gateway/versions.ts'
 import { bodyMaxBytes, graceBytes } from '../../proxy/http/api-server.ts'
-import { lingerBytesMax, lingerMs } from '../../proxy/http/closing.ts'
 import { bodyBytesMax as argumentsBytesMax } from '../../proxy/kubo/commands/arguments.ts'
 import { nameBytesMax } from '../../proxy/kubo/commands/context.ts'
 import { headBytesMax } from '../../proxy/kubo/http/head.ts'
@@ -58,8 +55,6 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['label of a name', `${labelMax} characters; ${versionTextMax} bytes for the message and for the path of a version`],
   ['removals whose content is held', heldRowsMax.toLocaleString('en')],
   ['results of the pinning service', `${pageLimits.countedMax}, or ${pageLimits.beyondMax} beyond the page`],
-  ['results beyond', `${pageLimits.tiedMax}`],
-  ['requests that the pinning service looks at', `${pageLimits.scannedMax}`],
   ['filter in the body', `${mib(trashFilterBytesMax)}, or about 200,000 CIDs or entries`],
   ['its recent uploads', `${unpinnedQuotasMax} times the quota; the allowance refills by one quota in ${leakMs / 60_000} minutes`],
   ['line of an import', mib(lineBytesMax)],
@@ -77,11 +72,8 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
     `${defaultOf('api.gateway.client_requests_max')} at a time, ${defaultOf('api.gateway.client_requests_per_second')} a second`
   ],
   ['how long a request waits at the gateway', seconds(waitMs)],
-  ['requests that wait at the gateway', `${clientWaitingMax} of one client, ${waitingMax} together`],
   ['how long a reader of the gateway', seconds(stallMs)],
   ['connections to the gateway', `${gatewayLimits.connectionsMax}`],
-  ['lookups of blocks', `${lookupsMax}`],
-  ['how long a lookup waits', seconds(indexWaitMs)],
   ['silence of Kubo', seconds(idleTimeoutMs)],
   ['how long the gateway waits for a version', seconds(catchUpMs)],
   ['arguments in the body', mib(argumentsBytesMax)],
@@ -90,16 +82,14 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['how long a list waits', seconds(listLimits.waitMs)],
   ['how long a client may stall', seconds(listLimits.stallTimeoutMs)],
   ['how long a reader of `GET', seconds(defaultStallTimeoutMs)],
-  ['largest list that skips the queue', `${smallListMax}`],
   ['changes that wait', `${windowMax}`],
-  ['requests by HTTP over libp2p', `${httpSocketsMax.perConnection} of one connection, ${httpSocketsMax.total} together`],
   ['until the head of a REST request', seconds(defaultOf('api.restapi.read_header_timeout'))],
   ['a REST connection', seconds(defaultOf('api.restapi.idle_timeout'))],
   ['how long an upload waits', seconds(defaultOf('ipfs_connector.ipfshttp.pin_timeout'))],
   ['until the size of a repository', seconds(sizeMs)]
 ]
 
-/** Fills in the column of values, and the figures of a lingering connection. */
+/** Fills in the column of values. */
 export function limitsPage(present: string): string {
   const lines = present.split('\n')
   for (const [beginning, value] of rows) {
@@ -107,7 +97,5 @@ export function limitsPage(present: string): string {
     const line = lines[at] ?? assert.fail(`no row of the limits begins with "${beginning}"`)
     lines[at] = line.split('|').with(2, ` ${value} `).join('|')
   }
-  const lingering = /for [\d.]+ s, in which up to \d+ MiB/
-  assert.match(present, lingering)
-  return lines.join('\n').replace(lingering, `for ${seconds(lingerMs)}, in which up to ${mib(lingerBytesMax)}`)
+  return lines.join('\n')
 }

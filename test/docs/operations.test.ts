@@ -94,6 +94,8 @@ async function follow(block: PageBlock, hosts: ReadonlyMap<string, TestHost>, sa
     .replace('TERM/INDEX', position)
     // These machines have no Kubo, which is a problem.
     .replace(/^flotilla health$/m, 'flotilla health || [ $? = 1 ]')
+    // For the same reason no copy is known, so the reader has to use the option that the page names.
+    .replace(/^flotilla peers rm PEER$/m, 'flotilla peers rm --force PEER')
     .replace('ADDRESS', hosts.get('a')?.address ?? '')
     .replace('PEER', /^c {2}(\S+)/m.exec(said)?.[1] ?? 'PEER')
   const at = `${block.location}, on ${host.name}`

@@ -2,16 +2,16 @@
  * Gets blocks into Kubo sooner than `pin/add` would.
  *
  * **The fault.** `pin/add` asks for 32 blocks at a time, and learns of a block only from its parent. Between distant machines it therefore
- * spends its time on round trips: a tree of small files, a long chain, or a backlog of small pins leaves the link almost idle. The prefetcher
- * asks for many blocks at once, so that `pin/add` finds them in Kubo. It has three *ways*:
+ * spends its time on round trips: a tree of small files, a long chain, or a backlog of small pins leaves the link almost idle. The
+ * prefetcher asks for many blocks at once, so that `pin/add` finds them in Kubo. It has three *ways*:
  *
  * | way | for | how |
  * |---|---|---|
  * | levels (`levels.ts`) | a slow fetch of small blocks | *rounds* of Bitswap, each for up to 200 blocks, breadth first |
- * | streams (`stream.ts`) | a chain, or large blocks from far away | a member walks the DAG itself, and sends the blocks without being asked for each |
+ * | streams (`stream.ts`) | a chain, or large blocks from far away | a member sends a chain ahead of the requests; large blocks are read from it from the end of the DAG |
  * | backlog | many waiting pins | rounds for the roots of the pins that start next. Those whose roots do not come are postponed |
  *
- * **States of a fetch.** Each progress report of `pin/add` is a sample of its pace.
+ * **States of a fetch.** The progress reports of `pin/add` are samples of its pace.
  *
  * | state | meaning |
  * |---|---|
@@ -23,15 +23,15 @@
  * **Invariants.**
  *
  * - It pins nothing, and `pin/add` runs as it would without it. So a failure here only costs time, and is logged at level `debug`.
- * - A prefetch ends with its fetch, and asks for no denied block.
- * - The checks of free space see only the progress of `pin/add`. So levels stay within `leadBlocksMax` of it, large streamed blocks are added
- *   to it, and nothing is prefetched without `spareBytesMin`.
- * - At most `roundsMax` rounds run at a time, each for `roundMs`, because the blocks that `pin/add` wants may wait behind them.
+ * - Levels and streams end with their fetch. No way asks for a denied block.
+ * - The checks of free space see only the progress of `pin/add`. So levels stay within `leadBlocksMax` of it, large streamed blocks are
+ *   added to it, and nothing is prefetched without `spareBytesMin`.
+ * - At most `roundsMax` rounds run at a time, each for at most `roundMs`, because the blocks that `pin/add` wants may wait behind them.
  *
- * **An example.** A folder of 10,000 small files is pinned from 80 ms away. After a second, `pin/add` has 50 blocks, so the fetch is slow, and is
- * opened. Its blocks are small, so levels begin: they read the folder's blocks from Kubo, and ask for 200 files in each round. `pin/add` now
- * finds those files locally and becomes fast, but the levels go on, or it would be slow again. If they get 2,500 blocks ahead they pause, until
- * a report shows that it has caught up. When `pin/add` returns, the fetch is disposed, which aborts any round that is left.
+ * **An example.** A folder of 10,000 small files is pinned from 80 ms away. After a second, `pin/add` has 50 blocks, so the fetch is slow,
+ * and is opened. Its blocks are small, so levels begin: they read the folder's blocks from Kubo, and ask for 200 files in each round.
+ * `pin/add` now finds those files locally and becomes fast, but the levels go on, or it would be slow again. If they get 2,500 blocks ahead
+ * they pause, until a report shows a smaller lead. When `pin/add` returns, the fetch is disposed, which aborts any round that is left.
  */
 import { blockCid, rawCid } from '../../../src/blocks/cids.ts'
 import { messageOf } from '../../../src/errors.ts'
