@@ -3,7 +3,7 @@
  * real, and sync their blocks. The client is on the member that it calls, and uploads one file after another.
  *
  * Cases (default: all): `0`, `80` and `300` are the round trips between the members, in milliseconds. In `beside`, links are limited,
- * and two customers have machines of their own. One has just begun 40 uploads of 4 MiB.
+ * and two customers have machines of their own. One has just begun 40 uploads of 4 MiB. One Kubo shows what the full link alone costs.
  *
  * Environment: SYSTEMS, separated by commas: kubo, ipfs-cluster, flotilla, or the path of another checkout; UPLOADS at each member (21);
  * MBIT, the links of `beside` (25); TMPDIR (/var/tmp); KUBO_BIN.
@@ -39,8 +39,8 @@ for (const name of names) {
   const hosts: Host[] = []
   while (hosts.length < 3) hosts.push(await Host.open(++hostCount, link))
   for (const system of systems) {
-    // One Kubo has no links, and only flotilla has customers.
-    if (system === 'kubo' ? name !== '0' : system === 'ipfs-cluster' && name === 'beside') continue
+    // One Kubo has no links to other members, and ipfs-cluster has no customers.
+    if (system === 'kubo' ? name !== '0' && name !== 'beside' : system === 'ipfs-cluster' && name === 'beside') continue
     await using opened = new AsyncDisposableStack()
     const members = await start(system, system === 'kubo' ? hosts.slice(0, 1) : hosts, opened)
     await (name === 'beside' ? measureBeside(system, members) : measureAlone(system, members, link.roundTripMs))
@@ -80,10 +80,13 @@ async function measureBeside(system: string, [member]: readonly Member[]): Promi
   const { address, controlAddress } = (member as Member).host // there are three
   const customer = async (name: string, hostNumber: number) => {
     const host = await Host.open(hostNumber, besideLink)
+    const send = (file: string, port: number, ...words: readonly string[]) =>
+      host.run(['curl', '-fsS', ...words, '-F', `file=@${file}`, `http://${address}:${port}/api/v0/add`])
+    if (system === 'kubo') return (file: string) => send(file, 5001)
     const headers = join(tmpdir(), `${name}.headers`)
     const { token } = JSON.parse(await post(`http://${controlAddress}:9094/tokens?name=${name}&prefix=${name}/`))
     await writeFile(headers, `authorization: Bearer ${token}`)
-    return (file: string) => host.run(['curl', '-fsS', '-H', `@${headers}`, '-F', `file=@${file}`, `http://${address}:9095/api/v0/add`])
+    return (file: string) => send(file, 9095, '-H', `@${headers}`)
   }
   const [addAsFirst, addAsSecond] = [await customer('a', ++hostCount), await customer('b', ++hostCount)]
   const files: string[] = []
@@ -95,7 +98,7 @@ async function measureBeside(system: string, [member]: readonly Member[]): Promi
     const file = await randomFile('small', smallBytes)
     times.push(await timed(() => addAsSecond(file)))
   }
-  report([system, 'beside', 'leader'], times, '')
+  report([system, 'beside', system === 'kubo' ? 'any' : 'leader'], times, '')
   console.log(`the large uploads took ${((await flood) / 1_000).toFixed(0)} s; the small ones, in ms: ${times.map(Math.round).join(' ')}`)
 }
 
