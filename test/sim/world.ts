@@ -344,7 +344,7 @@ export class World implements RpcWorld {
 
   /**
    * A leader that stops in good order leaves no gap: another one commits long before anybody would have missed it.
-   * @returns `false` where the members changed meanwhile, which is another matter
+   * @returns `false` where the members changed meanwhile, or skewed clocks have begun an election. The cluster has to settle again then
    */
   async #handOver(): Promise<boolean> {
     const { changesCount } = this.invariants
@@ -353,6 +353,7 @@ export class World implements RpcWorld {
     await this.#until(Math.max(this.now, this.#healedMs + (spikeChance > 0 ? spikeMax : 0)) + dialMs)
     const leader = leaderOf(this.peers)
     if (this.invariants.changesCount !== changesCount) return false
+    if (leader === undefined && !this.#isIdleLeaderHeard) return false
     if (leader === undefined) throw new Violation('liveness', 'the leader is gone')
     const { term, configuration } = leader.core.status()
     if (configuration.members.length < 2) return true
@@ -365,6 +366,12 @@ export class World implements RpcWorld {
     return true
   }
 
+  /** An idle leader whose clock is slow sends heartbeats too late for a follower whose clock is fast, where both are as far off as they get here. */
+  get #isIdleLeaderHeard(): boolean {
+    const { clockSkew } = this.plan
+    return electionMs * clockSkew < (1.75 * electionMs) / clockSkew
+  }
+
   /** Left alone, it stays with its leader and talks little. */
   async #stay(): Promise<void> {
     const before = { term: leaderOf(this.peers)?.core.term, messages: this.#messages }
@@ -372,10 +379,7 @@ export class World implements RpcWorld {
     const lengthMs = steadyMs * this.plan.clockSkew
     await this.#until(this.now + lengthMs)
     const term = leaderOf(this.peers)?.core.term
-    // An idle leader whose clock is slow sends heartbeats too late for a follower whose clock is fast, where both are as far off as they get here.
-    const { clockSkew } = this.plan
-    const isHeardInTime = electionMs * clockSkew < (1.75 * electionMs) / clockSkew
-    if (term !== before.term && isHeardInTime)
+    if (term !== before.term && this.#isIdleLeaderHeard)
       throw new Violation('liveness', `an election for no reason: term ${before.term} became ${term}`)
     const perTick = (this.#messages - before.messages) / (lengthMs / tickMs) / this.peers.size
     if (perTick > idleMessagesMax * this.plan.clockSkew)
