@@ -12,7 +12,7 @@ export function backoffAfter(failures: number, { firstMs, maxMs }: BackoffRange)
 
 /** The wait that follows one of `lastMs`, for a caller that keeps the time instead of a count. */
 export function nextBackoff(lastMs: number, maxMs: number): number {
-  return backoffAfter(2, { firstMs: lastMs, maxMs })
+  return Math.min(maxMs, 2 * lastMs)
 }
 
 /** Varies the time by a quarter, so that operations that failed together are not tried again together. */
