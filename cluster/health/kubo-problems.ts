@@ -26,14 +26,14 @@ export function unfitKubo({ isAlone }: { readonly isAlone: boolean }): PeerCheck
 }
 
 export const failingKubo: PeerCheck = ({ id, name, kuboError }, report) => {
-  const error = report.kuboFailure?.text ?? report.kuboPinError
+  const failure = report.kuboFailure
   // A Kubo that is down or full has a problem of its own.
-  if (error === undefined || kuboError !== '' || isReported(reasons.full, report)) return []
-  const what = `${name} ${reasons.kuboFailing.text}: ${error.replace(/\.$/, '')}`
+  if (failure === undefined || kuboError !== '' || isReported(reasons.full, report)) return []
+  const what = `${name} ${reasons.kuboFailing.text}: ${failure.text.replace(/\.$/, '')}`
   const outlook = isReported(reasons.kuboFailing, report)
     ? 'New pins go to other peers meanwhile, as far as these can take them'
     : 'It gets new pins again, and this problem ends when it has made a copy'
-  return detected('kubo-cannot-pin', ofPeer(id, 'act'), what, remedyFor(receivedCode(report.kuboFailure?.code)), outlook)
+  return detected('kubo-cannot-pin', ofPeer(id, 'act'), what, remedyFor(receivedCode(failure.code)), outlook)
 }
 
 function remedyFor(code: CopyErrorCode): string {

@@ -154,7 +154,7 @@ function unreachablePeers(view: HealthView, observed: Observed): DetectedProblem
     if (role !== 'unreachable') return []
     const replaced = replacedPeer(peer, view)
     if (replaced) return [replaced]
-    const silence = silentMs >= 1_000 ? `: ${own} has not heard from it for ${formatDuration(silentMs - (silentMs % 1_000))}` : ` ${own}`
+    const silence = silentMs >= 1_000 ? `has not heard from it for ${formatDuration(silentMs - (silentMs % 1_000))}` : 'cannot reach it'
     const end = observed.known(id)?.report.end
     const reason = end ? `, because it had to stop: ${end}` : ''
     const { urgency, figures, advice } = repinningOf(id, observed, leaderReport?.restoring)
@@ -167,7 +167,7 @@ function unreachablePeers(view: HealthView, observed: Observed): DetectedProblem
       detected(
         'peer-unreachable',
         attributes,
-        `${name} does not answer${silence}${reason}`,
+        `${name} does not answer: ${own} ${silence}${reason}`,
         // The reason for a stop has its own remedy, and a damaged peer never comes back.
         ...(end ? [] : ['It catches up when it is back']),
         ...advice,
@@ -207,7 +207,7 @@ function repinningOf(peer: PeerId, { dutyOf, awayMs }: Observed, restoring: Repo
   // Without a leader nothing is copied.
   if (restoring === undefined) return { urgency: 'act', figures: {}, advice: [] }
   if (ms === 0) return { urgency: 'mending', figures: {}, advice: [] }
-  const { delayMs, lost, moved, running, isAnyRepinnable = true } = restoring
+  const { delayMs, lost, moved, running, isAnyRepinnable } = restoring
   if (delayMs === null)
     return { urgency: 'act', figures: {}, advice: ['Its pins are not copied to other peers, because cluster.disable_repinning is set'] }
   if (!isAnyRepinnable && moved === 0) return { urgency: 'mending', figures: {}, advice: [] }

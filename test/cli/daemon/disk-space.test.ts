@@ -66,7 +66,7 @@ test('the others learn why a peer has stepped aside, with its folder, though nob
   await using client = a.client()
   await settled([a, b], { ignoresKubos: true })
   limitFiles(b.pid, 20_000)
-  const full = /^b does not answer( a|: a has not heard from it for \S+), because it had to stop: the disk of .*data is full/
+  const full = /^b does not answer: a (cannot reach it|has not heard from it for \S+), because it had to stop: the disk of .*data is full/
   for (let number = 0; !b.log.includes('this peer steps aside'); number++) await client.pin(inline(`a ${number}`)).catch(() => {})
   await until('a names it', async () => (await client.overview()).problems.some(problem => full.test(problem)))
   limitFiles(b.pid, 'unlimited')

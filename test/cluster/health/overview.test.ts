@@ -320,10 +320,16 @@ test('a network without a secret is reported, with advice', () => {
   assert.match(problems[0] ?? '', /^cluster\.secret is empty, so anyone who can reach a peer can become a member: .*CLUSTER_SECRET/)
 })
 
+test('the problem of an absent peer names the peer that misses it, also in the first second', () => {
+  const textAfter = (ageMs: number) => problems(observed({ connected: [b], ageMs }))[0]?.text
+  assert.equal(textAfter(300), 'peer-c does not answer: peer-a cannot reach it.')
+  assert.equal(textAfter(5_300), 'peer-c does not answer: peer-a has not heard from it for 5s.')
+})
+
 test('the problem of an absent peer says when its pins are copied to others, or why they are not', () => {
   const sentencesOf = (restoring: Report['restoring'], awayMs: number) =>
     overviewOf({ connected: [b], awayMs, reports: { a: report({ restoring }) } }).problems.find(problem => problem.startsWith('peer-c'))
-  const waiting = { delayMs: 600_000, lost: [], moved: 0, running: 0 }
+  const waiting = { delayMs: 600_000, lost: [], moved: 0, running: 0, isAnyRepinnable: true }
   assert.match(
     sentencesOf(waiting, 60_000) ?? '',
     /Pins that have too few copies without it, but at least one, are copied to other peers in 9m0s\. If one more/
