@@ -49,7 +49,7 @@ export class Pipeline {
   /** They do not come back, so that a holder goes on with `pin/add`. */
   readonly #failed = new Set<PeerId>()
   readonly #hops = new Map<Hop, AbortScope>()
-  #members: ReadonlyMap<PeerId, Candidate> = new Map()
+  #members: ReadonlyMap<PeerId, Candidate>
   #changed = Promise.withResolvers<void>()
   #isComplete = false
   /** Until then it stays open without receivers, on the monotonic clock. */
@@ -58,6 +58,7 @@ export class Pipeline {
   /** It ends when it has no receiver, so one must join at once, unless it is held open. */
   constructor(parts: PipelineParts) {
     this.#parts = parts
+    this.#members = this.#readMembers()
     this.#schedule = new Schedule(parts.rpc.self, peer => this.#members.get(peer)?.location?.[0])
     this.#stop = new AbortScope([parts.tasks.signal])
     this.#ticker = parts.clock.every(tickMs, () => this.#tick())
@@ -146,9 +147,13 @@ export class Pipeline {
     this.#advance()
   }
 
+  #readMembers(): ReadonlyMap<PeerId, Candidate> {
+    return new Map(this.#parts.candidates().map(member => [member.id, member]))
+  }
+
   #tick(): void {
-    const { candidates, clock } = this.#parts
-    this.#members = new Map(candidates().map(member => [member.id, member]))
+    const { clock } = this.#parts
+    this.#members = this.#readMembers()
     for (const [peer, { untilMs }] of this.#receivers) {
       // COMPAT(0.5.0): such a receiver keeps only the reserve of its disk.
       const obstacle = this.#outageOf(peer) ?? (this.#members.get(peer)?.freeBytes === 0 ? 'is full' : undefined)

@@ -73,7 +73,10 @@ interface Turn {
 
 /** A link is idle during a hop's round trips and write, so a sender runs several at a time. Each further one delays the members behind it. */
 export const hopsMax = { near: 4, far: 7, receiver: 8 } as const
-/** The least age of a late hop. If all links are slow, the limit is higher: the time that a full window takes on the fastest of them. */
+/**
+ * The least age of a late hop. If all links are slow, the limit is higher: the time that a full window takes on the fastest of them.
+ * Until a hop has been timed, none is late: the slow link may be the source's own, which would then carry each batch for every receiver.
+ */
 const lateMs = 2_000
 /** A receiver goes to the end if one behind it has read from the same sender this many times as fast. */
 const fasterFactor = 2.5
