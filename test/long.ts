@@ -34,18 +34,19 @@ if (flags.help || !Number.isSafeInteger(seed) || seed < 1 || named.some(name => 
 }
 
 const amounts = flags.short
-  ? { seeds: 200, runsFactor: 1, chaosSeconds: 4, everyNthNemesis: 7 }
-  : { seeds: 2_000, runsFactor: 5, chaosSeconds: 15, everyNthNemesis: 1 }
+  ? { seeds: 200, regionSeeds: 20, runsFactor: 1, chaosSeconds: 4, everyNthNemesis: 7 }
+  : { seeds: 2_000, regionSeeds: 200, runsFactor: 5, chaosSeconds: 15, everyNthNemesis: 1 }
 /** Each batch prints a line, which shows the progress. */
 const seedsInBatch = 200
 /** The longest file, with every case of a sick member, takes about 20 minutes. */
 const checkMs = 3_600_000
 const untested: string[] = []
 
-function simulation(script: string, program: string, ...flags: readonly string[]): Check[] {
-  return Array.from({ length: amounts.seeds / seedsInBatch }, (_, batch) => {
+function simulation(script: string, program: string, seeds: number, ...flags: readonly string[]): Check[] {
+  return Array.from({ length: Math.ceil(seeds / seedsInBatch) }, (_, batch) => {
     const first = seed + batch * seedsInBatch
-    const args = [...flags, '--seeds', `${first}..${first + seedsInBatch - 1}`]
+    const last = Math.min(first + seedsInBatch, seed + seeds) - 1
+    const args = [...flags, '--seeds', `${first}..${last}`]
     return { name: `npm run ${script} -- ${args.join(' ')}`, command: process.execPath, args: [program, ...args] }
   })
 }
@@ -84,8 +85,14 @@ function chaos(engine: 'raft' | 'etcd'): Check[] {
 }
 
 const checksOf: Record<(typeof parts)[number], () => Check[]> = {
-  sim: () => [...simulation('sim', 'test/sim/main.ts'), ...simulation('sim', 'test/sim/main.ts', '--profile', 'votes')],
-  'sim:copies': () => simulation('sim:copies', 'test/sim-copies/main.ts'),
+  sim: () => [
+    ...simulation('sim', 'test/sim/main.ts', amounts.seeds),
+    ...simulation('sim', 'test/sim/main.ts', amounts.seeds, '--profile', 'votes')
+  ],
+  'sim:copies': () => [
+    ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.seeds),
+    ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.regionSeeds, '--profile', 'regions')
+  ],
   properties: () =>
     testFiles(/^import .*(\/fast-check\.ts'|\b(testSeed|seededRandom|givenSeed|inputCount)\b)/m, {
       TEST_SEED: `${seed}`,
