@@ -507,16 +507,19 @@ export class KuboTracker implements Tracker {
     if (status.status !== 'pinned') return status
     using limit = new AbortScope([signal], { ms: confirmMs })
     try {
-      if (await this.hasPin(pin, limit)) return status
+      // An operation or a scrub may change the status while Kubo is asked.
+      if (await covers(this.#parts.kubo, pin, limit)) return await this.status(pin.cid, pin)
     } catch (error) {
       signal?.throwIfAborted()
       if (isFault(error, 'kubo_unreachable') || isFault(error, 'timeout')) this.#presence.lost(error.message)
       return { ...status, status: 'cluster_error', error: messageOf(error), progress: null }
     }
     // Before the tracker has started, it must not change Kubo.
-    if (!this.#isStarted) return { ...status, status: 'unexpectedly_unpinned', error: 'Kubo does not have this pin', progress: null }
-    await this.#reconciler.markLost(pin.cid)
-    return this.status(pin.cid, pin)
+    if (this.#isStarted) await this.#reconciler.markLost(pin.cid)
+    const recorded = await this.status(pin.cid, pin)
+    if (recorded.status !== 'pinned') return recorded
+    // The record is also left as it is while an upload retains the CID, or if a sweep writes it at the same moment.
+    return { ...recorded, status: 'unexpectedly_unpinned', error: 'Kubo does not have this pin', progress: null }
   }
 
   /** What Kubo has fetched of a running pin, or of one that was among the last to complete. */

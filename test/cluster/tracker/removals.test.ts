@@ -33,6 +33,13 @@ test('a pin that Kubo has lost is not shown as pinned to a client that asks for 
   assert.ok(world.fake.pins.has(cid))
 })
 
+test('a pin that Kubo has lost is not shown as pinned while its record cannot be changed', async () => {
+  await using world = await pinned(1)
+  using _upload = world.tracker.retain(cid)
+  world.fake.pins.delete(cid)
+  assert.equal((await confirmed(world, cid)).status, 'unexpectedly_unpinned')
+})
+
 test('a copy on a Kubo that hangs is not pinned, and is again when Kubo goes on', async () => {
   await using world = await pinned(1)
   for (const command of ['id', `pin/ls ${cid}`]) world.fake.faults.set(command, { type: 'hang' })
