@@ -25,7 +25,8 @@ export interface RollbackGuardParts extends Pick<DriverParts, 'rpc' | 'log'> {
 
 /** `acknowledged`: from a leader, the last entry that the caller has acknowledged in this term; otherwise 0. */
 const response = tuple({ term: uint, commit: uint, commitTerm: uint, acknowledged: uint })
-const restarted = endpoint('consensus/restarted', { request: empty, response, timeoutMs: 3_000 })
+/** Open, because the image may be from before the caller was removed. Without an answer, it could elect a leader with other former members. */
+const restarted = endpoint('consensus/restarted', { request: empty, response, timeoutMs: 3_000, isOpen: true })
 
 /** Messages that are held during the wait. Older ones are dropped, which Raft tolerates. */
 const heldMax = 32

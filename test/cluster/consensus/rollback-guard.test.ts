@@ -65,6 +65,25 @@ test('a restored leader and a follower that was away elect neither of them, so a
   assert.deepEqual(peers.fatal, [])
 })
 
+test('a removed peer that is restored from an image elects no leader with another removed peer', async () => {
+  await using peers = await TestPeers.open()
+  await three(peers)
+  const remaining = peers.leader()!
+  const [away, restored] = [1, 2, 3].filter(number => number !== remaining) as [number, number]
+  await pin(peers.get(restored), 'before')
+  await peers.get(away).kill()
+  const restore = await takeImage(peers, restored)
+  // Signed lists of members would prove the removals, but a peer can be removed before its signatures are fetched.
+  peers.get(remaining).rpc.methods.delete('consensus/vouchers')
+  for (const number of [away, restored]) await peers.get(remaining).consensus.removeMember(peerId(number))
+  await restore()
+
+  for (const number of [restored, away]) await peers.start(number, peers.found(1, 2, 3))
+  await sleep(2_000)
+
+  for (const number of [restored, away]) assert.equal(peers.get(number).consensus.status().leader, null)
+})
+
 test('a restarted peer waits for all members, because those that answer may have lost their votes since its image', async () => {
   await using peers = await TestPeers.open()
   const all = [1, 2, 3, 4, 5]
