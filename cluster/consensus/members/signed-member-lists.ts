@@ -170,23 +170,22 @@ export class SignedMemberLists {
     // All paths are tried: a signed list may have been replaced by a new leader, and is then a dead end.
     const reached = [...bases]
     for (const list of lists) if (reached.some(before => before.index < list.index && this.#isCommitted(list, before))) reached.push(list)
-    const last = reached.reduce((furthest, list) => (list.index > furthest.index ? list : furthest))
-    return last.index > beyond ? last : undefined
+    return reached.slice(bases.length).findLast(({ index }) => index > beyond)
   }
 
   /**
-   * Whether `list` was committed, judged by the voters of an earlier list. At least half of those, without this peer, must have signed or
+   * Whether `list` was committed, judged by the voters of an earlier list. At least half of those must have signed or
    * sent it. More cannot be required: if one vote changed, a majority of the new voters may contain no more of the old ones. In addition,
    * a majority of its own voters must have it, or one of the old voters must have sent it, because only committed lists are sent.
+   * This peer's own signature counts too: after its disk was rolled back, the others may have no second one to show.
    */
   #isCommitted(list: NamedList, before: IndexedConfiguration): boolean {
     const known = voters(before.configuration)
-    const others = known.filter(id => id !== this.#self)
     const hasSent = (id: NodeId) => this.#sent.get(id)?.name === list.name
     const has = (id: NodeId) => hasSent(id) || this.#isSigned(list, id)
-    if (others.filter(has).length < known.length / 2) return false
+    if (known.filter(has).length < known.length / 2) return false
     const own = voters(list.configuration)
-    return others.some(hasSent) || own.filter(has).length >= majority(own.length)
+    return known.some(hasSent) || own.filter(has).length >= majority(own.length)
   }
 
   #isSigned({ name, statement, signatures }: NamedList, id: NodeId): boolean {

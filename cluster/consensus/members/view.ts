@@ -6,9 +6,10 @@
 import { ClusterError } from '../../../src/errors.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Rpc } from '../../net/rpc.ts'
-import { hasMember } from '../../raft/membership.ts'
+import { hasMember, sorted } from '../../raft/membership.ts'
 import type { Configuration, IndexedConfiguration, NodeId } from '../../raft/types.ts'
 import type { Rows, WriteOp } from '../../state/store.ts'
+import { encodeConfiguration } from '../codec.ts'
 import { fromConfiguration, type RaftMember } from './member-codec.ts'
 import { Reach } from './reach.ts'
 import { type SignatureRequest, type SignedList, SignedMemberLists } from './signed-member-lists.ts'
@@ -91,10 +92,10 @@ export class MembersView {
   /** Applies what changed in the log. Cheap if nothing did. */
   syncWithLog(): void {
     const log = this.#parts.log()
-    const { configurations, commit } = log
+    const { configurations } = log
     const latest = configurations.at(-1)
     const committed = configurations[0]?.configuration
-    const isPassed = this.#proven !== undefined && Math.max(commit, latest?.index ?? 0) >= this.#proven.index
+    const isPassed = this.#proven !== undefined && this.#hasReached(this.#proven)
     if (latest === undefined || (latest.configuration === this.#lastLatest && committed === this.#lastCommitted && !isPassed)) return
     this.#lastLatest = latest.configuration
     this.#lastCommitted = committed
@@ -102,7 +103,7 @@ export class MembersView {
     if (isPassed) this.#proven = undefined
     if (committed !== undefined && hasMember(committed, this.#parts.rpc.self)) this.#membersAtJoin = undefined
     this.#updateNetworkMembers()
-    this.#removal.syncWithLog(log)
+    this.#removal.syncWithLog(log, { hasReachedProven: isPassed })
     // A newcomer may hear of its removal before its own log says that it was a member.
     if (this.#proven && this.#removal.proven(this.#proven)) this.#parts.onRemovalChange()
     this.#parts.onChange()
@@ -166,10 +167,10 @@ export class MembersView {
     return [...new Map(members.filter(({ id }) => id !== this.#parts.rpc.self).map(member => [member.id, member])).values()]
   }
 
-  /** Looks for a proven list that is later than those in the log, also among `more`. */
+  /** Looks for a proven list that the log has not reached, also among `more`. */
   #prove(more: readonly SignedList[] = []): void {
     const proven = this.#signedLists.proven(this.#lists(), { beyond: this.#provenIndex(), more })
-    if (proven === undefined) return
+    if (proven === undefined || this.#hasReached(proven)) return
     this.#proven = proven
     this.#updateNetworkMembers()
     if (this.#removal.proven(proven)) this.#parts.onRemovalChange()
@@ -177,7 +178,18 @@ export class MembersView {
 
   /** Up to this index the peer knows the members: a list that its log does not have up to the commit index was never committed. */
   #provenIndex(): number {
-    return Math.max(this.#parts.log().commit, ...this.#lists().map(({ index }) => index))
+    return Math.max(this.#parts.log().commit, this.committed.index, this.#proven?.index ?? 0)
+  }
+
+  /**
+   * Whether the log has this list, or is committed beyond it. An uncommitted list with a higher index is not enough: an isolated leader may
+   * have appended it, and nothing replaces that entry in a peer that was removed, or that does not know the new leader.
+   */
+  #hasReached({ index, configuration }: IndexedConfiguration): boolean {
+    const { configurations, commit } = this.#parts.log()
+    if (Math.max(commit, this.committed.index) >= index) return true
+    const own = configurations.find(list => list.index === index)?.configuration
+    return own !== undefined && Buffer.compare(encodeConfiguration(sorted(own)), encodeConfiguration(sorted(configuration))) === 0
   }
 
   /** Whether `peer` is a member by this peer's own log. */
@@ -190,7 +202,7 @@ export class MembersView {
     this.#parts.rpc.setMembers(this.trusted)
   }
 
-  /** The lists that this peer trusts, in log order. */
+  /** The lists that this peer trusts, the most recent last. */
   #lists(): readonly IndexedConfiguration[] {
     const { configurations } = this.#parts.log()
     const first = configurations[0]?.index ?? 0
@@ -208,7 +220,6 @@ class Removal {
   readonly #self: NodeId
   /** A newcomer's log begins without the newcomer, which is not a removal. */
   #wasMember = false
-  #latest: IndexedConfiguration | undefined
   /** Index of the removal by its own log. */
   #loggedAt: number | null = null
   /** Index of the removal by a later list, which was proven to this peer. */
@@ -228,18 +239,16 @@ class Removal {
     return this.#loggedAt ?? this.#provenAt
   }
 
-  syncWithLog({ configurations, commit }: Pick<KnownLog, 'configurations' | 'commit'>): void {
+  syncWithLog({ configurations }: KnownLog, { hasReachedProven }: { readonly hasReachedProven: boolean }): void {
     const [committed] = configurations
-    this.#latest = configurations.at(-1)
     const isMember = configurations.some(({ configuration }) => hasMember(configuration, this.#self))
     this.#wasMember ||= isMember
     this.#loggedAt = !isMember && this.#wasMember && committed !== undefined ? committed.index : null
-    if (Math.max(commit, this.#latest?.index ?? 0) >= (this.#provenAt ?? 0)) this.#provenAt = null
+    if (hasReachedProven) this.#provenAt = null
   }
 
-  /** @param indexed a list that was proven to this peer @returns whether it changes anything */
+  /** @param indexed the latest proven list, which the log has not reached @returns whether it changes anything */
   proven(indexed: IndexedConfiguration): boolean {
-    if (indexed.index <= Math.max(this.#latest?.index ?? 0, this.#provenAt ?? 0)) return false
     const before = this.#provenAt
     if (hasMember(indexed.configuration, this.#self)) this.#provenAt = null
     else if (this.#wasMember) this.#provenAt = indexed.index

@@ -49,6 +49,34 @@ test('a newcomer that heard of its removal before its log showed it as a member 
   assert.deepEqual([members.removedAt, world.changes], [20, 1])
 })
 
+for (const index of [20, 30])
+  test(`a peer with an uncommitted list at entry ${index} still learns of other members, and of its removal, at entry 20`, () => {
+    const agreed = logOf(5, 1, 2, 3)
+    const diverged = { ...agreed, configurations: [...agreed.configurations, { index, configuration: configuration(1, 2) }] }
+    const { members } = startWith(diverged, { wasMember: true })
+    for (const peer of [2, 3]) members.introduced(peerId(peer), { index: 20, configuration: configuration(2, 3, 4) })
+    members.syncWithLog()
+    assert.deepEqual([members.removedAt, members.trusted.map(({ id }) => id)], [20, [2, 3, 4].map(peerId)])
+  })
+
+test('a peer whose log adds it again after its removal is a member, although others know only of the removal', () => {
+  const configurations = [logOf(5, 1, 2, 3), logOf(20, 2, 3), logOf(30, 1, 2, 3)].flatMap(log => log.configurations)
+  const { members } = startWith({ configurations, commit: 5, leader: null }, { wasMember: true })
+  for (const peer of [2, 3]) members.introduced(peerId(peer), { index: 20, configuration: configuration(2, 3) })
+  assert.equal(members.removedAt, null)
+})
+
+test('a peer that was rolled back learns of its removal through a list that it has forgotten signing', () => {
+  const { members } = startWith(logOf(0, 1, 2, 3), { wasMember: true })
+  const [forgotten, remaining] = [1, 2].map(peerId).map(self => new SignedMemberLists({ self, signatures: signaturesFor(self) }))
+  const all = { beyond: -1, known: new Map() }
+  forgotten!.sign(logOf(5, 1, 2).configurations)
+  remaining!.add(forgotten!.answer(all))
+  remaining!.sign([...logOf(5, 1, 2).configurations, ...logOf(10, 2).configurations])
+  members.addSignedLists(peerId(2), remaining!.answer(all))
+  assert.equal(members.removedAt, 10)
+})
+
 test('a voter that was removed before it knew of a commit is still asked for its signature, and can add no list', () => {
   const promotion = { index: 3, configuration: configuration(1, 2, 3) }
   const { members } = startWith(logOf(4, 1, 3), { wasMember: true })
