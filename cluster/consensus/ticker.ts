@@ -11,7 +11,7 @@ const idleTicksMin = 20
 
 export interface TickerParts {
   readonly clock: Clock
-  readonly core: Pick<Raft, 'skip'>
+  readonly core: Pick<Raft, 'skip' | 'isBetweenHeartbeats'>
   readonly onTick: () => void
   /** Interval of the slow timer. */
   readonly idleMs: () => number
@@ -56,6 +56,8 @@ export class Ticker implements Disposable {
       this.#idleMs = 0
       this.#setInterval(this.#timing.tickMs)
     } else if (isTick && (this.isSlow || ++this.#idleTicks >= idleTicksMin)) {
+      // The first slow interval would add to the time since the last heartbeat, and the followers allow only for the interval.
+      if (!this.isSlow && this.#parts.core.isBetweenHeartbeats) return
       this.#accountedMs ??= this.#parts.clock.monotonicMs()
       const idleMs = this.#parts.idleMs()
       if (this.#idleMs !== idleMs) this.#setInterval(idleMs)

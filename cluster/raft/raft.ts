@@ -411,6 +411,11 @@ export class Raft {
     return role === 'leader' || (leader !== null && electionElapsed <= settings.electionTicks / 2 + idleGraceOf(this.#node))
   }
 
+  /** Whether this node leads, and a tick has passed since its last heartbeats. */
+  get isBetweenHeartbeats(): boolean {
+    return this.#node.role === 'leader' && this.#node.heartbeatElapsed > 0
+  }
+
   /** Whether one of these followers is not known to have the whole log. `false` if this node does not lead. */
   isAnyBehind(which: (id: NodeId) => boolean): boolean {
     const { followers, log } = this.#node

@@ -22,7 +22,7 @@ function idleWorld() {
       return { [Symbol.dispose]: () => {} }
     }
   }
-  const core = { skip: (ticks: number) => void (skipped += ticks) }
+  const core = { skip: (ticks: number) => void (skipped += ticks), isBetweenHeartbeats: false }
   const onTick = () => {
     ticks.beforeTick()
     ticks.adjust({ isIdle: true, isTick: true })
@@ -30,6 +30,7 @@ function idleWorld() {
   const ticks: Ticker = new Ticker({ clock: clock as Clock, core, onTick, idleMs: () => 500 }, timing)
   return {
     ticks,
+    core,
     get intervalMs() {
       return timer?.ms
     },
@@ -68,6 +69,16 @@ test('while nothing happens the timer is slow, and no tick is lost', () => {
   world.pass(100)
   world.ticks.adjust({ isIdle: false, isTick: false })
   assert.deepEqual([world.taken(), world.intervalMs], [2, 50])
+})
+
+test("a leader's timer slows down only just after a heartbeat", () => {
+  const world = idleWorld()
+  world.core.isBetweenHeartbeats = true
+  for (let tick = 0; tick < 23; tick++) world.ring()
+  assert.equal(world.intervalMs, 50)
+  world.core.isBetweenHeartbeats = false
+  world.ring()
+  assert.equal(world.intervalMs, 500)
 })
 
 test('a pause of the process counts as one interval', () => {
