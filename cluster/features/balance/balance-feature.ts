@@ -18,7 +18,7 @@ export interface BalanceFeature extends Feature<BalanceApi> {
   readonly hook: BalanceHook
 }
 
-/** When the member first saw that all members mark pins that are placed by hand (`marks.ts`), in Unix milliseconds. */
+/** Since when the member knows that all members mark pins that are placed by hand (`marks.ts`), in Unix milliseconds. */
 const marksSection = reportSection('marksSince', z.number())
 
 export function buildBalance(core: Core): BalanceFeature {
@@ -28,7 +28,8 @@ export function buildBalance(core: Core): BalanceFeature {
   const { view, repositories, measure, grace } = core.copies
   const shared = { pinset, pins, candidates, isLeader, emit, clock, log, view, nowMs, nameOf: (peer: PeerId) => nameOf(roster.peers, peer) }
   const record = new BalanceRecord({ ...shared, consensus, capabilities })
-  const marks = new Marks({ store, capabilities, isReady: () => consensus.isReady, nowMs })
+  const reportedMs = (): readonly number[] => candidates().flatMap(({ id }) => marksSection.of(monitor.of(id)?.report) ?? [])
+  const marks = new Marks({ store, capabilities, isReady: () => consensus.isReady, reportedMs, nowMs })
   const sizes = ({ signal }: Abortable) => repositories.sizes({ sizeOnly: true, signal })
   const reportOf = (peer: PeerId) => {
     if (peer === self) return { kuboDiskBytes: ipfs.informer.scarceDiskBytes ?? undefined, marksSince: marks.since }

@@ -1,6 +1,7 @@
 /**
- * Since when pins that are placed by hand are known to carry a mark: since this peer first saw that all members write it. An older pin
- * without a mark may have been placed by hand all the same.
+ * Since when pins that are placed by hand are known to carry a mark: since any member first saw that all members write it. An older pin
+ * without a mark may have been placed by hand all the same. Each peer stores the earliest time that it has heard of, so that the time
+ * outlasts the machines that the cluster began with.
  */
 
 import type { Pause, Worker } from '../../../src/runtime/worker.ts'
@@ -14,11 +15,15 @@ export interface MarksParts {
   readonly capabilities: Pick<Capabilities, 'has'>
   /** Whether this peer is ready. Until then, it does not know all members. */
   readonly isReady: () => boolean
+  /** The times that the members report, in Unix milliseconds. */
+  readonly reportedMs: () => readonly number[]
   readonly nowMs: () => number
 }
 
 const row = 'p/marks'
 const checkMs = 1_000
+/** Once a time is stored, an earlier one can come only from a member that had not reported yet. */
+const recheckMs = 10_000
 
 export class Marks {
   readonly #parts: MarksParts
@@ -28,25 +33,25 @@ export class Marks {
     this.#parts = parts
   }
 
-  /** When this peer first saw that all members write marks, in Unix milliseconds. */
+  /** Since when all members are known to write marks, in Unix milliseconds. */
   get since(): number | undefined {
     return this.#since
   }
 
-  /** This worker ends once the time is known. */
-  readonly worker: Worker = { name: 'marks', intervalMs: checkMs, setUp: () => this.#read(), work: () => this.#recordOnceSupported() }
+  readonly worker: Worker = { name: 'marks', intervalMs: checkMs, setUp: () => this.#read(), work: () => this.#recordEarliest() }
 
   async #read(): Promise<void> {
     const [stored] = await this.#parts.store.getMany([key(row)])
     this.#since = stored === undefined ? undefined : numberOf('', stored)
   }
 
-  async #recordOnceSupported(): Promise<Pause> {
-    const { store, capabilities, isReady, nowMs } = this.#parts
-    if (this.#since !== undefined) return 'done'
+  async #recordEarliest(): Promise<Pause> {
+    const { store, capabilities, isReady, reportedMs, nowMs } = this.#parts
     if (!isReady() || !capabilities.has(balanceTable)) return checkMs
-    this.#since = nowMs()
+    const earliest = Math.min(this.#since ?? nowMs(), ...reportedMs())
+    if (earliest === this.#since) return recheckMs
+    this.#since = earliest
     await store.write([{ type: 'put', key: key(row), value: numberKey('', this.#since) }], { sync: false })
-    return 'done'
+    return recheckMs
   }
 }
