@@ -1,5 +1,6 @@
 /** The end of some runs, on the repaired cluster: one or two disks get all small pins, and a balance runs under faults. */
 import { ClusterError } from '../../src/errors.ts'
+import { isPlacedByHand } from '../../src/pin-requests.ts'
 import type { Random } from '../sim/random.ts'
 import type { Block } from '../support/kubo-model/blocks.ts'
 import type { Clients } from './clients.ts'
@@ -71,7 +72,11 @@ export async function runBalance(world: World, random: Random, { clients, faults
   world.count(`balances that ended ${(await status())?.state ?? 'before they began'}`)
   for (const [at, kubo] of kubos.entries()) kubo.storageMaxBytes = capacities[at] ?? 0
   await converge()
-  const doubled = log.pins.values().find(({ allocations, replicationMax }) => allocations.length > Math.max(0, replicationMax))
+  const surplus = () => [...log.pins.values()].filter(({ allocations, replicationMax }) => allocations.length > Math.max(0, replicationMax))
+  // No balance moves a pin with chosen peers. If one of those was lost, its replacement stays until it has been back for `repin_delay`.
+  if (surplus().every(isPlacedByHand))
+    await world.until(() => surplus().length === 0, { limitMs: world.plan.repinDelayMs + reportsMs, everyMs: 2_000 })
+  const [doubled] = surplus()
   if (doubled) world.fail('a balance ends, and leaves no move half done', `${doubled.cid} has the holders ${doubled.allocations.join()}`)
 }
 
