@@ -188,7 +188,9 @@ function lazy<Usage extends string>(command: Usage, describe: string, load: () =
 function report(error: unknown, { isJson }: { isJson: boolean }): void {
   const isLoginMissing = isFault(error, 'unauthorized') && !error.fault.isKnown
   const hasToken = ['FLOTILLA_TOKEN', 'FLOTILLA_TOKEN_FILE'].some(name => environment()[name])
-  const login = hasToken ? 'ask the operator for a current token' : 'set FLOTILLA_BASIC_AUTH=user:password to log in, or FLOTILLA_TOKEN'
+  const login = hasToken
+    ? 'ask the operator for a current token'
+    : 'to log in, set FLOTILLA_TOKEN_FILE, FLOTILLA_TOKEN or FLOTILLA_BASIC_AUTH=user:password'
   const message = `${messageOf(error)}${isLoginMissing ? `: ${login}` : ''}`
   if (isJson) {
     const code = error instanceof ClusterError ? error.code : 'failed'

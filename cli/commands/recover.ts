@@ -49,12 +49,17 @@ export const recoverCommand = command({
     await stopped.peer.recover()
     const after = await stopped.peer.contents()
     if (json) return printJson(contentsToJson(after))
-    printLine(`this peer is the only member of the new cluster ${after.clusterId}, with ${after.pins} pins: start it by "flotilla daemon".`)
     printLine(
-      'The other peers must join the new cluster: move their data folders aside, and start them with --bootstrap and the address of this peer.'
+      `this peer is the only member of the new cluster ${after.clusterId}, with ${after.pins} pins: start its service, or "flotilla daemon".`
     )
+    printLine(rejoining)
   }
 })
+
+const rejoining = `The other survivors must join it. On each:
+- Move the data folder aside.
+- Set CLUSTER_FLOTILLA_TAKEOVERPINS=true, for a service in /etc/flotilla.env. Otherwise its Kubo keeps its present pins after an unpin.
+- Run "flotilla daemon --bootstrap" with the address of this peer, or for a service "sudo flotilla install --join -" with an invitation.`
 
 const warning = `
 This would make this peer the only member of a new cluster. Do it only if a majority of the voters is lost for good, and none of them will
