@@ -50,7 +50,7 @@ export async function declarationsOf({ builder }: Pick<Command, 'builder'>): Pro
 }
 
 /** The name of a command, followed by its aliases. */
-export function namesOf({ command = [] }: Pick<Command, 'command'>): readonly string[] {
+export function commandNamesOf({ command = [] }: Pick<Command, 'command'>): readonly string[] {
   return [command].flat().map(usage => usage.replace(/ .*/, ''))
 }
 

@@ -4,7 +4,7 @@
  */
 import { withWaitValue } from './arguments.ts'
 import type { Command } from './command.ts'
-import { builtInOptions, type Declarations, declarationsOf, flagsOf, namesOf, type Parameter } from './declarations.ts'
+import { builtInOptions, commandNamesOf, type Declarations, declarationsOf, flagsOf, type Parameter } from './declarations.ts'
 
 export interface Program extends Pick<Command, 'builder'> {
   readonly summary: string
@@ -27,7 +27,7 @@ export async function helpOf(program: Program, path: readonly string[], columns:
 }
 
 /** `flotilla pin add <targets..> [options]` @param above the names of the commands above it */
-export function usageOf(above: readonly string[], { command = [] }: Command, { options, isGroup }: Declarations): string {
+export function usageLineOf(above: readonly string[], { command = [] }: Command, { options, isGroup }: Declarations): string {
   const rest = isGroup ? ['<command>'] : options.some(([, { hidden }]) => !hidden) ? ['[options]'] : []
   return ['flotilla', ...above, [command].flat()[0], ...rest].join(' ')
 }
@@ -49,8 +49,8 @@ export function meaningOf(
 async function programBlocks(program: Program, columns: number): Promise<readonly Lines[]> {
   const { summary, groups, notes } = program
   const { options, commands } = await declarationsOf(program)
-  const nameColumns = Math.max(...commands.flatMap(namesOf).map(name => name.length))
-  const rowOf = (command: Command): Row => [namesOf(command).join().padEnd(nameColumns), command.describe || '']
+  const nameColumns = Math.max(...commands.flatMap(commandNamesOf).map(name => name.length))
+  const rowOf = (command: Command): Row => [commandNamesOf(command).join().padEnd(nameColumns), command.describe || '']
   return [
     wrapped(`${summary}\nUsage: flotilla <command> [options] (each command has its own --help)`, columns),
     ...Object.entries(groups).map(([task, members]) => list(task, members.map(rowOf), columns)),
@@ -64,14 +64,14 @@ async function commandBlocks(program: Program, path: readonly string[], columns:
   let heading: readonly string[] = []
   const names: string[] = []
   for (const word of path) {
-    const command = own.commands.find(one => namesOf(one).includes(word))
+    const command = own.commands.find(one => commandNamesOf(one).includes(word))
     if (command === undefined) break
     own = await declarationsOf(command)
     common = common.filter(([name]) => !own.hidden.includes(name))
-    heading = [usageOf(names, command, own), `${command.describe}.`]
-    names.push(namesOf(command)[0] ?? word)
+    heading = [usageLineOf(names, command, own), `${command.describe}.`]
+    names.push(commandNamesOf(command)[0] ?? word)
   }
-  const commandRows = own.commands.map((one): Row => [[...names, namesOf(one).join(', ')].join(' '), one.describe || ''])
+  const commandRows = own.commands.map((one): Row => [[...names, commandNamesOf(one).join(', ')].join(' '), one.describe || ''])
   const argumentRows = own.positionals.map(([name, { describe = '' }]): Row => [name, describe])
   return [
     ...heading.map(text => wrapped(text, columns)),

@@ -127,7 +127,7 @@ export function ago(ms: number): string {
 }
 
 /** `2026-05-11 10:17:41 UTC`; `-` for 0, which means unknown. */
-export function momentOf(ms: number): string {
+export function formatUtc(ms: number): string {
   return ms === 0 ? '-' : `${new Date(ms).toISOString().slice(0, 19).replace('T', ' ')} UTC`
 }
 

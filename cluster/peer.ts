@@ -18,7 +18,7 @@ import { coreApi } from './parts/core-api.ts'
 import { apiOf } from './parts/feature.ts'
 import { openFolder } from './parts/open-folder.ts'
 import type { PeerIo, PeerParts, PeerSettings } from './parts/settings.ts'
-import { attachFeatures, catchUp, catchUpMs, enterCluster, listen, startWorkers } from './parts/start.ts'
+import { attachFeatures, catchUp, catchUpMs, enterCluster, serveMembers, startWorkers } from './parts/start.ts'
 
 export interface Peer extends ClusterApi, AsyncDisposable {
   readonly peerId: PeerId
@@ -77,7 +77,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
   const features = buildFeatures(core)
   attachFeatures(core, features.all, features.hooks)
 
-  await listen(core, features.all)
+  await serveMembers(core, features.all)
   await enterCluster(core, { signal })
   let hasReportedFatal = false
   reportFatal = error => {

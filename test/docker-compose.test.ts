@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import { parse } from 'yaml'
 import { z } from 'zod'
 import { configKeys } from '../cli/config/config.ts'
-import { declarationsOf, namesOf } from '../cli/declarations.ts'
+import { commandNamesOf, declarationsOf } from '../cli/declarations.ts'
 import { allCommands } from '../cli/main.ts'
 import { socketAddressOf } from '../src/text/address.ts'
 
@@ -33,7 +33,7 @@ const compose = z.object({ services: z.record(z.string(), service), volumes: z.r
 const file = compose.parse(parse(readFileSync(resolve(root, 'docker-compose.yml'), 'utf8'), { merge: true }))
 const services = Object.entries(file.services)
 const dockerfile = readFileSync(resolve(root, 'Dockerfile'), 'utf8')
-const commands = (await declarationsOf(allCommands)).commands.flatMap(namesOf)
+const commands = (await declarationsOf(allCommands)).commands.flatMap(commandNamesOf)
 const entrypoint = readFileSync(resolve(root, 'docker-entrypoint.sh'), 'utf8')
 const isBindMount = (volume: string) => volume.startsWith('./')
 

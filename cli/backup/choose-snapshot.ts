@@ -3,7 +3,7 @@ import { blockCid } from '../../src/blocks/cids.ts'
 import { refused } from '../../src/errors.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { Cid } from '../../src/types.ts'
-import { momentOf } from '../output.ts'
+import { formatUtc } from '../output.ts'
 import type { Snapshot } from './repository/catalog.ts'
 import { snapshotsBeforeDrops } from './repository/drops.ts'
 import type { Repository } from './repository/repository.ts'
@@ -35,7 +35,7 @@ export async function chooseSnapshot(
   if (snapshots.length === 0) throw refused('the backup has no snapshot yet')
   if (id !== undefined) return snapshots.find(snapshot => snapshot.id === id) ?? fail(`the backup has no snapshot ${id}: ${seeList}`)
   const early = snapshots.filter(({ time }) => at === undefined || time <= at).reverse()
-  if (early.length === 0) throw refused(`the backup has no snapshot of that time: its first is of ${momentOf(snapshots[0]?.time ?? 0)}`)
+  if (early.length === 0) throw refused(`the backup has no snapshot of that time: its first is of ${formatUtc(snapshots[0]?.time ?? 0)}`)
   if (cids.length > 0) return withCids(repository, early, { prefix, cids, onNote })
   const covering = early.filter(snapshot => prefix.startsWith(snapshot.prefix))
   // The backup of one customer has nothing else.
@@ -51,13 +51,13 @@ export async function chooseSnapshot(
     onNote(`The later snapshot ${id} ${state === 'unreadable' ? 'cannot be read' : 'has no pins'}, and is passed over.`)
   const drops = snapshotsBeforeDrops(snapshots.slice(0, snapshots.indexOf(chosen) + 1))
   for (const { id, time } of readable.filter(({ id }) => drops.has(id)).slice(0, namedDropsMax))
-    onNote(`${counted(drops.get(id) ?? 0, 'pin')} went after ${momentOf(time)}. If that was an accident, use --snapshot ${id}.`)
+    onNote(`${counted(drops.get(id) ?? 0, 'pin')} went after ${formatUtc(time)}. If that was an accident, use --snapshot ${id}.`)
   return chosen
 }
 
 /** A restore of `chosen` would report success without what only an earlier snapshot has. @param earlier the latest first */
 function requireNoBetter(chosen: Snapshot, earlier: readonly Snapshot[], { withoutKeys }: { readonly withoutKeys: boolean }): void {
-  const described = ({ id, time, pins }: Snapshot) => `${id} (${momentOf(time)}, ${counted(pins, 'pin')})`
+  const described = ({ id, time, pins }: Snapshot) => `${id} (${formatUtc(time)}, ${counted(pins, 'pin')})`
   const other = earlier.find(one => one.pins > 0 && !isSameCluster(one, chosen))
   if (other !== undefined && !other.origins.some(origin => chosen.continues.includes(origin)))
     throw refused(

@@ -26,7 +26,7 @@ import { comparable, nextTrend, snapshotsBeforeDrops } from './repository/drops.
 import { repairOlder } from './repository/repair.ts'
 import type { Repository } from './repository/repository.ts'
 import type { StoredBlocks } from './repository/stored-blocks.ts'
-import { type Saved, saveState } from './saved-state.ts'
+import { fetchState, type Saved } from './saved-state.ts'
 
 type Cluster = Pick<ClusterApi, 'overview' | 'saveState' | 'exportState' | 'statuses' | 'allocation' | 'readBlocks' | 'findPins'>
 
@@ -70,7 +70,7 @@ export async function createSnapshot(cluster: Cluster, repository: Repository, o
   await using blocks = await repository.openBlocks()
   const { clusterId } = await cluster.overview({ signal })
   // Before the pins, so that no version of a name is newer than they are.
-  const { document, ...state } = await saveState(cluster, { prefix, passphrase, signal })
+  const { document, ...state } = await fetchState(cluster, { prefix, passphrase, signal })
   const series = { cluster: clusterId, origins: [...state.origins], prefix }
   const { snapshots } = repository
   const previous = comparable(snapshots, series).at(-1)

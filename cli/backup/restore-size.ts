@@ -8,7 +8,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { sizeOrDash } from '../output.ts'
 import { copiesOf } from '../state/copies.ts'
-import { hasExpired, isInService, isRunning } from '../state/fill.ts'
+import { hasFullDuty, hasPinExpired, isPeerRunning } from '../state/fill.ts'
 import { unpackLinks } from './repository/index-file.ts'
 import type { Repository } from './repository/repository.ts'
 import type { Copy, StoredBlocks } from './repository/stored-blocks.ts'
@@ -38,7 +38,7 @@ export async function measureRestore(pins: AsyncIterable<Pin>, parts: Parts): Pr
     size.bytes += bytesOf(copies)
     onProgress(`measuring the content: ${sizeOrDash(size.bytes)} so far`)
   })
-  const takers = (await cluster.overview({ signal })).peers.filter(peer => isRunning(peer) && isInService(peer))
+  const takers = (await cluster.overview({ signal })).peers.filter(peer => isPeerRunning(peer) && hasFullDuty(peer))
   const isKnown = takers.length > 0 && takers.every(({ freeBytes }) => freeBytes !== null)
   return { pins: count, ...size, freeBytes: isKnown ? takers.reduce((sum, { freeBytes }) => sum + (freeBytes ?? 0), 0) : null }
 }
@@ -52,7 +52,7 @@ export async function measureRestore(pins: AsyncIterable<Pin>, parts: Parts): Pr
 export async function requireSpace(pins: AsyncIterable<Pin>, { bytes, freeBytes }: RestoreSize, parts: Parts): Promise<void> {
   if (freeBytes === null || bytes <= freeBytes) return
   const { cluster, onProgress, signal } = parts
-  const peers = new Set((await cluster.overview({ signal })).peers.filter(isRunning).map(({ id }) => id))
+  const peers = new Set((await cluster.overview({ signal })).peers.filter(isPeerRunning).map(({ id }) => id))
   let lackedBytes = 0
   await visitBlocks(newPins(pins, parts), parts, async copies => {
     lackedBytes += bytesOf(await lackedByAll(copies, peers, parts))
@@ -104,7 +104,7 @@ async function visitBlocks(
   const roots = async function* () {
     for await (const pin of pins) {
       count++
-      if (hasExpired(pin, clock.wallMs())) continue
+      if (hasPinExpired(pin, clock.wallMs())) continue
       if (pin.mode === 'direct') directRoots.add(pin.cid)
       yield pin
     }

@@ -13,7 +13,7 @@ import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { type Cid, type Pin, type PinsPage, pageLimitMax, type ShortageKind } from '../../src/types.ts'
 import { copiesOf } from '../state/copies.ts'
-import { type Filled, fillCluster, hasExpired, isWholeAndPinned, lacking } from '../state/fill.ts'
+import { type Filled, fillCluster, hasPinExpired, isWholeAndPinned, lacking } from '../state/fill.ts'
 import { isSameCluster } from './choose-snapshot.ts'
 import type { Meter } from './meter.ts'
 import { type LeftOut, pinsOfLines, pinsUnder, withoutErased, withoutPastExpiry } from './pins.ts'
@@ -300,7 +300,7 @@ async function* tryFill(
   }: { readonly cluster: Cluster; readonly pin: (batch: readonly Pin[]) => Promise<void>; readonly nowMs: number } & Abortable
 ): AsyncGenerator<Filled> {
   for await (const batch of batches(walk(pins, { sources: [], sink, signal }), 1_000)) {
-    const ended = batch.flatMap(({ root }) => (hasExpired(root, nowMs) ? root.cid : []))
+    const ended = batch.flatMap(({ root }) => (hasPinExpired(root, nowMs) ? root.cid : []))
     // A pin that was renewed since still gets its content.
     const holders = await copiesOf(cluster, ended, { signal })
     const expired = new Set(ended.filter((_, at) => !holders[at]?.size))

@@ -57,7 +57,7 @@ export interface Saved {
 }
 
 /** Reads the state. Keys are requested only with a passphrase, and are in the document only encrypted. */
-export async function saveState(
+export async function fetchState(
   api: Pick<ClusterApi, 'saveState'>,
   { prefix, passphrase, signal }: { readonly prefix?: string | undefined; readonly passphrase?: Secret<string> | undefined } & Abortable
 ): Promise<Saved> {

@@ -26,7 +26,7 @@ import { type CommonOptions, connect } from '../connection.ts'
 import { parseSize, parseValidity } from '../option-values.ts'
 import {
   ago,
-  momentOf,
+  formatUtc,
   noteLine,
   ProgressLine,
   printJson,
@@ -168,7 +168,7 @@ const rotateCommand = command({
     if (options.json) return printJson(rotatedTokenJson.write(token))
     printLine(token.token.reveal())
     if (!token.graceUntil) noteLine('The previous secret has ended.')
-    else noteLine(`The previous secret is valid until ${momentOf(token.graceUntil)}, or until "flotilla token edit ${name} --end-grace".`)
+    else noteLine(`The previous secret is valid until ${formatUtc(token.graceUntil)}, or until "flotilla token edit ${name} --end-grace".`)
     if (token.isExpired) noteLine(`The token has expired: "flotilla token edit ${name} --for 90d" makes it valid again.`)
     noteUnconfirmed(token, 'may accept only the previous secret')
   }
@@ -281,13 +281,13 @@ function describeToken(token: CallerRights & Partial<ListedToken>): readonly str
     ],
     ['Copies', copiesMax === null ? unlimited : `at most ${copiesMax} of each new pin`]
   ]
-  const validity = !expireAt ? 'until it is removed' : `${isExpired ? 'no, expired on' : 'until'} ${momentOf(expireAt)}`
+  const validity = !expireAt ? 'until it is removed' : `${isExpired ? 'no, expired on' : 'until'} ${formatUtc(expireAt)}`
   return section(name, [
     ...rightRows(token),
     ...(prefix === '' ? [] : usage),
     ['Valid', isRemoving ? 'no, it is being removed' : validity],
-    ...(graceUntil ? [['Previous secret', `valid until ${momentOf(graceUntil)}`]] : []),
-    ...(createdAt === undefined ? [] : [['Added', `${momentOf(createdAt)}${createdBy ? ` by ${createdBy}` : ''}`]]),
+    ...(graceUntil ? [['Previous secret', `valid until ${formatUtc(graceUntil)}`]] : []),
+    ...(createdAt === undefined ? [] : [['Added', `${formatUtc(createdAt)}${createdBy ? ` by ${createdBy}` : ''}`]]),
     ...(lastUsedAt ? [['Last used', ago(lastUsedAt)]] : [])
   ])
 }
@@ -316,7 +316,7 @@ function rowOf(token: ListedToken): readonly string[] {
 }
 
 function dayOf(ms: number): string {
-  return momentOf(ms).slice(0, 10)
+  return formatUtc(ms).slice(0, 10)
 }
 
 /** Tokens that overlap have the same sentence, which is printed once. */

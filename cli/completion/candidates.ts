@@ -1,7 +1,7 @@
 /** What may come next on a command line. It reads only the declarations of the commands: no handler runs, and no peer is contacted. */
 import { withWaitValue } from '../arguments.ts'
 import type { Command } from '../command.ts'
-import { builtInOptions, declarationsOf, flagsOf, namesOf, type Parameter } from '../declarations.ts'
+import { builtInOptions, commandNamesOf, declarationsOf, flagsOf, type Parameter } from '../declarations.ts'
 
 export interface Candidates {
   /** The shell adds the names of files or folders. */
@@ -26,7 +26,7 @@ export async function candidatesFor(root: Pick<Command, 'builder'>, line: string
     else if (word === '--') isAfterOptions = true
     else if (!isAfterOptions && /^-./.test(word)) awaited = [optionFor(word)].find(option => option?.type !== 'boolean')
     else {
-      const command = position === 0 ? declared.commands.find(command => namesOf(command).includes(word)) : undefined
+      const command = position === 0 ? declared.commands.find(command => commandNamesOf(command).includes(word)) : undefined
       if (command === undefined) position++
       else {
         declared = await declarationsOf(command)
@@ -42,7 +42,8 @@ export async function candidatesFor(root: Pick<Command, 'builder'>, line: string
   }
   const last = declared.positionals.at(-1)?.[1]
   const values = valuesOf(declared.positionals[position]?.[1] ?? (last?.array ? last : undefined), typed)
-  const commands = position === 0 ? declared.commands.map(command => [namesOf(command)[0] ?? '', command.describe || ''] as const) : []
+  const commands =
+    position === 0 ? declared.commands.map(command => [commandNamesOf(command)[0] ?? '', command.describe || ''] as const) : []
   return { ...values, words: [...matching(commands, typed), ...values.words] }
 }
 

@@ -36,7 +36,7 @@ import {
   texts,
   webhook
 } from './kinds.ts'
-import { type ConfigKey, inert, keysIn, type Row, row, section } from './rows.ts'
+import { type ConfigKey, configKeysIn, inert, keySection, type Row, row } from './rows.ts'
 
 export const defaultPinsAtOnce = 20
 export const defaultRecoverIntervalMs = 720_000
@@ -46,7 +46,7 @@ const rare = { isTemporary: true } as const
 
 /** Rules for several keys together are in `parse.ts`. */
 export const rows = {
-  cluster: section('cluster', {
+  cluster: keySection('cluster', {
     peername: row('peername', text, hostname(), 'Name of this peer in lists and messages.', { shownDefault: 'the name of the host' }),
     secret: row(
       'secret',
@@ -108,7 +108,7 @@ export const rows = {
     monitorPingIntervalMs: row('monitor_ping_interval', duration({ leastMs: 100 }), 15_000, 'Longest time between two health reports.')
   }),
   consensus: {
-    raft: section('consensus.raft', {
+    raft: keySection('consensus.raft', {
       initPeerset: row('init_peerset', peerIds, [], 'Ids of the peers that found the cluster together; the same list on each of them.'),
       heartbeatTimeoutMs: row(
         'heartbeat_timeout',
@@ -123,7 +123,7 @@ export const rows = {
         'Number of log entries that are kept for peers that lag behind. A peer that lags further gets the whole state.'
       )
     }),
-    etcd: section('consensus.etcd', {
+    etcd: keySection('consensus.etcd', {
       endpoints: row(
         'endpoints',
         endpoints,
@@ -153,11 +153,11 @@ export const rows = {
     })
   },
   api: {
-    restapi: section('api.restapi', {
+    restapi: keySection('api.restapi', {
       ...httpServer('/ip4/127.0.0.1/tcp/9094' as Multiaddr),
       writeTimeoutMs: inert('write_timeout', duration(), 0, 'Time limit for writing an answer; 0s means none.')
     }),
-    ipfsproxy: section('api.ipfsproxy', {
+    ipfsproxy: keySection('api.ipfsproxy', {
       listenMultiaddress: row(
         'listen_multiaddress',
         httpAddresses,
@@ -183,7 +183,7 @@ export const rows = {
         'Largest total size of path, query and headers of a request.'
       )
     }),
-    gateway: section('api.gateway', {
+    gateway: keySection('api.gateway', {
       httpListenMultiaddress: row(
         'http_listen_multiaddress',
         httpAddresses,
@@ -249,13 +249,13 @@ export const rows = {
         'Users with their passwords; null allows calls without a login.'
       )
     }),
-    pinsvcapi: section('api.pinsvcapi', {
+    pinsvcapi: keySection('api.pinsvcapi', {
       ...httpServer('/ip4/127.0.0.1/tcp/9097' as Multiaddr),
       writeTimeoutMs: inert('write_timeout', duration(), 0, 'Time limit for writing an answer; 0s means none.')
     })
   },
   ipfsConnector: {
-    ipfshttp: section('ipfs_connector.ipfshttp', {
+    ipfshttp: keySection('ipfs_connector.ipfshttp', {
       nodeMultiaddress: row(
         'node_multiaddress',
         httpAddress,
@@ -273,7 +273,7 @@ export const rows = {
     })
   },
   pinTracker: {
-    stateless: section('pin_tracker.stateless', {
+    stateless: keySection('pin_tracker.stateless', {
       concurrentPins: row(
         'concurrent_pins',
         integer({ least: 1, most: 1_000 }),
@@ -290,12 +290,12 @@ export const rows = {
     })
   },
   monitor: {
-    pubsubmon: section('monitor.pubsubmon', {
+    pubsubmon: keySection('monitor.pubsubmon', {
       checkIntervalMs: inert('check_interval', duration({ leastMs: 1 }), 15_000, 'How often peers are checked.')
     })
   },
   allocator: {
-    balanced: section('allocator.balanced', {
+    balanced: keySection('allocator.balanced', {
       allocateBy: row(
         'allocate_by',
         placements,
@@ -305,15 +305,15 @@ export const rows = {
     })
   },
   informer: {
-    disk: section('informer.disk', {
+    disk: keySection('informer.disk', {
       metricTtlMs: row('metric_ttl', duration({ leastMs: 1_000 }), 30_000, 'How often Kubo is asked for its free space.'),
       metricType: inert('metric_type', choice('freespace', 'reposize'), 'freespace', 'What is measured.')
     }),
-    pinqueue: section('informer.pinqueue', {
+    pinqueue: keySection('informer.pinqueue', {
       metricTtlMs: inert('metric_ttl', duration({ leastMs: 1_000 }), 30_000, 'How often the queue is measured.'),
       weightBucketSize: inert('weight_bucket_size', integer({ least: 0 }), 100_000, 'Queue lengths within one bucket count the same.')
     }),
-    tags: section('informer.tags', {
+    tags: keySection('informer.tags', {
       metricTtlMs: inert('metric_ttl', duration({ leastMs: 1_000 }), 30_000, 'How often the tags are reported.'),
       tags: row(
         'tags',
@@ -324,7 +324,7 @@ export const rows = {
     })
   },
   observations: {
-    metrics: section('observations.metrics', {
+    metrics: keySection('observations.metrics', {
       enableStats: row('enable_stats', flag, false, 'Serve metrics for Prometheus.'),
       prometheusEndpoint: row(
         'prometheus_endpoint',
@@ -339,14 +339,14 @@ export const rows = {
         'How often the metrics are calculated; flotilla calculates them for each request.'
       )
     }),
-    tracing: section('observations.tracing', {
+    tracing: keySection('observations.tracing', {
       enableTracing: inert('enable_tracing', flag, false, 'Send traces.'),
       jaegerAgentEndpoint: inert('jaeger_agent_endpoint', text, '/ip4/0.0.0.0/udp/6831', 'Where traces are sent.'),
       samplingProb: inert('sampling_prob', decimal({ least: 0, most: 1 }), 0.3, 'Share of the requests that is traced.'),
       serviceName: inert('service_name', text, 'cluster-daemon', 'Name in the traces.')
     })
   },
-  flotilla: section('flotilla', {
+  flotilla: keySection('flotilla', {
     store: row(
       'store',
       choice('auto', 'rocksdb', 'leveldb'),
@@ -530,7 +530,7 @@ export type ConfigChanges = ChangesOf<Rows>
 type ChangesOf<R> = R extends Row<infer T> ? T : { readonly [K in keyof R]?: ChangesOf<R[K]> | undefined }
 
 /** Every row with its path in {@link Config}, in the order above. */
-export const configKeys: readonly ConfigKey[] = keysIn(rows, [])
+export const configKeys: readonly ConfigKey[] = configKeysIn(rows, [])
 
 /** The REST API and the pinning service have the same keys. */
 function httpServer(address: Multiaddr) {

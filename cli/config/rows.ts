@@ -48,7 +48,10 @@ export function inert<T>(key: string, kind: Kind<T>, initial: NoInfer<T>, help: 
 }
 
 /** Rows with their paths and variables. @param section path of the section in `service.json` */
-export function section<const Drafts extends Readonly<Record<string, Draft<unknown>>>>(section: string, drafts: Drafts): Section<Drafts> {
+export function keySection<const Drafts extends Readonly<Record<string, Draft<unknown>>>>(
+  section: string,
+  drafts: Drafts
+): Section<Drafts> {
   const named = Object.entries(drafts).map(([name, { key, ...row }]) => {
     const path = `${section}.${key}`
     return [name, { ...row, path, variable: variableOf(path) }]
@@ -64,9 +67,9 @@ export function variableOf(path: string): string {
 }
 
 /** Every row of a table with its path in that table, in order. */
-export function keysIn(table: object, names: readonly string[]): readonly ConfigKey[] {
+export function configKeysIn(table: object, names: readonly string[]): readonly ConfigKey[] {
   return Object.entries(table).flatMap(([name, entry]) => {
     const here = [...names, name]
-    return 'kind' in entry ? [{ names: here, row: entry as Row<unknown> }] : keysIn(entry, here)
+    return 'kind' in entry ? [{ names: here, row: entry as Row<unknown> }] : configKeysIn(entry, here)
   })
 }

@@ -10,7 +10,7 @@ import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Secret } from '../../src/secret.ts'
 import { formatTime } from '../../src/text/time.ts'
 import { HttpClient, ProxiedError } from '../http-client.ts'
-import { momentOf, roughly, visible } from '../output.ts'
+import { formatUtc, roughly, visible } from '../output.ts'
 import { ownVersion } from '../own-version.ts'
 
 const answerMs = 10_000
@@ -99,7 +99,7 @@ function detailOf(error: unknown): string {
 function messageOf({ clusterId, peerName, problems, undeliveredSince }: Notice) {
   // Short delivery delays are not mentioned.
   const isLate = undeliveredSince !== undefined && (problems.length === 0 || Date.now() - undeliveredSince > lateMs)
-  const late = isLate ? [`Messages arrive again. None had arrived since ${momentOf(undeliveredSince)}.`] : []
+  const late = isLate ? [`Messages arrive again. None had arrived since ${formatUtc(undeliveredSince)}.`] : []
   return {
     text: textOf([...late, ...problems.map(lineOf)]),
     cluster: clusterId,

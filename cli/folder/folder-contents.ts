@@ -1,7 +1,7 @@
 /** Prints the content of the folder of a stopped peer, as text or JSON. */
 import type { FolderContents } from '../../cluster/stopped-peer.ts'
 import type { Json } from '../../src/api/json/fields.ts'
-import { momentOf } from '../output.ts'
+import { formatUtc } from '../output.ts'
 
 export function contentsToJson({ clusterId, log, members, pins, stateHash, notes, skipped }: FolderContents): Json {
   return {
@@ -35,7 +35,7 @@ export function describeContents({ clusterId, log, members, pins, stateHash, not
     ...members.map(
       ({ id, name, isVoter }) => [isCopy ? 'member' : isVoter ? 'voter' : 'learner', name === '' ? id : `${name}  ${id}`] as const
     ),
-    ...notes.map(({ at, text }) => ['note', `${momentOf(at)}: ${text}`] as const),
+    ...notes.map(({ at, text }) => ['note', `${formatUtc(at)}: ${text}`] as const),
     ...skipped.flatMap(({ index, cause, cids }) => [
       ['skipped', `entry ${index}: ${cause}`] as const,
       ...[...cids].map(cid => ['', cid] as const)

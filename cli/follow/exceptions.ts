@@ -1,8 +1,8 @@
 /** The options `--except` and `--allow`. */
-import { exceptedTarget, versionsOf } from '../../cluster/features/followers/volunteer/follower.ts'
+import { exceptedTarget } from '../../cluster/features/followers/volunteer/follower.ts'
 import { invalid } from '../../src/errors.ts'
 import { withoutLogin } from '../../src/secret.ts'
-import { isPath } from '../../src/text/codec.ts'
+import { isPath, versionsOf } from '../../src/text/codec.ts'
 
 interface Typed {
   readonly except?: readonly string[] | undefined

@@ -104,7 +104,7 @@ export async function followConfigVersion(folder: string): Promise<number> {
   )
 }
 
-export async function readStatus(folder: string): Promise<WrittenStatus | undefined> {
+export async function readStatusFile(folder: string): Promise<WrittenStatus | undefined> {
   const text = await textOf(join(folder, 'status.json'))
   return text === undefined ? undefined : (JSON.parse(text) as WrittenStatus) // written by this program
 }

@@ -10,7 +10,7 @@ import { lockOwnerOf } from '../folder/lock.ts'
 import { parseSize } from '../option-values.ts'
 import { noteLine, printJson, printLine } from '../output.ts'
 import { changedExceptions } from './exceptions.ts'
-import { changeFollowConfig, type FollowConfig, followFolder, readFollowConfig, readStatus } from './follow-file.ts'
+import { changeFollowConfig, type FollowConfig, followFolder, readFollowConfig, readStatusFile } from './follow-file.ts'
 import { kuboLogin } from './kubo-login.ts'
 import { resolveLink } from './link.ts'
 import { printStatus } from './status-output.ts'
@@ -35,7 +35,7 @@ const listCommand = command({
   builder: parser => parser.option('dir', folderOption),
   async handler({ dir, json }) {
     const folder = followFolder(dir)
-    const [config, status, owner] = [await readFollowConfig(folder), await readStatus(folder), await lockOwnerOf(folder)]
+    const [config, status, owner] = [await readFollowConfig(folder), await readStatusFile(folder), await lockOwnerOf(folder)]
     const isRunning = owner !== undefined
     if (json) printJson({ running: isRunning, ...(status ?? { lists: [] }) } as never)
     else printStatus(config, status, { isRunning })

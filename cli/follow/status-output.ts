@@ -1,7 +1,7 @@
 /** The output of `follow ls`. */
 import type { ExceptionStatus, FollowStatus, NotHeldReason } from '../../cluster/features/followers/volunteer/follower.ts'
 import { counted } from '../../src/text/counted.ts'
-import { ago, momentOf, noteLine, printLine, printLines, roughly, section, sizeOrDash } from '../output.ts'
+import { ago, formatUtc, noteLine, printLine, printLines, roughly, section, sizeOrDash } from '../output.ts'
 import type { FollowConfig, WrittenStatus } from './follow-file.ts'
 
 type Row = readonly [label: string, text: string]
@@ -50,7 +50,7 @@ function described(
       ? 'no list yet'
       : listPins === 0 && status.notHeld === undefined
         ? 'not read from your Kubo yet'
-        : `${counted(listPins, 'pin')}, ${sizeOrDash(listBytes)}; signed until ${momentOf(listValidUntil)}`
+        : `${counted(listPins, 'pin')}, ${sizeOrDash(listBytes)}; signed until ${formatUtc(listValidUntil)}`
   const rows = [
     ['you hold', `${counted(pins, 'pin')}, ${sizeOrDash(bytes)} of the ${sizeOrDash(space)} that you give`],
     ...(missing === 0

@@ -14,7 +14,7 @@ import { noteWrapped, printJson, printLines } from '../output.ts'
 import { isReady, type ProbedServer, probe } from '../probe.ts'
 import { type Machine, type Step, thisMachine } from './machine.ts'
 import { type InstallOptions, type Plan, planInstallation } from './plan.ts'
-import { failureOf, unitState } from './units.ts'
+import { unitFailureOf, unitState } from './units.ts'
 
 export const installCommand = command({
   builder: parser =>
@@ -71,7 +71,7 @@ async function untilReady(machine: Machine, { config, services }: Plan): Promise
   let explainedMs = startMs
   noteWrapped('- Wait until the peer can take pins')
   while (!(await isReady(server))) {
-    for (const name of services) if ((await unitState(machine, name)).hasFailed) throw await failureOf(machine, name)
+    for (const name of services) if ((await unitState(machine, name)).hasFailed) throw await unitFailureOf(machine, name)
     if (performance.now() - startMs > waitMinutes * 60_000)
       throw cannotStart(`the peer is not ready after ${waitMinutes} minutes, and keeps trying: ${await reasonForWaiting(server)}`)
     if (performance.now() - explainedMs > reasonIntervalMs) {

@@ -73,7 +73,7 @@ export async function writeUnitFile(file: string, text: string): Promise<void> {
 }
 
 /** The error for a service that does not run, with its own last words. */
-export async function failureOf(machine: Machine, name: UnitName): Promise<ClusterError> {
+export async function unitFailureOf(machine: Machine, name: UnitName): Promise<ClusterError> {
   const log = await machine.run(['journalctl', `--unit=${name}.service`, '--lines=30', '--output=cat', '--quiet']).catch(() => '')
   const reason = log
     .match(/(?<=^(flotilla|Error): ).*/gm)
@@ -88,7 +88,7 @@ async function activate(machine: Machine, name: UnitName, verb: 'start' | 'resta
   // Otherwise a power cut in the next seconds would leave the service disabled.
   await machine.run(['sync', '--file-system', unitFileOf(machine, name)])
   await machine.run(['systemctl', verb, `${name}.service`]).catch(async () => {
-    throw await failureOf(machine, name)
+    throw await unitFailureOf(machine, name)
   })
 }
 

@@ -140,17 +140,17 @@ export async function isWholeAndPinned(cluster: Cluster, cid: Cid, { signal }: A
 }
 
 /** Whether no request of the pin lasts beyond `nowMs`. */
-export function hasExpired(pin: Pin, nowMs: number): boolean {
+export function hasPinExpired(pin: Pin, nowMs: number): boolean {
   return requestsOf(pin).every(({ expireAt }) => expireAt !== undefined && expireAt <= nowMs)
 }
 
 /** Whether the peer and its Kubo answer. */
-export function isRunning({ role, kuboError }: PeerHealth): boolean {
+export function isPeerRunning({ role, kuboError }: PeerHealth): boolean {
   return role !== 'unreachable' && kuboError === ''
 }
 
 /** Whether the peer is meant to get new pins. */
-export function isInService({ duty = 'full' }: PeerHealth): boolean {
+export function hasFullDuty({ duty = 'full' }: PeerHealth): boolean {
   return duty === 'full'
 }
 
@@ -183,7 +183,7 @@ class Filler {
       return { root, cid: root.cid, mode: root.mode, copies: held, nodes: new Map(), wasAgreed: held.size > 0 }
     })
     // A pin that was renewed since still needs its content.
-    for (const job of jobs) if (!job.wasAgreed && hasExpired(job.root, clock.wallMs())) end(job, 'expired', 'it has expired')
+    for (const job of jobs) if (!job.wasAgreed && hasPinExpired(job.root, clock.wallMs())) end(job, 'expired', 'it has expired')
     for (let open = jobs.filter(job => isOpen(job) && job.root.type !== 'meta-pin'); open.length > 0; ) {
       await this.#place(open)
       await this.#send(open.filter(isOpen))
@@ -212,8 +212,8 @@ class Filler {
   /** Chooses the peer of each job: a holder; for a new pin, a member that has the root already, or its former holder, or any by free space. */
   async #place(jobs: readonly Job[]): Promise<void> {
     const { peers } = await this.#cluster.overview({ signal: this.#options.signal })
-    const running = peers.filter(peer => isRunning(peer) && !this.#failed.has(peer.id))
-    const inService = running.filter(isInService)
+    const running = peers.filter(peer => isPeerRunning(peer) && !this.#failed.has(peer.id))
+    const inService = running.filter(hasFullDuty)
     const fresh = jobs.filter(({ wasAgreed }) => !wasAgreed)
     const begun = await this.#kubosWithRoots(fresh, inService)
     // Free space is unknown in the first seconds of a peer.
@@ -352,7 +352,7 @@ class Filler {
       job.copies = copies
       if ([...copies.values()].some(({ status }) => status === 'pinned')) end(job, 'pinned')
       else if (copies.size > 0) continue
-      else if (hasExpired(job.root, clock.wallMs())) end(job, 'expired', 'it has expired')
+      else if (hasPinExpired(job.root, clock.wallMs())) end(job, 'expired', 'it has expired')
       else end(job, 'failed', 'the cluster does not have the pin: it was removed or taken down meanwhile')
       hasProgress = true
     }

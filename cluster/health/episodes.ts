@@ -6,7 +6,7 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import type { PeerId, Problem, ProblemCode } from '../../src/types.ts'
 import type { EmitEvent } from './events.ts'
-import { type DetectedProblem, idOf, isImmediate } from './problem.ts'
+import { type DetectedProblem, isImmediate, problemIdOf } from './problem.ts'
 import type { Report } from './report.ts'
 
 /** This peer's view of the other members. */
@@ -87,7 +87,7 @@ export class Episodes {
 
   #observe(detected: DetectedProblem): Episode {
     const { leader, others, clock } = this.#parts
-    const id = idOf(detected)
+    const id = problemIdOf(detected)
     const connected = others().filter(({ isConnected }) => isConnected)
     const sinceOf = (member?: (typeof connected)[number]) => member?.report?.problems?.find(([other]) => other === id)?.[1]
     const leaderId = leader()

@@ -13,7 +13,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import { type PeerId, type Problem, urgencies } from '../../src/types.ts'
 import type { Episode, Episodes, Membership } from './episodes.ts'
-import { codeOf, isImmediate } from './problem.ts'
+import { isImmediate, problemCodeOf } from './problem.ts'
 import type { Report } from './report.ts'
 import { Resends } from './resends.ts'
 import type { SentNotification, SentNotifications } from './sent-notifications.ts'
@@ -80,7 +80,7 @@ export class Notices {
 
   get reportSection(): NonNullable<Report['notices']> {
     const { told = [], toldRemovals = [] } = Object.groupBy(this.#parts.sent.rows, ([id]) =>
-      codeOf(id) === 'mass-removal' ? 'toldRemovals' : 'told'
+      problemCodeOf(id) === 'mass-removal' ? 'toldRemovals' : 'told'
     )
     return { told, toldRemovals, ...(this.#failure && { error: this.#failure.error, failedAt: this.#failure.at }) }
   }
@@ -280,7 +280,7 @@ export class Notices {
     return {
       id,
       status: end === null ? 'begins' : 'ends',
-      code: codeOf(id) ?? id,
+      code: problemCodeOf(id) ?? id,
       ...(problem && { urgency: problem.urgency }),
       since: known.since,
       ...(end && { until: end.at }),
@@ -293,11 +293,11 @@ export class Notices {
 
 /** How long a problem must last before it is sent. */
 function durationMsOf(id: string): number {
-  return isImmediate(codeOf(id)) ? 0 : durationMsMin
+  return isImmediate(problemCodeOf(id)) ? 0 : durationMsMin
 }
 
 function titleOf(id: string): string {
-  const code = codeOf(id)
+  const code = problemCodeOf(id)
   return `${code === undefined ? id : problemTitles[code]}.`
 }
 

@@ -54,12 +54,12 @@ export function isImmediate(code: string | undefined): boolean {
 }
 
 /** The same on all peers, and for every recurrence. */
-export function idOf({ code, about }: Pick<DetectedProblem, 'code' | 'about'>): string {
+export function problemIdOf({ code, about }: Pick<DetectedProblem, 'code' | 'about'>): string {
   return about === '' ? code : `${code}-${createHash('sha256').update(about).digest('hex').slice(0, 10)}`
 }
 
 /** The code in an id. `undefined` if only another version knows it. */
-export function codeOf(id: string): ProblemCode | undefined {
+export function problemCodeOf(id: string): ProblemCode | undefined {
   return problemCodes.find(code => code === id || code === id.slice(0, -idHashLength))
 }
 

@@ -12,7 +12,7 @@ import { tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import type { BlockBatches } from './block-batches.ts'
 import { type FaultyBlock, faultyBlock } from './block-faults.ts'
-import { type Damage, unreadable } from './copy-errors.ts'
+import { type Damage, unreadableCopy } from './copy-errors.ts'
 import type { KuboPin } from './kubo-pin.ts'
 
 export interface CopyCheckerParts {
@@ -167,7 +167,7 @@ export class CopyChecker {
 
 export function describeDamage({ cid, fault, message }: FaultyBlock): Damage {
   if (fault === 'absent') return { code: 'bad_block', text: `block ${cid} is missing` }
-  return fault === 'corrupt' ? { code: 'bad_block', text: `block ${cid} is corrupt` } : unreadable(message)
+  return fault === 'corrupt' ? { code: 'bad_block', text: `block ${cid} is corrupt` } : unreadableCopy(message)
 }
 
 /** The next blocks to read. Those that are known to be intact are decided at once. */

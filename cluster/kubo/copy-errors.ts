@@ -47,7 +47,7 @@ export function notProvided(wait: string): CopyError {
   return new CopyError('not_provided', `${wait}: no reachable node seems to have the content`, { code: 'timeout' })
 }
 
-export function unreadable(reason: string): Damage {
+export function unreadableCopy(reason: string): Damage {
   return { code: 'unreadable', text: `Kubo cannot read its blocks: ${reason}` }
 }
 

@@ -20,7 +20,7 @@ import type { BlockGate } from './block-gate.ts'
 import { BlockReplacer } from './block-replacer.ts'
 import { Blocks } from './blocks.ts'
 import { CopyChecker } from './copy-checker.ts'
-import { type Damage, notProvided, unreadable } from './copy-errors.ts'
+import { type Damage, notProvided, unreadableCopy } from './copy-errors.ts'
 import { DagDifferences } from './dag-differences.ts'
 import { KuboNames } from './kubo-names.ts'
 import { type KuboPin, type NamedPin, nameInKubo } from './kubo-pin.ts'
@@ -299,7 +299,7 @@ export class Kubo implements AsyncDisposable {
       const [, block] = /could not find (\w+)$/.exec(error.message) ?? []
       if (block !== undefined) return { code: 'bad_block', text: `block ${block} is missing` }
       // Whatever the message is: Kubo has tried to read the blocks, and could not.
-      if (error.hasCommandFailed && !/context canceled$/.test(error.message)) return unreadable(error.message)
+      if (error.hasCommandFailed && !/context canceled$/.test(error.message)) return unreadableCopy(error.message)
       throw error
     }
   }

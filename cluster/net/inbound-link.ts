@@ -16,7 +16,7 @@ import {
   kinds,
   mismatch,
   pongFrame,
-  readHead,
+  readFrameHead,
   readHello,
   readNamed
 } from './link.ts'
@@ -91,7 +91,7 @@ export class InboundLink {
 
   /** @throws Error for a malformed frame, which aborts the stream */
   #receive(frame: Buffer): void {
-    const { kind, id, body } = readHead(frame)
+    const { kind, id, body } = readFrameHead(frame)
     if (kind !== kinds.hello && this.#hello === undefined) throw new Error('a frame before the hello')
     switch (kind) {
       case kinds.hello:

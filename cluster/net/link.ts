@@ -98,7 +98,7 @@ export interface Head {
 }
 
 /** @throws RangeError for a frame that is too short */
-export function readHead(frame: Buffer): Head {
+export function readFrameHead(frame: Buffer): Head {
   return { kind: frame.readUInt8(0), id: frame.readUInt32BE(1), body: frame.subarray(5) }
 }
 
@@ -110,7 +110,7 @@ export function readNamed(body: Buffer): { readonly name: string; readonly paylo
 }
 
 /** Whether `name` can name a method or a channel: up to 255 printable ASCII characters. */
-export function isName(name: string): boolean {
+export function isEndpointName(name: string): boolean {
   return /^[\x21-\x7e]{1,255}$/.test(name)
 }
 

@@ -21,7 +21,7 @@ import { dial, resolveAll } from './dial.ts'
 import { FailureDetector, smallClusterMax } from './failure-detector.ts'
 import { type Host, type HostSettings, hasId, openHost } from './host.ts'
 import { InboundLink, type Services } from './inbound-link.ts'
-import { type Hello, isName, protocolVersion, unreachablePeer } from './link.ts'
+import { type Hello, isEndpointName, protocolVersion, unreachablePeer } from './link.ts'
 import { LinkKeeper, protocols } from './link-keeper.ts'
 import { bestConnection, Relay } from './relay.ts'
 import type { CallHandler, MessageHandler, Rpc } from './rpc.ts'
@@ -237,12 +237,12 @@ export class Network implements Rpc, AsyncDisposable {
   }
 
   handle(method: string, handler: CallHandler, { open = false }: { open?: boolean } = {}): void {
-    assert(isName(method) && !this.#methods.has(method), `method ${method} is no name, or has a handler already`)
+    assert(isEndpointName(method) && !this.#methods.has(method), `method ${method} is no name, or has a handler already`)
     this.#methods.set(method, { handler, isOpen: open })
   }
 
   receive(channel: string, handler: MessageHandler): void {
-    assert(isName(channel) && !this.#channels.has(channel), `channel ${channel} is no name, or has a handler already`)
+    assert(isEndpointName(channel) && !this.#channels.has(channel), `channel ${channel} is no name, or has a handler already`)
     this.#channels.set(channel, (from, payload) => {
       PacedReader.giveWay()
       handler(from, payload)

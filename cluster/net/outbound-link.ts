@@ -15,7 +15,7 @@ import {
   mismatch,
   pingFrame,
   readFault,
-  readHead,
+  readFrameHead,
   readHello,
   requestHead,
   unreachablePeer
@@ -198,7 +198,7 @@ export class OutboundLink {
 
   /** @throws Error for a malformed frame */
   #receive(frames: Frames, frame: Buffer): void {
-    const { kind, id, body } = readHead(frame)
+    const { kind, id, body } = readFrameHead(frame)
     if (kind === kinds.answer) this.#take(id)?.resolve(body)
     else if (kind === kinds.pong) return
     else if (kind === kinds.hello) this.#onHello(frames, readHello(body))

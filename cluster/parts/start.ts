@@ -18,7 +18,7 @@ export function attachFeatures(core: Core, features: readonly Feature[], hooks: 
 }
 
 /** Serves the calls of other members, and subscribes to changes. This comes before consensus, so that no change is missed. */
-export async function listen(core: Core, features: readonly Feature[]): Promise<void> {
+export async function serveMembers(core: Core, features: readonly Feature[]): Promise<void> {
   const { clock, tasks, agreed, ipfs, peers, copies, health, events, activity } = core
   await agreed.removalTime.start()
   await core.admission.fragments.load()

@@ -12,7 +12,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import type { ChangeOutcome, Cid, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
-import { type CallPart, callChangesMax, hashBytes, isDone } from '../state/calls.ts'
+import { type CallPart, callChangesMax, hashBytes, isMarkedDone } from '../state/calls.ts'
 import { encodeOperation, type PinOperation, type SingleChange, type SingleOutcome, usesTrash } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Quota } from '../state/tokens.ts'
@@ -177,7 +177,7 @@ export class BulkChanges {
       if (!(error instanceof ClusterError)) throw error
       // An earlier call with this key may still be running, and may just have applied it.
       const now = call && (await pinset.call(call.id))
-      if (now && isDone(now, one.number)) end(one, { isDone: true, isRepeated: true })
+      if (now && isMarkedDone(now, one.number)) end(one, { isDone: true, isRepeated: true })
       else end(one, { isDone: false, fault: error.fault.code, error: messageOf(error) })
     }
     // A quota for several changes belongs to the capability `trash`.
@@ -188,7 +188,7 @@ export class BulkChanges {
       const prepared = await Promise.all(
         open.map(async one => {
           try {
-            if (!(before && isDone(before, one.number))) return { one, ...(await one.item.prepare()) }
+            if (!(before && isMarkedDone(before, one.number))) return { one, ...(await one.item.prepare()) }
             end(one, { isDone: true, isRepeated: true })
           } catch (error) {
             await fail(one, error)

@@ -34,7 +34,7 @@ export function callKey(id: Uint8Array): Uint8Array {
   return key(prefix, id)
 }
 
-export function isDone({ done }: Pick<CallRecord, 'done'>, number: number): boolean {
+export function isMarkedDone({ done }: Pick<CallRecord, 'done'>, number: number): boolean {
   return ((done[number >> 3] ?? 0) & (1 << (number & 7))) !== 0
 }
 

@@ -12,7 +12,7 @@ import { key, keyText } from './keys.ts'
 import { pins } from './pin-rows.ts'
 import { seal, unseal } from './seal.ts'
 import type { Row, Rows, WriteOp } from './store.ts'
-import { countKey, hashKey, PinTally, requestRowsVersion, type Summary, summaryOf } from './summary.ts'
+import { countKey, decodeSummary, hashKey, requestRowsVersion, type Summary, SummaryTally } from './summary.ts'
 
 interface Checksum {
   /** The applied index at which `sum` was zero. */
@@ -46,7 +46,7 @@ export async function checksumWrite(state: Pick<Rows, 'getMany'>, writes: readon
 
 /** Adds up all rows of one snapshot of a state. */
 export class StateTally {
-  readonly #pins = new PinTally()
+  readonly #pins = new SummaryTally()
   /** The few rows under `p/`, which say what the others must add up to. */
   readonly #totals = new Map<string, Uint8Array>()
   #sum = 0
@@ -96,7 +96,7 @@ export class StateTally {
   }
 
   #summary(): Summary {
-    return summaryOf(this.#totals.get(keyText(countKey)), this.#totals.get(keyText(hashKey)))
+    return decodeSummary(this.#totals.get(keyText(countKey)), this.#totals.get(keyText(hashKey)))
   }
 
   #checksum(): Checksum {

@@ -3,7 +3,7 @@
 import { cidBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { type Admission, type AdmissionStep, changedAdmission, notedAdmission } from './admission.ts'
-import { type CallRecord, callKey, isDone, recorded, writeCall } from './calls.ts'
+import { type CallRecord, callKey, isMarkedDone, recorded, writeCall } from './calls.ts'
 import { isSameBytes, keyText } from './keys.ts'
 import { changedMachines, type Machines } from './machines.ts'
 import type { Note } from './notes.ts'
@@ -198,7 +198,7 @@ export class Draft {
     const isCurrent = this.#isCurrent(quota)
     const outcomes = operations.map((operation, at) => {
       const number = call?.numbers[at] ?? 0
-      if (before && isDone(before, number)) return 'repeated'
+      if (before && isMarkedDone(before, number)) return 'repeated'
       if (!isCurrent || this.#change(operation, index).status !== 'done') return 'conflict'
       done.push(number)
       return 'done'

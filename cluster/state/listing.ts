@@ -10,7 +10,7 @@ import type { Cid, Pin, PinFilter } from '../../src/types.ts'
 import { isAt, keyOfText, keysIn, keysUnder, PinReader, sortedCids, sortedKeysMax, suffixOf } from './index-scan.ts'
 import { prefixRange } from './keys.ts'
 import { type Criteria, isAboutRequests, type OwnerView, selected } from './pin-match.ts'
-import { byName, byNamePrefix, byTime, cidOfKey, pins, positionOfKey } from './pin-rows.ts'
+import { byNamePrefix, byTime, cidOfKey, pins, positionOfKey, rangeByName } from './pin-rows.ts'
 import { decodePin } from './record.ts'
 import { requested } from './request-rows.ts'
 import type { Range, Rows } from './store.ts'
@@ -98,7 +98,7 @@ async function* keysFor(
   const { name, prefix } = criteria
   const reverse = filter.order === 'newest'
   const scan = (range: Range) => keysIn(rows, range, { reverse, hasRequests: isAboutRequests(criteria) })
-  if (name !== undefined) return yield* scan(byName(name, filter))
+  if (name !== undefined) return yield* scan(rangeByName(name, filter))
   if (prefix === undefined) return yield* scan(byTime(filter))
   if (view === undefined || !isOrdered({ ...filter, namePrefix: undefined })) return yield* scan(byNamePrefix(prefix))
   const keys = await keysUnder(rows, prefix, sortedMax)

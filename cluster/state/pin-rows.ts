@@ -124,7 +124,7 @@ export function byTime(period: Period): Range {
 }
 
 /** Range of the pins with this name, by time. A name of more than `nameBytesMax` bytes also finds others with the same beginning. */
-export function byName(name: string, period: Period): Range {
+export function rangeByName(name: string, period: Period): Range {
   return within(join(key(names, nameBytes(name)), zero), period)
 }
 

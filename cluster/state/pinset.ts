@@ -40,15 +40,15 @@ import type { Rows, Store, WriteOp } from './store.ts'
 import {
   changed,
   countKey,
+  decodeSummary,
   emptySummary,
   HashHistory,
   hashKey,
   hashText,
-  PinTally,
   readSummary,
   requestRowsVersion,
   type Summary,
-  summaryOf,
+  SummaryTally,
   writeSummary
 } from './summary.ts'
 import type { Table, TableRow } from './table.ts'
@@ -254,10 +254,10 @@ export class Pinset implements StateMachine, RowMachine {
       if (isSameBytes(next.value[0], countKey)) count = next.value[1]
       else if (isSameBytes(next.value[0], hashKey)) hash = next.value[1]
     }
-    const summary = summaryOf(count, hash)
+    const summary = decodeSummary(count, hash)
     const onDamage = this.#onDamage
     const listed = async function* (): AsyncIterable<Pin> {
-      const tally = new PinTally()
+      const tally = new SummaryTally()
       try {
         for (; !next.done; next = await rows.next()) {
           const [cid, record] = [next.value[0].subarray(pins.length), next.value[1]]

@@ -89,7 +89,7 @@ export function encodePin(pin: Pin): Uint8Array {
  *
  * @param fields the decoded tuple
  */
-export function flawOf(fields: unknown): string | undefined {
+export function recordFlawOf(fields: unknown): string | undefined {
   if (!Array.isArray(fields) || fields.length !== tuple.length) return 'the fields are not those of a pin'
   const at = fieldChecks.findIndex((check, position) => !check(fields[position]))
   if (at === -1) return undefined

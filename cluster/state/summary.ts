@@ -28,10 +28,10 @@ export const requestRowsVersion = 2
 export const emptySummary: Summary = { count: 0, index: 0, hash: 0n, requestRows: requestRowsVersion }
 
 export async function readSummary(rows: Pick<Rows, 'get'>): Promise<Summary> {
-  return summaryOf(await rows.get(countKey), await rows.get(hashKey))
+  return decodeSummary(await rows.get(countKey), await rows.get(hashKey))
 }
 
-export function summaryOf(count: Uint8Array | undefined, value: Uint8Array | undefined): Summary {
+export function decodeSummary(count: Uint8Array | undefined, value: Uint8Array | undefined): Summary {
   if (count === undefined || value === undefined) return emptySummary
   const number = BigInt(`0x${Buffer.from(value.subarray(8)).toString('hex')}`)
   return { count: numberOf('', count), index: numberOf('', value), hash: number, requestRows: count[countBytes] ?? 0 }
@@ -58,7 +58,7 @@ export function changed({ count, hash, requestRows }: Summary, change: PinChange
 }
 
 /** Adds up the stored pins, to compare them with their summary. */
-export class PinTally {
+export class SummaryTally {
   #count = 0
   #hash = 0n
 

@@ -22,7 +22,7 @@ import { messageOf } from '../../src/errors.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { genericOperationType } from './generic-table.ts'
-import { flawOf, layout } from './record.ts'
+import { layout, recordFlawOf } from './record.ts'
 import type { Table } from './table.ts'
 import { tableOfOperation } from './table-list.ts'
 
@@ -147,7 +147,7 @@ function causeOf(pairs: readonly (readonly [cid: unknown, record: unknown])[]): 
     if (cid === undefined) return 'it names a CID that is none'
     const fields = record instanceof Uint8Array ? decoded(record) : undefined
     if (fields === undefined) return `the record of pin ${cid} is damaged`
-    const flaw = flawOf(fields)
+    const flaw = recordFlawOf(fields)
     if (flaw !== undefined) return `of pin ${cid}, ${flaw}`
   }
   return undefined

@@ -10,7 +10,7 @@ import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, FetchProgress, Multiaddr, PinMode } from '../../src/types.ts'
 import { blockFaultOf } from '../kubo/block-faults.ts'
-import { isDamage, unreadable } from '../kubo/copy-errors.ts'
+import { isDamage, unreadableCopy } from '../kubo/copy-errors.ts'
 import { isPinnedRecursively, type Kubo } from '../kubo/kubo.ts'
 import { type KuboPin, type NamedPin, nameInKubo } from '../kubo/kubo-pin.ts'
 import type { OriginPeerings } from '../kubo/origin-peerings.ts'
@@ -489,7 +489,7 @@ export class Executor {
   /** Health asks a person to act on unreadable copies. A corrupt one counts among them only once its repair has failed. */
   async #recordUnreadable(attempt: Attempt, block: StuckBlock): Promise<void> {
     const before = await this.#parts.records.get(attempt.operation().cid)
-    const { code, text } = unreadable(describeStuck(block))
+    const { code, text } = unreadableCopy(describeStuck(block))
     if (before?.isDamaged) await this.#write(attempt, before, { ...before, error: text, errorCode: code })
   }
 }

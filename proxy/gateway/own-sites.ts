@@ -13,7 +13,7 @@ import { ignoreFinalRefusal, type Redirect } from './refusal.ts'
 import type { HeaderPolicy } from './response-headers.ts'
 import { isHeadersFile, type SiteFiles, type SiteRules } from './site-files.ts'
 import type { Site, Sites } from './sites.ts'
-import { addressOf, type Target } from './target.ts'
+import { siteAddressOf, type Target } from './target.ts'
 import { chooseVersion, cookieFor, type VersionChoice } from './versions.ts'
 
 interface OwnSitesParts {
@@ -146,7 +146,7 @@ interface Circumstances {
 function policyOf(result: Found | Redirect, { target, rules, asset, isCurrent, cookie }: Circumstances): HeaderPolicy {
   const isMeant = result.kind === 'found' && result.role !== 'fallback' && result.answer.statusCode < 400
   const isImmutable = isMeant && result.role === 'file' && asset === 'hashed'
-  const headers = rules.headers.length === 0 || target.sharesOrigin ? undefined : headersFor(rules.headers, addressOf(target))
+  const headers = rules.headers.length === 0 || target.sharesOrigin ? undefined : headersFor(rules.headers, siteAddressOf(target))
   // The type of a response with several ranges names their boundary.
   const describesBody = isMeant && !result.answer.headers['content-type']?.startsWith('multipart/')
   // A CDN that ignores `Vary` must not give everybody the file of an old version.

@@ -11,7 +11,7 @@ import { type Question, unconditional } from './content-reader.ts'
 import { type Redirect, Refusal } from './refusal.ts'
 import type { NoFile, SiteFiles, SiteRules } from './site-files.ts'
 import type { Site } from './sites.ts'
-import { addressOf, type Target } from './target.ts'
+import { siteAddressOf, type Target } from './target.ts'
 
 export interface Found {
   readonly kind: 'found'
@@ -46,7 +46,7 @@ export class PageLookup {
 
   constructor(parts: LookupParts) {
     this.#parts = parts
-    this.#address = addressOf(parts.target)
+    this.#address = siteAddressOf(parts.target)
   }
 
   /** @param options.acceptsHtml whether the client names that type, as a browser does for a page @throws Refusal */

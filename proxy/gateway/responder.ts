@@ -21,7 +21,7 @@ import type { Name } from './roots.ts'
 import { SiteFiles } from './site-files.ts'
 import type { Sites } from './sites.ts'
 import { carFilter } from './takedown.ts'
-import { addressOf, type Target } from './target.ts'
+import { siteAddressOf, type Target } from './target.ts'
 import type { GatewayUpstream } from './upstream.ts'
 
 interface ResponderParts {
@@ -136,7 +136,7 @@ export class Responder {
       throw error
     })
     // Kubo ignores a trailing slash here.
-    const address = { ...addressOf(target), path: { ...target.path, hasTrailingSlash: false } }
+    const address = { ...siteAddressOf(target), path: { ...target.path, hasTrailingSlash: false } }
     const rule = rules.find(({ from }) => matches(from, address))
     if (rule === undefined) return found
     found.answer.destroy()

@@ -27,14 +27,14 @@ export function rootOf(namespace: Namespace, text: string): Root | undefined {
   const cid = tryCid(text)
   if (namespace === 'ipfs') return cid && { kind: 'cid', cid }
   const peerId = tryPeerId(text)
-  if (peerId) return keyOf(peerId)
+  if (peerId) return nameOfKey(peerId)
   // Early versions of Kubo wrote keys as CIDs with another codec.
   if (cid) return keyWith(CID.decode(cidBytes(cid)).multihash.bytes)
   // A wildcard certificate covers one label, so `my.v-long.example` is also written `my-v--long-example`.
   return domainOf(text.includes('.') ? text : text.replace(/--?/g, dashes => (dashes === '--' ? '-' : '.')))
 }
 
-export function keyOf(id: PeerId): Name {
+export function nameOfKey(id: PeerId): Name {
   return keyWith(base58btc.baseDecode(id))
 }
 
@@ -48,7 +48,7 @@ export function domainOf(text: string): Name | undefined {
  * @see https://specs.ipfs.tech/http-gateways/subdomain-gateway/
  * @throws ClusterError `invalid` if it is too long
  */
-export function labelOf(root: Root, { inlinesDomain }: { readonly inlinesDomain: boolean }): string {
+export function dnsLabelOf(root: Root, { inlinesDomain }: { readonly inlinesDomain: boolean }): string {
   if (root.kind === 'domain' && !inlinesDomain) return root.name
   const label = root.kind === 'cid' ? cidLabelOf(root.cid) : root.name.replaceAll('-', '--').replaceAll('.', '-')
   if (label.length <= labelLengthMax) return label
@@ -57,7 +57,7 @@ export function labelOf(root: Root, { inlinesDomain }: { readonly inlinesDomain:
   )
 }
 
-/** Whether a client should be sent from this text of a subdomain to {@link labelOf}. */
+/** Whether a client should be sent from this text of a subdomain to {@link dnsLabelOf}. */
 export function needsOtherLabel(root: Root, text: string): boolean {
   if (root.kind === 'domain' || root.kind === 'label') return false
   return text.length > labelLengthMax || (root.kind === 'key' && tryPeerId(text) === undefined)

@@ -17,7 +17,7 @@ import { kuboRecordOf, ownRecordOf } from './ipns-records.ts'
 import { ignoreFinalRefusal, Refusal, sendRefusal } from './refusal.ts'
 import { Responder } from './responder.ts'
 import { ResponseCache } from './response-cache.ts'
-import { keyOf } from './roots.ts'
+import { nameOfKey } from './roots.ts'
 import { Router, type RouterSettings, routerPath } from './router.ts'
 import { Sites } from './sites.ts'
 import { targetOf } from './target.ts'
@@ -103,7 +103,7 @@ class Gateway {
     const sites = new Sites(content, settings)
     this.#responder = new Responder({ upstream, content, sites, clock }, settings)
     const ipnsRecord = (id: PeerId, signal: AbortSignal) => {
-      const key = keyOf(id)
+      const key = nameOfKey(id)
       return sites
         .holdersOfRecord(key, { signal })
         .then(() => ownRecordOf(content, key) ?? kuboRecordOf(upstream, key, signal), ignoreFinalRefusal)

@@ -14,7 +14,7 @@ import type { Address } from '../../src/sites/patterns.ts'
 import { type Format, formatOf } from './format.ts'
 import { type Redirect, Refusal } from './refusal.ts'
 import { type RequestUrl, requestUrlOf } from './request-url.ts'
-import { domainOf, labelOf, type Name, type Namespace, needsOtherLabel, type Root, rootOf } from './roots.ts'
+import { dnsLabelOf, domainOf, type Name, type Namespace, needsOtherLabel, type Root, rootOf } from './roots.ts'
 
 export interface Target {
   readonly kind: 'content'
@@ -166,7 +166,7 @@ function onPath(
 }
 
 function toSubdomain(root: Root, path: Path, url: RequestUrl, { host, known }: { host: string; known: GatewayHost | undefined }): Redirect {
-  const label = labelOf(root, { inlinesDomain: url.scheme === 'https' || known?.inlinesDnsLink === true })
+  const label = dnsLabelOf(root, { inlinesDomain: url.scheme === 'https' || known?.inlinesDnsLink === true })
   const location = `${url.scheme}://${label}.${namespaceOf(root)}.${host}${encodePath(path) || '/'}${url.query}`
   return { kind: 'redirect', status: 301, location }
 }
@@ -225,7 +225,7 @@ function isVerifiable(format: Format): boolean {
 }
 
 /** What the rules of a site are matched against. */
-export function addressOf({ hostKind, host, root, rootText, path }: Target): Address {
+export function siteAddressOf({ hostKind, host, root, rootText, path }: Target): Address {
   const whole = hostKind === 'subdomain' ? `${rootText}.${namespaceOf(root)}.${withoutPort(host)}` : rootText
   return { host: whole.split('.'), path }
 }

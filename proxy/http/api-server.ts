@@ -13,7 +13,7 @@ import { ClusterError } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
 import { Authentication } from './auth.ts'
-import { Callers } from './callers.ts'
+import { RequestCallers } from './callers.ts'
 import { type CertificateFiles, readCertificate, watchCertificate } from './certificate.ts'
 import { closeLingering } from './closing.ts'
 import { limitConnections } from './connection-limit.ts'
@@ -76,7 +76,7 @@ interface Service {
   readonly acceptsConnect?: boolean
 }
 
-type AddRoutes = (app: FastifyInstance, callers: Callers) => void
+type AddRoutes = (app: FastifyInstance, callers: RequestCallers) => void
 
 export interface ApiServerParts {
   readonly log: Log
@@ -124,7 +124,7 @@ class ApiServer implements OpenServer {
   constructor(parts: ApiServerParts, service: Service, settings: ApiServerSettings, addRoutes: AddRoutes) {
     const { basicAuth, isTokenRequired } = settings
     const port = service.name === 'rest' ? 'rest' : service.name === 'pinsvc' ? 'pinning' : undefined
-    const callers = new Callers({ authentication: new Authentication(basicAuth), access: parts.access, isTokenRequired, port })
+    const callers = new RequestCallers({ authentication: new Authentication(basicAuth), access: parts.access, isTokenRequired, port })
     this.#app = createApp(parts, service, settings, callers)
     this.#app.decorate(stoppingName, this.#stopping.signal)
     addRoutes(this.#app, callers)
@@ -230,7 +230,7 @@ function createApp(
   { log, metrics, isOfMember = () => false }: ApiServerParts,
   service: Service,
   settings: ApiServerSettings,
-  callers: Callers
+  callers: RequestCallers
 ): FastifyInstance {
   const { errors, name } = service
   const app = fastify({
@@ -307,7 +307,7 @@ function noCompiler(): never {
 interface Checks {
   readonly service: Service
   readonly settings: ApiServerSettings
-  readonly callers: Callers
+  readonly callers: RequestCallers
   readonly hostNames: HostNames
   readonly isOfMember: (origin: string) => boolean | Promise<boolean>
   readonly refusedPages: RateLimitedLine
@@ -342,7 +342,7 @@ function checkCredentials(reply: FastifyReply, checks: Checks, cors: CorsSetting
   const isOpen = service.openPaths?.includes(path) || (path === '/' && service.hasPage && wantsPage(raw.headers))
   if (raw.method === 'OPTIONS' || ((raw.method === 'GET' || raw.method === 'HEAD') && isOpen))
     return checkOrigin(reply, checks, cors, isPreflight)
-  const onVerified = (refused: Awaited<ReturnType<Callers['refusal']>>) => {
+  const onVerified = (refused: Awaited<ReturnType<RequestCallers['refusal']>>) => {
     if (refused === undefined) return checkOrigin(reply, checks, cors, isPreflight)
     if (refused instanceof ClusterError) {
       sendError(reply, refused, service.errors)

@@ -18,7 +18,7 @@ interface CallersParts {
   readonly port?: Port | undefined
 }
 
-export class Callers {
+export class RequestCallers {
   readonly #parts: CallersParts
   readonly #tokenOwners = new WeakMap<IncomingMessage, Caller>()
 

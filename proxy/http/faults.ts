@@ -27,7 +27,7 @@ const statuses: Readonly<Record<Fault['code'], number>> = {
   timeout: 504
 }
 
-export function statusOf(fault: Fault): number {
+export function httpStatusOf(fault: Fault): number {
   if (fault.code === 'refused' && fault.isDenied) return 410
   return fault.code === 'unauthorized' && fault.isKnown ? 403 : statuses[fault.code]
 }

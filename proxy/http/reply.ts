@@ -15,7 +15,7 @@ import type { Json } from '../../src/api/json/fields.ts'
 import { first as firstOf, type Query } from '../../src/api/json/options.ts'
 import { ClusterError, type Fault, messageOf } from '../../src/errors.ts'
 import { endWithUnreadBody, resetLater } from './closing.ts'
-import { statusOf } from './faults.ts'
+import { httpStatusOf } from './faults.ts'
 import { waitForDrain } from './reader.ts'
 import { logOf, requestIdHeader } from './request-log.ts'
 
@@ -77,7 +77,7 @@ export function sendError(reply: FastifyReply, error: unknown, form: ErrorForm =
   }
   const log = logOf(reply.request.raw, reply.raw)
   if (error instanceof ClusterError) {
-    const status = form.statuses?.[error.code] ?? statusOf(error.fault)
+    const status = form.statuses?.[error.code] ?? httpStatusOf(error.fault)
     reply.raw.setHeader(faultHeader, faultToHeader(error.fault))
     if (error.fault.code === 'overloaded') reply.raw.setHeader('Retry-After', retryAfterSeconds(error.fault))
     log.debug({ fault: error.fault, reason: error.message }, 'refused')

@@ -25,11 +25,11 @@ import { drain, listen, type OpenServer, opened } from '../http/server.ts'
 import type { Ports } from './admission/origins.ts'
 import { accessDenied, ProxySecrets } from './admission/proxy-secrets.ts'
 import { readable, tokenRefusal } from './admission/token-rights.ts'
-import { isComplete } from './commands/arguments.ts'
+import { hasRequiredArguments } from './commands/arguments.ts'
 import { sendFailure, sendText } from './commands/command-answer.ts'
 import { CommandRunner } from './commands/command-runner.ts'
 import type { ProxyWaitLevel } from './commands/context.ts'
-import { type NameDirectory, OwnNames } from './commands/own-names.ts'
+import { type NameDirectory, OwnNameMatcher } from './commands/own-names.ts'
 import { type CommandCall, commandIn, readCall, readNameCall, readUpload, unreadableCall } from './commands/read-call.ts'
 import { UnreplicatedCommands } from './commands/unreplicated.ts'
 import { readImportSettings } from './failover/import-settings.ts'
@@ -40,7 +40,7 @@ import { layoutCondition, otherLayoutStatus, type Relay, relayableCall, relayOf 
 import { ReplayableExchange } from './failover/replayable-exchange.ts'
 import { Connection, type ConnectionParts, type Decision, type Exchange } from './http/connection.ts'
 import { headerOf, headerPairs, type RequestHead } from './http/head.ts'
-import { pathOf, readQuery, splitTarget } from './http/target.ts'
+import { readQuery, requestPathOf, splitTarget } from './http/target.ts'
 import { Upstream } from './http/upstream.ts'
 
 export interface IpfsProxySettings {
@@ -128,7 +128,7 @@ class IpfsProxy implements OpenServer {
   /** For clients with a token and for other members, whose calls reach Kubo with the secret of this peer. */
   readonly #tokenRunner: CommandRunner
   readonly #unreplicated: UnreplicatedCommands
-  readonly #names: OwnNames
+  readonly #names: OwnNameMatcher
   readonly #content: IpfsProxyParts['content']
   readonly #hostNames: HostNames
   readonly #refusedPages: RateLimitedLine
@@ -161,7 +161,7 @@ class IpfsProxy implements OpenServer {
     const { keepsTrying, pinTimeoutMs } = settings
     const waitFor = (): ProxyWaitLevel => access.policy().pinWait ?? settings.waitFor
     this.#content = content
-    this.#names = new OwnNames(content)
+    this.#names = new OwnNameMatcher(content)
     const parts = { api, uploads, log, clock, names: this.#names, tasks: this.#tasks, upstream: this.#upstream }
     const shared = { waitFor, keepsTrying, pinTimeoutMs, optionBytesMax: settings.restHeaderBytes + graceBytes }
     this.#runner = new CommandRunner(parts, { ...shared, hasOwnSecrets: this.#secrets.isOn })
@@ -251,12 +251,12 @@ class IpfsProxy implements OpenServer {
   #onFailedCall(head: string, isStalled: boolean): void {
     const [, target = ''] = head.split(' ', 2)
     if (isStalled && storesContent(target)) this.#cluster.checkDisk()
-    if (!readsByPath(pathOf(target))) return
+    if (!readsByPath(requestPathOf(target))) return
     for (const path of readQuery(splitTarget(target).query).get('arg') ?? []) this.#content.reportFailedRead(this.#content.self, path)
   }
 
   #decide(head: RequestHead, { ports, address, outage }: Pick<Client, 'ports' | 'address' | 'outage'>): Decision {
-    const path = pathOf(head.target)
+    const path = requestPathOf(head.target)
     // The path only: the query may hold secrets.
     this.#log.debug({ method: head.method, path }, 'kubo call')
     const refusal = this.#hostRefusal(head)
@@ -276,7 +276,7 @@ class IpfsProxy implements OpenServer {
   }
 
   #decideForMember(head: RequestHead): Decision {
-    const path = pathOf(head.target)
+    const path = requestPathOf(head.target)
     const relay = relayOf(head)
     if (relay === undefined) return refuse(403, 'this peer does not take such a call from another member')
     const { address } = relay
@@ -386,7 +386,7 @@ class IpfsProxy implements OpenServer {
   }
 
   #isForCluster({ command, call }: CommandCall, { headers }: RequestHead): boolean {
-    return isComplete(command.arguments, call.args, headers) && !(command.isSum && this.#settings.sums === 'local')
+    return hasRequiredArguments(command.arguments, call.args, headers) && !(command.isSum && this.#settings.sums === 'local')
   }
 
   #deny({ headers }: RequestHead): Decision {
@@ -434,7 +434,7 @@ function readsByPath(path = ''): boolean {
 
 /** Whether Kubo stores the body of this call, with or without a pin. */
 function storesContent(target: string): boolean {
-  return readUpload(target) !== undefined || /^\/api\/v0\/files\/write(\/|$)/.test(pathOf(target) ?? '')
+  return readUpload(target) !== undefined || /^\/api\/v0\/files\/write(\/|$)/.test(requestPathOf(target) ?? '')
 }
 
 function hasBody({ framing }: RequestHead): boolean {

@@ -8,7 +8,7 @@ import type { Requested } from '../../src/pin-requests.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
 import { formatMoment } from '../../src/text/moment.ts'
 import type { PinStatus } from '../../src/types.ts'
-import type { Callers } from '../http/callers.ts'
+import type { RequestCallers } from '../http/callers.ts'
 import { addPath, type Handler, type Method } from '../http/paths.ts'
 import { begin, sendEmpty, sendJson } from '../http/reply.ts'
 import { delegatesOf } from './addresses.ts'
@@ -22,7 +22,7 @@ import { stateOf } from './state.ts'
 /** Time to wait for the status of a new request. After it the response goes without. */
 const statusTimeoutMs = 1_000
 
-export function addRoutes(app: FastifyInstance, callers: Callers, { api: unrestricted }: { api: ClusterApi }): void {
+export function addPinningRoutes(app: FastifyInstance, callers: RequestCallers, { api: unrestricted }: { api: ClusterApi }): void {
   const times = new RequestTimes()
   const calledBy = async ({ request: { raw } }: FastifyReply): Promise<PinningCall> => {
     const { api, prefix, author } = await callers.of(raw, unrestricted)

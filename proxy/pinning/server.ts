@@ -3,7 +3,7 @@ import type { Access, ClusterApi } from '../../src/api/cluster-api.ts'
 import { type ApiServerParts, type ApiServerSettings, openApiServer } from '../http/api-server.ts'
 import type { OpenServer } from '../http/server.ts'
 import { pinningErrors } from './errors.ts'
-import { addRoutes } from './routes.ts'
+import { addPinningRoutes } from './routes.ts'
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
 export function openPinningServer(
@@ -19,5 +19,5 @@ export function openPinningServer(
     openPaths: ['/health'],
     hasTokens: true
   } as const
-  return openApiServer(parts, service, settings, (app, callers) => addRoutes(app, callers, parts))
+  return openApiServer(parts, service, settings, (app, callers) => addPinningRoutes(app, callers, parts))
 }

@@ -6,7 +6,7 @@ import type { FastifyInstance, FastifyReply } from 'fastify'
 import type { Json } from '../../src/api/json/fields.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
 import { decodeDelta, deltaType } from '../../src/sites/delta.ts'
-import type { Callers } from '../http/callers.ts'
+import type { RequestCallers } from '../http/callers.ts'
 import { addPath, withRawBodies } from '../http/paths.ts'
 import { asksForList, sendJson, sendLines } from '../http/reply.ts'
 import { Upstream } from '../kubo/http/upstream.ts'
@@ -30,7 +30,7 @@ const heldLinesMax = 100_000
 
 export function addUploads(
   app: FastifyInstance,
-  { api, uploads, log, callers }: Pick<UploadParts, 'api' | 'uploads' | 'log'> & { callers: Callers },
+  { api, uploads, log, callers }: Pick<UploadParts, 'api' | 'uploads' | 'log'> & { callers: RequestCallers },
   settings: KuboSettings
 ): void {
   const kubo = new Upstream(settings.node, settings.authorization)

@@ -8,7 +8,7 @@ import { invalid } from '../../src/errors.ts'
 import { sendLines } from '../http/reply.ts'
 import { declaredOption } from '../options/kinds.ts'
 import { lazy } from '../options/lazy-schema.ts'
-import { boundedBody, jsonBody } from './json-body.ts'
+import { boundedBody, readJsonBody } from './json-body.ts'
 import type { RequestBody, RestCall, RestRoute } from './route.ts'
 
 type Body = JsonBody<unknown> | BinaryBody<unknown>
@@ -62,7 +62,9 @@ function describeBody(body: Body): RequestBody {
 }
 
 async function readBody(body: Body, bytes: AsyncIterable<Uint8Array>): Promise<unknown> {
-  return body.in === 'json' ? body.codec.read(await jsonBody(bytes, body.limit), 'body') : body.read(await boundedBody(bytes, body.limit))
+  return body.in === 'json'
+    ? body.codec.read(await readJsonBody(bytes, body.limit), 'body')
+    : body.read(await boundedBody(bytes, body.limit))
 }
 
 /** @param content the value of the body @throws ClusterError `invalid` */

@@ -4,7 +4,7 @@ import type { BodyLimit } from '../../src/api/params.ts'
 import { invalid, messageOf } from '../../src/errors.ts'
 
 /** An empty body is `{}`. @throws ClusterError `invalid` */
-export async function jsonBody(body: AsyncIterable<Uint8Array>, { bytesMax, tooLong, isSecret }: BodyLimit): Promise<unknown> {
+export async function readJsonBody(body: AsyncIterable<Uint8Array>, { bytesMax, tooLong, isSecret }: BodyLimit): Promise<unknown> {
   const bytes = await boundedBody(body, { bytesMax, tooLong })
   try {
     return JSON.parse(new TextDecoder().decode(bytes) || '{}')

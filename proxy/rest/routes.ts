@@ -6,7 +6,7 @@ import { errorToJson } from '../../src/api/json/fault.ts'
 import type { Json } from '../../src/api/json/fields.ts'
 import { allows, type Right } from '../../src/api/rights.ts'
 import { ClusterError } from '../../src/errors.ts'
-import type { Callers } from '../http/callers.ts'
+import type { RequestCallers } from '../http/callers.ts'
 import { addPath, type Handler, type Method, withRawBodies } from '../http/paths.ts'
 import { type ErrorForm, restErrors, sendEmpty, sendJson } from '../http/reply.ts'
 import { readOptions, refuseIgnored } from '../options/read-options.ts'
@@ -50,7 +50,7 @@ const methodOrder: readonly Method[] = ['GET', 'POST', 'DELETE']
 
 export function addRoutes(
   app: FastifyInstance,
-  { api, callers, canTakePins }: Pick<RestCall, 'api' | 'canTakePins'> & { callers: Callers }
+  { api, callers, canTakePins }: Pick<RestCall, 'api' | 'canTakePins'> & { callers: RequestCallers }
 ): void {
   const handlerOf =
     ({ right, query, answers, answerType, isStream, isStrict, answer }: RestRoute): Handler =>

@@ -32,7 +32,7 @@ const linesMax = 5_000
  * @returns also a problem for the first line that is left out
  */
 export function ruleLinesOf(file: Uint8Array): { readonly lines: readonly Line[]; readonly excess: readonly RuleProblem[] } {
-  const all = linesOf(file.subarray(0, ruleFileBytesMax))
+  const all = ruleFileLinesOf(file.subarray(0, ruleFileBytesMax))
   const cutOff = file.length > ruleFileBytesMax ? all.pop() : undefined
   const lines = all.filter(({ text }) => text !== '' && !text.startsWith('#'))
   const line = (lines[linesMax] ?? cutOff)?.line
@@ -40,7 +40,7 @@ export function ruleLinesOf(file: Uint8Array): { readonly lines: readonly Line[]
   return { lines: lines.slice(0, linesMax), excess: line === undefined ? [] : [{ line, kind: 'ignored', message }] }
 }
 
-export function linesOf(file: Uint8Array): Line[] {
+export function ruleFileLinesOf(file: Uint8Array): Line[] {
   const lines = new TextDecoder(encodingOf(file)).decode(file).split(/\r\n?|\n/)
   return lines.map((text, index) => ({ line: index + 1, text: text.trim() }))
 }

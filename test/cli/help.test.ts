@@ -4,7 +4,7 @@ import { globSync, readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { test } from 'node:test'
 import type { Command } from '../../cli/command.ts'
-import { type Declarations, declarationsOf, flagsOf, namesOf } from '../../cli/declarations.ts'
+import { commandNamesOf, type Declarations, declarationsOf, flagsOf } from '../../cli/declarations.ts'
 import { helpOf } from '../../cli/help.ts'
 import { allCommands, commandLine } from '../../cli/main.ts'
 import { start } from '../support/command.ts'
@@ -17,7 +17,7 @@ interface Found extends Declarations {
 async function commandsBelow(parent: Pick<Command, 'builder'>, above = ''): Promise<Found[]> {
   const found: Found[] = []
   for (const command of (await declarationsOf(parent)).commands) {
-    const names = namesOf(command)
+    const names = commandNamesOf(command)
     const path = `${above}${names[0]}`
     found.push({ path, names, ...(await declarationsOf(command)) }, ...(await commandsBelow(command, `${path} `)))
   }

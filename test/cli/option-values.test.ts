@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, suite, test } from 'node:test'
 import { parseDurationOption, parseExpiry, parsePastTime, parseRate, parseSize, parseValidity } from '../../cli/option-values.ts'
-import { momentOf } from '../../cli/output.ts'
+import { formatUtc } from '../../cli/output.ts'
 import { ClusterError } from '../../src/errors.ts'
 
 const refusal = (sentence: RegExp) => (error: unknown) =>
@@ -91,7 +91,7 @@ test('a time that cannot be meant is refused', () => {
 
 test('a printed time includes its whole second as an upper limit, and a zone needs no colon', () => {
   const ms = Date.parse('2026-05-11T10:17:41.250Z')
-  for (const text of [momentOf(ms), '2026-05-11 10:17:41 +0000', '2026-05-11T08:47:41-0130'])
+  for (const text of [formatUtc(ms), '2026-05-11 10:17:41 +0000', '2026-05-11T08:47:41-0130'])
     assert.deepEqual([parsePastTime('--since', text, 'start'), parsePastTime('--at', text, 'end')], [ms - 250, ms + 749], text)
   assert.equal(parsePastTime('--at', '2026-05-11T10:17:41.000Z', 'end'), ms - 250)
 })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { momentOf, roughly, sizeOrDash, tableOf, visible } from '../../cli/output.ts'
+import { formatUtc, roughly, sizeOrDash, tableOf, visible } from '../../cli/output.ts'
 import { counted } from '../../src/text/counted.ts'
 import { Random } from '../sim/random.ts'
 
@@ -20,7 +20,7 @@ test('sizes are for people, also at the edges of their units', () => {
 
 test('times are shown in their largest unit, moments in UTC, and none where nothing is known', () => {
   assert.deepEqual([999, 59_999, 60_000, 3_600_000, 172_799_999, 172_800_000].map(roughly), ['0s', '59s', '1m', '1h', '47h', '2d'])
-  assert.deepEqual([momentOf(0), momentOf(Date.UTC(2026, 4, 11, 10, 17, 41))], ['-', '2026-05-11 10:17:41 UTC'])
+  assert.deepEqual([formatUtc(0), formatUtc(Date.UTC(2026, 4, 11, 10, 17, 41))], ['-', '2026-05-11 10:17:41 UTC'])
 })
 
 test('one is singular, all else plural', () => {

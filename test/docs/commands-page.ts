@@ -1,7 +1,7 @@
 /** The reference page of the commands, printed from their definitions: `docs/reference/commands.md`. */
 import type { Command } from '../../cli/command.ts'
-import { type Declarations, declarationsOf, flagsOf, namesOf } from '../../cli/declarations.ts'
-import { meaningOf, usageOf } from '../../cli/help.ts'
+import { commandNamesOf, type Declarations, declarationsOf, flagsOf } from '../../cli/declarations.ts'
+import { meaningOf, usageLineOf } from '../../cli/help.ts'
 import { allCommands } from '../../cli/main.ts'
 import { rowsOf } from './table.ts'
 
@@ -15,7 +15,7 @@ export async function commandsPage(): Promise<string> {
       Object.entries(allCommands.groups).map(([task, members]) => [
         task,
         members
-          .flatMap(namesOf)
+          .flatMap(commandNamesOf)
           .map(name => `[${name}](#${name})`)
           .join(', ')
       ])
@@ -39,7 +39,7 @@ const sharedLengthMin = 50
 /** The section of each command, followed by those of its subcommands. @param firstUses the command under which each line was printed */
 async function* sectionsOf(commands: readonly Command[], above: readonly string[], firstUses: Map<string, string>): AsyncIterable<string> {
   for (const command of commands) {
-    const path = [...above, namesOf(command)[0] ?? '']
+    const path = [...above, commandNamesOf(command)[0] ?? '']
     const help = await declarationsOf(command)
     const parameters = parametersOf(help)
     const own = parameters.filter(({ line }) => !firstUses.has(line))
@@ -47,7 +47,7 @@ async function* sectionsOf(commands: readonly Command[], above: readonly string[
     const links = [...shared].flatMap(([first, same]) => (first === undefined ? [] : [linkTo(first, same)]))
     for (const { line } of own) if (line.length >= sharedLengthMin) firstUses.set(line, path.join(' '))
     yield `${'#'.repeat(path.length + 1)} ${path.join(' ')}`
-    if (help.positionals.length > 0) yield `\`${usageOf(above, command, help)}\``
+    if (help.positionals.length > 0) yield `\`${usageLineOf(above, command, help)}\``
     yield `${sentence(`${command.describe}`)}.`
     if (parameters.length > 0) yield listOf([...own, ...links])
     yield* help.epilogues.map(sentence)

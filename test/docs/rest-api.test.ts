@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { fastify } from 'fastify'
 import { Authentication } from '../../proxy/http/auth.ts'
-import { Callers } from '../../proxy/http/callers.ts'
+import { RequestCallers } from '../../proxy/http/callers.ts'
 import { addUploads } from '../../proxy/rest/add.ts'
 import { addRoutes } from '../../proxy/rest/routes.ts'
 import { openLog } from '../../src/runtime/log.ts'
@@ -40,7 +40,7 @@ test('the page has each route, and no other', async () => {
   const app = fastify({ exposeHeadRoutes: false })
   const paths = new Set<string>()
   app.addHook('onRoute', ({ url }) => void paths.add(url))
-  const callers = new Callers({ authentication: new Authentication(null), access: api.access, isTokenRequired: false })
+  const callers = new RequestCallers({ authentication: new Authentication(null), access: api.access, isTokenRequired: false })
   addRoutes(app, { api, callers, canTakePins: api.canTakePins })
   addUploads(
     app,

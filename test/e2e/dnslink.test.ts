@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
-import { readStatus } from '../../cli/follow/follow-file.ts'
+import { readStatusFile } from '../../cli/follow/follow-file.ts'
 import { linkIn } from '../../src/api/followers.ts'
 import { bin } from '../support/command.ts'
 import { DaemonProcess } from '../support/daemon-process.ts'
@@ -45,7 +45,7 @@ test('a person follows a domain', { skip: whyNoMachines() ?? false, timeout: 180
   assert.match(mistyped.output, /archive\.exmaple has no DNSLink to a published pinset/)
 
   run(home, bin, 'follow', 'archive.example', '--space', '10MB')
-  const status = async () => (await readStatus(join(world.folder, 'follow')))?.lists[0]
+  const status = async () => (await readStatusFile(join(world.folder, 'follow')))?.lists[0]
   await until('the follower holds all pins', async () => (await status())?.pins === 5, 90_000)
   const { heardAt } = (await status()) ?? {}
   assert.ok(heardAt, 'it asks the publisher, whose address is in the list')
@@ -57,5 +57,5 @@ test('a person follows a domain', { skip: whyNoMachines() ?? false, timeout: 180
   await run(remote, nameServer, '_dnslink.archive.example', 'flotilla=10.7.0.1:9098', `dnslink=/ipns/${ipns}`).says('ready')
   const folder = join(world.folder, 'without-dht')
   run(remote, bin, 'follow', 'archive.example', '--space', '10MB', '--dir', folder)
-  await until('it holds all pins', async () => (await readStatus(folder))?.lists[0]?.pins === 5, 90_000)
+  await until('it holds all pins', async () => (await readStatusFile(folder))?.lists[0]?.pins === 5, 90_000)
 })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { readStatus } from '../../cli/follow/follow-file.ts'
+import { readStatusFile } from '../../cli/follow/follow-file.ts'
 import { bin, start } from '../support/command.ts'
 import { DaemonProcess } from '../support/daemon-process.ts'
 import { MachineKubo } from '../support/machine-kubo.ts'
@@ -68,7 +68,7 @@ test('a follower behind a home router gets its share, and passes block checks', 
   const variables = { FLOTILLA_FOLLOW_PATH: join(world.folder, 'follow') }
   const words = ['netns', 'exec', home.namespace, process.execPath, bin, 'follow', link, '--space', '10MB', '--name', 'books']
   stack.use(new DaemonProcess(['ip', ...words], { env: { ...process.env, ...variables } }))
-  const status = async () => (await readStatus(variables.FLOTILLA_FOLLOW_PATH))?.lists[0]
+  const status = async () => (await readStatusFile(variables.FLOTILLA_FOLLOW_PATH))?.lists[0]
   const holds = (count: number) => until(`the follower holds ${count} pins`, async () => (await status())?.pins === count, 60_000)
   await holds(20)
   await until('the follower has shown blocks, and every pin has a copy', async () => {

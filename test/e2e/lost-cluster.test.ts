@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { text as textOf } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { openState, saveState } from '../../cli/backup/saved-state.ts'
+import { fetchState, openState } from '../../cli/backup/saved-state.ts'
 import { verifiedRecord } from '../../cluster/features/ipns/ipns-record.ts'
 import { SigningKey } from '../../cluster/features/ipns/keys.ts'
 import { FlotillaClient } from '../../src/client/node-client.ts'
@@ -172,7 +172,7 @@ test('after the loss of all machines, a restore brings back files, tokens, a sit
   t.diagnostic(restored)
 
   assert.deepEqual(await seenBy(next), saved)
-  assert.equal((await saveState(next.admin, {})).continues.length, 1, 'the cluster knows that the restore has ended')
+  assert.equal((await fetchState(next.admin, {})).continues.length, 1, 'the cluster knows that the restore has ended')
   for (const [cid, bytes] of files) {
     const copies = await Array.fromAsync(next.kubos, async ({ url }) => {
       const call = (command: string) => fetch(`${url}/api/v0/${command}?arg=${cid}&offline=true`, { method: 'POST' })
@@ -214,7 +214,7 @@ test('after the loss of all machines, a restore brings back files, tokens, a sit
   assert.deepEqual([newId === id, (await siteAt(next.first, newId)).text], [false, 'second'])
 
   // The content of a site is not in the backup.
-  const state = await openState((await saveState(next.admin, {})).document, { bringBackRemoved: true })
+  const state = await openState((await fetchState(next.admin, {})).document, { bringBackRemoved: true })
   await next.admin.removeName('books')
   const { lines, isWhole } = await state.restoreAfter(next.admin, { isRestored: async () => false })
   assert.match(lines.join(), /name books serves nothing, because \w+ is not restored/)

@@ -6,10 +6,10 @@ import type { Server } from 'node:http'
 import { varint } from 'multiformats'
 import { base58btc } from 'multiformats/bases/base58'
 import { CID } from 'multiformats/cid'
-import { Blocks } from '../../cli/up/built-in-node/blocks.ts'
+import { NodeBlocks } from '../../cli/up/built-in-node/blocks.ts'
 import { commandsOf } from '../../cli/up/built-in-node/commands.ts'
-import { partsOf } from '../../cli/up/built-in-node/multipart.ts'
-import { Neighbours } from '../../cli/up/built-in-node/neighbours.ts'
+import { formPartsOf } from '../../cli/up/built-in-node/multipart.ts'
+import { NodeNeighbours } from '../../cli/up/built-in-node/neighbours.ts'
 import { type Call, type Commands, createRpcServer } from '../../cli/up/built-in-node/rpc.ts'
 import { RpcError } from '../../cli/up/built-in-node/rpc-error.ts'
 import { Store } from '../../cli/up/built-in-node/store.ts'
@@ -44,9 +44,9 @@ export class ModelNode implements AsyncDisposable {
     const store = await Store.open(folder)
     for (const file of files) await store.put(CID.parse(cidOf(file)), Buffer.from(contentOf(file)))
     const id = base58btc.encode(Buffer.concat([Buffer.from('002408011220', 'hex'), randomBytes(32)])).slice(1)
-    const neighbours = new Neighbours(store)
+    const neighbours = new NodeNeighbours(store)
     const address = `/ip4/127.0.0.1/tcp/${port}/http/p2p/${id}`
-    const commands = commandsOf({ folder, store, blocks: new Blocks(store, neighbours), neighbours, id, address })
+    const commands = commandsOf({ folder, store, blocks: new NodeBlocks(store, neighbours), neighbours, id, address })
     const server = createRpcServer(extended(commands, published))
     await once(server.listen(port, '127.0.0.1'), 'listening')
     return new ModelNode(store, server)
@@ -112,7 +112,7 @@ function extended(commands: Commands, { blocks, records }: Published): Commands 
 
 async function uploadOf({ request }: Call): Promise<Uint8Array> {
   const chunks: Uint8Array[] = []
-  for await (const { body } of partsOf(request)) for await (const chunk of body) chunks.push(chunk)
+  for await (const { body } of formPartsOf(request)) for await (const chunk of body) chunks.push(chunk)
   return Buffer.concat(chunks)
 }
 

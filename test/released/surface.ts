@@ -1,7 +1,7 @@
 /** The OpenAPI document, the commands and the exported values of a checkout, in the form in which they are recorded and compared. */
 import { join } from 'node:path'
 import type { Command } from '../../cli/command.ts'
-import { declarationsOf, flagsOf, namesOf, type Parameter } from '../../cli/declarations.ts'
+import { commandNamesOf, declarationsOf, flagsOf, type Parameter } from '../../cli/declarations.ts'
 
 export type Entries = Record<string, unknown>
 
@@ -41,7 +41,7 @@ export async function commandsIn(checkout: string): Promise<Entries> {
       ...Object.fromEntries(positionals.map(([name, parameter]) => [`<${name}>`, syntaxOf(parameter)])),
       ...Object.fromEntries(options.flatMap(option => flagsOf(option).map(flag => [flag, syntaxOf(option[1])])))
     }
-    for (const command of commands) await add(`${path} ${namesOf(command)[0]}`, command)
+    for (const command of commands) await add(`${path} ${commandNamesOf(command)[0]}`, command)
   }
   await add('flotilla', allCommands)
   return JSON.parse(JSON.stringify(entries))

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { encode } from 'cborg'
 import type { Snapshot } from '../../cli/backup/repository/catalog.ts'
-import { type CheckOptions, check } from '../../cli/backup/repository/check.ts'
+import { type CheckOptions, checkRepository } from '../../cli/backup/repository/check.ts'
 import { planErasure } from '../../cli/backup/repository/erase.ts'
 import { neededRoots } from '../../cli/backup/repository/parts.ts'
 import { type PruneOptions, planPrune } from '../../cli/backup/repository/prune.ts'
@@ -202,7 +202,7 @@ export class Machine implements Disposable {
 
   async check(target: Target, options: Partial<CheckOptions> = {}) {
     await using repository = await this.open(target, 'check')
-    return await check(repository, { reads: () => true, ...options })
+    return await checkRepository(repository, { reads: () => true, ...options })
   }
 
   async list(target: Target): Promise<readonly Snapshot[]> {

@@ -2,7 +2,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { readStatus } from '../../cli/follow/follow-file.ts'
+import { readStatusFile } from '../../cli/follow/follow-file.ts'
 import type { FollowStatus } from '../../cluster/features/followers/volunteer/follower.ts'
 import { bin, type Outcome } from './command.ts'
 import { runInSharedProcess } from './command-process.ts'
@@ -42,7 +42,7 @@ export class TestFollower implements AsyncDisposable {
 
   /** What `follow ls` shows, without a process for each look. @param name default: the first list */
   async status(name?: string): Promise<FollowStatus | undefined> {
-    const { lists = [] } = (await readStatus(this.#folder)) ?? {}
+    const { lists = [] } = (await readStatusFile(this.#folder)) ?? {}
     return name === undefined ? lists[0] : lists.find(list => list.name === name)
   }
 

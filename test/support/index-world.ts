@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CID } from 'multiformats/cid'
-import { LocalIndex } from '../../cluster/features/block-index/block-index.ts'
+import { LocalBlockIndex } from '../../cluster/features/block-index/block-index.ts'
 import { ClusterSearch } from '../../cluster/features/block-index/block-search.ts'
 import { HolderOrder, type HolderOrderParts } from '../../cluster/features/block-index/holder-order.ts'
 import { Locator } from '../../cluster/features/block-index/locator.ts'
@@ -142,7 +142,7 @@ export class IndexMember {
   /** Log entries that it has not applied. */
   lagEntries = 0
   report: ReturnType<HolderOrderParts['reportOf']>
-  index!: LocalIndex
+  index!: LocalBlockIndex
   search!: ClusterSearch
   #locator!: Locator
   #tasks!: Tasks
@@ -179,7 +179,7 @@ export class IndexMember {
       size: async (cid: Cid) => (this.stored.has(cid) ? 1 : Promise.reject(new KuboError(200, 'not found')))
     }
     const own = { check: async (cid: Cid) => this.checked.push(cid), isDiskFull: () => this.isDiskFull, copies: () => records.pinned }
-    const index = new LocalIndex({ ...own, records, blocks, isWanted: () => world.isWanted, clock, log }, { folder, queueMax })
+    const index = new LocalBlockIndex({ ...own, records, blocks, isWanted: () => world.isWanted, clock, log }, { folder, queueMax })
     const queues = new LookupQueues({ rpc, tasks, clock })
     const known = { reportOf: (peer: PeerId) => memberOf(peer)?.report, isKuboUp: (peer: PeerId) => memberOf(peer)?.isKuboUp ?? false }
     const holders = new HolderOrder({ ...known, self, members, records, queues, clock })

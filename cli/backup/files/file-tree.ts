@@ -51,7 +51,7 @@ const types: Readonly<Record<string, Entry['type']>> = {
 }
 
 /** Reads only the blocks on the way, and follows no symlink. @throws EntryError */
-export async function resolvePath(
+export async function resolveEntry(
   blocks: StoredBlocks,
   root: Cid,
   names: readonly string[],

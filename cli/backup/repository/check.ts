@@ -7,7 +7,7 @@ import { archivedPack, type Catalog, type Pack, packFile, readCatalog, type Snap
 import type { Verdict } from './documents.ts'
 import { inOrder } from './in-order.ts'
 import { sectionOf } from './index-file.ts'
-import { damageOf, overlaps, readIndex, readPack } from './pack-reader.ts'
+import { damagedRangesOf, overlapsAny, readIndex, readPack } from './pack-reader.ts'
 import type { Root } from './parts.ts'
 import type { Repository } from './repository.ts'
 import { type Copy, isLasting, type StoredBlocks } from './stored-blocks.ts'
@@ -38,7 +38,7 @@ export interface CheckResult {
 }
 
 /** @throws ClusterError `refused` if a prune has run meanwhile; TargetError if a restore could not read intact packs */
-export async function check(repository: Repository, { reads, onDamagedBlock, onDamagedPin }: CheckOptions): Promise<CheckResult> {
+export async function checkRepository(repository: Repository, { reads, onDamagedBlock, onDamagedPin }: CheckOptions): Promise<CheckResult> {
   const { target } = repository
   const { signal, clock } = repository.options
   await using blocks = await repository.openBlocks()
@@ -60,7 +60,7 @@ export async function check(repository: Repository, { reads, onDamagedBlock, onD
   const damaged = packs.filter(pack => blocks.damageIn(pack).length > 0)
   for (const pack of damaged)
     for (const entry of (await readIndex(target, pack, { mayWrite: false, signal }))?.entries ?? [])
-      if (overlaps(blocks.damageIn(pack), sectionOf(entry)) && !blocks.findNow(entry.cid)?.copies[0].isSound)
+      if (overlapsAny(blocks.damageIn(pack), sectionOf(entry)) && !blocks.findNow(entry.cid)?.copies[0].isSound)
         onDamagedBlock?.({ cid: entry.cid, pack: pack.name })
 
   const survey = new Survey(repository, blocks, isLasting)
@@ -80,7 +80,7 @@ export async function check(repository: Repository, { reads, onDamagedBlock, onD
   const isRecorded =
     (!isLoss && changed.length + healed.length === 0) ||
     (await writeRecord(target, record, { after: catalog, wallMs: clock.wallMs(), signal }).catch(ignoring('denied', 'full'))) !== undefined
-  if (misread.some(copy => !overlaps(blocks.damageIn(copy.pack), sectionOf(copy)))) throw wrongRanges(target.location)
+  if (misread.some(copy => !overlapsAny(blocks.damageIn(copy.pack), sectionOf(copy)))) throw wrongRanges(target.location)
   const damagedPacks = damaged.map(({ name, file }) => ({ name, isMissing: file === undefined, isNew: name in record.damaged }))
   return { verdicts, blocks: survey.blocks, packs: packs.length, read, rebuiltIndexes: blocks.rebuilt.size, damagedPacks, isRecorded }
 }
@@ -115,7 +115,7 @@ async function verifyPacks({ target, options }: Repository, blocks: StoredBlocks
   const read = { packs: 0, bytes: 0 }
   const load = (pack: Pack) => Promise.all([pack, readPack(target, pack, { signal }), readIndex(target, pack, { mayWrite: false, signal })])
   for await (const [pack, bytes, index] of inOrder(packs, 3, load)) {
-    const damage = damageOf(pack, bytes ?? Buffer.alloc(0), index?.entries ?? [])
+    const damage = damagedRangesOf(pack, bytes ?? Buffer.alloc(0), index?.entries ?? [])
     if (damage.length + pack.damage.length > 0) blocks.found.set(pack.name, damage)
     read.packs++
     read.bytes += pack.bytes

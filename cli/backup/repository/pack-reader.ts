@@ -36,7 +36,7 @@ export async function readIndex(
   const bytes = await readPack(target, pack, { signal })
   if (bytes === undefined) return undefined
   const entries = await intactEntriesOf(bytes.subarray(0, pack.bytes))
-  const damage = damageOf(pack, bytes, entries)
+  const damage = damagedRangesOf(pack, bytes, entries)
   // An index without the damaged blocks would hide the damage from the next reader.
   if (mayWrite && damage.length === 0 && !pack.isRetired) {
     const name = `index/${pack.name}${pack.indexFiles.length > 0 ? `.${randomBytes(4).toString('hex')}` : ''}.idx`
@@ -61,7 +61,7 @@ export async function readPack(target: Target, { name, bytes }: Pack, { signal }
 }
 
 /** All of a pack but its header and its intact sections. `ipfs dag import` stops at any of it. */
-export function damageOf({ bytes: expected }: Pick<Pack, 'bytes'>, pack: Buffer, entries: readonly Entry[]): readonly ByteRange[] {
+export function damagedRangesOf({ bytes: expected }: Pick<Pack, 'bytes'>, pack: Buffer, entries: readonly Entry[]): readonly ByteRange[] {
   const header = carHeader()
   const damage: ByteRange[] = []
   let at = pack.subarray(0, header.length).equals(header) ? header.length : 0
@@ -76,7 +76,7 @@ export function damageOf({ bytes: expected }: Pick<Pack, 'bytes'>, pack: Buffer,
   return at < end ? [...damage, [at, end]] : damage
 }
 
-export function overlaps(ranges: readonly ByteRange[], [from, to]: ByteRange): boolean {
+export function overlapsAny(ranges: readonly ByteRange[], [from, to]: ByteRange): boolean {
   return ranges.some(range => range[0] < to && from < range[1])
 }
 

@@ -8,7 +8,7 @@ import { type Catalog, type Pack, packFile, readCatalog } from './catalog.ts'
 import { inOrder } from './in-order.ts'
 import { type Entry, sectionOf, unpackLinks } from './index-file.ts'
 import type { IndexedBlock, LocalIndex, Place } from './local-index.ts'
-import { overlaps, readIndex } from './pack-reader.ts'
+import { overlapsAny, readIndex } from './pack-reader.ts'
 import { type ByteRange, ignoring, type Target } from './target.ts'
 
 /** A block in one pack. */
@@ -153,7 +153,14 @@ export class StoredBlocks implements AsyncDisposable {
       const pack = this.#packs.get(key)
       if (pack === undefined) continue
       const damage = this.damageIn(pack)
-      copies.push({ cid, pack, ordinal, offset, size, isSound: damage.length === 0 || !overlaps(damage, sectionOf({ cid, offset, size })) })
+      copies.push({
+        cid,
+        pack,
+        ordinal,
+        offset,
+        size,
+        isSound: damage.length === 0 || !overlapsAny(damage, sectionOf({ cid, offset, size }))
+      })
     }
     const [best, ...others] = copies.sort(
       (one, other) =>

@@ -95,7 +95,7 @@ export class UploadForm {
         `Content-Type: ${contentTypes[kind]}`
       ]
       append(Buffer.from(`${head.join('\r\n')}\r\n\r\n`))
-      if (kind === 'link' && Buffer.isBuffer(source)) append(await readlink(source, 'buffer').catch(unreadable(source)))
+      if (kind === 'link' && Buffer.isBuffer(source)) append(await readlink(source, 'buffer').catch(throwUnreadable(source)))
       if (kind === 'file' && Buffer.isBuffer(source) && bytes < chunkBytes) {
         append(reading(source, () => readFileSync(source)))
         this.sentBytes += bytes
@@ -115,7 +115,7 @@ export class UploadForm {
     const chunks = (await chunksOf(source, connections))[Symbol.asyncIterator]()
     try {
       for (;;) {
-        const { done, value } = await chunks.next().catch(unreadable(source))
+        const { done, value } = await chunks.next().catch(throwUnreadable(source))
         if (done) return
         this.sentBytes += value.length
         yield value
@@ -135,7 +135,7 @@ async function* entriesOf(paths: readonly string[], options: FolderOptions, onHi
       continue
     }
     // A link that the user names is followed. Links inside of folders are not.
-    const stats = await stat(source).catch(unreadable(source))
+    const stats = await stat(source).catch(throwUnreadable(source))
     if (stats.isDirectory() && !options.recursive) throw invalid(`"${path}" is a folder: add -r to take all that is in it`)
     yield* entriesUnder({ path: source, name, stats, hidden: options.hidden, onHidden })
   }
@@ -146,7 +146,7 @@ async function* entriesUnder({ path, name, stats, hidden, onHidden }: WalkState)
   if (stats.isSymbolicLink()) return yield { kind: 'link', name, source: path, bytes: 0 }
   if (!stats.isDirectory()) throw invalid(`"${path}" is neither a file nor a folder: expected one of them`)
   yield { kind: 'folder', name, source: path, bytes: 0 }
-  for (const inner of (await readdir(path, 'buffer').catch(unreadable(path))).sort(Buffer.compare)) {
+  for (const inner of (await readdir(path, 'buffer').catch(throwUnreadable(path))).sort(Buffer.compare)) {
     if (inner.toString('latin1').startsWith('.') && !hidden) {
       onHidden()
       continue
@@ -155,7 +155,7 @@ async function* entriesUnder({ path, name, stats, hidden, onHidden }: WalkState)
     yield* entriesUnder({
       path: at,
       name: Buffer.concat([name, slash, inner]),
-      stats: await lstat(at).catch(unreadable(at)),
+      stats: await lstat(at).catch(throwUnreadable(at)),
       hidden,
       onHidden
     })
@@ -205,7 +205,7 @@ async function chunksOf(source: Source, connections: AsyncDisposableStack): Prom
   }
   const http = connections.use(new HttpClient())
   // Asks for the file as it is stored, without transfer compression.
-  const answer = await http.fetch(source, { headers: { 'accept-encoding': 'identity' } }).catch(unreadable(source))
+  const answer = await http.fetch(source, { headers: { 'accept-encoding': 'identity' } }).catch(throwUnreadable(source))
   if (answer.ok && answer.body !== null) return answer.body
   await answer.body?.cancel()
   throw invalid(`"${source}" cannot be read: the server answers ${answer.status} ${answer.statusText}`.trimEnd())
@@ -216,11 +216,11 @@ export function reading<T>(source: Buffer, read: () => T): T {
   try {
     return read()
   } catch (error) {
-    return unreadable(source)(error)
+    return throwUnreadable(source)(error)
   }
 }
 
-export function unreadable(source: Source): (error: unknown) => never {
+export function throwUnreadable(source: Source): (error: unknown) => never {
   const name = source === '-' ? 'stdin' : `"${source}"`
   return error => {
     if (codeOf(error) !== 'ENOENT') throw invalid(`${name} cannot be read: ${messageOf(error)}`)

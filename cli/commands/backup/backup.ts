@@ -5,7 +5,7 @@ import { counted } from '../../../src/text/counted.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
 import { command, group } from '../../command.ts'
-import { momentOf, noteLine, printJson, printLines, sizeOrDash, tableOf } from '../../output.ts'
+import { formatUtc, noteLine, printJson, printLines, sizeOrDash, tableOf } from '../../output.ts'
 import { checkCommand } from './check.ts'
 import { createCommand } from './create.ts'
 import { eraseCommand } from './erase.ts'
@@ -64,7 +64,7 @@ async function listSnapshots({ target, json }: { readonly target: string; readon
   const hasClusters = new Set(snapshots.map(clusterOf)).size > 1
   const rowOf = (snapshot: Snapshot) => [
     snapshot.id,
-    momentOf(snapshot.time),
+    formatUtc(snapshot.time),
     snapshot.pins,
     sizeOrDash(snapshot.written.bytes),
     ...(hasClusters ? [clusterOf(snapshot)] : []),

@@ -39,9 +39,9 @@ async function checkAndPrint(
   { reads, json }: Pick<CheckOptions, 'reads'> & { readonly json: boolean }
 ): Promise<CheckResult> {
   await using session = await openRepository(target, 'check')
-  const { check } = await import('../../backup/repository/check.ts')
+  const { checkRepository } = await import('../../backup/repository/check.ts')
   const findings = new Findings(session.progress, json)
-  const result = await check(session.repository, { reads, onDamagedBlock: findings.addBlock, onDamagedPin: findings.addPin })
+  const result = await checkRepository(session.repository, { reads, onDamagedBlock: findings.addBlock, onDamagedPin: findings.addPin })
   session.progress.clear()
   if (json) printJson(resultJson(result))
   else printLines([...findings.lines(), ...summaryOf(result, session.repository.snapshots)])

@@ -9,7 +9,7 @@ import { type PassphraseOptions, readPassphrase } from '../../backup/passphrase.
 import { failureOf, identifyTarget, RefusedRun, reportBackup } from '../../backup/report.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
-import { Failed, incompleteExitCode, momentOf, noteLine, printJson, printLines, shellWord, sizeOrDash } from '../../output.ts'
+import { Failed, formatUtc, incompleteExitCode, noteLine, printJson, printLines, shellWord, sizeOrDash } from '../../output.ts'
 import { openRepository, snapshotJson } from './repository.ts'
 import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
@@ -103,7 +103,7 @@ async function refusalIfKnown(client: FlotillaClient, target: string): Promise<(
   if (savedAt == null) return undefined
   return () => {
     const advice = 'check that its disk is mounted, or add --new-target to begin a new backup there'
-    throw new RefusedRun('empty', `the target is empty, but it had a backup on ${momentOf(savedAt)}: ${advice}`)
+    throw new RefusedRun('empty', `the target is empty, but it had a backup on ${formatUtc(savedAt)}: ${advice}`)
   }
 }
 
@@ -112,7 +112,7 @@ function* summaryOf({ snapshot, state, repaired, changes }: Created, targetId: s
   const saved = [`${counted(pins, 'pin')}${prefix === '' ? '' : ` under ${prefix}`}`, state.summary].filter(text => text !== '')
   yield `Saved ${saved.join(', ')}.`
   yield `Stored ${counted(written.blocks, 'new block')}, ${sizeOrDash(written.bytes)}, in the target ${targetId}.`
-  if (changes) yield `Since ${momentOf(changes.previous.time)}, ${counted(changes.came, 'pin')} came and ${changes.went} went.`
+  if (changes) yield `Since ${formatUtc(changes.previous.time)}, ${counted(changes.came, 'pin')} came and ${changes.went} went.`
   if (neverHadPins > 0) yield `Listed without content, which the cluster never had: ${counted(neverHadPins, 'pin')}.`
   for (const { snapshot, damagedPins } of repaired)
     yield `The snapshot ${snapshot.id} ${damagedPins === 0 ? 'is repaired' : `still has ${counted(damagedPins, 'damaged pin')}`}.`

@@ -134,12 +134,12 @@ interface OpenPath extends Session {
 async function openPath({ target, path }: FilesCall, ahead: ReaderOptions['ahead']): Promise<OpenPath> {
   const [namespace, root = '', ...names] = (isPath(path) ? path : `/ipfs/${path}`).split('/').filter(Boolean)
   if (namespace === 'ipns') throw invalid('a backup is read by CID, not by name: flotilla backup ls TARGET latest lists its pins')
-  const { FileTree, resolvePath } = await import('../../backup/files/file-tree.ts')
+  const { FileTree, resolveEntry } = await import('../../backup/files/file-tree.ts')
   await using stack = new AsyncDisposableStack()
   const session = stack.use(await openRepository(target, 'restore'))
   const { signal } = session.repository.options
   const blocks = stack.use(await session.repository.openBlocks())
-  const link = await resolvePath(blocks, parseCid(root), names, { signal })
+  const link = await resolveEntry(blocks, parseCid(root), names, { signal })
   const owned = stack.move()
   return { ...session, blocks, link, tree: new FileTree(blocks, { ahead, signal }), [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }

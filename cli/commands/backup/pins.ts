@@ -5,7 +5,7 @@ import { counted } from '../../../src/text/counted.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
 import type { Difference, SavedPin } from '../../backup/saved-pins.ts'
 import { command } from '../../command.ts'
-import { momentOf, noteLine, printJson, printLine } from '../../output.ts'
+import { formatUtc, noteLine, printJson, printLine } from '../../output.ts'
 import { openRepository, withTarget } from './repository.ts'
 
 export const prefixOption = {
@@ -89,7 +89,7 @@ async function comparedSnapshots(
 }
 
 function described({ id, time, prefix }: Snapshot): string {
-  return `${id} (${momentOf(time)}${prefix === '' ? '' : `, only ${prefix}`})`
+  return `${id} (${formatUtc(time)}${prefix === '' ? '' : `, only ${prefix}`})`
 }
 
 function lineOf(saved: SavedPin): string {

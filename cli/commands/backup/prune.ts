@@ -8,7 +8,7 @@ import type { PruneOptions, PrunePlan } from '../../backup/repository/prune.ts'
 import { parsePolicy } from '../../backup/repository/retention.ts'
 import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
-import { momentOf, noteLine, printJson, printLine, printLines, sizeOrDash, tableOf } from '../../output.ts'
+import { formatUtc, noteLine, printJson, printLine, printLines, sizeOrDash, tableOf } from '../../output.ts'
 import { Reporter } from './reporter.ts'
 import { openRepository, snapshotJson, withTarget } from './repository.ts'
 
@@ -92,7 +92,7 @@ function printPlan({ kept, resumableBytes }: PrunePlan, snapshots: readonly Snap
   const rows = snapshots.map(snapshot => {
     const rules = kept.get(snapshot)
     const action = rules === undefined ? 'remove' : `keep${rules.length > 0 ? ': ' : ''}${rules.join(', ')}`
-    return [snapshot.id, momentOf(snapshot.time), snapshot.pins, ...(hasPrefixes ? [snapshot.prefix || '-'] : []), snapshot.state, action]
+    return [snapshot.id, formatUtc(snapshot.time), snapshot.pins, ...(hasPrefixes ? [snapshot.prefix || '-'] : []), snapshot.state, action]
   })
   if (rows.length > 0) printLines(tableOf(['SNAPSHOT', 'TIME', 'PINS', ...(hasPrefixes ? ['PREFIX'] : []), 'STATE', 'PLAN'], rows))
   if (resumableBytes > 0)

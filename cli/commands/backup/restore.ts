@@ -8,7 +8,7 @@ import { restoreStateOptions, type StateOutcome } from '../../backup/saved-state
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { parsePastTime } from '../../option-values.ts'
-import { Failed, incompleteExitCode, momentOf, noteLine, printJson, printLines, sizeOrDash } from '../../output.ts'
+import { Failed, formatUtc, incompleteExitCode, noteLine, printJson, printLines, sizeOrDash } from '../../output.ts'
 import { openRepository } from './repository.ts'
 import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
@@ -74,7 +74,7 @@ export const restoreCommand = command({
     const snapshot = options.lost
       ? undefined
       : await toItsEnd(signal, () => chooseSnapshot(repository, { ...options, id, at, prefix, cids }, note => say([note])))
-    if (snapshot) say([`Snapshot ${snapshot.id} of ${momentOf(snapshot.time)}, with ${counted(snapshot.pins, 'pin')}.`])
+    if (snapshot) say([`Snapshot ${snapshot.id} of ${formatUtc(snapshot.time)}, with ${counted(snapshot.pins, 'pin')}.`])
     const meter = new Meter(clock, { bytesPerSecond: options.limitRate })
     const leftOut = new LeftOutPins<Unrestored['kind']>(progress, 'not restored')
     const states: StateOutcome[] = []

@@ -15,7 +15,7 @@ import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { type InputItems, inputItems } from '../../input-items.ts'
 import { parseDurationOption } from '../../option-values.ts'
-import { incompleteExitCode, momentOf, noteLine, ProgressLine, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
+import { formatUtc, incompleteExitCode, noteLine, ProgressLine, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
 import { awaitRemoval, RemovalReport } from './removal.ts'
 
 export const targetsOption = { type: 'string', array: true } as const
@@ -169,7 +169,7 @@ function describeFinding(finding: Finding, pinsMax: number): readonly string[] {
         : 'is in no pin that was searched.'
   return [
     ...(target === cid ? [] : [`${target} leads to ${cid}`]),
-    ...(rule === undefined ? [] : [`${cid} is denied since ${momentOf(rule.createdAt)}: ${rule.reason}`]),
+    ...(rule === undefined ? [] : [`${cid} is denied since ${formatUtc(rule.createdAt)}: ${rule.reason}`]),
     `${cid} ${where}`,
     ...(rows.length > 0 ? tableOf(['PIN', 'OWNERS', 'NAME'], rows).map(line => `  ${line}`) : []),
     ...(found > shown.length ? [`  and ${found - shown.length} more${pinsMax < listedPinsMax ? ', which --dry-run lists' : ''}`] : [])

@@ -11,7 +11,7 @@ import type { Cid, IpfsPath } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import type { InputItems } from '../../input-items.ts'
-import { momentOf, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { formatUtc, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
 import { denyAddCommand, reportedTargets, targetsOption } from './add.ts'
 import { RemovalReport } from './removal.ts'
 
@@ -93,7 +93,7 @@ async function print(
 ): Promise<RemovalReport> {
   const report = new RemovalReport()
   for await (const batch of batches(rules, rowsMax)) {
-    const rows = batch.map(({ createdAt, createdBy, state, cid, reason }) => [momentOf(createdAt), createdBy || '-', state, cid, reason])
+    const rows = batch.map(({ createdAt, createdBy, state, cid, reason }) => [formatUtc(createdAt), createdBy || '-', state, cid, reason])
     if (json) for (const rule of batch) printJson(listedDenyRuleJson.write(rule))
     else printLines(tableOf(['ADDED', 'BY', 'BLOCKS', 'CID', 'REASON'], rows).slice(report.rules === 0 ? 0 : 1))
     for (const rule of batch) report.add(rule)

@@ -6,7 +6,7 @@ import type { ClusterEvent } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { parsePastTime, pastTimeFormats } from '../../option-values.ts'
-import { momentOf, printJson, printLine } from '../../output.ts'
+import { formatUtc, printJson, printLine } from '../../output.ts'
 
 export const eventsCommand = command({
   builder: parser =>
@@ -40,5 +40,5 @@ const prefixes = { decision: '', alert_begins: 'ALERT ', alert_ends: 'over: ' } 
 
 function describe({ timestamp, peer, peerName, kind, text, author }: ClusterEvent): string {
   const by = author?.name ? ` (by ${author.name})` : ''
-  return `${momentOf(timestamp)}  ${peerName || peer}  ${prefixes[kind]}${text}${by}`
+  return `${formatUtc(timestamp)}  ${peerName || peer}  ${prefixes[kind]}${text}${by}`
 }

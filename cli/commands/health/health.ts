@@ -10,7 +10,7 @@ import { configFileOf, loadConfig } from '../../config/file.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { localPeer } from '../../folder/installed-folder.ts'
 import { lockOwnerOf } from '../../folder/lock.ts'
-import { Failed, momentOf, noteLine, printJson, printLine, roughly } from '../../output.ts'
+import { Failed, formatUtc, noteLine, printJson, printLine, roughly } from '../../output.ts'
 import { probe, probeTimeoutMs } from '../../probe.ts'
 import { outsideCopies } from '../follower-copies.ts'
 import { graphCommand } from './graph.ts'
@@ -104,18 +104,18 @@ function describeBackup({ backup, pins }: Overview): readonly string[] {
   const unwatched = last !== null && dueAt === null ? ' No further backups are expected.' : ''
   if (completeAt !== null && ageMs !== null)
     return [
-      `The last complete backup is ${roughly(ageMs)} old (${momentOf(completeAt)}).${unwatched}`,
+      `The last complete backup is ${roughly(ageMs)} old (${formatUtc(completeAt)}).${unwatched}`,
       ...(targets.length > 1 ? targets.map(describeTarget) : [])
     ]
   return process.stderr.isTTY && pins > 0 && dueAt === null ? ['There is no complete backup: "flotilla backup create" makes one.'] : []
 }
 
 function describeTarget({ id, target, completeAt }: BackupTargetStatus): string {
-  return `  target ${id} (${target}): ${completeAt === null ? 'none' : momentOf(completeAt)}`
+  return `  target ${id} (${target}): ${completeAt === null ? 'none' : formatUtc(completeAt)}`
 }
 
 function ageOf(problem: Problem | undefined): string {
-  return problem === undefined ? '' : ` (since ${momentOf(problem.since)})`
+  return problem === undefined ? '' : ` (since ${formatUtc(problem.since)})`
 }
 
 /** Calls the REST API at the address in the configuration. If there is none, it checks that the process of the peer runs. */

@@ -6,7 +6,7 @@ import { invalid } from '../../../src/errors.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
-import { momentOf, printJson, printLine, printLines, roughly, sizeOrDash, tableOf } from '../../output.ts'
+import { formatUtc, printJson, printLine, printLines, roughly, sizeOrDash, tableOf } from '../../output.ts'
 
 export const metricsCommand = command({
   command: 'metrics [name]',
@@ -45,7 +45,7 @@ export const alertsCommand = command({
     if (options.json) for (const alert of alerts) printJson(alertJson.write(alert))
     else if (alerts.length > 0) {
       const nameOf = await peerNames(client)
-      for (const { peer, name, expireAt } of alerts) printLine(`${nameOf(peer)}  ${name} has expired at ${momentOf(expireAt)}`)
+      for (const { peer, name, expireAt } of alerts) printLine(`${nameOf(peer)}  ${name} has expired at ${formatUtc(expireAt)}`)
     }
   }
 })

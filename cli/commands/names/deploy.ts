@@ -10,7 +10,7 @@ import { typedTarget } from '../../../src/text/typed-cid.ts'
 import { command } from '../../command.ts'
 import { type CommonOptions, clientSettings, connect } from '../../connection.ts'
 import { CopiesDisplay } from '../pin/wait.ts'
-import { labelOf, messageOption, nameArgument, settingsOf, versionMessageOf, withSettings } from './settings.ts'
+import { labelOf, messageOption, nameArgument, settingsOf, versionMessageOf, withNameFlags } from './settings.ts'
 import { readSite, readWhole, type Site } from './site-folder.ts'
 import { SiteUpload } from './site-upload.ts'
 import { newDomains, printSummary } from './summary.ts'
@@ -21,7 +21,7 @@ const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 export const deployCommand = command({
   builder: parser =>
-    withSettings(
+    withNameFlags(
       parser
         .positional('folder', { type: 'string', path: 'file', demandOption: true, describe: 'The built site, or a single file' })
         .option('name', { ...nameArgument, alias: 'label', describe: 'Label of the name, such as books; the first deploy creates it' })
@@ -53,7 +53,7 @@ export const setCommand = command({
   command: 'set <name> <cid>',
   describe: 'Pin content, wait for its copies, and make it the current version of a name',
   builder: parser =>
-    withSettings(
+    withNameFlags(
       parser
         .positional('name', { ...nameArgument, describe: 'Label of the name, such as books; it is created if it is missing' })
         .positional('cid', { type: 'string', demandOption: true, describe: 'A CID, or a path below one' })

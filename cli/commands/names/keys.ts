@@ -9,7 +9,7 @@ import { connect } from '../../connection.ts'
 import { codeOf } from '../../files.ts'
 import { noteLine, printJson, printLine, shellWord } from '../../output.ts'
 import { isStdout } from '../../state/export-target.ts'
-import { labelOf, nameArgument, settingsOf, wholeNumber, withSettings } from './settings.ts'
+import { labelOf, nameArgument, settingsOf, wholeNumber, withNameFlags } from './settings.ts'
 import { printSummary } from './summary.ts'
 
 const daySeconds = 86_400
@@ -25,7 +25,7 @@ export const importCommand = command({
   command: 'import <name> <file>',
   describe: 'Move an existing IPNS name into the cluster',
   builder: parser =>
-    withSettings(
+    withNameFlags(
       parser
         .positional('name', nameArgument)
         .positional('file', {

@@ -20,11 +20,11 @@ import { command, group } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { parseDurationOption, parseSize } from '../../option-values.ts'
-import { ago, momentOf, noteLine, printJson, printLine, printLines, roughly, shellWord, sizeOrDash, tableOf } from '../../output.ts'
+import { ago, formatUtc, noteLine, printJson, printLine, printLines, roughly, shellWord, sizeOrDash, tableOf } from '../../output.ts'
 import { setCommand } from './deploy.ts'
 import { exportCommand, importCommand } from './keys.ts'
 import { restoreCommand, undoLines, withDomains } from './restore.ts'
-import { domainsOf, labelOf, nameArgument, settingsOf, withSettings } from './settings.ts'
+import { domainsOf, labelOf, nameArgument, settingsOf, withNameFlags } from './settings.ts'
 import { newDomains, printSummary } from './summary.ts'
 
 const listCommand = command({
@@ -69,7 +69,7 @@ const historyCommand = command({
     const { label, versions, current } = await byLabelOrDomain(client, options.name)
     const rows = versions.map(({ number, state, createdAt, createdBy, cid, path, message }) => {
       const shown = state === 'pinned' ? (number === current ? 'current' : 'kept') : number === current ? `current, ${state}` : state
-      return [number, shown, momentOf(createdAt), createdBy || '-', `${cid}${path}`, message]
+      return [number, shown, formatUtc(createdAt), createdBy || '-', `${cid}${path}`, message]
     })
     if (options.json) for (const version of versions) printJson({ ...nameVersionJson.write(version), current: version.number === current })
     else if (versions.length === 0) noteLine(`${label} has no version yet.`)
@@ -97,7 +97,7 @@ const editCommand = command({
   command: 'edit <name>',
   describe: 'Add or remove domains, and change the settings of a name',
   builder: parser =>
-    withSettings(parser.positional('name', nameArgument))
+    withNameFlags(parser.positional('name', nameArgument))
       .option('remove-domain', { type: 'string', array: true, nargs: 1, describe: 'Stop serving it under this domain; can be repeated' })
       .option('ttl', { type: 'string', describe: 'How long other IPFS nodes may cache the name, such as 5m' })
       .example('$0 name edit books --domain www.books.example --keep 10', 'one more domain, and a longer history')
@@ -144,7 +144,7 @@ const removeCommand = command({
     if (name.id === null) return
     if (forgetsKey) printLine(`The key of /ipns/${name.id} is deleted.`)
     else printLine(`Its key is kept: a deploy with --name ${shellWord(name.label)} has the same IPNS name again. --delete-key deletes it.`)
-    if (name.validUntil !== null) printLine(`Other IPFS nodes may resolve its last record until ${momentOf(name.validUntil)}.`)
+    if (name.validUntil !== null) printLine(`Other IPFS nodes may resolve its last record until ${formatUtc(name.validUntil)}.`)
   }
 })
 
@@ -152,7 +152,7 @@ const trackCommand = command({
   command: 'track <source>',
   describe: 'Pin each new version of an external IPNS name or DNSLink',
   builder: parser =>
-    withSettings(
+    withNameFlags(
       parser
         .positional('source', { type: 'string', demandOption: true, describe: '/ipns/KEY, or a domain with a DNSLink' })
         .option('name', {
@@ -233,7 +233,7 @@ function settingRows({
   const copiesOf = (copies: number) => (copies === 0 ? 'the default' : copies === -1 ? 'every peer' : `${copies}`)
   const rows: (readonly [string, string])[] = [['keeps', `${counted(keep, 'version')}, and has ${versions.length}`]]
   if (replicationMin || replicationMax) rows.push(['copies', `minimum ${copiesOf(replicationMin)}, maximum ${copiesOf(replicationMax)}`])
-  if (sequence !== null) rows.push(['record', `sequence number ${sequence}${validUntil ? `, valid until ${momentOf(validUntil)}` : ''}`])
+  if (sequence !== null) rows.push(['record', `sequence number ${sequence}${validUntil ? `, valid until ${formatUtc(validUntil)}` : ''}`])
   if (ttlMs !== null) rows.push(['TTL', roughly(ttlMs)])
   return rows
 }

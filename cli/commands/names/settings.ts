@@ -15,7 +15,7 @@ export const nameArgument = { type: 'string', demandOption: true, describe: 'Lab
 
 export const messageOption = { type: 'string', alias: 'm', describe: 'A note for the history; only its first line is kept' } as const
 
-export function withSettings<T>(parser: Argv<T>) {
+export function withNameFlags<T>(parser: Argv<T>) {
   return parser
     .option('domain', { type: 'string', array: true, nargs: 1, describe: 'Serve it under this domain too; can be repeated' })
     .option('keep', { type: 'number', describe: `Number of versions to keep pinned (initially ${defaultKeep})` })

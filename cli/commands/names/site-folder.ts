@@ -10,7 +10,7 @@ import type { SiteFile } from '../../../src/client/redeploy.ts'
 import { isLeftOut } from '../../../src/client/site-files.ts'
 import { invalid, tryParse } from '../../../src/errors.ts'
 import { fileBlockBytes } from '../../../src/sites/delta.ts'
-import { type LocalFile, reading, unreadable } from '../add/upload-form.ts'
+import { type LocalFile, reading, throwUnreadable } from '../add/upload-form.ts'
 
 export interface SiteOptions {
   readonly hidden: boolean
@@ -67,9 +67,9 @@ function fileOf(file: LocalFile): LocalSiteFile {
 }
 
 async function* piecesOf({ source }: LocalFile): AsyncIterable<Uint8Array> {
-  await using file = await open(source).catch(unreadable(source))
+  await using file = await open(source).catch(throwUnreadable(source))
   for (;;) {
-    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(fileBlockBytes)).catch(unreadable(source))
+    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(fileBlockBytes)).catch(throwUnreadable(source))
     if (bytesRead === 0) return
     yield buffer.subarray(0, bytesRead)
   }

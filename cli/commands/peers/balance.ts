@@ -12,7 +12,7 @@ import { connect } from '../../connection.ts'
 import {
   estimateTexts,
   Failed,
-  momentOf,
+  formatUtc,
   noteLine,
   ProgressLine,
   ProgressLines,
@@ -144,7 +144,7 @@ function planLines({ isEven, peers, leftOut, unmoved, copies, bytes, bytesMax, i
     ...leftOut.map(({ peer, peerName, reason }) => `${peerName || peer} takes no part: it ${reason}.`),
     stay(unmoved.everywhere, 'on every peer'),
     stay(unmoved.byHand, 'placed by hand'),
-    stay(unmoved.older, `made before ${momentOf(movesSince ?? 0)}, and perhaps placed by hand. --include-older moves these too`),
+    stay(unmoved.older, `made before ${formatUtc(movesSince ?? 0)}, and perhaps placed by hand. --include-older moves these too`),
     stay(unmoved.other, 'short of copies, sharded, or with a holder that is down or drained'),
     copies > 0 && 'Content that was unpinned counts as in use: if there is much of it, run "flotilla ipfs gc" first.',
     copies === 0 && garbageLine(peers)

@@ -16,7 +16,7 @@ import { connect } from '../../connection.ts'
 import { localPeer } from '../../folder/installed-folder.ts'
 import { byName, memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
-import { momentOf, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { formatUtc, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
 import { transferText } from '../health/transfers.ts'
 import { balanceCommand } from './balance.ts'
 import { dutyCommands } from './duty.ts'
@@ -153,7 +153,7 @@ const invitationsCommand = command({
 })
 
 function rowOf({ id, state, expireAt, peer, usedBy }: ListedInvitation): readonly string[] {
-  return [id, state, momentOf(expireAt), peer ?? 'any peer', usedBy ?? '-']
+  return [id, state, formatUtc(expireAt), peer ?? 'any peer', usedBy ?? '-']
 }
 
 const revokeCommand = command({

@@ -11,12 +11,12 @@ import { command, group } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { forEachItem, inputItems, warnIfIndirect } from '../../input-items.ts'
 import { parsePastTime, pastTimeFormats } from '../../option-values.ts'
-import { momentOf, printJson, printLine, printLines } from '../../output.ts'
+import { formatUtc, printJson, printLine, printLines } from '../../output.ts'
 import { pinExplainCommand } from './explain.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from './options.ts'
 import { pinCancelCommand, pinRecoverCommand } from './recover.ts'
 import { pinRemoveCommand } from './remove.ts'
-import { describeRequests, factorsOf, ownerCount, pinEditCommand, pinRequestsCommand, requestsIn } from './requests.ts'
+import { describeRequests, formatFactors, ownerCount, pinEditCommand, pinRequestsCommand, requestsIn } from './requests.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
 import { pinUpdateCommand } from './update.ts'
 import { printAgreed, waitAndPrint, waitOption, warnIfNotAllocated } from './wait.ts'
@@ -185,7 +185,7 @@ export const pinCommand = group('pin', [
 function lineOf(pin: Pin): string {
   // Only on a terminal, because scripts take the rest of the line as the name.
   const owners = process.stdout.isTTY && hasRequests(pin) ? ownerCount(requestsIn(pin)) : 1
-  return `${pin.cid}  ${factorsOf(requestedFactors(pin))}${pin.name && `  ${pin.name}`}${owners > 1 ? `  (${owners} owners)` : ''}`
+  return `${pin.cid}  ${formatFactors(requestedFactors(pin))}${pin.name && `  ${pin.name}`}${owners > 1 ? `  (${owners} owners)` : ''}`
 }
 
 function describePin(pin: Pin): readonly string[] {
@@ -193,11 +193,11 @@ function describePin(pin: Pin): readonly string[] {
     ['cid', pin.cid],
     ['name', pin.name],
     ['mode', pin.type === 'pin' ? pin.mode : `${pin.mode} (${pin.type})`],
-    ['copies', factorsOf(requestedFactors(pin))],
+    ['copies', formatFactors(requestedFactors(pin))],
     ...pin.allocations.map(peer => ['held by', peer] as const),
-    ['added', momentOf(pin.timestamp)],
+    ['added', formatUtc(pin.timestamp)],
     ['by', pin.createdBy ?? ''],
-    ['expires', pin.expireAt === null ? 'never' : momentOf(pin.expireAt)],
+    ['expires', pin.expireAt === null ? 'never' : formatUtc(pin.expireAt)],
     ['replaces', pin.pinUpdate ?? ''],
     ...pin.origins.map(origin => ['origin', origin] as const),
     ...Object.entries(withoutReserved(pin.metadata)).map(([key, value]) => ['meta', `${key}=${value}`] as const)

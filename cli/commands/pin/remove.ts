@@ -16,7 +16,7 @@ import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { callsMax, forEachItem, type InputItems, inputItems } from '../../input-items.ts'
-import { momentOf, noteLine, ProgressLine, printJson, printLine, shellWord } from '../../output.ts'
+import { formatUtc, noteLine, ProgressLine, printJson, printLine, shellWord } from '../../output.ts'
 import { ownerCount, requestsIn } from './requests.ts'
 import { manualPinHint, withUnpinnedHint } from './unpinned-hints.ts'
 
@@ -229,5 +229,5 @@ class RemovedPins {
 export function fateOfContent({ heldUntil }: Pick<TrashedRequest, 'heldUntil'>): string {
   return heldUntil === null
     ? 'Content that nobody else wants is deleted by the next garbage collection of the Kubos.'
-    : `The Kubos keep the content until ${momentOf(heldUntil)}.`
+    : `The Kubos keep the content until ${formatUtc(heldUntil)}.`
 }

@@ -9,7 +9,7 @@ import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { Cid, OwnedRequest, Pin } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
-import { momentOf, printJson, printLines, tableOf } from '../../output.ts'
+import { formatUtc, printJson, printLines, tableOf } from '../../output.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from './options.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
 import { printAgreed, warnIfNotAllocated } from './wait.ts'
@@ -85,12 +85,19 @@ export function ownerCount(requests: readonly OwnedRequest[]): number {
 function requestTable(requests: readonly OwnedRequest[]): readonly string[] {
   const rows = requests.map(request => {
     const { id, owner, name, createdAt, expireAt } = request
-    return [id, owner || '-', factorsOf(request), momentOf(createdAt).slice(0, 10), expireAt === null ? 'never' : momentOf(expireAt), name]
+    return [
+      id,
+      owner || '-',
+      formatFactors(request),
+      formatUtc(createdAt).slice(0, 10),
+      expireAt === null ? 'never' : formatUtc(expireAt),
+      name
+    ]
   })
   return tableOf(['REQUEST', 'OWNER', 'COPIES', 'ADDED', 'EXPIRES', 'NAME'], rows)
 }
 
-export function factorsOf({ replicationMin: min, replicationMax: max }: Replication): string {
+export function formatFactors({ replicationMin: min, replicationMax: max }: Replication): string {
   if (min === -1) return 'everywhere'
   if (max === -1) return `everywhere, at least ${min}`
   if (max === 1) return '1 copy'

@@ -27,7 +27,7 @@ import {
 import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { byName } from '../../members.ts'
-import { momentOf, printJson, printLine, printLines, roleOf, roughly, sizeOrDash, tableOf } from '../../output.ts'
+import { formatUtc, printJson, printLine, printLines, roleOf, roughly, sizeOrDash, tableOf } from '../../output.ts'
 import { copiesOutside, outsideCopies } from '../follower-copies.ts'
 import { describeHeld } from '../health/held.ts'
 import { type RestrictedView, restrictedView } from '../health/restricted-view.ts'
@@ -257,7 +257,7 @@ function copiesOf({ copies }: Overview): string {
 /** The status of one pin on each peer, with the reasons as sentences. */
 export function describeStatus(status: PinStatus): readonly string[] {
   const peers = [...status.peers].sort(([, one], [, other]) => one.peerName.localeCompare(other.peerName, 'en', { numeric: true }))
-  const rows = peers.map(([id, one]) => [shortened(one.peerName || id, 24), statusLabel(one), momentOf(one.timestamp)] as const)
+  const rows = peers.map(([id, one]) => [shortened(one.peerName || id, 24), statusLabel(one), formatUtc(one.timestamp)] as const)
   // Reasons are whole sentences, so they are below the table.
   const reasons = peers.filter(([, one]) => one.error !== '').map(([id, one]) => `- ${one.peerName || id}: ${reasonOf(one)}`)
   return [
@@ -269,7 +269,7 @@ export function describeStatus(status: PinStatus): readonly string[] {
       ? []
       : [
           '',
-          `It was removed, and its copies are held until ${momentOf(status.heldUntil)}: "flotilla trash restore ${status.cid}" brings it back.`
+          `It was removed, and its copies are held until ${formatUtc(status.heldUntil)}: "flotilla trash restore ${status.cid}" brings it back.`
         ])
   ]
 }
@@ -288,7 +288,7 @@ function describeCopies(status: PinStatus): readonly string[] {
 
 function reasonOf({ error, nextAttempt }: PeerStatus): string {
   if (nextAttempt === undefined) return error
-  return nextAttempt > Date.now() ? `${error} (next attempt: ${momentOf(nextAttempt)})` : `${error} (it is being tried again)`
+  return nextAttempt > Date.now() ? `${error} (next attempt: ${formatUtc(nextAttempt)})` : `${error} (it is being tried again)`
 }
 
 function statusLabel(one: PeerStatus): string {

@@ -9,7 +9,7 @@ import { counted } from '../../../src/text/counted.ts'
 import { command, group } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
-import { momentOf, noteLine, ProgressLine, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
+import { formatUtc, noteLine, ProgressLine, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
 import { nothingSelected, restore } from './restore.ts'
 import { requireExplicit, type Selection, selectionOf, withExplicitFilters, withFilters } from './selection.ts'
 
@@ -160,7 +160,7 @@ function rowOf(
   const remainder = remainderKeys.unreadable in metadata ? '(remainder of a damaged copy)' : '(remainder)'
   const takedown = deniedCid ? '(taken down)' : remainder
   return [
-    momentOf(removedAt),
+    formatUtc(removedAt),
     reason === 'removed' ? removedBy.name || '-' : reason === 'expired' ? '(expired)' : takedown,
     removedBy.port ?? '-',
     heldUntil === null ? (deniedCid ? 'denied' : '-') : roughly(Math.max(0, heldUntil - Date.now())),

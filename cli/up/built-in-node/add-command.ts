@@ -1,7 +1,7 @@
 /** The command `add`. Options that would change the CIDs in a way that this node does not know are refused. */
 import type { CID } from 'multiformats/cid'
 import { type Added, addFile, addFolder, type Folder, insertEntry } from './adding.ts'
-import { partsOf } from './multipart.ts'
+import { formPartsOf } from './multipart.ts'
 import type { NodeParts } from './node-parts.ts'
 import { checkedName } from './pin-commands.ts'
 import type { Call, Command } from './rpc.ts'
@@ -53,7 +53,7 @@ async function* add({ store }: NodeParts, call: Call): AsyncGenerator {
   }
   const all: Folder = new Map()
   using _blocks = store.hold()
-  for await (const { name: path, type, body } of partsOf(call.request)) {
+  for await (const { name: path, type, body } of formPartsOf(call.request)) {
     if (type === 'application/symlink') throw unsupported('a symbolic link')
     if (type === 'application/x-directory') {
       // A folder without a name contains everything that follows.

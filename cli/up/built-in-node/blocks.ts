@@ -2,7 +2,7 @@
 import { code as dagPbCode, decode } from '@ipld/dag-pb'
 import type { CID } from 'multiformats/cid'
 import { rawCode } from './hashes.ts'
-import type { Neighbours } from './neighbours.ts'
+import type { NodeNeighbours } from './neighbours.ts'
 import { RpcError, unsupported } from './rpc-error.ts'
 import type { NodePin, Store } from './store.ts'
 
@@ -22,12 +22,12 @@ const parallelReads = 32
 /** A CID with this hash function contains its block. */
 const identityCode = 0
 
-export class Blocks {
+export class NodeBlocks {
   readonly #store: Pick<Store, 'read'>
-  readonly #neighbours: Pick<Neighbours, 'fetch'> | null
+  readonly #neighbours: Pick<NodeNeighbours, 'fetch'> | null
 
   /** @param neighbours `null`: no other node is asked */
-  constructor(store: Pick<Store, 'read'>, neighbours: Pick<Neighbours, 'fetch'> | null) {
+  constructor(store: Pick<Store, 'read'>, neighbours: Pick<NodeNeighbours, 'fetch'> | null) {
     this.#store = store
     this.#neighbours = neighbours
   }

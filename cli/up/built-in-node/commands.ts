@@ -5,7 +5,7 @@ import { CID } from 'multiformats/cid'
 import { emptyFolderCid } from '../../../src/blocks/cids.ts'
 import { kuboVersion } from '../kubo/cache.ts'
 import { addCommand } from './add-command.ts'
-import { contentOf, entryOf, resolve } from './files.ts'
+import { entryOf, fileContentOf, resolve } from './files.ts'
 import type { NodeParts } from './node-parts.ts'
 import { pinCommands } from './pin-commands.ts'
 import type { Call, Command, Commands } from './rpc.ts'
@@ -89,7 +89,7 @@ export function commandsOf(parts: NodeParts): Commands {
       async *run(call) {
         const entry = await entryOf(blocks, await resolve(blocks, call.arg, call.reading), call.reading)
         if (entry.isFolder) throw new RpcError('this dag node is a directory')
-        yield* contentOf(blocks, entry, call.reading)
+        yield* fileContentOf(blocks, entry, call.reading)
       }
     },
     resolve: {

@@ -3,7 +3,7 @@ import { code as dagPbCode, decode, type PBLink } from '@ipld/dag-pb'
 import { UnixFS } from 'ipfs-unixfs'
 import { CID } from 'multiformats/cid'
 import { cidBytes, tryCid } from '../../../src/text/codec.ts'
-import type { Blocks, ReadOptions } from './blocks.ts'
+import type { NodeBlocks, ReadOptions } from './blocks.ts'
 import { rawCode } from './hashes.ts'
 import { RpcError, unsupported } from './rpc-error.ts'
 
@@ -22,7 +22,7 @@ export interface Entry {
   readonly partSizes: readonly number[]
 }
 
-export async function entryOf(blocks: Blocks, cid: CID, options: ReadOptions): Promise<Entry> {
+export async function entryOf(blocks: NodeBlocks, cid: CID, options: ReadOptions): Promise<Entry> {
   const bytes = await blocks.read(cid, options)
   const common = { cid, cumulativeSize: bytes.length, partSizes: [] }
   if (cid.code === rawCode) return { ...common, isFolder: false, size: bytes.length, links: [], data: bytes }
@@ -43,8 +43,8 @@ export async function entryOf(blocks: Blocks, cid: CID, options: ReadOptions): P
 }
 
 /** The bytes of a file from `start` up to `end`. */
-export async function* contentOf(
-  blocks: Blocks,
+export async function* fileContentOf(
+  blocks: NodeBlocks,
   { data, links, partSizes }: Entry,
   { start = 0, end = Number.POSITIVE_INFINITY, ...options }: ReadOptions & { readonly start?: number; readonly end?: number }
 ): AsyncGenerator<Uint8Array> {
@@ -54,12 +54,12 @@ export async function* contentOf(
     const from = at
     at += partSizes[number] ?? 0
     if (at > start && from < end)
-      yield* contentOf(blocks, await entryOf(blocks, Hash, options), { ...options, start: Math.max(0, start - from), end: end - from })
+      yield* fileContentOf(blocks, await entryOf(blocks, Hash, options), { ...options, start: Math.max(0, start - from), end: end - from })
   }
 }
 
 /** Fetches only the blocks on the way. */
-export async function resolve(blocks: Blocks, path: string, options: ReadOptions): Promise<CID> {
+export async function resolve(blocks: NodeBlocks, path: string, options: ReadOptions): Promise<CID> {
   if (/^(\/ipns\/|ipns:)/.test(path)) throw unsupported('IPNS')
   const [root = '', ...names] = path.replace(/^ipfs:\/\/|^\/(ipfs|ipld)\//, '').split('/')
   const known = tryCid(root)

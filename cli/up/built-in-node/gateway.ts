@@ -4,8 +4,8 @@ import { createServer, type IncomingHttpHeaders, type IncomingMessage, type Serv
 import { extname } from 'node:path'
 import type { CID } from 'multiformats/cid'
 import { messageOf } from '../../../src/errors.ts'
-import type { Blocks } from './blocks.ts'
-import { contentOf, type Entry, entryOf, resolve } from './files.ts'
+import type { NodeBlocks } from './blocks.ts'
+import { type Entry, entryOf, fileContentOf, resolve } from './files.ts'
 import { unsupported } from './rpc-error.ts'
 
 /** Those that browsers insist on, or do not find out by themselves. */
@@ -38,7 +38,7 @@ const types = new Map<string, string>(
   Object.entries(extensionsByType).flatMap(([type, all]) => all.split(' ').map(one => [`.${one}`, type] as const))
 )
 
-export function createGateway(blocks: Blocks): Server {
+export function createGateway(blocks: NodeBlocks): Server {
   return createServer((request, response) => {
     show(blocks, request, response).catch(error => {
       if (response.headersSent) response.destroy()
@@ -48,7 +48,7 @@ export function createGateway(blocks: Blocks): Server {
   })
 }
 
-async function show(blocks: Blocks, { method, url = '', headers }: IncomingMessage, response: ServerResponse): Promise<void> {
+async function show(blocks: NodeBlocks, { method, url = '', headers }: IncomingMessage, response: ServerResponse): Promise<void> {
   const { pathname, searchParams } = new URL(url, 'http://localhost')
   const [namespace, root = '', ...names] = decodeURIComponent(pathname).split('/').filter(Boolean)
   if (namespace !== 'ipfs') return refuse(response, 404, 'this gateway shows /ipfs/<cid>')
@@ -88,7 +88,7 @@ async function show(blocks: Blocks, { method, url = '', headers }: IncomingMessa
   if (range) response.setHeader('Content-Range', `bytes ${start}-${end - 1}/${entry.size}`)
   response.writeHead(range ? 206 : 200, { 'Content-Length': end - start, ...(type && { 'Content-Type': type }) })
   if (method !== 'HEAD')
-    for await (const piece of contentOf(blocks, entry, { start, end, signal }))
+    for await (const piece of fileContentOf(blocks, entry, { start, end, signal }))
       if (!response.write(piece)) await once(response, 'drain', { signal })
   response.end()
 }

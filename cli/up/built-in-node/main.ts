@@ -11,18 +11,18 @@ import { once } from 'node:events'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { base58btc } from 'multiformats/bases/base58'
-import { Blocks } from './blocks.ts'
+import { NodeBlocks } from './blocks.ts'
 import { commandsOf } from './commands.ts'
 import { createGateway } from './gateway.ts'
-import { Neighbours } from './neighbours.ts'
+import { NodeNeighbours } from './neighbours.ts'
 import { createRpcServer } from './rpc.ts'
 import { Store } from './store.ts'
 
 const [folder = '', rpcPort = '', gatewayPort = ''] = process.argv.slice(2)
 const store = await Store.open(folder)
 const id = await idIn(folder)
-const neighbours = new Neighbours(store)
-const blocks = new Blocks(store, neighbours)
+const neighbours = new NodeNeighbours(store)
+const blocks = new NodeBlocks(store, neighbours)
 const address = `/ip4/127.0.0.1/tcp/${rpcPort}/http/p2p/${id}`
 const rpc = createRpcServer(commandsOf({ folder, store, blocks, neighbours, id, address }))
 const gateway = createGateway(blocks)

@@ -15,7 +15,7 @@ export interface Part {
 /** Limit for the headers of a part. */
 const headBytesMax = 64 << 10
 
-export async function* partsOf(request: IncomingMessage): AsyncGenerator<Part> {
+export async function* formPartsOf(request: IncomingMessage): AsyncGenerator<Part> {
   const type = request.headers['content-type'] ?? ''
   if (!type.startsWith('multipart/')) throw new RpcError("file argument 'path' is required", 400)
   const { 1: quoted, 2: plain } = /boundary=(?:"([^"]+)"|([^\s;]+))/i.exec(type) ?? []

@@ -14,7 +14,7 @@ const answerMs = 5_000
 /** Interval for polling a block that no node has. */
 const pollMs = 500
 
-export class Neighbours {
+export class NodeNeighbours {
   readonly #store: Store
   /** Addresses by peer id. */
   readonly #known = new Map<string, string>()

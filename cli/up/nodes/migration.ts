@@ -10,7 +10,7 @@ import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { exists } from '../../folder/peer-folder.ts'
 import { sizeOrDash } from '../../output.ts'
-import { Blocks } from '../built-in-node/blocks.ts'
+import { NodeBlocks } from '../built-in-node/blocks.ts'
 import { type NodePin, Store } from '../built-in-node/store.ts'
 import { kuboClient } from '../local-kubo.ts'
 import type { PeerLayout } from './layout.ts'
@@ -58,7 +58,7 @@ export async function moveIntoKubos(layouts: readonly PeerLayout[], moving: Migr
 /** @returns whether all pins were complete */
 async function moveOne(layout: PeerLayout, { say, signal }: MigrationOptions): Promise<boolean> {
   const store = await Store.open(layout.builtInFolder)
-  const blocks = new Blocks(store, null)
+  const blocks = new NodeBlocks(store, null)
   const kubo = await kuboClient(layout.kubo.rpc)
   say(`  ${layout.name}: ${counted(store.pins.size, 'pin')}, ${sizeOrDash(store.size.bytes)}`)
   const put = async (cid: CID) => {

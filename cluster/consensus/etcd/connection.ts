@@ -10,7 +10,7 @@ import { messageOf } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Endpoints } from './endpoints.ts'
 import { codes, EtcdError } from './etcd-error.ts'
-import { framed, GrpcFrames } from './frames.ts'
+import { GrpcFrames, grpcFrame } from './frames.ts'
 import { loginRequest, readLogin } from './messages.ts'
 import type { EtcdSettings } from './settings.ts'
 
@@ -91,7 +91,7 @@ export class EtcdConnection implements Disposable {
   async *watch(path: string, request: Uint8Array, { signal }: Abortable = {}): AsyncIterable<readonly Uint8Array[]> {
     const call = await this.#open(path, await this.#login(), signal)
     try {
-      call.stream.write(framed(request))
+      call.stream.write(grpcFrame(request))
       const frames = new GrpcFrames()
       for await (const bytes of call.stream.iterator({ destroyOnReturn: false })) yield frames.add(bytes)
       await call.end
@@ -150,7 +150,7 @@ export class EtcdConnection implements Disposable {
         stop()
         throw new EtcdError('the caller has given up', { endpoint: session.endpoint, isRefusal: true })
       }
-      stream.end(framed(request))
+      stream.end(grpcFrame(request))
       await end
       if (answer === undefined) throw new EtcdError('an answer without a message', { endpoint: session.endpoint })
       return answer

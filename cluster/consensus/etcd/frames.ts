@@ -2,7 +2,7 @@
 
 const headBytes = 5
 
-export function framed(message: Uint8Array): Uint8Array {
+export function grpcFrame(message: Uint8Array): Uint8Array {
   const frame = Buffer.allocUnsafe(headBytes + message.length)
   frame[0] = 0
   frame.writeUInt32BE(message.length, 1)

@@ -22,7 +22,7 @@ const pageSize = 256
 /** Bytes in front of each result: its position in the page, the index of its entry, and its length. */
 const headBytes = 1 + 8 + 4
 
-export function pageOf(sequence: number): number {
+export function pageNumberOf(sequence: number): number {
   return Math.floor(sequence / pageSize)
 }
 
@@ -32,14 +32,14 @@ export class Outcomes {
   #first = 0
 
   get(sequence: number): Outcome | 'running' | undefined {
-    const page = this.#pages.get(pageOf(sequence))
+    const page = this.#pages.get(pageNumberOf(sequence))
     const result = page?.results[sequence % pageSize]
     if (result === null) return 'running'
     return result && { index: page?.indexes[sequence % pageSize] ?? 0, result }
   }
 
   set(sequence: number, outcome: Outcome | 'running'): void {
-    const number = pageOf(sequence)
+    const number = pageNumberOf(sequence)
     const page = this.#pages.get(number) ?? { results: Array(pageSize).fill(undefined), indexes: Array(pageSize).fill(0), count: 0 }
     this.#pages.set(number, page)
     const offset = sequence % pageSize

@@ -6,7 +6,7 @@
 import { key, numberKey, numberOf, prefixRange } from '../../state/keys.ts'
 import type { Rows, WriteOp } from '../../state/store.ts'
 import { allocateBytes, readNumber, writeNumber } from '../bytes.ts'
-import { type Outcome, Outcomes, pageOf } from './outcomes.ts'
+import { type Outcome, Outcomes, pageNumberOf } from './outcomes.ts'
 
 /** Identifies an operation. Each start of a peer has a new origin. */
 export interface Stamp {
@@ -93,7 +93,7 @@ export class Sessions {
     session.used = index
     session.outcomes.set(sequence, 'running')
     this.#sessions.set(origin, session)
-    this.#markChanged(origin, pageOf(sequence))
+    this.#markChanged(origin, pageNumberOf(sequence))
     this.#forgetAnswered(origin, session, answeredBelow)
     if (this.#sessions.size > this.#sessionsMax) this.#forgetOldest()
     return 'new'

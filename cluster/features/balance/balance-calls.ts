@@ -10,7 +10,7 @@ import type { EmitEvent } from '../../health/events.ts'
 import { type Candidate, isInService } from '../../placement/allocator.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { type BalanceRules, forecast, garbageOn, Leveller, sharesKubo, surplusOf } from './balance-plan.ts'
-import { type BalanceRecord, totalsOf } from './balance-record.ts'
+import { type BalanceRecord, movedTotalsOf } from './balance-record.ts'
 import type { Disk } from './balance-table.ts'
 
 export interface BalanceCallsParts {
@@ -73,7 +73,7 @@ export class BalanceCalls {
       isEven,
       leftOut,
       unmoved,
-      ...totalsOf(after),
+      ...movedTotalsOf(after),
       bytesMax: isEven ? 0 : surplusOf(disks),
       isEstimate: weight > 1 || sizes.size < sample.length,
       movesSince: includesOlder ? null : rules.movesSince,

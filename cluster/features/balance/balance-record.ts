@@ -33,14 +33,14 @@ export class BalanceRecord {
     const { row } = this
     if (row === null) return null
     const { state, startedAt, endedAt, failed, disks } = row
-    const moved = { ...totalsOf(disks), bytesMax: surplusOf(disks) }
+    const moved = { ...movedTotalsOf(disks), bytesMax: surplusOf(disks) }
     return { state, text: textOf(row, moved), startedAt, endedAt, ...moved, failed, peers: disks.map(disk => this.described(disk)) }
   }
 
   /** The surplus that has not moved yet. `undefined` unless a balance is running. */
   get bytesLeft(): number | undefined {
     const { row } = this
-    return row?.state === 'running' && row.reason === '' ? Math.max(0, surplusOf(row.disks) - totalsOf(row.disks).bytes) : undefined
+    return row?.state === 'running' && row.reason === '' ? Math.max(0, surplusOf(row.disks) - movedTotalsOf(row.disks).bytes) : undefined
   }
 
   described(disk: Disk): BalancedPeer {
@@ -81,7 +81,7 @@ export class BalanceRecord {
   }
 }
 
-export function totalsOf(disks: readonly Disk[]): { readonly copies: number; readonly bytes: number } {
+export function movedTotalsOf(disks: readonly Disk[]): { readonly copies: number; readonly bytes: number } {
   return {
     copies: disks.reduce((sum, { movedCopies }) => sum + Math.max(0, movedCopies), 0),
     bytes: disks.reduce((sum, { movedBytes }) => sum + Math.max(0, movedBytes), 0)

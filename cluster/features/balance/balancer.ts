@@ -21,7 +21,7 @@ import type { HolderGrace } from '../../upkeep/holder-grace.ts'
 import type { Repinner, RepinnerParts, RepinnerSettings } from '../../upkeep/repinning.ts'
 import { type BalanceCallsParts, type MeasuredMember, measuredMembers } from './balance-calls.ts'
 import { isSettled, Leveller, withMoves } from './balance-plan.ts'
-import { type BalanceRecord, totalsOf } from './balance-record.ts'
+import { type BalanceRecord, movedTotalsOf } from './balance-record.ts'
 import { type AgreedBalance, type Move, movesMax } from './balance-table.ts'
 
 export interface BalancerParts
@@ -201,7 +201,7 @@ export class Balancer {
     })
     const { isEven } = this.#leveller({ ...row, disks }, members)
     if (!isEven && row.failedInRow > 1) return this.#end({ ...row, disks, reason: unfetched(row.failedInRow) }, 'interrupted', signal)
-    const isLess = totalsOf(disks).bytes < arrivedShareMin * totalsOf(row.disks).bytes
+    const isLess = movedTotalsOf(disks).bytes < arrivedShareMin * movedTotalsOf(row.disks).bytes
     const manual = step.keeper && `${this.#parts.nameOf(step.keeper)} has copies that are manual pins in its Kubo, and so cannot be removed`
     const reason = isEven ? '' : (manual ?? (isLess ? 'less has arrived than was counted, as happens if pins share blocks' : ''))
     return this.#end({ ...row, disks, reason }, isEven ? 'even' : 'uneven', signal)

@@ -6,7 +6,7 @@ import type { PeerId } from '../../../src/types.ts'
 import { reportSection } from '../../health/report-section.ts'
 import type { Core } from '../../parts/core.ts'
 import type { Feature } from '../../parts/feature.ts'
-import { LocalIndex } from './block-index.ts'
+import { LocalBlockIndex } from './block-index.ts'
 import { indexHealth, indexSection } from './block-index-problems.ts'
 import { ClusterSearch } from './block-search.ts'
 import { HolderOrder } from './holder-order.ts'
@@ -15,7 +15,7 @@ import { LookupQueues } from './lookup-queues.ts'
 import { serveLookups } from './lookups.ts'
 
 export interface BlockIndexFeature extends Feature {
-  readonly index: LocalIndex
+  readonly index: LocalBlockIndex
   readonly search: ClusterSearch
   readonly holders: HolderOrder
   readonly locate: ContentApi['locate']
@@ -36,7 +36,7 @@ export function buildBlockIndex(core: Core): BlockIndexFeature {
   const members = () => roster.peers
   const reportOf = (peer: PeerId) => monitor.of(peer)?.report
   const isKuboUp = (peer: PeerId) => (peer === self ? tracker.kuboError : (reportOf(peer)?.kuboError ?? '')) === ''
-  const index = new LocalIndex(
+  const index = new LocalBlockIndex(
     {
       records: { get: cid => records.get(cid), all: options => records.all(options), onChange: listener => tracker.onRecords(listener) },
       blocks: kubo.blocks,

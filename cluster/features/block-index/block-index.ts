@@ -18,7 +18,7 @@ import { blockOf, IndexRows } from './index-rows.ts'
 import { Indexer, type IndexerParts, type IndexerSettings } from './indexer.ts'
 
 export interface LocalIndexParts extends Omit<IndexerParts, 'rows' | 'onIndexed'> {
-  /** Whether the gateway of a member serves only pinned content. Call {@link LocalIndex.review} if that may have changed. */
+  /** Whether the gateway of a member serves only pinned content. Call {@link LocalBlockIndex.review} if that may have changed. */
   readonly isWanted: () => boolean
   /** About how many copies this peer has. */
   readonly copies: () => number
@@ -36,7 +36,7 @@ const reportedLagMs = 5_000
 const reopenMs = 10_000
 const pageRoots = 500
 
-export class LocalIndex implements BlockIndex {
+export class LocalBlockIndex implements BlockIndex {
   readonly #parts: LocalIndexParts
   readonly #settings: LocalIndexSettings
   readonly #needs = new Set<object>()

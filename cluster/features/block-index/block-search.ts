@@ -12,14 +12,14 @@ import { binaryCid, bytes, endpoint, tuple } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import { keyText } from '../../state/keys.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import type { LocalIndex } from './block-index.ts'
+import type { LocalBlockIndex } from './block-index.ts'
 import { indexStatusShape } from './block-index-problems.ts'
 import type { BlockSearch, SearchedMember, SearchItem } from './index-api.ts'
-import { blockOf, idOf } from './index-rows.ts'
+import { blockOf, rootIdOf } from './index-rows.ts'
 
 export interface ClusterSearchParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
-  readonly index: Pick<LocalIndex, 'lease' | 'status' | 'lagMs' | 'read'>
+  readonly index: Pick<LocalBlockIndex, 'lease' | 'status' | 'lagMs' | 'read'>
   readonly pinset: Pick<Pinset, 'get'>
   readonly members: () => readonly KnownPeer[]
   readonly clock: Clock
@@ -129,7 +129,7 @@ export class ClusterSearch implements BlockSearch {
     const { member, after = null } = cursor
     signal?.throwIfAborted()
     const page = await copiesPage.callOr(this.#parts.rpc, member.peer, { cid, after }, { signal, fallback: () => undefined })
-    cursor.roots = page?.roots.map(root => ({ id: keyText(idOf(root)), cid: root })).reverse() ?? []
+    cursor.roots = page?.roots.map(root => ({ id: keyText(rootIdOf(root)), cid: root })).reverse() ?? []
     cursor.after = page?.next ?? undefined
     if (page === undefined) cursor.member = { peer: member.peer, name: member.name, state: 'unreachable' }
     else if (page === null && member.state === 'answered') cursor.member = { ...member, index: { ...member.index, isCurrent: false } }

@@ -103,7 +103,7 @@ export class IndexRows {
     { before, after }: { readonly before: Entry | undefined; readonly after: Entry & { readonly label: Label } },
     chunk: { readonly number: number; readonly cids: readonly Uint8Array[] }
   ): Promise<void> {
-    const id = idOf(root)
+    const id = rootIdOf(root)
     const row = chunkKey(id, chunk.number)
     const value = encodeChunk(chunk.cids)
     const stored = (before && (await this.#store.get(row))) ?? noValue
@@ -118,7 +118,7 @@ export class IndexRows {
 
   /** Changes the label of a copy. Yields the CIDs of each chunk that is done. */
   async *relabel(root: Cid, before: Entry, label: Label): AsyncIterable<readonly Uint8Array[]> {
-    const id = idOf(root)
+    const id = rootIdOf(root)
     const mixed = { ...before, label: 'mixed' } as const
     await this.#write(root, { before, after: mixed }, [])
     for (let number = 0; ; number++) {
@@ -136,7 +136,7 @@ export class IndexRows {
 
   /** Removes a copy, from its last chunk to its first, so that no gap remains if that is interrupted. Yields the size of each chunk. */
   async *remove(root: Cid, entry: Entry): AsyncIterable<number> {
-    const id = idOf(root)
+    const id = rootIdOf(root)
     const [last] = await this.#read({ gte: chunkKey(id, 0), lt: chunkKey(id, 2 ** 32 - 1) }, 1, { reverse: true })
     const used = entry.label === 'mixed' ? (['wanted', 'held'] as const) : [entry.label]
     let before: Entry | undefined = entry
@@ -222,7 +222,7 @@ export class IndexRows {
   }
 }
 
-export function idOf(root: Cid): Uint8Array {
+export function rootIdOf(root: Cid): Uint8Array {
   return hash('sha256', cidBytes(root), 'buffer').subarray(0, idBytes)
 }
 

@@ -11,7 +11,7 @@ import type { Rpc } from '../../net/rpc.ts'
 import { isSameBytes } from '../../state/keys.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { Records } from '../../tracker/records.ts'
-import type { LocalIndex } from './block-index.ts'
+import type { LocalBlockIndex } from './block-index.ts'
 import { blockOf, type IndexRows } from './index-rows.ts'
 
 /** `copy`: the pin with this root. `pinned`: a block of any pin, by the index. `stored`: that, or any block in Kubo. */
@@ -46,7 +46,7 @@ export const lookUp = endpoint('content/lookup', {
 
 export interface LookupParts {
   readonly rpc: Pick<Rpc, 'handle'>
-  readonly index: Pick<LocalIndex, 'read' | 'lagMs' | 'status' | 'lease'>
+  readonly index: Pick<LocalBlockIndex, 'read' | 'lagMs' | 'status' | 'lease'>
   readonly pinset: Pick<Pinset, 'get'>
   readonly records: Pick<Records, 'get'>
   readonly blocks: Pick<Blocks, 'size'>

@@ -11,7 +11,7 @@ import { endpoint } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import type { Capabilities } from '../../peers/capabilities.ts'
 import type { RowWriter } from '../../peers/row-writer.ts'
-import { changesOf, describeChange, type KeyChange, withChanges } from './config-edits.ts'
+import { describeChange, type KeyChange, keyChangesOf, withChanges } from './config-edits.ts'
 import { policyNotes } from './config-health.ts'
 import type { MemberConfig } from './config-report.ts'
 import { configRow, configTable, type ReadConfig, readConfig, type StoredConfig } from './config-table.ts'
@@ -62,7 +62,7 @@ export class ConfigCalls {
 
   async change(edit: ConfigEdit, { author, signal }: Signed = {}): Promise<ClusterConfig> {
     const { rows, guard, current, emit } = this.#parts
-    const changes = changesOf(edit, this.#settings.keys, current().stored)
+    const changes = keyChangesOf(edit, this.#settings.keys, current().stored)
     let described = ''
     const edited = (row: StoredConfig | undefined): StoredConfig | undefined => {
       const before = row ?? {}

@@ -13,7 +13,7 @@ export interface KeyChange {
 }
 
 /** @throws ClusterError `invalid` */
-export function changesOf({ set = {}, unset = [] }: ConfigEdit, keys: PolicyKeys, stored: StoredConfig): readonly KeyChange[] {
+export function keyChangesOf({ set = {}, unset = [] }: ConfigEdit, keys: PolicyKeys, stored: StoredConfig): readonly KeyChange[] {
   // A key that a later version has set can be unset here too.
   const pathOf = (name: string): string => Object.keys(stored).find(path => isNameOfKey(name, path)) ?? keyNamed(name, keys).path
   const changes: readonly KeyChange[] = [

@@ -1,6 +1,6 @@
 /** The overview for a token with a prefix. Its problems are those of the owner's pins and names, and it has no figure that covers other owners. */
 import type { Overview, PeerHealth, Problem } from '../../../src/types.ts'
-import { type DetectedProblem, detected, idOf } from '../../health/problem.ts'
+import { type DetectedProblem, detected, problemIdOf } from '../../health/problem.ts'
 import type { OwnCount } from './own-shortage.ts'
 
 interface OwnState {
@@ -25,7 +25,7 @@ export function ownOverview(whole: Overview, own: OwnState): Overview {
     pins: own.pins,
     copies: {},
     problems: found.map(({ sentences }) => sentences),
-    problemDetails: found.map(({ about, sentences: _, ...problem }) => ({ id: idOf({ code: problem.code, about }), ...problem }))
+    problemDetails: found.map(({ about, sentences: _, ...problem }) => ({ id: problemIdOf({ code: problem.code, about }), ...problem }))
   }
 }
 

@@ -2,7 +2,7 @@
 import type { Change, FeedFilter, PinItem } from '../../../src/api/feed.ts'
 import type { Cid } from '../../../src/types.ts'
 import { forgottenReset, type Page } from './page-builder.ts'
-import { namesOf } from './pin-log.ts'
+import { pinNamesOf } from './pin-log.ts'
 
 export interface ItemFilter extends FeedFilter {
   /** Selects only changes of the requests under this prefix, and the copies of their pins. */
@@ -28,7 +28,7 @@ function namedItems({ items, requests }: Page, { search = '', prefix }: Pick<Ite
   /** The name of the pin if that matches, else that of a request. */
   const currentName = (cid: Cid) => {
     const pin = requests?.pins.get(cid)
-    return matches(pin?.name) ? pin.name : namesOf(pin).find(matches)
+    return matches(pin?.name) ? pin.name : pinNamesOf(pin).find(matches)
   }
   const pins = new Map<Cid, PinItem>()
   for (const item of prefix === undefined ? items : []) {

@@ -65,13 +65,13 @@ export function recordPinChanges(
   return { pins, requests }
 }
 
-export function namesOf(pin: Pin | undefined): readonly string[] {
+export function pinNamesOf(pin: Pin | undefined): readonly string[] {
   return pin === undefined ? none : hasRequests(pin) ? requestsOf(pin).map(({ name }) => name) : [pin.name]
 }
 
 /** The old and new names of the requests that differ. */
 function changedNames(before: Pin | undefined, after: Pin | undefined): Iterable<string | null> {
-  if (before === undefined || after === undefined) return namesOf(before ?? after)
+  if (before === undefined || after === undefined) return pinNamesOf(before ?? after)
   if (!hasRequests(before) && !hasRequests(after)) return new Set([before.name, after.name])
   const gone = new Map(requestsOf(before).map(request => [request.key, request]))
   const names = new Set<string>()

@@ -59,7 +59,7 @@ function isPlainText(text: string): boolean {
 }
 
 /** @param target not under `/ipns/` @throws ClusterError `invalid` */
-export function contentOf(target: Cid | IpfsPath): Pick<AgreedVersion, 'cid' | 'path'> {
+export function versionContentOf(target: Cid | IpfsPath): Pick<AgreedVersion, 'cid' | 'path'> {
   if (!isPath(target)) return { cid: target, path: '' }
   const [, root = '', ...segments] = target.split('/').filter(segment => segment !== '')
   const path = segments.map(segment => `/${segment}`).join('')
@@ -93,7 +93,7 @@ export function withSettings(
 }
 
 /** Content that is current already gets no new version, so that a repeated call does not push the history out. */
-export function withVersion(name: AgreedName, version: Omit<AgreedVersion, 'number'>): AgreedName {
+export function withNewVersion(name: AgreedName, version: Omit<AgreedVersion, 'number'>): AgreedName {
   const current = currentVersion(name)
   // The newest version of a tracked name tells what its source had last, also after a rollback.
   const isBehind = name.tracking !== null && current !== name.versions[0]

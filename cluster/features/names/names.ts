@@ -50,7 +50,6 @@ import type { Pinset } from '../../state/pinset.ts'
 import { ownRecord, type RecordOptions, sequenceByClock, signName } from '../ipns/ipns-record.ts'
 import { SigningKey, tryIpnsName } from '../ipns/keys.ts'
 import {
-  contentOf,
   newName,
   pruned,
   requestEdits,
@@ -58,8 +57,9 @@ import {
   rollbackTarget,
   type Serve,
   servingKept,
-  withSettings,
-  withVersion
+  versionContentOf,
+  withNewVersion,
+  withSettings
 } from './name-edits.ts'
 import { type AgreedName, type AgreedVersion, nameTable, versionKey } from './name-table.ts'
 import type { Removal, RemovedNames } from './removed-names.ts'
@@ -165,7 +165,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     // The versions that this one pushes out make room under a quota.
     const kept =
       name &&
-      withVersion({ ...name, keep: keep ?? name.keep }, { cid: cid as Cid, path: '', message: '', createdAt: 0, createdBy: '' }).versions
+      withNewVersion({ ...name, keep: keep ?? name.keep }, { cid: cid as Cid, path: '', message: '', createdAt: 0, createdBy: '' }).versions
     const drops = name && [...new Set(name.versions.map(version => version.cid))].filter(old => !kept?.some(one => one.cid === old))
     const { scope, author, signal, isUploaded, uploadBegan, uploadedPaths, isQuiet, origins = [] } = call
     return pins.pin(cid, {
@@ -204,7 +204,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const { pinset, pins, resolve, emit } = this.#parts
     const { staging: id = newStagingId(), scope, author, signal } = call
     const request = stagingKey(id)
-    const content = contentOf(target.startsWith('/ipns/') ? await resolve(target as IpfsPath, { signal }) : target) // it is a path
+    const content = versionContentOf(target.startsWith('/ipns/') ? await resolve(target as IpfsPath, { signal }) : target) // it is a path
     let switched: { readonly before: AgreedName | undefined; readonly after: AgreedName } | undefined
     try {
       const { label } = await this.#check(given, call)
@@ -542,7 +542,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       const settable = this.#settable(label, present, call)
       const key = settable.key === null && settable.tracking === null ? new SigningKey(SigningKey.newSeed()) : undefined
       const keyed = key ? { ...settable, id: key.ipnsName, key: new Secret(key.secret) } : settable
-      const name = withVersion(keyed, { cid, path, message: call.message ?? '', ...this.#created(call) })
+      const name = withNewVersion(keyed, { cid, path, message: call.message ?? '', ...this.#created(call) })
       const serve: Serve = (requests, versionKey) => {
         const staged = requests.find(({ key }) => key === request)
         if (staged === undefined) throw new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned before it became a version`)

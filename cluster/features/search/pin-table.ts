@@ -66,7 +66,7 @@ interface Matches {
 /** Exceptions that are read and sorted for one page. If there are more, a scan fills the page sooner. */
 const sortedMax = 20_000
 
-export class PinTable {
+export class SearchPinTable {
   readonly #parts: PinTableParts
 
   constructor(parts: PinTableParts) {

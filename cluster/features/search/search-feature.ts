@@ -6,7 +6,7 @@ import type { Feature } from '../../parts/feature.ts'
 import { withMatched } from '../../state/pin-match.ts'
 import { cidsLike } from './cid-search.ts'
 import { PinFinder } from './pin-finder.ts'
-import { PinTable } from './pin-table.ts'
+import { SearchPinTable } from './pin-table.ts'
 import { SearchIndex } from './search-index.ts'
 
 export function buildSearch({ state, pinset, owners, agreed, peers, copies, health }: Core): Feature<SearchApi> {
@@ -14,7 +14,7 @@ export function buildSearch({ state, pinset, owners, agreed, peers, copies, heal
   const { roster, time } = peers
   const index = new SearchIndex({ pinset })
   const finder = new PinFinder({ state, pinset, index })
-  const table = new PinTable({
+  const table = new SearchPinTable({
     pinset,
     view: copies.view,
     members: () => roster.peers,

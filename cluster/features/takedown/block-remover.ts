@@ -8,13 +8,13 @@ import { blockFaultOf } from '../../kubo/block-faults.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import type { LockUser, PinLock } from '../../kubo/pin-lock.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
-import type { LocalIndex } from '../block-index/block-index.ts'
+import type { LocalBlockIndex } from '../block-index/block-index.ts'
 
 export interface BlockRemoverParts {
   readonly blocks: Pick<LocalBlocks, 'remove' | 'mfsRoot' | 'brokenPin'>
   readonly tracker: Pick<KuboTracker, 'suspend' | 'operations'>
   readonly pinLock: Pick<PinLock, 'users'>
-  readonly index: Pick<LocalIndex, 'status' | 'lagMs' | 'partlyIndexed'>
+  readonly index: Pick<LocalBlockIndex, 'status' | 'lagMs' | 'partlyIndexed'>
   /** Resolves once this peer has applied everything that was committed before the call. */
   readonly readBarrier: (options: Abortable) => Promise<void>
   readonly clock: Clock
@@ -178,12 +178,12 @@ export function describeBlocked(cid: Cid): string {
 }
 
 /** The copies of which the index knows only a part. */
-export function partlyIndexed({ status }: Pick<LocalIndex, 'status'>): number {
+export function partlyIndexed({ status }: Pick<LocalBlockIndex, 'status'>): number {
   return status === null ? 0 : status.failed + status.damaged
 }
 
 /** Continues a sentence about the partly indexed copies with their CIDs, and with advice. A copy in the trash is never repaired. */
-export function mendingOf(index: Pick<LocalIndex, 'status' | 'partlyIndexed'>): string {
+export function mendingOf(index: Pick<LocalBlockIndex, 'status' | 'partlyIndexed'>): string {
   const named = index.partlyIndexed.length === 0 ? '' : ` (${namesOf(index.partlyIndexed, partlyIndexed(index))})`
   return `${named}: add their content to a Kubo again, or remove them with "flotilla pin rm CID" and "flotilla trash empty CID"`
 }

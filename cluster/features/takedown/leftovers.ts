@@ -16,7 +16,7 @@ import type { Cid } from '../../../src/types.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { Tracker } from '../../tracker/tracker-api.ts'
-import type { LocalIndex } from '../block-index/block-index.ts'
+import type { LocalBlockIndex } from '../block-index/block-index.ts'
 import { BlockLists, type ListedBlock, type ListStore } from './block-lists.ts'
 import { type BlockRemover, describeBlocked, mendingOf, partlyIndexed, presenceOf, type Slice } from './block-remover.ts'
 import { blockKey, denyTable } from './deny-table.ts'
@@ -27,7 +27,7 @@ export interface LeftoversParts {
   readonly store: ListStore
   readonly pinset: Pick<Pinset, 'table'>
   readonly blocks: Pick<LocalBlocks, 'stat' | 'walk' | 'mfsRoot'>
-  readonly index: Pick<LocalIndex, 'status' | 'copiesWith' | 'partlyIndexed'>
+  readonly index: Pick<LocalBlockIndex, 'status' | 'copiesWith' | 'partlyIndexed'>
   readonly tracker: Pick<Tracker, 'operations'>
   readonly keepers: Pick<Keepers, 'below' | 'inManualPins'>
   readonly remover: Pick<BlockRemover, 'begin' | 'awaitIndex' | 'obstacle'>

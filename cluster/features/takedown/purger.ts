@@ -12,7 +12,7 @@ import type { Cid } from '../../../src/types.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
-import type { LocalIndex } from '../block-index/block-index.ts'
+import type { LocalBlockIndex } from '../block-index/block-index.ts'
 import { type BlockRemover, describeBlocked, mendingOf, partlyIndexed, presenceOf } from './block-remover.ts'
 import { blockKey, denyTable } from './deny-table.ts'
 import type { Keepers } from './keepers.ts'
@@ -25,7 +25,7 @@ export interface PurgerParts {
   readonly pinset: Pick<Pinset, 'table'>
   readonly blocks: Pick<LocalBlocks, 'stat' | 'mfsRoot' | 'mfsCid'>
   readonly tracker: Pick<KuboTracker, 'kuboError' | 'kuboBackMs' | 'recover' | 'operations'>
-  readonly index: Pick<LocalIndex, 'status' | 'copiesWith' | 'partlyIndexed'>
+  readonly index: Pick<LocalBlockIndex, 'status' | 'copiesWith' | 'partlyIndexed'>
   readonly takedown: Pick<PinTakedown, 'request' | 'takeDown' | 'spares' | 'error'>
   readonly remainders: Pick<Remainders, 'detailOf'>
   readonly keepers: Keepers

@@ -113,7 +113,7 @@ export class Levels {
 
   async #read(signal: AbortSignal): Promise<void> {
     const cids = this.#unread.slice(0, roundBlocksMax)
-    for await (const { links } of linksIn(this.#parts.kubo, cids, { signal })) for (const link of links) this.#want(link)
+    for await (const { links } of readLinksOf(this.#parts.kubo, cids, { signal })) for (const link of links) this.#want(link)
     this.#unread.splice(0, cids.length)
   }
 
@@ -125,7 +125,7 @@ export class Levels {
 }
 
 /** The links of each of the blocks that Kubo has. A block that cannot be decoded has none here, and `pin/add` reports it. */
-export async function* linksIn(kubo: LevelsParts['kubo'], cids: readonly Cid[], options: Abortable): AsyncIterable<FoundBlock> {
+export async function* readLinksOf(kubo: LevelsParts['kubo'], cids: readonly Cid[], options: Abortable): AsyncIterable<FoundBlock> {
   for await (const block of kubo.read(cids, options)) yield { cid: block.cid, links: tryParse(() => linksOf(block)) ?? [] }
 }
 

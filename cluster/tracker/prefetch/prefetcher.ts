@@ -43,7 +43,7 @@ import { versionsOf } from '../../../src/text/codec.ts'
 import type { Cid, FetchProgress } from '../../../src/types.ts'
 import type { BlockBatches } from '../../kubo/block-batches.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
-import { isFetchable, Levels, type LevelsParts, linksIn, mayHaveLinks, roundBlocksMax, roundsMax } from './levels.ts'
+import { isFetchable, Levels, type LevelsParts, mayHaveLinks, readLinksOf, roundBlocksMax, roundsMax } from './levels.ts'
 import { gapBlocks, largeBlockBytes, type MemberBlocks, type StreamOptions, stream } from './stream.ts'
 
 /** Where blocks come from. */
@@ -376,7 +376,7 @@ export class Prefetcher {
         if (depth === smallDepthMax || signal.aborted) return
         const parents = new Map(level.filter(({ cid, pin }) => mayHaveLinks(cid) && isWanted(pin)).map(({ cid, pin }) => [cid, pin]))
         level = []
-        for await (const { cid, links } of linksIn(kubo, [...parents.keys()], { signal })) {
+        for await (const { cid, links } of readLinksOf(kubo, [...parents.keys()], { signal })) {
           const pin = parents.get(cid)
           if (pin && links.length <= smallLinksMax) level.push(...links.filter(isAllowed).map(cid => ({ cid, pin })))
         }

@@ -5,7 +5,7 @@ import { messageOf } from '../../../src/errors.ts'
 import { plural, sanitize } from '../../../src/status/format.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath, PeerId, PeerStatus, PinOptions } from '../../../src/types.ts'
-import { asSentence, button, dialogFooter, errorLine, field, openDialog, toast, tryChange } from './components.ts'
+import { asSentence, button, dialogFooter, errorLine, labelledField, openDialog, toast, tryChange } from './components.ts'
 import { h } from './dom.ts'
 import { live } from './live.ts'
 import { type PinFields, pinFields } from './pin-fields.ts'
@@ -248,7 +248,7 @@ export function addDialog(text = ''): void {
         h('div.toolbar', pickers),
         h('label.toolbar', withHidden, 'Include the hidden files of a chosen folder, such as .env')
       ),
-      field('Or what is on IPFS already: CIDs, links or paths, one per line', area),
+      labelledField('Or what is on IPFS already: CIDs, links or paths, one per line', area),
       fields.node,
       h('p.muted', publicText),
       formError.node,

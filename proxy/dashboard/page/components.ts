@@ -117,11 +117,11 @@ export function formDialog(title: string, { content, command, submitLabel, kind 
 }
 
 /** A checkbox or a radio button with its explanation, for a `div.choices`. */
-export function choice(input: HTMLInputElement, title: string, text: Child): HTMLElement {
+export function labelledChoice(input: HTMLInputElement, title: string, text: Child): HTMLElement {
   return h('label', input, h('b', title), h('small', text))
 }
 
-export function field(label: string, input: HTMLElement): HTMLElement {
+export function labelledField(label: string, input: HTMLElement): HTMLElement {
   return h('label', h('span', label), input)
 }
 

@@ -7,7 +7,7 @@ import { isLeftOut, siteWarnings } from '../../../src/client/site-files.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
 import { formatBytes, fraction, plural, sanitize, someNames } from '../../../src/status/format.ts'
 import { chooseFiles, droppedFiles, type Selection } from './add-pins.ts'
-import { asSentence, button, field, formDialog, toast } from './components.ts'
+import { asSentence, button, formDialog, labelledField, toast } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { live } from './live.ts'
 import { nameHref } from './name-dialogs.ts'
@@ -73,13 +73,13 @@ export function deployDialog(site: Site, { name, others }: { readonly name: Name
     h('p', folder !== '' && [h('b', h('bdi', sanitize(folder, 60))), ': '], `${plural(files.length, 'file')}, ${formatBytes(bytes)}.`),
     leftOut.length > 0 && h('small', 'Left out: ', h('bdi', someNames(leftOut))),
     siteWarnings(files.map(({ path }) => path)).map(text => h('p.notice', h('bdi', asSentence(sanitize(text))))),
-    h('div', field('Name', label), effect),
+    h('div', labelledField('Name', label), effect),
     h(
       'datalist',
       { id: 'labels' },
       others.map(other => !other.tracking && h('option', { value: other.label }))
     ),
-    field('Message, optional', message),
+    labelledField('Message, optional', message),
     h('p.muted', 'Every file becomes public, also those that no page links to.')
   ]
   const submit = async (box: HTMLDialogElement) => {

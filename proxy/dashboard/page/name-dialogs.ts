@@ -4,7 +4,7 @@ import { invalid } from '../../../src/errors.ts'
 import { formatDateTime, plural, sanitize } from '../../../src/status/format.ts'
 import { isPath } from '../../../src/text/codec.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
-import { asSentence, field, formDialog, toast, tryChange } from './components.ts'
+import { asSentence, formDialog, labelledField, toast, tryChange } from './components.ts'
 import { h } from './dom.ts'
 import { live, may } from './live.ts'
 
@@ -53,9 +53,13 @@ export function settingsDialog({ label, keep, domains, versions }: Name, onChang
     onChange()
   }
   const content = [
-    h('div', field('Versions that stay pinned', kept), effect),
+    h('div', labelledField('Versions that stay pinned', kept), effect),
     may('administer')
-      ? h('div', field('Domains, separated by spaces', hosts), h('small', 'Each needs an address record that leads to the gateway.'))
+      ? h(
+          'div',
+          labelledField('Domains, separated by spaces', hosts),
+          h('small', 'Each needs an address record that leads to the gateway.')
+        )
       : h('p.muted', 'An administrator can bind a domain to this name.')
   ]
   formDialog(`Settings of ${sanitize(label, 60)}`, { content, command: 'flotilla name edit', submitLabel: 'Save', submit })
@@ -95,8 +99,8 @@ export function trackDialog(): void {
   }
   const content = [
     h('p.muted', 'The cluster pins each new version, and serves the old one until the new one is whole.'),
-    field('IPNS name, or domain with a DNSLink', source),
-    h('div.fields.equal', field('Label', label), field('Size of a version in GB, at most', gigabytes))
+    labelledField('IPNS name, or domain with a DNSLink', source),
+    h('div.fields.equal', labelledField('Label', label), labelledField('Size of a version in GB, at most', gigabytes))
   ]
   formDialog('Track a name', { content, command: 'flotilla name track', submitLabel: 'Track', submit })
 }

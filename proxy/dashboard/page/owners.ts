@@ -44,7 +44,7 @@ export function affectsOthers({ names, count }: Owners): boolean {
   return !live.isRestricted && (count > 1 || names.some(name => name !== live.caller?.name))
 }
 
-export function ownerName(owner: string): Child {
+export function ownerLabel(owner: string): Child {
   return owner === '' ? h('span.muted', { title: 'Pinned without a login' }, 'operator') : h('bdi', sanitize(owner, 64))
 }
 

@@ -2,7 +2,7 @@
 
 import { dayMs, formatDate } from '../../../src/status/format.ts'
 import type { Pin, PinOptions } from '../../../src/types.ts'
-import { field, select } from './components.ts'
+import { labelledField, select } from './components.ts'
 import { h } from './dom.ts'
 import { live } from './live.ts'
 
@@ -26,7 +26,7 @@ export function pinFields(pin?: Edited): PinFields {
   const copies = copiesSelect(pin)
   const expiry = select(pin?.expireAt ? [['same', formatDate(pin.expireAt)], ...lifetimes] : lifetimes)
   return {
-    node: h('div.fields', field('Name', name), field('Copies', copies), field('Expires', expiry)),
+    node: h('div.fields', labelledField('Name', name), labelledField('Copies', copies), labelledField('Expires', expiry)),
     options: () => ({
       ...(name.value !== '' && { name: name.value }),
       ...(copies.value !== String(pin?.replicationMax) && replicationOf(copies.value)),

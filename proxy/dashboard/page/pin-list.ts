@@ -20,7 +20,7 @@ export type Find = (query: PinQuery) => Promise<PinsPage>
 
 type Start = Pick<PinQuery, 'before' | 'cursor'>
 
-export class PinList {
+export class IndexedPinList {
   readonly query: PinQuery
   /** The number of rows; `undefined` until the first page has arrived. */
   total: number | undefined

@@ -17,9 +17,9 @@ import { isUnreachable } from './member-state.ts'
 import { affectsOthers, describeOwners, ownerField, ownersOfRow } from './owners.ts'
 import type { Page } from './page.ts'
 import { copiesDialog, recoverPins } from './pin-changes.ts'
-import { PinList } from './pin-list.ts'
+import { IndexedPinList } from './pin-list.ts'
 import { copyCells, knownSizes, summarizePin } from './pin-summary.ts'
-import { failedPins } from './problems.ts'
+import { failedPinCount } from './problems.ts'
 import { unpin } from './unpin.ts'
 import { virtualList } from './virtual-list.ts'
 
@@ -60,7 +60,7 @@ export class PinsPage implements Page {
   readonly #owner: string | undefined
   /** No name matched the search, so it is treated as a CID pattern. */
   #isByCid = false
-  #list: PinList
+  #list: IndexedPinList
   /** The row with the keyboard focus. */
   #focusedRow = 0
   readonly #selected = new Map<Cid, ShownPin>()
@@ -150,7 +150,7 @@ export class PinsPage implements Page {
     const pins = live.overview?.pins ?? 0
     if (pins === 0 && recentPins.length === 0 && this.#list.total === 0) return firstSteps()
     const { members } = live
-    const failed = failedPins()
+    const failed = failedPinCount()
     update(this.#title, [plural(pins, 'pin'), h('span.muted', titleSuffix(failed))])
     this.#frame.className = hasManyPeers() ? 'pins compact' : 'pins'
     this.#frame.style.setProperty('--peers', String(members.length))
@@ -197,7 +197,7 @@ export class PinsPage implements Page {
     void this.#load()
   }
 
-  #newList(): PinList {
+  #newList(): IndexedPinList {
     const chosen = filters[this.#filter]
     const query: PinQuery = {
       ...(this.#search !== '' && (this.#isByCid ? { cid: tryCid(this.#search) ?? this.#search } : { search: this.#search })),
@@ -208,7 +208,7 @@ export class PinsPage implements Page {
       ...(this.#peer && { peer: this.#peer }),
       ...(this.#owner && { owner: this.#owner })
     }
-    return new PinList(query, asked => live.client.findPins(asked))
+    return new IndexedPinList(query, asked => live.client.findPins(asked))
   }
 
   /** Reloads the list, and shows the old one until the new one has arrived. */
@@ -244,7 +244,7 @@ export class PinsPage implements Page {
   }
 
   /** Falls back to a search by CID if no name matches. */
-  #findCid(list: PinList): void {
+  #findCid(list: IndexedPinList): void {
     if (list.total !== 0 || this.#isByCid) return
     const cid = tryCid(this.#search) ?? this.#search
     if (tryCidPattern(cid) === undefined) return

@@ -54,7 +54,12 @@ function failedRow(): readonly HTMLElement[] {
   const hasUnreadable = openProblems().some(({ code }) => code === 'pins-unreadable')
   const what = hasUnreadable ? 'could not be fetched or read' : 'could not be fetched'
   const outlook = hasUnreadable ? 'The peers have not been able to replace some bad blocks.' : 'The peers keep trying.'
-  const title = h('h2', `${isTotalExact ? '' : 'At least '}${plural(failedPins(), 'pin')} ${what}: `, named, total > pins.length && ', …')
+  const title = h(
+    'h2',
+    `${isTotalExact ? '' : 'At least '}${plural(failedPinCount(), 'pin')} ${what}: `,
+    named,
+    total > pins.length && ', …'
+  )
   const actions = [
     h('a.button', { href: '#/pins?state=failed' }, 'Show them'),
     may('pin') && actionButton('Try again now', () => void recoverAll())
@@ -72,7 +77,7 @@ function failedRow(): readonly HTMLElement[] {
 }
 
 /** The number of pins, not copies, that have failed. If there are too many to count, the most that one peer has. */
-export function failedPins(): number {
+export function failedPinCount(): number {
   const { total = 0, isTotalExact = true } = live.failed ?? {}
   return isTotalExact ? total : Math.max(total, ...live.members.map(member => (isUnreachable(member) ? 0 : member.failed)))
 }

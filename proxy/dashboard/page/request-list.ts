@@ -5,7 +5,7 @@ import type { OwnedRequest, Pin } from '../../../src/types.ts'
 import { actionButton, section, type TableRow, table } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { live, may } from './live.ts'
-import { ownerName, ownersAmong } from './owners.ts'
+import { ownerLabel, ownersAmong } from './owners.ts'
 import { changeDialog } from './pin-changes.ts'
 import { shortList } from './short-list.ts'
 import { unpin } from './unpin.ts'
@@ -48,7 +48,7 @@ function cellsOf(request: OwnedRequest): readonly Child[] {
   const { owner, name, metadata, expireAt, createdAt, createdBy } = request
   return [
     [name === '' ? h('span.muted', 'No name') : h('b', h('bdi', sanitize(name))), metadataOf(metadata)],
-    ...(live.isRestricted ? [] : [ownerName(owner)]),
+    ...(live.isRestricted ? [] : [ownerLabel(owner)]),
     describeCopies(request),
     expireAt === null ? 'never' : formatDateTime(expireAt),
     [formatDateTime(createdAt), createdBy !== '' && createdBy !== owner && h('small', `by ${sanitize(createdBy, 60)}`)]

@@ -6,7 +6,7 @@ import { inParallel } from '../../../src/runtime/pool.ts'
 import { formatCount, formatDateTime, plural, sanitize, someNames } from '../../../src/status/format.ts'
 import { reportedTarget } from '../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'
-import { asSentence, button, cliHint, field, formDialog, openDialog, toast, tryChange } from './components.ts'
+import { asSentence, button, cliHint, formDialog, labelledField, openDialog, toast, tryChange } from './components.ts'
 import { type Child, h, update } from './dom.ts'
 import { live } from './live.ts'
 
@@ -31,8 +31,8 @@ export function takedownDialog(onDone: () => void): void {
     })
   }
   const content = [
-    field('CIDs, paths or gateway addresses, one on each line', area),
-    field('Reason, which only administrators see', reason)
+    labelledField('CIDs, paths or gateway addresses, one on each line', area),
+    labelledField('Reason, which only administrators see', reason)
   ]
   formDialog('Take content down', { content, command, submitLabel: 'Find the pins', submit })
 }

@@ -4,7 +4,18 @@ import type { CustomerRemoval, ListedToken, MadeToken, TokenEdit } from '../../.
 import { type Right, rights } from '../../../src/api/rights.ts'
 import { messageOf } from '../../../src/errors.ts'
 import { dayMs, formatCount, formatDate, formatDateTime, plural, sanitize, someNames } from '../../../src/status/format.ts'
-import { asSentence, button, choice, codeBlock, field, formDialog, openDialog, select, toast, tryChange } from './components.ts'
+import {
+  asSentence,
+  button,
+  codeBlock,
+  formDialog,
+  labelledChoice,
+  labelledField,
+  openDialog,
+  select,
+  toast,
+  tryChange
+} from './components.ts'
 import { type Child, h } from './dom.ts'
 import { live } from './live.ts'
 import { trashHref } from './trash-filter.ts'
@@ -63,8 +74,8 @@ export function tokenDialog(onDone: () => void = () => {}): void {
     secretDialog(token, 'The examples on the Connect page include it until you close this tab.')
   }
   const content = [
-    h('div.fields', field('Name', name), field('Rights', may), field('Expires', lifetime)),
-    field('Only pins whose names begin with', prefix),
+    h('div.fields', labelledField('Name', name), labelledField('Rights', may), labelledField('Expires', lifetime)),
+    labelledField('Only pins whose names begin with', prefix),
     limits.node
   ]
   formDialog('New token', { content, command: 'flotilla token add', submitLabel: 'Create', submit })
@@ -89,10 +100,10 @@ export function changeTokenDialog(token: ListedToken, onDone: () => void): void 
     onDone()
   }
   const content = [
-    h('div.fields.equal', field('Rights', may), field('Expires', lifetime)),
+    h('div.fields.equal', labelledField('Rights', may), labelledField('Expires', lifetime)),
     prefix !== '' && [limits.node, h('p.muted', 'A lower limit removes no pin and no copy. It applies to new pins.')],
     typeof graceUntil === 'number' &&
-      h('div.choices', choice(endsGrace, 'End the old secret now', `Otherwise it is valid until ${formatDateTime(graceUntil)}.`))
+      h('div.choices', labelledChoice(endsGrace, 'End the old secret now', `Otherwise it is valid until ${formatDateTime(graceUntil)}.`))
   ]
   formDialog(`Change ${sanitize(name, 60)}`, { content, command: 'flotilla token edit', submitLabel: 'Save', submit })
 }
@@ -109,7 +120,7 @@ export function rotateDialog({ name }: ListedToken, onDone: () => void): void {
   }
   const content = [
     h('p.muted', 'Pins, rights and limits stay as they are. Programs with the old secret stop working when it ends.'),
-    field('The old secret ends', grace)
+    labelledField('The old secret ends', grace)
   ]
   formDialog(`New secret for ${sanitize(name, 60)}`, {
     content,
@@ -152,8 +163,8 @@ export function removeCustomerDialog({ name, prefix, pins, isRemoving = false }:
   }
   const choices = h(
     'div.choices',
-    !isRemoving && choice(onlyToken, 'Only the token', 'Its pins stay. A new token with the same prefix gets them.'),
-    choice(withPins, 'The token and its pins', effect)
+    !isRemoving && labelledChoice(onlyToken, 'Only the token', 'Its pins stay. A new token with the same prefix gets them.'),
+    labelledChoice(withPins, 'The token and its pins', effect)
   )
   const content = [choices, progress]
   formDialog(`Remove ${sanitize(name, 60)}`, { content, command: 'flotilla token rm', submitLabel: 'Remove', kind: 'danger', submit })
@@ -224,9 +235,15 @@ function limitFields(token?: ListedToken): { readonly node: HTMLFieldSetElement;
   const unit = Object.assign(select(sizeUnits, unitBytes), { ariaLabel: 'Unit' })
   const isEdited = ({ value, defaultValue }: HTMLInputElement) => value !== defaultValue
   const limitIn = ({ value }: HTMLInputElement, factor = 1) => (value === '' ? null : Math.round(Number(value) * factor))
-  const sizeField = h('div.with-unit', field('Size, at most', size), unit)
+  const sizeField = h('div.with-unit', labelledField('Size, at most', size), unit)
   return {
-    node: h('fieldset.fields.equal', { 'aria-label': 'Limits' }, field('Pins, at most', pins), sizeField, field('Copies, at most', copies)),
+    node: h(
+      'fieldset.fields.equal',
+      { 'aria-label': 'Limits' },
+      labelledField('Pins, at most', pins),
+      sizeField,
+      labelledField('Copies, at most', copies)
+    ),
     changed: () => ({
       ...(isEdited(pins) && { pinsMax: limitIn(pins) }),
       ...((isEdited(size) || Number(unit.value) !== unitBytes) && { bytesMax: limitIn(size, Number(unit.value)) }),

@@ -3,7 +3,7 @@
 import type { RestoreOptions } from '../../../src/api/trash.ts'
 import { messageOf } from '../../../src/errors.ts'
 import { formatCount, plural, sanitize } from '../../../src/status/format.ts'
-import { asSentence, button, choice, formDialog, toast, tryChange } from './components.ts'
+import { asSentence, button, formDialog, labelledChoice, toast, tryChange } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { live } from './live.ts'
 import { describeOwners, ownersAmong } from './owners.ts'
@@ -43,7 +43,7 @@ export function restoreDialog(target: TrashTarget): void {
   const content = [
     summaryOf(target),
     h('p.muted', 'Each comes back with its owner, name and options. The result says whose content is gone.'),
-    h('div.choices', choice(withExpired, 'Also those whose expiry has passed', 'They come back without an expiry.'))
+    h('div.choices', labelledChoice(withExpired, 'Also those whose expiry has passed', 'They come back without an expiry.'))
   ]
   formDialog('Restore from the trash', { content, command: 'flotilla trash restore', submitLabel: 'Restore', submit })
 }

@@ -3,10 +3,10 @@
 import type { TrashedRequest } from '../../../src/api/trash.ts'
 import { formatBytes, formatCount, formatDateTime, plural, sanitize, shortId } from '../../../src/status/format.ts'
 import type { Port } from '../../../src/types.ts'
-import { actionButton, button, field, pageHeader, skeleton, type TableRow, table } from './components.ts'
+import { actionButton, button, labelledField, pageHeader, skeleton, type TableRow, table } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { live, may } from './live.ts'
-import { ownerField, ownerName } from './owners.ts'
+import { ownerField, ownerLabel } from './owners.ts'
 import type { Page } from './page.ts'
 import { type Polled, polled } from './polled.ts'
 import { emptyDialog, restore, restoreDialog, trashReport } from './trash-changes.ts'
@@ -149,7 +149,7 @@ export class TrashPage implements Page {
       key: entry,
       cells: [
         h('div.checkbox', may('pin') && box, h('div', title, link)),
-        ...(live.isRestricted ? [] : [ownerName(owner)]),
+        ...(live.isRestricted ? [] : [ownerLabel(owner)]),
         formatDateTime(removedAt),
         authorOf(request),
         [
@@ -216,12 +216,12 @@ function filterForm(params: URLSearchParams): HTMLElement {
   return h(
     'form.filters',
     { 'data-key': 'filters', role: 'search', onsubmit },
-    field('Name begins with', prefix),
-    field('CID', cid),
-    !live.isRestricted && [field('Owner', owner.input), owner.suggestions],
-    field('Removed by', by),
-    field('From', since.input),
-    field('Until', until.input),
+    labelledField('Name begins with', prefix),
+    labelledField('CID', cid),
+    !live.isRestricted && [labelledField('Owner', owner.input), owner.suggestions],
+    labelledField('Removed by', by),
+    labelledField('From', since.input),
+    labelledField('Until', until.input),
     h('div.toolbar', h('button', 'Filter'), params.size > 0 && h('a', { href: trashHref() }, 'Show all'))
   )
 }

@@ -5,7 +5,7 @@
 import type { Caller } from '../../../src/api/cluster-api.ts'
 import { allows } from '../../../src/api/rights.ts'
 import { isAtLeast, recommendedKubo } from '../../../src/kubo/versions.ts'
-import { flagOf } from '../commands/call.ts'
+import { parseKuboFlag } from '../commands/call.ts'
 import { isClusterOption } from '../commands/cluster-options.ts'
 import { commandIn } from '../commands/read-call.ts'
 import { table } from '../commands/table.ts'
@@ -95,7 +95,7 @@ function harmToOthers(name: string, target: string, kuboVersion: string | null):
   if (name === 'dag/export' && isAtLeast(kuboVersion, recommendedKubo) === false)
     return `dag/export, which can crash a Kubo before ${recommendedKubo}: ask the operator to upgrade it, or ask a gateway for ?format=car`
   const bigBlockFlags = readQuery(splitTarget(target).query).get('allow-big-block') ?? []
-  if (bigBlockFlags.some(value => flagOf(value) !== false))
+  if (bigBlockFlags.some(value => parseKuboFlag(value) !== false))
     return 'the option allow-big-block, because other nodes cannot fetch such a block: add the data as a file'
   return undefined
 }
@@ -110,7 +110,7 @@ export function unlistedOption(name: string, target: string): string | undefined
   const lists = [common, readable[name], upload && Object.keys(upload.options), upload?.kuboOptions, ignored['*'], ignored[name]]
   for (const [option, values] of readQuery(splitTarget(target).query)) {
     if (name === 'add' && isClusterOption(option)) continue
-    const isOff = upload?.offFlags?.includes(option) && values.every(value => flagOf(value) === false)
+    const isOff = upload?.offFlags?.includes(option) && values.every(value => parseKuboFlag(value) === false)
     if (!isOff && !lists.some(list => list?.includes(option))) return option
   }
   return undefined

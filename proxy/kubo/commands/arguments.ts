@@ -13,7 +13,7 @@ export function takesPath(kind: Arguments): boolean {
 }
 
 /** Whether a request has the arguments that its command needs. If one is missing, it passes to Kubo, which answers with its own error. */
-export function isComplete(kind: Arguments, args: readonly string[], headers: readonly string[]): boolean {
+export function hasRequiredArguments(kind: Arguments, args: readonly string[], headers: readonly string[]): boolean {
   const form = formOf(headers)
   switch (kind) {
     case 'none':

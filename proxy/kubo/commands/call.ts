@@ -69,7 +69,7 @@ export function callOf(route: Route, values: ReadonlyMap<string, readonly string
   if (format === undefined) return `${invalidEncoding}${options.get('encoding')}`
   const timeoutMs = timeoutOf(options.get('timeout'))
   if (timeoutMs === undefined) return `invalid timeout: ${options.get('timeout')}`
-  const flag = (name: string, fallback: boolean) => flagOf(options.get(name)) ?? fallback
+  const flag = (name: string, fallback: boolean) => parseKuboFlag(options.get(name)) ?? fallback
   const cidBase = cidBaseOf(options.get('cid-base'), flag('upgrade-cidv0-in-output', false))
   if (cidBase !== null && !isBaseName(cidBase)) return `unsupported multibase encoding: ${cidBase}`
   return {
@@ -91,11 +91,11 @@ function readOptions(values: ReadonlyMap<string, readonly string[]>, names: Opti
     const [value] = given
     if (option === undefined || value === undefined) continue
     const { long, isFlag } = option
-    if (isFlag && given.length === 1 && flagOf(value) === undefined)
+    if (isFlag && given.length === 1 && parseKuboFlag(value) === undefined)
       return `could not convert value "${value}" to type "bool" (for option "-${long}")`
     // Of a long and a short name that disagree, Kubo takes one at random.
     const other = read.get(long)
-    const isConsistent = other === undefined || (isFlag ? flagOf(other) === flagOf(value) : other === value)
+    const isConsistent = other === undefined || (isFlag ? parseKuboFlag(other) === parseKuboFlag(value) : other === value)
     const all = isConsistent ? given : [other, ...given]
     if (all.length > 1) return `expected key ${long} to have only a single value, received [${all.join(' ')}]`
     read.set(long, value)
@@ -104,7 +104,7 @@ function readOptions(values: ReadonlyMap<string, readonly string[]>, names: Opti
 }
 
 /** A flag without a value is on. `undefined` if Kubo cannot read the value. */
-export function flagOf(value: string | undefined): boolean | undefined {
+export function parseKuboFlag(value: string | undefined): boolean | undefined {
   if (value === undefined) return undefined
   if (/^(|1|t|true)$/i.test(value)) return true
   return /^(0|f|false)$/i.test(value) ? false : undefined

@@ -4,7 +4,7 @@ import type { PinOptions } from '../../../src/types.ts'
 import { pinOptions, pinOptionsOf } from '../../options/pin-options.ts'
 import { readOptions } from '../../options/read-options.ts'
 import { readQuery } from '../http/target.ts'
-import { flagOf } from './call.ts'
+import { parseKuboFlag } from './call.ts'
 
 /** `mode` is not among them, because to Kubo it means the permissions of a file. */
 export function isClusterOption(name: string): boolean {
@@ -15,8 +15,8 @@ export function isClusterOption(name: string): boolean {
 const refused: readonly (readonly [name: string, hasEffect: (value: string) => boolean | undefined, advice: string])[] = [
   ['layout', value => value === 'trickle', 'use trickle=true'],
   ['format', value => value === 'car', 'call dag/import'],
-  ['no-pin', flagOf, 'use pin=false'],
-  ['shard', flagOf, 'leave it out, because content is not split over peers']
+  ['no-pin', parseKuboFlag, 'use pin=false'],
+  ['shard', parseKuboFlag, 'leave it out, because content is not split over peers']
 ]
 
 /**

@@ -28,7 +28,7 @@ import { CommandAnswer, sendFailure, sendText } from './command-answer.ts'
 import { type CallContext, KuboForClient, KuboForPrefixToken, type ProxyWaitLevel, waitLevels } from './context.ts'
 import { forwardUpload } from './forward-upload.ts'
 import { KuboHeaders } from './kubo-headers.ts'
-import type { OwnNames } from './own-names.ts'
+import type { OwnNameMatcher } from './own-names.ts'
 import type { CommandCall, UnreadableCall } from './read-call.ts'
 import type { AnsweredCommand, UploadCommand } from './table.ts'
 import { AbandonedUploads } from './upload-answer.ts'
@@ -41,7 +41,7 @@ interface CommandRunnerParts {
   readonly clock: Clock
   readonly tasks: Tasks
   readonly upstream: Upstream
-  readonly names: OwnNames
+  readonly names: OwnNameMatcher
 }
 
 interface Client extends Pick<UploadContext, 'checkEntry'> {

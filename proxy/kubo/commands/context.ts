@@ -9,7 +9,7 @@ import type { Author, Cid, FetchProgress, Pin } from '../../../src/types.ts'
 import { kuboError, type Upstream } from '../http/upstream.ts'
 import type { Call } from './call.ts'
 import type { CommandAnswer } from './command-answer.ts'
-import type { OwnNames } from './own-names.ts'
+import type { OwnNameMatcher } from './own-names.ts'
 
 /** When a pinning call returns: once the pin is agreed, or once it has the copies of a {@link CopyLevel}. */
 export type ProxyWaitLevel = 'committed' | CopyLevel
@@ -24,7 +24,7 @@ export interface CallContext {
   readonly kubo: KuboForClient
   /** Whether the client may see and change what is Kubo's own. Of tokens, only one that may administer can. */
   readonly mayUseKubo: boolean
-  readonly names: OwnNames
+  readonly names: OwnNameMatcher
   /** Runs `dag/resolve` on another member. @throws `outage` if none can */
   readonly resolveElsewhere?: ((query: URLSearchParams, outage: ClusterError) => Promise<unknown>) | undefined
   readonly waitFor: ProxyWaitLevel
@@ -101,7 +101,7 @@ export class KuboForPrefixToken extends KuboForClient {
 }
 
 /** The CID that an argument names. Kubo resolves paths, and its error is the one that the client gets. */
-export async function resolve(
+export async function resolveArgument(
   { kubo, resolveElsewhere, names, call, signal }: Pick<CommandContext, 'kubo' | 'resolveElsewhere' | 'names' | 'call' | 'signal'>,
   given: string
 ): Promise<Cid> {
@@ -121,7 +121,7 @@ export async function resolve(
 }
 
 /** The option `name`. @throws ClusterError with Kubo's message if it is too long */
-export function nameOf(call: Call): string {
+export function nameOptionOf(call: Call): string {
   const name = call.text('name') ?? ''
   const bytes = Buffer.byteLength(name)
   if (bytes > nameBytesMax) throw kuboError(`pin name is ${bytes} bytes (max ${nameBytesMax} bytes)`)

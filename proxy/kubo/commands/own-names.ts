@@ -7,7 +7,7 @@ import { readPair, splitTarget } from '../http/target.ts'
 
 export type NameDirectory = Pick<ContentApi, 'ownName' | 'ownKey' | 'hasOwnKeys'>
 
-export class OwnNames {
+export class OwnNameMatcher {
   readonly #directory: NameDirectory
 
   constructor(directory: NameDirectory) {

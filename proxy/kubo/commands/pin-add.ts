@@ -8,8 +8,17 @@ import type { Cid, FetchProgress, Pin } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
 import { cidText } from './cid-text.ts'
 import { goJson, xmlText } from './command-answer.ts'
-import { type CommandContext, manualPinRemedy, nameOf, pinError, pinOf, resolve, waitForPeers, waitUntilRemoved } from './context.ts'
-import { ProgressLines } from './pin-progress.ts'
+import {
+  type CommandContext,
+  manualPinRemedy,
+  nameOptionOf,
+  pinError,
+  pinOf,
+  resolveArgument,
+  waitForPeers,
+  waitUntilRemoved
+} from './context.ts'
+import { PinProgressLines } from './pin-progress.ts'
 
 /** In XML Go also writes fields that are zero. */
 const zeros = '<Progress>0</Progress><Bytes>0</Bytes>'
@@ -22,11 +31,11 @@ const answerWithinMs = 250
 export async function pinAdd(context: CommandContext): Promise<void> {
   const { call, answer, args } = context
   const isRecursive = call.flag('recursive', true)
-  const name = nameOf(call)
-  using progress = call.flag('progress', false) ? new ProgressLines(fetched => answer.write(progressText(context, fetched))) : null
+  const name = nameOptionOf(call)
+  using progress = call.flag('progress', false) ? new PinProgressLines(fetched => answer.write(progressText(context, fetched))) : null
   const pinned: Cid[] = []
   for (const argument of args) {
-    const cid = await resolve(context, argument)
+    const cid = await resolveArgument(context, argument)
     if (call.isOffline) await requireRootHere(context, cid)
     const before = await pinOf(context, cid)
     if (before?.mode === 'recursive' && !isRecursive) throw kuboError(`pin: ${cidText(cid, call.cidBase)} already pinned recursively`)
@@ -128,7 +137,7 @@ async function undo(
 
 export async function pinUpdate(context: CommandContext): Promise<void> {
   const { call, answer, args } = context
-  const [from, to] = await Promise.all([resolve(context, args[0] ?? ''), resolve(context, args[1] ?? '')])
+  const [from, to] = await Promise.all([resolveArgument(context, args[0] ?? ''), resolveArgument(context, args[1] ?? '')])
   const source = await pinOf(context, from)
   if (source?.mode !== 'recursive')
     throw kuboError(`'from' cid was not recursively pinned already${source ? '' : await manualPinRemedy(context, from)}`)

@@ -8,7 +8,7 @@ import type { Cid, PinMode } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
 import { cidText } from './cid-text.ts'
 import { goJson } from './command-answer.ts'
-import { type CommandContext, manualPinRemedy, nameOf, pinOf, resolve } from './context.ts'
+import { type CommandContext, manualPinRemedy, nameOptionOf, pinOf, resolveArgument } from './context.ts'
 import { type LineOptions, type ListedPin, lineOf, PinLines } from './pin-lines.ts'
 
 const types = ['direct', 'indirect', 'recursive', 'all']
@@ -27,7 +27,7 @@ interface ListOptions extends LineOptions {
 
 export async function pinList(context: CommandContext): Promise<void> {
   const { call, answer } = context
-  const namePart = nameOf(call)
+  const namePart = nameOptionOf(call)
   const type = call.text('type') ?? 'all'
   if (!types.includes(type)) throw kuboError(`invalid type '${type}', must be one of {direct, indirect, recursive, all}`)
   const showsNames = namePart !== '' || call.flag('names', false)
@@ -136,7 +136,7 @@ async function* indirect(context: CommandContext): AsyncGenerator<ListedPin, voi
 /** The arguments, in their order. */
 async function* ofArguments(context: CommandContext, type: string): AsyncGenerator<ListedPin, void, undefined> {
   for (const argument of context.args) {
-    const cid = await resolve(context, argument)
+    const cid = await resolveArgument(context, argument)
     const pin = await pinOf(context, cid)
     if (pin !== undefined && (type === 'all' || type === (pin.mode satisfies PinMode))) yield { cid, type: pin.mode, name: pin.name }
     else {

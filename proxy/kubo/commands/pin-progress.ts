@@ -9,7 +9,7 @@ const intervalMs = 500
 /** Delay of the first line. The fetching Kubos report at the same interval, and this offset gives each line their latest counts. */
 const delayMs = 100
 
-export class ProgressLines implements Disposable {
+export class PinProgressLines implements Disposable {
   readonly #write: (progress: FetchProgress) => Promise<void>
   #timer: NodeJS.Timeout
   #before: FetchProgress = { nodes: 0, bytes: null }

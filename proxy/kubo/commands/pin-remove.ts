@@ -3,7 +3,7 @@ import { isFault } from '../../../src/errors.ts'
 import type { Cid } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
 import { cidText } from './cid-text.ts'
-import { type CommandContext, resolve, waitUntilRemoved } from './context.ts'
+import { type CommandContext, resolveArgument, waitUntilRemoved } from './context.ts'
 import { pinsText } from './pin-add.ts'
 
 export async function pinRemove(context: CommandContext): Promise<void> {
@@ -11,7 +11,7 @@ export async function pinRemove(context: CommandContext): Promise<void> {
   const isRecursive = call.flag('recursive', true)
   const removed: Cid[] = []
   for (const argument of args) {
-    const cid = await resolve(context, argument)
+    const cid = await resolveArgument(context, argument)
     try {
       // This peer may lag behind the one that has acknowledged the pin.
       const pin = await api

@@ -1,5 +1,5 @@
 /** Finds the command of the table that a request runs. All other requests pass to Kubo. */
-import { isOfApi, pathOf, readQuery, splitTarget } from '../http/target.ts'
+import { isOfApi, readQuery, requestPathOf, splitTarget } from '../http/target.ts'
 import { formOf, takesPath } from './arguments.ts'
 import { type Call, callOf, type OptionNames, optionNames } from './call.ts'
 import { type Command, type NameCommand, nameCommands, table } from './table.ts'
@@ -64,7 +64,7 @@ function read<Row extends Command>(
   target: string,
   among: readonly Entry<Row>[]
 ): (Pick<Entry<Row>, 'name' | 'command'> & { readonly call: Call | string }) | undefined {
-  const path = pathOf(target)
+  const path = requestPathOf(target)
   const found = path === undefined ? undefined : find(path, among)
   if (!found || !isOfApi(target)) return undefined
   const { name, command, options } = found.entry

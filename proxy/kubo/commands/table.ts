@@ -7,7 +7,7 @@ import type { Arguments } from './arguments.ts'
 import type { Call, Options } from './call.ts'
 import type { CommandContext } from './context.ts'
 import { changeKuboKeys, listKeys, namePublish, nameResolve, refuseLabel } from './names.ts'
-import type { OwnNames } from './own-names.ts'
+import type { OwnNameMatcher } from './own-names.ts'
 import { pinAdd, pinUpdate } from './pin-add.ts'
 import { pinList } from './pin-list.ts'
 import { pinRemove } from './pin-remove.ts'
@@ -49,7 +49,7 @@ export interface UploadCommand extends Row {
 
 /** Passes to Kubo unless it concerns a name of the cluster. Tokens that may not use Kubo's keys always get the cluster's answer. */
 export interface NameCommand extends AnsweredCommand {
-  readonly isOwn: (call: Call, names: OwnNames) => boolean
+  readonly isOwn: (call: Call, names: OwnNameMatcher) => boolean
 }
 
 export type Command = AnsweredCommand | UploadCommand

@@ -6,7 +6,7 @@
  */
 import { z } from 'zod'
 import { ClusterError, isFault } from '../../../src/errors.ts'
-import { flagOf } from '../commands/call.ts'
+import { parseKuboFlag } from '../commands/call.ts'
 import { changedQuery, readQuery } from '../http/target.ts'
 import type { Upstream } from '../http/upstream.ts'
 import type { LeafFormat } from '../pipeline/leaves.ts'
@@ -54,7 +54,7 @@ export async function readImportSettings(kubo: Pick<Upstream, 'json'>, signal: A
 export function withImportOptions(command: string, query: string, settings: ImportSettings): string {
   const values = readQuery(query)
   const text = (name: string): string | undefined => values.get(name)?.[0] || undefined
-  const flag = (name: string): boolean | undefined => flagOf(values.get(name)?.[0])
+  const flag = (name: string): boolean | undefined => parseKuboFlag(values.get(name)?.[0])
   const hashOption = command === 'block/put' ? 'mhtype' : 'hash'
   const hash = text(hashOption) ?? settings.HashFunction ?? 'sha2-256'
   if (command !== 'add') return changedQuery(query, [hashOption], [[hashOption, hash]])
@@ -82,15 +82,15 @@ export async function readLeafFormat(kubo: Pick<Upstream, 'json'>, query: string
   const chunkBytes = Number(/^size-(\d+)$/.exec(text('chunker') ?? '')?.[1])
   // Tiny chunks would cost a hash and a lookup for every few bytes, and Kubo refuses larger ones.
   const isUsualSize = chunkBytes >= 16 << 10 && chunkBytes <= 2 << 20
-  if (!isUsualSize || text('hash')?.toLowerCase() !== 'sha2-256' || flagOf(text('nocopy'))) return undefined
-  if (flagOf(text('raw-leaves'))) return { chunkBytes, kind: 'raw' }
-  if (flagOf(text('trickle'))) return { chunkBytes, kind: 'trickle' }
+  if (!isUsualSize || text('hash')?.toLowerCase() !== 'sha2-256' || parseKuboFlag(text('nocopy'))) return undefined
+  if (parseKuboFlag(text('raw-leaves'))) return { chunkBytes, kind: 'raw' }
+  if (parseKuboFlag(text('trickle'))) return { chunkBytes, kind: 'trickle' }
   return { chunkBytes, kind: 'balanced', ...(storesMetadata(options) && { hasMetadata: true }) }
 }
 
 /** Whether an `add` stores the mode or the time of its files. */
 function storesMetadata(options: ReturnType<typeof readQuery>): boolean {
-  return ['mode', 'mtime'].some(name => flagOf(options.get(`preserve-${name}`)?.[0]) || Number(options.get(name)?.[0] ?? 0) !== 0)
+  return ['mode', 'mtime'].some(name => parseKuboFlag(options.get(`preserve-${name}`)?.[0]) || Number(options.get(name)?.[0] ?? 0) !== 0)
 }
 
 export function layoutOf(settings: ImportSettings): Layout {

@@ -19,7 +19,7 @@ import { jsonOf, kuboFailure } from '../http/upstream.ts'
 import { layoutOf, withImportOptions } from './import-settings.ts'
 import type { KuboProfile } from './kubo-profile.ts'
 import { MemberResponse } from './member-response.ts'
-import { otherLayoutStatus, type Relay, type RelayableCall, relayableCall, relayedHead, rootOf } from './relayed-request.ts'
+import { otherLayoutStatus, type Relay, type RelayableCall, relayableCall, relayedHead, rootCidOf } from './relayed-request.ts'
 import type { ReplayableExchange } from './replayable-exchange.ts'
 
 interface MemberRelayParts {
@@ -87,7 +87,7 @@ export class MemberRelay {
 
   /** The answer of a member's Kubo to `dag/resolve`. @throws ClusterError `kubo_error` with Kubo's message; `outage` */
   async resolve(query: URLSearchParams, outage: ClusterError, signal: AbortSignal): Promise<unknown> {
-    const members = await this.#parts.cluster.membersForRead(rootOf(query.get('arg') ?? ''), { signal })
+    const members = await this.#parts.cluster.membersForRead(rootCidOf(query.get('arg') ?? ''), { signal })
     const request = { target: `/api/v0/dag/resolve?${query}`, headers: [], relay: { address: '' }, isUpload: false, signal }
     using answer = await this.#askInTurn(members, request, outage)
     const { status } = await answer.head()

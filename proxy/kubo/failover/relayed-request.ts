@@ -11,7 +11,7 @@ import { readCall } from '../commands/read-call.ts'
 import { table } from '../commands/table.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
 import type { Header } from '../http/response-writer.ts'
-import { isOfApi, pathOf, readQuery, splitTarget } from '../http/target.ts'
+import { isOfApi, readQuery, requestPathOf, splitTarget } from '../http/target.ts'
 import { type ImportSettings, layout, layoutOf, unshardedFolders } from './import-settings.ts'
 
 /** The `ipfs` program calls `version` before every command. */
@@ -41,7 +41,7 @@ export interface RelayableCall {
 
 /** @returns `undefined` if only this peer's own Kubo can answer the request */
 export function relayableCall({ method, target, hasUnknownExpectation }: RequestHead): RelayableCall | undefined {
-  const path = pathOf(target)
+  const path = requestPathOf(target)
   if (method !== 'POST' || hasUnknownExpectation || path === undefined || !isOfApi(target)) return undefined
   const found = readCall(target)
   const call = found?.command.arguments === 'files' ? { command: found.call.name, isUpload: true } : readOf(path, target)
@@ -54,10 +54,10 @@ function readOf(path: string, target: string): RelayableCall | undefined {
   const inPath = tryCid(parts.at(-1) ?? '')
   const command = (inPath === undefined ? parts : parts.slice(0, -1)).join('/')
   if (!reads.includes(command) || readsMfs(command, target)) return undefined
-  return { command, isUpload: false, cid: inPath ?? rootOf(readQuery(splitTarget(target).query).get('arg')?.[0] ?? '') }
+  return { command, isUpload: false, cid: inPath ?? rootCidOf(readQuery(splitTarget(target).query).get('arg')?.[0] ?? '') }
 }
 
-export function rootOf(contentPath: string): Cid | undefined {
+export function rootCidOf(contentPath: string): Cid | undefined {
   return tryCid(/^(?:\/ip(?:fs|ld)\/|ipfs:\/*)?([^/]*)/.exec(contentPath)?.[1] ?? '')
 }
 

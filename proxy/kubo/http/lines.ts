@@ -31,7 +31,7 @@ export class LineSplitter {
 }
 
 /** The lines of a stream, including a last one without a line end. Reads no faster than the lines are taken. */
-export async function* linesOf(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
+export async function* byteLinesOf(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
   const splitter = new LineSplitter()
   for await (const chunk of stream) yield* splitter.split(chunk)
   const rest = splitter.takeRest()

@@ -1,7 +1,7 @@
 /** The target of a request line, path and query, read as Go reads it. */
 
 /** The decoded path, without the query, so it may be logged. `undefined` if Kubo redirects or refuses the request. */
-export function pathOf(target: string): string | undefined {
+export function requestPathOf(target: string): string | undefined {
   const path = decode(rawPathOf(target))
   return path === undefined || !path.startsWith('/') || /\/\/|\/\.{1,2}(\/|$)/.test(path) ? undefined : path
 }

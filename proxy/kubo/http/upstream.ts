@@ -10,7 +10,7 @@ import { Listeners } from '../../../src/runtime/listeners.ts'
 import { kuboAddress } from '../../../src/text/address.ts'
 import { brokenChunk } from './body.ts'
 import { KuboAgent, KuboSocket, type KuboTarget } from './kubo-socket.ts'
-import { linesOf } from './lines.ts'
+import { byteLinesOf } from './lines.ts'
 
 /** Maximum of a response that is read as a whole. */
 const replyBytesMax = 64 << 20
@@ -204,7 +204,7 @@ export class Upstream implements Disposable {
         const text = (await bodyOf(answer)).toString('utf8')
         throw kuboFailure(answer.statusCode ?? 0, jsonOf(text), text)
       }
-      for await (const line of linesOf(answer)) yield jsonOf(line.toString('utf8'))
+      for await (const line of byteLinesOf(answer)) yield jsonOf(line.toString('utf8'))
       const failure = answer.trailers['x-stream-error']
       if (failure !== undefined) throw kuboFailure(500, undefined, Buffer.from(failure, 'latin1').toString('utf8'))
     } catch (error) {

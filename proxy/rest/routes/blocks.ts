@@ -13,7 +13,7 @@ import { waitForDrain } from '../../http/reader.ts'
 import { begin } from '../../http/reply.ts'
 import { count, declaredOption, flag } from '../../options/kinds.ts'
 import { lazy } from '../../options/lazy-schema.ts'
-import { jsonBody } from '../json-body.ts'
+import { readJsonBody } from '../json-body.ts'
 import { type RestRoute, route } from '../route.ts'
 
 const readOptions = lazy(() =>
@@ -43,7 +43,7 @@ export const blockRoutes: readonly RestRoute[] = [
     answers: binary,
     answerType: blockStreamType,
     async answer({ api, options: { ahead, unverified }, body, signal }, reply) {
-      const wanted = wantedBlocksJson.read(await jsonBody(body, blockListLimit), 'body')
+      const wanted = wantedBlocksJson.read(await readJsonBody(body, blockListLimit), 'body')
       await sendChunks(reply, encodeBlocks(api.readBlocks(wanted, { ahead, isUnverified: unverified, signal }), missingBlockJson))
     }
   }),

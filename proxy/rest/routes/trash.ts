@@ -22,7 +22,7 @@ import { sendLines } from '../../http/reply.ts'
 import { consistencyOptions, parseTimestamp } from '../../options/filters.ts'
 import { count, list, parsed, text } from '../../options/kinds.ts'
 import { lazy } from '../../options/lazy-schema.ts'
-import { jsonBody } from '../json-body.ts'
+import { readJsonBody } from '../json-body.ts'
 import { type RestRoute, route } from '../route.ts'
 
 /** Room for 200,000 CIDs or entries. */
@@ -107,7 +107,7 @@ export const trashRoutes: readonly RestRoute[] = [
 
 /** @throws ClusterError `invalid` */
 async function filterIn<Filter>(body: AsyncIterable<Uint8Array>, { read, rows = [] }: Codec<Filter>): Promise<Filter> {
-  const given = objectOf(await jsonBody(body, filterLimit), 'body')
+  const given = objectOf(await readJsonBody(body, filterLimit), 'body')
   const names = rows.map(({ name }) => name)
   for (const [name, value] of Object.entries(given)) {
     if (!names.includes(name)) throw invalid(`the field "${name.slice(0, 100)}" is not one of ${names.join(', ')}`)

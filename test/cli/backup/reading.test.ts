@@ -12,10 +12,10 @@ import { decode } from '@ipld/dag-pb'
 import { UnixFS, type UnixFSOptions } from 'ipfs-unixfs'
 import { importer } from 'ipfs-unixfs-importer'
 import { Extraction } from '../../../cli/backup/files/extraction.ts'
-import { FileTree, resolvePath } from '../../../cli/backup/files/file-tree.ts'
+import { FileTree, resolveEntry } from '../../../cli/backup/files/file-tree.ts'
 import { openTarget } from '../../../cli/backup/repository/open-target.ts'
 import type { Target } from '../../../cli/backup/repository/target.ts'
-import { momentOf } from '../../../cli/output.ts'
+import { formatUtc } from '../../../cli/output.ts'
 import { pinFromJson } from '../../../src/api/json/pins.ts'
 import { exportLine } from '../../../src/pin-files/lines.ts'
 import { encodeFields } from '../../../src/runtime/protobuf.ts'
@@ -86,7 +86,7 @@ class World implements Disposable {
     const tree = new FileTree(blocks, { ahead: 'content' })
     const failures: string[] = []
     const extraction = new Extraction(tree, { onProgress() {}, onFailed: ({ path }) => failures.push(path.slice(output.length + 1)) })
-    return { ...(await extraction.run(await tree.open(await resolvePath(blocks, cid, [], {})), output)), failures }
+    return { ...(await extraction.run(await tree.open(await resolveEntry(blocks, cid, [], {})), output)), failures }
   }
 
   run(command: string, ...words: string[]) {
@@ -192,7 +192,7 @@ test('each name of a sharded folder is found, and a bad shard costs only its own
   const root = await w.save(await w.sharded(names))
   await using repository = await w.machine.open(w.target, 'list')
   await using blocks = await repository.openBlocks()
-  for (const name of names) assert.equal((await resolvePath(blocks, root, [name], {})).cid, w.text(name))
+  for (const name of names) assert.equal((await resolveEntry(blocks, root, [name], {})).cid, w.text(name))
   const shard = cidFromBytes(decode(w.content.blocks.get(root)!).Links[0]!.Hash.bytes)
   const inShard = await w.get(shard, { output: join(w.scratch.path, 'shard') })
 
@@ -301,7 +301,7 @@ test('ls lists the pins of a snapshot by its printed time, and diff compares wit
   await snapshot('', { cid: b, name: 'b', timestamp: '2026-01-01T00:00:00Z' }, { cid: c, name: 'new' }, { cid: d, name: 'd' })
 
   const [list, latest, named] = [
-    await w.run('ls', momentOf(first.time), '--prefix', 'ann/'),
+    await w.run('ls', formatUtc(first.time), '--prefix', 'ann/'),
     await w.run('diff'),
     await w.run('diff', narrow.id, first.id, '--prefix', 'b', '--json')
   ]

@@ -1,7 +1,7 @@
 /** A list of a million pins reaches any index with a few calls, although the API has only cursors. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Find, PinList } from '../../../proxy/dashboard/page/pin-list.ts'
+import { type Find, IndexedPinList } from '../../../proxy/dashboard/page/pin-list.ts'
 import { testCid } from '../../support/cids.ts'
 import { examplePin } from '../../support/pins.ts'
 
@@ -41,7 +41,7 @@ function world(timeOf: (index: number) => number) {
       next: end < total ? String(end) : null
     }
   }
-  const check = async (list: PinList, index: number) => {
+  const check = async (list: IndexedPinList, index: number) => {
     await list.load(index, index + 30)
     for (let at = index; at < Math.min(total, index + 30); at++) assert.equal(list.at(at)?.name, `${at}`, `index ${at}`)
   }
@@ -57,7 +57,7 @@ test('it jumps to any index, also if pins came in bursts', async () => {
       index < quiet ? 1e12 - index * 90_000 : index < 1_000_000 ? 1e12 - quiet * 90_000 - (index - quiet) : 9e11 - index * 7_000
   ]) {
     const { counted, find, check } = world(timeOf)
-    const list = new PinList({}, find)
+    const list = new IndexedPinList({}, find)
     for (const index of [0, 600_000, 599_900, 1_204_300, 3_000, 999_990, 400_010]) {
       counted.calls = 0
       await check(list, index)
@@ -68,7 +68,7 @@ test('it jumps to any index, also if pins came in bursts', async () => {
 
 test('a list in the order of CIDs shows its count, and is read up to an index also through empty pages', async () => {
   const pin = { ...examplePin, size: null, copies: new Map() }
-  const list = new PinList({ shortage: 'short' }, async ({ cursor = '0', order, before }) => {
+  const list = new IndexedPinList({ shortage: 'short' }, async ({ cursor = '0', order, before }) => {
     assert.deepEqual([order, before], [undefined, undefined], 'such a list has no order by time')
     const page = Number(cursor)
     const pins = page % 2 === 1 ? [] : Array.from({ length: 100 }, (_, at) => ({ ...pin, name: `${50 * page + at}` }))

@@ -124,7 +124,7 @@ const copies = z.tuple([z.literal(1), z.string(), cid, size, z.array(size).max(6
 const signed = z.tuple([bytes(32), bytes(64), bytes(0, reportBytesMax)])
 const signedCopies = z.tuple([bytes(64), bytes(0, replyBytesMax)])
 
-export function encodeReport(
+export function encodeFollowerReport(
   key: SigningKey,
   { ipns, number, kuboId, space, headroom, heldHash, held, answer, copiesOf }: Report
 ): Uint8Array {

@@ -120,7 +120,7 @@ export class ListBuilder {
       const pins = await Promise.all(cids.map(cid => this.#parts.pinset.get(cid)))
       const gone = new Set(cids)
       const others = current.filter(({ cid }) => !gone.has(cid))
-      const published = pins.flatMap(pin => (pin && asPublished(publication, pin)) ?? [])
+      const published = pins.flatMap(pin => (pin && asPublishedPin(publication, pin)) ?? [])
       const listed = await this.#withSizes(published, { hasNames: publication.hasNames, current, waiting, signal })
       shards[index] = yield* this.#shard([...others, ...listed], before.shards[index]?.link)
       await this.#rest(signal)
@@ -136,7 +136,7 @@ export class ListBuilder {
     const { pinset } = this.#parts
     let count = 0
     for await (const pin of pinset.list()) {
-      if (asPublished(publication, pin)) count++
+      if (asPublishedPin(publication, pin)) count++
       await this.#rest(signal)
     }
     const bits = bitsFor(count, before?.bits)
@@ -149,7 +149,7 @@ export class ListBuilder {
       const to = Math.ceil(((pass + 1) * 2 ** bits) / passes)
       const groups = Array.from({ length: to - from }, (): Named[] => [])
       for await (const pin of pinset.list()) {
-        const published = asPublished(publication, pin)
+        const published = asPublishedPin(publication, pin)
         if (published) groups[shardOf(hashOfCid(cidBytes(pin.cid)), bits) - from]?.push(published)
         await this.#rest(signal)
       }
@@ -261,7 +261,7 @@ export class ListBuilder {
  * The pin under the name of a request that the list selects; `undefined` if there is none. Direct pins are left out: a follower could not
  * check what belongs to them.
  */
-export function asPublished({ prefix, metadata }: Pick<AgreedPublication, 'prefix' | 'metadata'>, pin: Pin): Named | undefined {
+export function asPublishedPin({ prefix, metadata }: Pick<AgreedPublication, 'prefix' | 'metadata'>, pin: Pin): Named | undefined {
   if (pin.type !== 'pin' || pin.mode !== 'recursive') return undefined
   const shown = selected(pin, { ...(prefix !== '' && { prefix }), ...(Object.keys(metadata).length > 0 && { metadata }) })
   return shown && cidBytes(pin.cid).length <= cidBytesMax ? { cid: pin.cid, name: shown.name } : undefined

@@ -42,7 +42,7 @@ import {
 } from '../publication-table.ts'
 import type { Catalogue, Published } from './catalogue.ts'
 import { type Followers, isProven, isSilent } from './followers.ts'
-import { asPublished, type BuildOptions, type BuiltList, type ListBuilder } from './list-builder.ts'
+import { asPublishedPin, type BuildOptions, type BuiltList, type ListBuilder } from './list-builder.ts'
 
 export interface PublisherParts {
   readonly consensus: Pick<Consensus, 'propose' | 'status'>
@@ -139,7 +139,7 @@ export class Publisher {
       pinset.onChange(changes => {
         for (const { changed, publication } of this.#states.values())
           for (const { cid, before, after } of changes)
-            if ((before && asPublished(publication, before)) || (after && asPublished(publication, after))) changed?.add(cid)
+            if ((before && asPublishedPin(publication, before)) || (after && asPublishedPin(publication, after))) changed?.add(cid)
         for (const state of this.#states.values()) if ((state.changed?.size ?? 0) > changedMax) state.changed = null
       })
     )

@@ -1,7 +1,7 @@
 /** The pins of a list that the user has excluded: by CID, in either CID version, or by a substring of their names. */
 import { isFault } from '../../../../src/errors.ts'
 import type { Abortable } from '../../../../src/runtime/lifetime.ts'
-import { isPath, otherVersionOf } from '../../../../src/text/codec.ts'
+import { isPath, versionsOf } from '../../../../src/text/codec.ts'
 import { typedTarget } from '../../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../../../../src/types.ts'
 import { keyOfCid } from '../format/list-format.ts'
@@ -106,12 +106,6 @@ export function exceptedTarget(text: string): Cid | IpfsPath | undefined {
     if (isFault(error, 'invalid')) return undefined
     throw error
   }
-}
-
-/** A CID, and the same in the other version if there is one. */
-export function versionsOf(cid: Cid): readonly Cid[] {
-  const other = otherVersionOf(cid)
-  return other === undefined ? [cid] : [cid, other]
 }
 
 function positionsOf(cids: readonly Cid[], list: PinList): readonly number[] {

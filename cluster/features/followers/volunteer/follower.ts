@@ -21,7 +21,7 @@ import { type FollowerInputs, ListScheduler } from './list-scheduler.ts'
 import { PublisherCalls } from './publisher-call.ts'
 import { Sources } from './sources.ts'
 
-export { exceptedTarget, versionsOf } from './exceptions.ts'
+export { exceptedTarget } from './exceptions.ts'
 export type { ExceptionStatus, FollowStatus, NotHeldReason } from './follow.ts'
 export type { WantedFollow } from './list-scheduler.ts'
 

@@ -14,7 +14,7 @@ import {
   type Answer,
   bytesOfKeys,
   type Challenge,
-  encodeReport,
+  encodeFollowerReport,
   type HeldPins,
   hashOfHeld,
   proofOf,
@@ -102,7 +102,7 @@ export class Subscription {
     // A list that is followed by its domain may have addresses only in the list itself.
     if (this.#addresses().length === 0) await this.restore({ signal })
     const held = { complete: new Uint8Array(), fetching: new Uint8Array() }
-    const report = encodeReport(chosen.signer, {
+    const report = encodeFollowerReport(chosen.signer, {
       ipns: follow().ipns,
       number: this.#nextNumber(),
       kuboId: kuboId(),
@@ -154,7 +154,7 @@ export class Subscription {
     let isAsked = false
     for (let call = 0; call < 4; call++) {
       const held = this.#held()
-      const report = encodeReport(chosen.signer, {
+      const report = encodeFollowerReport(chosen.signer, {
         ipns: follow().ipns,
         number: this.#nextNumber(),
         kuboId: kuboId(),

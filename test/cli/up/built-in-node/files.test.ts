@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CID } from 'multiformats/cid'
 import { type AddSettings, addFile, addFolder, type Folder, insertEntry } from '../../../../cli/up/built-in-node/adding.ts'
-import { Blocks } from '../../../../cli/up/built-in-node/blocks.ts'
-import { contentOf, entryOf, resolve } from '../../../../cli/up/built-in-node/files.ts'
+import { NodeBlocks } from '../../../../cli/up/built-in-node/blocks.ts'
+import { entryOf, fileContentOf, resolve } from '../../../../cli/up/built-in-node/files.ts'
 import { Random } from '../../../sim/random.ts'
 
 test('any part of a file can be read, in all the shapes that its blocks can have', async () => {
@@ -19,7 +19,7 @@ test('any part of a file can be read, in all the shapes that its blocks can have
       for (let round = 0; round < 8; round++) {
         const start = random.below(bytes + 1)
         const end = round === 0 ? bytes : random.between(start, bytes)
-        const read = Buffer.concat(await Array.fromAsync(contentOf(world.blocks, entry, { start, end })))
+        const read = Buffer.concat(await Array.fromAsync(fileContentOf(world.blocks, entry, { start, end })))
         assert.ok(read.equals(content.subarray(start, end)), `seed ${seed}: ${start} to ${end} of ${bytes}`)
       }
     }
@@ -68,7 +68,7 @@ async function* chunks(...all: readonly Uint8Array[]): AsyncGenerator<Uint8Array
 /** Blocks in memory. No other node is asked. */
 class MemoryBlocks {
   readonly #bytes = new Map<string, Uint8Array>()
-  readonly blocks = new Blocks({ read: async (cid: CID) => this.#bytes.get(String(cid)) }, null)
+  readonly blocks = new NodeBlocks({ read: async (cid: CID) => this.#bytes.get(String(cid)) }, null)
   readonly settings: AddSettings
 
   constructor({ hasRawLeaves }: { readonly hasRawLeaves: boolean }) {

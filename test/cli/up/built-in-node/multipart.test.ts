@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { IncomingMessage } from 'node:http'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
-import { partsOf } from '../../../../cli/up/built-in-node/multipart.ts'
+import { formPartsOf } from '../../../../cli/up/built-in-node/multipart.ts'
 import { Random } from '../../../sim/random.ts'
 
 const boundary = 'abc'
@@ -53,7 +53,7 @@ test('the request is read only as far as the caller has come', async () => {
     }
   }
   let read = 0
-  for await (const _ of partsOf(request as unknown as IncomingMessage)) if (++read === 10) break
+  for await (const _ of formPartsOf(request as unknown as IncomingMessage)) if (++read === 10) break
   assert.equal(sent, 10)
 })
 
@@ -101,7 +101,7 @@ function pieces(form: Buffer, random: Random): Buffer[] {
 async function readForm(chunks: readonly Buffer[], type = `multipart/form-data; boundary=${boundary}`): Promise<SentFile[]> {
   const request = Object.assign(Readable.from(chunks), { headers: { 'content-type': type } }) as unknown as IncomingMessage
   const files: SentFile[] = []
-  for await (const { name, type, body } of partsOf(request))
+  for await (const { name, type, body } of formPartsOf(request))
     files.push({ name, type, text: Buffer.concat(await Array.fromAsync(body)).toString() })
   return files
 }

@@ -5,7 +5,7 @@ import { createServer } from 'node:http2'
 import type { AddressInfo, Server } from 'node:net'
 import { describe, test } from 'node:test'
 import { EtcdConnection } from '../../../../cluster/consensus/etcd/connection.ts'
-import { framed } from '../../../../cluster/consensus/etcd/frames.ts'
+import { grpcFrame } from '../../../../cluster/consensus/etcd/frames.ts'
 import { unresponsiveHost } from '../../../support/relay.ts'
 
 async function answeringServer() {
@@ -13,7 +13,7 @@ async function answeringServer() {
   server.on('stream', stream => {
     stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true })
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))
-    stream.end(framed(Buffer.from('yes')))
+    stream.end(grpcFrame(Buffer.from('yes')))
   })
   await once(server, 'listening')
   return server

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { test } from 'node:test'
 import { reportBackup } from '../../../../cli/backup/report.ts'
-import { type OpenStateOptions, openState, saveState } from '../../../../cli/backup/saved-state.ts'
+import { fetchState, type OpenStateOptions, openState } from '../../../../cli/backup/saved-state.ts'
 import { backupProblems, backupStatus } from '../../../../cluster/features/backup/backup-problems.ts'
 import { backupTable, restoresMax } from '../../../../cluster/features/backup/backup-table.ts'
 import { BackupLedger } from '../../../../cluster/features/backup/ledger.ts'
@@ -142,8 +142,8 @@ class Cluster implements AsyncDisposable {
     await this.world.apply(tableOperation(publicationTable, { verb: 'remove', name: 'books' }))
   }
 
-  async save(options: Parameters<typeof saveState>[1] = {}): Promise<unknown> {
-    return JSON.parse(JSON.stringify((await saveState(this.api, options)).document))
+  async save(options: Parameters<typeof fetchState>[1] = {}): Promise<unknown> {
+    return JSON.parse(JSON.stringify((await fetchState(this.api, options)).document))
   }
 
   async restore(document: unknown, options: OpenStateOptions = {}, { hasFailed = false } = {}) {
@@ -227,7 +227,7 @@ test('an empty cluster gets tokens, rules and lists as they were, once; keys are
 test('without a passphrase both commands say that keys are missing, and a list gets a new link, once', async () => {
   await using old = await Cluster.filled()
   await using next = await Cluster.empty()
-  const { document, notes } = await saveState(old.api, {})
+  const { document, notes } = await fetchState(old.api, {})
   assert.match(notes.join(), /^1 private key left out/)
   const { text, isWhole } = await next.restore(document)
   const id = new SigningKey(next.pinset.table(publicationTable).get('books')?.seed ?? seed).ipnsName
@@ -300,7 +300,7 @@ test('another running cluster loses nothing: its token, its key and its pins sta
 test('a deny rule that could not be added is tried again, and a restore is at its end only when nothing is left to do', async () => {
   await using old = await Cluster.filled()
   await using next = await Cluster.empty()
-  const continues = async () => (await saveState(next.api, {})).continues
+  const continues = async () => (await fetchState(next.api, {})).continues
   await next.world.merge(examplePin)
   const document = await old.save()
   next.search = { found: 0, unindexed: 1 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseConfig } from '../../../../cli/config/parse.ts'
 import { policySettings } from '../../../../cli/daemon/policy-settings.ts'
-import { changesOf, withChanges } from '../../../../cluster/features/config/config-edits.ts'
+import { keyChangesOf, withChanges } from '../../../../cluster/features/config/config-edits.ts'
 import { ignoredSettings } from '../../../../cluster/features/config/config-health.ts'
 import { readConfig } from '../../../../cluster/features/config/config-table.ts'
 import { awaitPolicy } from '../../../../cluster/features/config/policy-wait.ts'
@@ -198,7 +198,7 @@ test('the commands show each value with its source', async () => {
 test('keys and values of a later version are kept and ignored, and a member that ignores some is a problem', () => {
   const { keys } = policySettings(parseConfig('{}', { file: 'service.json', variables: {} }).config, {})
   const later = { 'flotilla.later': '1', 'flotilla.pin_wait': 'most' }
-  const { policy, ignored } = readConfig(withChanges(later, changesOf(requireToken, keys, later), keys), keys)
+  const { policy, ignored } = readConfig(withChanges(later, keyChangesOf(requireToken, keys, later), keys), keys)
   assert.deepEqual([policy, ignored], [{ isTokenRequired: true }, Object.keys(later)])
   const [problem] = [ignoredSettings(later)({ name: 'old' } as never, { version: '0.3.0' } as never)].flat()
   assert.match(problem?.text ?? '', /old has version 0.3.0, which ignores .* flotilla.later/)

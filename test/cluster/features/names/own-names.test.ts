@@ -6,7 +6,7 @@ import { withOwnNames } from '../../../../cluster/features/names/name-paths.ts'
 import { type AgreedName, nameTable } from '../../../../cluster/features/names/name-table.ts'
 import { OwnNames } from '../../../../cluster/features/names/own-names.ts'
 import { KuboNames } from '../../../../cluster/kubo/kubo-names.ts'
-import { OwnNames as NamesInCalls } from '../../../../proxy/kubo/commands/own-names.ts'
+import { OwnNameMatcher } from '../../../../proxy/kubo/commands/own-names.ts'
 import type { Cid, IpfsPath } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
 import { MemoryTables } from '../../../support/tables.ts'
@@ -67,5 +67,5 @@ test('a path under a name that points into a folder starts at that folder, so it
   }
   const paths = withOwnNames({ kubo, ownName, hasNames: () => true })
   for (const name of [id, 'linked.example']) assert.equal(await paths.resolve(`/ipns/${name}/a.html` as IpfsPath), `${folder}/a.html`)
-  assert.equal(new NamesInCalls({ ownName } as never).pathOf(`/ipns/${id}/a.html`), `${folder}/a.html`)
+  assert.equal(new OwnNameMatcher({ ownName } as never).pathOf(`/ipns/${id}/a.html`), `${folder}/a.html`)
 })

@@ -6,7 +6,7 @@ import { sha256 } from 'multiformats/hashes/sha2'
 import type { KnownPeer } from '../../../../cluster/copies/enough-copies.ts'
 import { cidsLike } from '../../../../cluster/features/search/cid-search.ts'
 import { PinFinder } from '../../../../cluster/features/search/pin-finder.ts'
-import { PinTable } from '../../../../cluster/features/search/pin-table.ts'
+import { SearchPinTable } from '../../../../cluster/features/search/pin-table.ts'
 import { SearchIndex } from '../../../../cluster/features/search/search-index.ts'
 import { Owners } from '../../../../cluster/pins/owners.ts'
 import { isFault } from '../../../../src/errors.ts'
@@ -35,7 +35,7 @@ async function open(failing: ReadonlyMap<PeerId, readonly number[]> = new Map(),
   const index = new SearchIndex({ pinset: world.pinset })
   const subscription = index.start()
   const short = [3, 4, 7, 12, 20, 21, 28].map(number => testCid(number)).sort(byBytes)
-  const table = new PinTable({
+  const table = new SearchPinTable({
     // Two CIDs at a time, so that pages and parts end at different pins.
     shortPins: {
       async list(_kind, after) {
@@ -88,7 +88,7 @@ test('pins with a failed copy are found on any peer or on one, and counted', asy
       [other, [7, 12]]
     ])
   )
-  const names = async (query: Parameters<PinTable['findPins']>[0]) => {
+  const names = async (query: Parameters<SearchPinTable['findPins']>[0]) => {
     const { pins, total, isTotalExact } = await opened.table.findPins({ status: ['pin_error'], order: 'oldest', ...query })
     return [pins.map(({ name }) => name), total, isTotalExact]
   }
@@ -109,7 +109,7 @@ test('a cursor of another order, and a page that is too long, are refused', asyn
   }
 })
 
-async function allPages(table: PinTable, query: PinQuery): Promise<readonly Cid[]> {
+async function allPages(table: SearchPinTable, query: PinQuery): Promise<readonly Cid[]> {
   const cids: Cid[] = []
   for (let cursor: string | undefined; ; ) {
     const { pins, next, total } = await table.findPins({ ...query, cursor })
@@ -162,7 +162,7 @@ function sitePin(number: number) {
   return sharedPin(number, [own, requestOf('other', `secret ${number}`, { created: 9_000 - number, user: 'other' })])
 }
 
-async function sitePages(table: PinTable, query: PinQuery, meanwhile = async () => {}): Promise<(readonly ShownPin[])[]> {
+async function sitePages(table: SearchPinTable, query: PinQuery, meanwhile = async () => {}): Promise<(readonly ShownPin[])[]> {
   const pages: (readonly ShownPin[])[] = []
   for (let cursor: string | null | undefined; cursor !== null; await meanwhile()) {
     const page = await table.findPins({ ...query, cursor }, customerView('site/'))

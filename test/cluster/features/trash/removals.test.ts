@@ -7,7 +7,7 @@ import { RemovalEvents } from '../../../../cluster/features/trash/removal-events
 import { RemovalRates, windowMs } from '../../../../cluster/features/trash/removal-rates.ts'
 import { massRemovalProblem } from '../../../../cluster/features/trash/removal-texts.ts'
 import { Removals } from '../../../../cluster/features/trash/removals.ts'
-import { idOf } from '../../../../cluster/health/problem.ts'
+import { problemIdOf } from '../../../../cluster/health/problem.ts'
 import type { PinOperation } from '../../../../cluster/state/operations.ts'
 import { removedAt, type TrashRow } from '../../../../cluster/state/trash.ts'
 import type { RemovalReason } from '../../../../src/api/trash.ts'
@@ -176,11 +176,11 @@ test('a mass removal is a problem at once, over all ports and after a restart, u
       'To undo it: "flotilla trash restore --by ann --since 2023-11-14T22:13:20Z". ' +
       'Until then, collect no garbage, and stop Kubos that run with --enable-gc. If it was meant, this message ends after a day.'
   ])
-  const ids = world.mass.problems.map(idOf)
+  const ids = world.mass.problems.map(problemIdOf)
   await world.remove(10, 20)
   await world.counts(20)
   await world.restart()
-  assert.deepEqual(world.mass.problems.map(idOf), ids)
+  assert.deepEqual(world.mass.problems.map(problemIdOf), ids)
   const reported = world.mass.reportSection
   const rows: TrashRow[] = await collect(world.state.pinset.trash.list({ isOldestFirst: true }))
   const early = rows.filter(row => removedAt(row) === removedAt(rows[0] as TrashRow))
@@ -193,7 +193,7 @@ test('a mass removal is a problem at once, over all ports and after a restart, u
   assert.deepEqual(world.texts, [], 'the report of a slower peer does not bring it back')
   await world.state.apply(...range(5, 20).map(number => world.unpin(number, { basedOn: world.state.index - 19 + number })))
   assert.equal(world.texts.length, 1)
-  assert.notDeepEqual(world.mass.problems.map(idOf), ids, 'the next one is notified anew')
+  assert.notDeepEqual(world.mass.problems.map(problemIdOf), ids, 'the next one is notified anew')
 })
 
 test('a peer that has missed it learns of it from a report, and it ends after a day', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LineSplitter, linesOf } from '../../../../proxy/kubo/http/lines.ts'
+import { byteLinesOf, LineSplitter } from '../../../../proxy/kubo/http/lines.ts'
 import fc from '../../../support/fast-check.ts'
 import { excessOf } from '../../../support/growth.ts'
 import { collect } from '../../../support/stream.ts'
@@ -15,7 +15,7 @@ test('lines are the same in whatever pieces they come, the last one without an e
       const expected = pieces.join('').split('\n')
       if (expected.at(-1) === '') expected.pop()
       assert.deepEqual(
-        (await collect(linesOf(stream()))).map(line => line.toString()),
+        (await collect(byteLinesOf(stream()))).map(line => line.toString()),
         expected
       )
     })

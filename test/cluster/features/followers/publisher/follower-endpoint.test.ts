@@ -1,7 +1,7 @@
 /** What a follower gets from a peer that has just started. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { encodeReport, hashOfHeld, readReply } from '../../../../../cluster/features/followers/format/messages.ts'
+import { encodeFollowerReport, hashOfHeld, readReply } from '../../../../../cluster/features/followers/format/messages.ts'
 import type { Published } from '../../../../../cluster/features/followers/publisher/catalogue.ts'
 import { Challenges } from '../../../../../cluster/features/followers/publisher/challenges.ts'
 import type { CopyCounts } from '../../../../../cluster/features/followers/publisher/counts.ts'
@@ -33,7 +33,7 @@ test('a restarted peer sends no copy counts until all followers have had time to
       { roundMs: 600_000, sampleMs: 3_600_000 }
     )
     const report = { ipns: key.ipnsName, number: ++number, kuboId: '', space: 1, headroom: 1, heldHash: hashOfHeld(held), held }
-    return readReply(await endpoint.answer(encodeReport(follower, { ...report, answer: null, copiesOf: root }))).copies !== null
+    return readReply(await endpoint.answer(encodeFollowerReport(follower, { ...report, answer: null, copiesOf: root }))).copies !== null
   }
   assert.equal(await sendsCounts(startedAt - 1), false)
   // A list published since the start has no earlier followers.

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PinList } from '../../../../../cluster/features/followers/format/pin-list.ts'
 import type { AgreedPublication } from '../../../../../cluster/features/followers/publication-table.ts'
-import { asPublished, ListBuilder } from '../../../../../cluster/features/followers/publisher/list-builder.ts'
+import { asPublishedPin, ListBuilder } from '../../../../../cluster/features/followers/publisher/list-builder.ts'
 import { ClusterError } from '../../../../../src/errors.ts'
 import { TimeSlicer } from '../../../../../src/runtime/time-slicer.ts'
 import type { Cid } from '../../../../../src/types.ts'
@@ -85,7 +85,7 @@ test('a full build reports its progress', async () => {
 test('a list takes a shared pin under the name of the request that it selects', () => {
   const novel = requestOf('k1', 'books/novel', { meta: { licence: 'free' } })
   const pin = sharedPin(1, [novel, requestOf('k2', 'shop/sample', { created: 2_000, meta: { price: '3' } })])
-  const nameIn = (prefix: string, metadata = {}) => asPublished({ prefix, metadata }, pin)?.name
+  const nameIn = (prefix: string, metadata = {}) => asPublishedPin({ prefix, metadata }, pin)?.name
   assert.deepEqual([nameIn('books/'), nameIn('', { licence: 'free' }), nameIn('shop/')], ['books/novel', 'books/novel', 'shop/sample'])
   assert.deepEqual([nameIn('books/', { price: '3' }), nameIn('films/')], [undefined, undefined])
 })
