@@ -36,15 +36,19 @@ export class Levels {
   /** Narrow levels in a row. */
   narrowLevels = 0
   readonly #parts: LevelsParts
-  readonly #seen = new Recent<Cid, true>(seenMax)
+  readonly #root: Cid
+  #seen = new Recent<Cid, true>(seenMax)
   readonly #wanted: Cid[] = []
   /** Fetched blocks that may have links. They are read as late as possible, so the leaves of most DAGs never pass through this process. */
   readonly #unread: Cid[] = []
   #roundBlocks = roundBlocksMax
+  /** A block was gone when its links were read, as after a garbage collection. So the blocks below it were never listed. */
+  #hasGap = false
 
   constructor(parts: LevelsParts, root: Cid) {
     this.#parts = parts
-    this.#want(blockCid(root))
+    this.#root = blockCid(root)
+    this.#want(this.#root)
   }
 
   get isDone(): boolean {
@@ -61,9 +65,15 @@ export class Levels {
     return [...this.#unread, ...this.#wanted]
   }
 
-  /** Allows small rounds again after late ones have ended the run. */
+  /** Allows small rounds again after late ones have ended the run. If it has ended with a gap, it begins again at the root. */
   resume(): void {
     this.#roundBlocks = Math.max(this.#roundBlocks, roundBlocksMin)
+    if (!this.#hasGap || this.listed > 0) return
+    this.#hasGap = false
+    this.taken = 0
+    this.narrowLevels = 0
+    this.#seen = new Recent(seenMax)
+    this.#want(this.#root)
   }
 
   /**
@@ -113,7 +123,12 @@ export class Levels {
 
   async #read(signal: AbortSignal): Promise<void> {
     const cids = this.#unread.slice(0, roundBlocksMax)
-    for await (const { links } of readLinksOf(this.#parts.kubo, cids, { signal })) for (const link of links) this.#want(link)
+    let found = 0
+    for await (const { links } of readLinksOf(this.#parts.kubo, cids, { signal })) {
+      found++
+      for (const link of links) this.#want(link)
+    }
+    this.#hasGap ||= found < cids.length
     this.#unread.splice(0, cids.length)
   }
 
