@@ -116,6 +116,8 @@ interface Reason {
   readonly needsSmallDisk?: boolean
   /** The Kubos have disabled the transports by whose absence a key shows. */
   readonly hidesKeys?: boolean
+  /** Default: a short one, so that an attempt whose blocks are refused ends soon. */
+  readonly pinTimeout?: string
   /** The ways to which it applies, if not all. */
   readonly applies?: (way: keyof typeof ways) => boolean
   impose(world: World, files: readonly File[]): Promise<unknown>
@@ -147,6 +149,8 @@ const reasons: Record<string, Reason> = {
   },
   'its space is promised to a running pin': {
     needsSmallDisk: true,
+    // On the slow link, the pin may wait for seconds behind prefetched blocks. If it timed out, its space would be free again.
+    pinTimeout: '2m',
     // Pins and uploads are stopped only once they prove too large, see `large-pins.test.ts`.
     applies: way => way === 'a restore' || way === 'a pipeline whose upload breaks off',
     async impose(world) {
@@ -174,11 +178,11 @@ test('without a reason to refuse them, each way brings blocks', async t => {
   assert.match(metrics, /^flotilla_copied_bytes_total\{way="offer"\} [1-9]/m)
 })
 
-for (const [cause, { needsSmallDisk, hidesKeys, applies = () => true, impose, settle }] of Object.entries(reasons))
+for (const [cause, { needsSmallDisk, hidesKeys, pinTimeout, applies = () => true, impose, settle }] of Object.entries(reasons))
   test(`a Kubo ends without a block of a file if ${cause}`, async t => {
     const disk = needsSmallDisk ? await smallDisk(t, { mebibytes: 2_000 }) : undefined
     if (needsSmallDisk && disk === undefined) return
-    await using world = await openWorld({ disk, hidesKeys })
+    await using world = await openWorld({ disk, hidesKeys, pinTimeout })
     const chosen = Object.entries<Way>(ways).filter(([name]) => applies(name as keyof typeof ways))
     const cases = await Promise.all(chosen.map(async ([name, way]) => ({ name, way, file: await way.prepare(world) })))
     const files = cases.map(({ file }) => file)
@@ -192,8 +196,14 @@ for (const [cause, { needsSmallDisk, hidesKeys, applies = () => true, impose, se
     for (const { name, file } of cases) assert.equal(storedOf(world, file), 0, `in the end, after ${name}`)
   })
 
+interface WorldOptions {
+  readonly disk?: string | undefined
+  readonly hidesKeys?: boolean | undefined
+  readonly pinTimeout?: string | undefined
+}
+
 /** Two members in a private swarm, an `origin` in that swarm behind a slow link, and a `laptop` that is connected to nobody. */
-async function openWorld({ disk, hidesKeys }: { disk?: string | undefined; hidesKeys?: boolean | undefined }) {
+async function openWorld({ disk, hidesKeys, pinTimeout = '4s' }: WorldOptions) {
   await using owned = new AsyncDisposableStack()
   const startKubo = async (settings: Record<string, unknown>, within?: string) => {
     const transports = hidesKeys && { 'Swarm.Transports.Network': { QUIC: false, WebTransport: false } }
@@ -218,7 +228,7 @@ async function openWorld({ disk, hidesKeys }: { disk?: string | undefined; hides
     await kubo.call(`swarm/connect?arg=${slowLink}/p2p/${origin.id}`)
     const peer = await daemons.start(number, {
       CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.address,
-      CLUSTER_IPFSHTTP_PINTIMEOUT: '4s',
+      CLUSTER_IPFSHTTP_PINTIMEOUT: pinTimeout,
       CLUSTER_METRICS_ENABLESTATS: 'true',
       CLUSTER_DISK_METRICTTL: '2s',
       CLUSTER_FLOTILLA_PINWAIT: 'committed',
