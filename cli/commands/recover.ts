@@ -52,13 +52,14 @@ export const recoverCommand = command({
     printLine(
       `this peer is the only member of the new cluster ${after.clusterId}, with ${after.pins} pins: start its service, or "flotilla daemon".`
     )
-    printLine(rejoining)
+    printLines(rejoining.split('\n'))
   }
 })
 
 const rejoining = `The other survivors must join it. On each:
 - Move the data folder aside.
 - Set CLUSTER_FLOTILLA_TAKEOVERPINS=true, for a service in /etc/flotilla.env. Otherwise its Kubo keeps its present pins after an unpin.
+  Leave this out if another program needs its own pins of the same CIDs in that Kubo.
 - Run "flotilla daemon --bootstrap" with the address of this peer, or for a service "sudo flotilla install --join -" with an invitation.`
 
 const warning = `

@@ -97,6 +97,7 @@ test('members of a cluster that was recovered from are not mixed into the new on
   const [, place = ''] = /--accept-data-loss (\S+)/.exec(asked) ?? []
   const recovered = await a.run(`flotilla recover --accept-data-loss ${place}`)
   assert.equal(recovered.code, 0, recovered.err)
+  assert.match(recovered.out, /^- Set CLUSTER_FLOTILLA_TAKEOVERPINS=true.*\n +Leave this out if another program/m)
   await Promise.all([a.start(), b.start(), c.start()])
   await using one = a.client()
   await using other = b.client()
