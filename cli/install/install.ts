@@ -27,7 +27,7 @@ export const installCommand = command({
       .conflicts('kubo', 'content')
       .hide('host')
       .example('sudo $0 install --content /mnt/disk/ipfs', 'the first machine of a cluster')
-      .example('sudo $0 install --join -', 'a further machine: paste the output of "sudo flotilla peers add"')
+      .example('sudo $0 install --join -', 'a further machine: paste the output of "flotilla peers add"')
       .epilogue('Run it again to continue after an interruption, or after an upgrade of the package. It keeps all data and edited files.'),
   async handler({ json, join, content, kubo, profile, 'dry-run': isDryRun }) {
     const address = kubo === undefined ? undefined : rpcAddressOf(kubo)
@@ -92,7 +92,8 @@ async function reasonForWaiting(server: ProbedServer): Promise<string> {
 function nextSteps({ kubo }: InstallOptions): readonly string[] {
   return [
     'To see the cluster:   flotilla status',
-    'To add a machine:     sudo flotilla peers add',
+    // With `-i`, it finds the token that the tutorial names in the profile of root.
+    'To add a machine:     sudo -i flotilla peers add',
     '  and there:          sudo flotilla install --join -',
     ...(kubo ? ['To replicate the pins that Kubo already has:', `  flotilla state import --keep-existing --from ${kubo}`] : []),
     'With three machines, add a login, a backup and alerts: see docs/production.md.'

@@ -45,7 +45,7 @@ export function ignoredSettings(stored: StoredConfig): PeerCheck {
 
 export function tooFewMembers(members: number, { replicationMin = -1 }: Partial<Policy>): readonly DetectedProblem[] {
   if (replicationMin <= members) return []
-  const what = `New pins without factors of their own fail, because they need ${replicationMin} members, and there are ${members}`
+  const what = `New pins without factors of their own fail, because they need ${replicationMin} members, and the cluster has ${members}`
   return [detected('too-few-members', { urgency: 'act' }, what, 'add a peer, or lower replication_factor_min with "flotilla config set"')]
 }
 
