@@ -261,7 +261,10 @@ class Round {
       )
       if (lists.every(list => list !== undefined && list === lists[0])) return
       if (performance.now() < end) continue
-      this.#violations.push(`the peers do not have the same pins at the end`)
+      const unread = running.filter((_, at) => lists[at] === undefined).map(({ name }) => name)
+      this.#violations.push(
+        unread.length > 0 ? `the pins of ${unread.join(', ')} were not read in time` : 'the peers do not have the same pins at the end'
+      )
       return
     }
   }
