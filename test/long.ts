@@ -40,6 +40,8 @@ const amounts = flags.short
 const seedsInBatch = 200
 /** The longest file, with every case of a sick member, takes about 20 minutes. */
 const checkMs = 3_600_000
+/** On two cores, all parts together may take more than four hours. */
+const runMs = 8 * 3_600_000
 const untested: string[] = []
 
 function simulation(script: string, program: string, seeds: number, ...flags: readonly string[]): Check[] {
@@ -120,6 +122,6 @@ const checks = parts
     )
   )
 console.log(`Seed ${seed}, ${checks.length} checks. Each is printed as the command that repeats it.`)
-const hasPassed = await runChecks(checks, { limitMs: 4 * 3_600_000, untested })
+const hasPassed = await runChecks(checks, { limitMs: runMs, untested })
 console.log(`The seed was ${seed}`)
 process.exit(hasPassed ? 0 : 1)
