@@ -95,7 +95,7 @@ export class ChaosPeer {
     const log = openSync(this.logFile, 'a')
     const preload = (file: string, query: string) => `--import=${new URL(`./${file}?${query}`, import.meta.url).href}`
     const imports = [
-      preload('clock-shift.ts', `file=${encodeURIComponent(this.#shiftFile)}`),
+      preload('clock-shift.js', `file=${encodeURIComponent(this.#shiftFile)}`),
       ...(this.#build.mutation === undefined ? [] : [preload('faulty-build.ts', `mutation=${this.#build.mutation}`)])
     ]
     const args = [process.execPath, ...imports, bin, 'daemon']
