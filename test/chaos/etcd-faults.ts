@@ -11,7 +11,9 @@ export async function etcdLeaderKilled(world: World): Promise<InjectedFault> {
   const etcd = etcdOf(world)
   const leader = await etcd.leader()
   await etcd.kill(leader)
-  return injectedFault(`etcd-${leader}, which leads`, () => etcd.begin(leader), { goOn: world.running })
+  // After split votes, etcd needs several elections of up to 2 s each, which is not up to the peers.
+  await etcd.leader()
+  return { ...injectedFault(`etcd-${leader}, which led`, () => etcd.begin(leader), { goOn: world.running }), beganMs: performance.now() }
 }
 
 export async function etcdKilled(world: World): Promise<InjectedFault> {

@@ -13,7 +13,7 @@ export interface InjectedFault {
   readonly goOn: readonly ChaosPeer[]
   /** Isolated peers: their clients must get an error. */
   readonly alone: readonly ChaosPeer[]
-  /** When the fault began, if it needed preparation. */
+  /** When the peers' time to go on begins, if that is after a preparation, or after an election in etcd. */
   readonly beganMs?: number
   /** The members of etcd are cut off from each other too. How long they take to elect a leader afterwards is not up to the peers. */
   readonly splitsEtcd?: boolean

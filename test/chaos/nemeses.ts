@@ -244,6 +244,7 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
   'kill-etcd-leader': {
     ...withEtcd,
     about: "kill -9 of etcd's leader; it is started again later",
+    goOnMs: 3_000,
     strike: etcdLeaderKilled
   },
   'kill-etcd': {
