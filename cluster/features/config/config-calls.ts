@@ -107,7 +107,8 @@ export class ConfigCalls {
         'Existing copies move too if that spreads them better, unless repinning is disabled: "flotilla peers plan" shows the moves.'
       )
     if (isChanged(keys.unpinDelayMs)) notes.push('The delay applies to pins that are removed from now on.')
-    if (isChanged(keys.isTokenRequired) && isTokenRequired) notes.push('Calls without a login are refused from now on: commands need FLOTILLA_TOKEN_FILE or FLOTILLA_TOKEN.')
+    if (isChanged(keys.isTokenRequired) && isTokenRequired)
+      notes.push('Calls without a login are refused from now on: commands need FLOTILLA_TOKEN_FILE or FLOTILLA_TOKEN.')
     return notes
   }
 
