@@ -74,6 +74,7 @@ export function buildTracker(
           localBlocks: kubo.localBlocks,
           members: () => later.parts.memberBlocks,
           isDenied,
+          pinTimeoutMs: settings.kubo.pinTimeoutMs,
           bytesPerSecond: settings.restoring.bytesPerSecond
         },
         ...(settings.hasPipelines && { pipelines: () => later.parts.pipelines.holder }),

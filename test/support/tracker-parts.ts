@@ -13,6 +13,7 @@ export const idleTrackerParts: Omit<TrackerParts, 'kubo' | 'store' | 'wanted' | 
   space: () => null,
   scrubIntervalMs: () => 86_400_000,
   prefetchSources: {
+    pinTimeoutMs: 600_000,
     kubo: { read: refuse, fetch: reject, sizeOf: reject, sizes: refuse },
     localBlocks: { sizeOf: reject },
     isDenied: () => false

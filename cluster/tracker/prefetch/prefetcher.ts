@@ -26,7 +26,8 @@
  * - Levels and streams end with their fetch. No way asks for a denied block.
  * - The checks of free space see only the progress of `pin/add`. So levels stay within `leadBlocksMax` of it, large streamed blocks are
  *   added to it, and nothing is prefetched without `spareBytesMin`.
- * - At most `roundsMax` rounds run at a time, each for at most `roundMs`, because the blocks that `pin/add` wants may wait behind them.
+ * - At most `roundsMax` rounds run at a time, each for at most `roundMs` or half of `pin_timeout`, because the blocks that `pin/add`
+ *   wants may wait behind them.
  *
  * **An example.** A folder of 10,000 small files is pinned from 80 ms away. After a second, `pin/add` has 50 blocks, so the fetch is slow,
  * and is opened. Its blocks are small, so levels begin: they read the folder's blocks from Kubo, and ask for 200 files in each round.
@@ -53,6 +54,8 @@ export interface PrefetchSources {
   /** Absent in a follower, which has no members, and does not trust its publishers. */
   readonly members?: () => MemberBlocks
   readonly isDenied: (cid: Cid) => boolean
+  /** A `pin/add` fails after this time without a block, so a round must end sooner. */
+  readonly pinTimeoutMs: number
   /** The size that a pin should have at most. Its prefetch ends there, and `pin/add` finds out how large it is. Absent: no limit. */
   readonly bytesMax?: (pin: Cid) => number
   /** Prefetching pauses while the pins that it serves are faster than this. 0 or absent: no limit. */
@@ -420,11 +423,11 @@ export class Prefetcher {
 
   /** One round of Bitswap. The rounds of all prefetches take turns. @returns as {@link LevelsParts.fetch} */
   async #fetch(cids: readonly Cid[], { nameOf, allowance, watch, signal }: RoundOptions): Promise<boolean> {
-    const { kubo, clock } = this.#parts
+    const { kubo, pinTimeoutMs, clock } = this.#parts
     if (this.#rounds < roundsMax) this.#rounds++
     else await new Promise<void>(resolve => this.#waiting.push(resolve))
     using limit = new AbortScope([signal])
-    using _timer = clock.every(roundMs, () => limit.abort(lateRound))
+    using _timer = clock.every(Math.min(roundMs, pinTimeoutMs / 2), () => limit.abort(lateRound))
     const watched = watch?.(limit)
     try {
       limit.signal.throwIfAborted()

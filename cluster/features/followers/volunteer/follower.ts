@@ -90,7 +90,13 @@ export async function startFollower(parts: FollowerParts, settings: FollowerSett
         scrubIntervalMs: () => scrubIntervalMs,
         space: () => informer.watchSpace(),
         supplierSources: { bitswap: kubo.bitswap, batches: kubo.batches, localBlocks: kubo.localBlocks, isDenied: () => false },
-        prefetchSources: { kubo: kubo.batches, localBlocks: kubo.localBlocks, isDenied: () => false, bytesMax: cid => chosen.sizeOf(cid) }
+        prefetchSources: {
+          kubo: kubo.batches,
+          localBlocks: kubo.localBlocks,
+          isDenied: () => false,
+          pinTimeoutMs: kuboLimits.pinTimeoutMs,
+          bytesMax: cid => chosen.sizeOf(cid)
+        }
       },
       trackerSettings
     )

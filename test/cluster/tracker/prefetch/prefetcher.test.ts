@@ -47,6 +47,7 @@ function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFa
   }
   const prefetcher = new Prefetcher({
     isDenied: () => false,
+    pinTimeoutMs: 120_000,
     kubo: {
       async *read(cids, { ahead = 0 }) {
         for (const root of cids)
@@ -184,6 +185,18 @@ test('a block that is nowhere ends the prefetch after a few rounds, and a denied
     [...dags.blocks.keys()].filter(cid => !stored.has(cid)),
     [below, denied]
   )
+})
+
+test('a late round ends well before a short pin_timeout, because the blocks of pin/add may wait behind it', async () => {
+  const { clock, dags, seen, begin } = world({ pinTimeoutMs: 3_000 })
+  const head = dags.chain(10)
+  dags.blocks.delete(([...dags.below(head)][4] as Block).cid)
+  using _fetch = await begin(head, 4)
+
+  await clock.advance(1_400)
+  assert.equal(seen.running, 1)
+  await clock.advance(600)
+  assert.equal(seen.running, 0)
 })
 
 test('nothing is prefetched into a Kubo that is nearly full, or while the budget is used up', async () => {
