@@ -90,12 +90,12 @@ async function reasonForWaiting(server: ProbedServer): Promise<string> {
 }
 
 function nextSteps({ kubo }: InstallOptions): readonly string[] {
+  // With `-i`, the commands find the token that the tutorial names in the profile of root.
   return [
-    'To see the cluster:   flotilla status',
-    // With `-i`, it finds the token that the tutorial names in the profile of root.
+    'To see the cluster:   sudo -i flotilla status',
     'To add a machine:     sudo -i flotilla peers add',
     '  and there:          sudo flotilla install --join -',
-    ...(kubo ? ['To replicate the pins that Kubo already has:', `  flotilla state import --keep-existing --from ${kubo}`] : []),
+    ...(kubo ? ['To replicate the pins that Kubo already has:', `  sudo -i flotilla state import --keep-existing --from ${kubo}`] : []),
     'With three machines, add a login, a backup and alerts: see docs/production.md.'
   ]
 }

@@ -108,7 +108,7 @@ export class ConfigCalls {
       )
     if (isChanged(keys.unpinDelayMs)) notes.push('The delay applies to pins that are removed from now on.')
     if (isChanged(keys.isTokenRequired) && isTokenRequired)
-      notes.push('Calls without a login are refused from now on: commands need FLOTILLA_TOKEN_FILE or FLOTILLA_TOKEN.')
+      notes.push('Calls without a token or a password are refused from now on. For commands, set FLOTILLA_TOKEN_FILE or FLOTILLA_TOKEN.')
     return notes
   }
 
