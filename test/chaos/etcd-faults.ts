@@ -12,8 +12,8 @@ export async function etcdLeaderKilled(world: World): Promise<InjectedFault> {
   const leader = await etcd.leader()
   await etcd.kill(leader)
   // After split votes, etcd needs several elections of up to 2 s each, which is not up to the peers.
-  await etcd.leader()
-  return { ...injectedFault(`etcd-${leader}, which led`, () => etcd.begin(leader), { goOn: world.running }), beganMs: performance.now() }
+  const { leaderlessMs } = await etcd.election()
+  return { ...injectedFault(`etcd-${leader}, which led`, () => etcd.begin(leader), { goOn: world.running }), beganMs: leaderlessMs }
 }
 
 export async function etcdKilled(world: World): Promise<InjectedFault> {

@@ -73,17 +73,24 @@ export class ChaosEtcd {
 
   /** @throws Error where there is none for half a minute */
   async leader(): Promise<number> {
-    const { number } = await until(
-      'etcd has a leader',
-      async () => {
-        for (const number of this.#children.keys()) {
-          const { leader, member } = (await this.#status(number)) ?? {}
-          if (leader !== undefined && leader !== 0 && leader === member) return { number }
-        }
-      },
-      readyMs
-    )
-    return number
+    return (await this.election()).leader
+  }
+
+  /**
+   * Waits for a leader. Polling is slow on busy processors, so `leaderlessMs` is the last moment at which there certainly was none, or that
+   * of this call: a duration that is measured from it is never too short.
+   */
+  election(): Promise<{ readonly leader: number; readonly leaderlessMs: number }> {
+    let leaderlessMs = performance.now()
+    const poll = async () => {
+      const askedMs = performance.now()
+      const numbers = [...this.#children.keys()]
+      const answers = await Promise.all(numbers.map(number => this.#status(number)))
+      const leader = numbers[answers.findIndex(answer => answer !== undefined && answer.leader === answer.member)]
+      if (leader !== undefined) return { leader, leaderlessMs }
+      if (!answers.includes(undefined)) leaderlessMs = askedMs
+    }
+    return until('etcd has a leader', poll, readyMs)
   }
 
   /** Compacts all revisions up to the current one. */

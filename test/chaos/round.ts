@@ -262,9 +262,9 @@ class Round {
       if (lists.every(list => list !== undefined && list === lists[0])) return
       if (performance.now() < end) continue
       const unread = running.filter((_, at) => lists[at] === undefined).map(({ name }) => name)
-      this.#violations.push(
-        unread.length > 0 ? `the pins of ${unread.join(', ')} were not read in time` : 'the peers do not have the same pins at the end'
-      )
+      if (unread.length > 0) this.#violations.push(`the pins of ${unread.join(', ')} were not read in time`)
+      if (new Set(lists.filter(list => list !== undefined)).size > 1)
+        this.#violations.push('the peers do not have the same pins at the end')
       return
     }
   }
