@@ -69,5 +69,5 @@ be started again with its old data:
   one that has the highest term, and among those the highest index.
 - The new cluster refuses peers with their old data. A majority of such peers would continue as the old cluster, beside the new one.
 - Make a copy of the folder first.
-The recovery is noted in the folder. To continue:
+Nothing has been changed yet. To continue, run this as the same user, and with the same FLOTILLA_PATH:
 `

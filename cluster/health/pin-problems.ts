@@ -48,6 +48,7 @@ export function unreachablePins(view: HealthView): readonly DetectedProblem[] {
   const advice = [
     `${they} cannot be copied to other peers either, so bring back ${peerNames(silent)}`,
     `If that is impossible, restore ${them} with "flotilla backup restore TARGET --lost"`,
+    'Until then, do not collect garbage: a former holder may still have the blocks',
     `To list ${them}, run "flotilla status --shortage unreachable"`
   ]
   return [detected('holders-unreachable', { urgency: 'act', peers: silent.map(({ id }) => id), figures: { pins: count } }, what, ...advice)]

@@ -94,6 +94,7 @@ test('members of a cluster that was recovered from are not mixed into the new on
   })
   for (const host of [a, b, c]) await host.kill()
   const { out: asked } = await a.run('flotilla recover')
+  assert.match(asked, /^Nothing has been changed yet\./m)
   const [, place = ''] = /--accept-data-loss (\S+)/.exec(asked) ?? []
   const recovered = await a.run(`flotilla recover --accept-data-loss ${place}`)
   assert.equal(recovered.code, 0, recovered.err)

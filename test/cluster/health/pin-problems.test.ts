@@ -17,8 +17,9 @@ test('a pin whose only holder is down is a problem that needs a person, and one 
   await cluster.pin(inline('everywhere'))
   await cluster.settled()
   await cluster.member(1).stop()
-  const { text, urgency, peers } = await problemOf(cluster, 'holders-unreachable')
+  const { text, urgency, peers, help } = await problemOf(cluster, 'holders-unreachable')
   assert.deepEqual([text, urgency, peers], [`1 pin cannot be read, because no Kubo that answers has a copy: ${cid}.`, 'act', [peerIds[1]]])
+  assert.match(help.map(({ text }) => text).join(' '), /do not collect garbage/)
 })
 
 // Evidence for: Upload
