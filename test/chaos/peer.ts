@@ -2,6 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { appendFileSync, closeSync, openSync, readFileSync, statSync } from 'node:fs'
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
+import { getPriority, setPriority } from 'node:os'
 import { join } from 'node:path'
 import { initFolder } from '../../cli/folder/peer-folder.ts'
 import { createIdentity, type PeerIdentity, writeIdentity } from '../../cluster/net/identity.ts'
@@ -15,6 +16,8 @@ import { addressOf, namespaceOf } from './bridge.ts'
 const stopMs = 10_000
 /** As long as a client waits. */
 const leaveMs = 15_000
+/** A thread that is less nice by this much weighs as much as three others. */
+const startingNiceness = -5
 
 export interface NewPeer {
   readonly number: number
@@ -46,6 +49,7 @@ export class ChaosPeer {
   #child: ChildProcess | undefined
   #ended: Promise<void> = Promise.resolve()
   #isFrozen = false
+  #startedMs = 0
   #bootstrap: readonly Multiaddr[] = []
   /** It founds nothing, though it may have been a founder once. */
   #joins = false
@@ -108,6 +112,7 @@ export class ChaosPeer {
     closeSync(log)
     this.#child = child
     this.#isFrozen = false
+    this.#startedMs = performance.now()
     this.#ended = new Promise(resolve => {
       child.once('exit', (code, signal) => {
         // `kill`, `stop` and `leave` clear `#child` first.
@@ -118,6 +123,24 @@ export class ChaosPeer {
         resolve()
       })
     })
+  }
+
+  /**
+   * If the process was started after `sinceMs`, raises the priority of its main thread until the result is disposed. All machines of a round
+   * share the processors, which the clients saturate. At equal priority, a start waits in the run queue several times as long as it runs,
+   * which it would not on a machine of its own.
+   */
+  prioritizeStart(sinceMs: number): Disposable | undefined {
+    const child = this.#child
+    if (child?.pid === undefined || this.#startedMs < sinceMs) return undefined
+    const { pid } = child
+    const usual = getPriority(pid)
+    setPriority(pid, usual + startingNiceness)
+    return {
+      [Symbol.dispose]: () => {
+        if (this.#child === child) setPriority(pid, usual)
+      }
+    }
   }
 
   /** kill -9. Returns when the process is gone. */

@@ -199,6 +199,8 @@ class Round {
 
   async #expectAll(sinceMs: number): Promise<void> {
     const { running } = this.#world
+    using priorities = new DisposableStack()
+    if (this.#settings.isTimed) for (const peer of running) priorities.use(peer.prioritizeStart(sinceMs))
     // To undo it may take a while by itself.
     const limitMs = performance.now() - sinceMs + this.#hangMs
     const waits = await this.#world.resumed(running, { sinceMs, limitMs })
