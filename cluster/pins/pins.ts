@@ -110,6 +110,8 @@ export class Pins {
   readonly #locks = new Mutexes<Cid>()
   /** What an operation without a row in the trash removes, for the event that follows once it is agreed. */
   readonly #untrashed = new WeakMap<PinOperation, { readonly count: number; readonly author: Author | undefined }>()
+  /** For each replaced pin that a customer was told of, the same with the authors that the customer must not see. A rollback restores them. */
+  readonly #withAuthors = new WeakMap<Pin, Pin>()
 
   constructor(parts: PinsParts, settings: PinsSettings) {
     this.#parts = parts
@@ -148,7 +150,7 @@ export class Pins {
       const { operation } = prepared
       const answer = (version: number) => {
         const pin = operation.type === 'pin' ? { ...operation.pin, version } : (before as Pin) // only an existing pin is removed
-        return { ...(this.#seen(pin, call) ?? pin), replaced: (before && this.#seen(before, call)) ?? null }
+        return { ...(this.#seen(pin, call) ?? pin), replaced: (before && this.#seenAsReplaced(before, call)) ?? null }
       }
       const onChecked = () => call.isUploaded && operation.type === 'pin' && this.#parts.uploads.offer(operation.pin, before)
       return { ...prepared, answer, onChecked }
@@ -414,6 +416,13 @@ export class Pins {
     return scope === undefined ? pin : shareOf(pin, scope.prefix, this.#parts.time.passedMs(), this.#parts.isUnder)
   }
 
+  #seenAsReplaced(pin: Pin, call: Scoped): Pin | undefined {
+    const seen = this.#seen(pin, call)
+    const withAuthors = call.scope && shareOf(pin, call.scope.prefix, this.#parts.time.passedMs(), () => true)
+    if (seen && withAuthors) this.#withAuthors.set(seen, withAuthors)
+    return seen
+  }
+
   /** The size that counts for a quota. It is looked up only for content that the owner does not have yet. @param earlier the estimate of a removed request */
   async #sizeOf(cid: Cid, { scope, signal, ...call }: PinCall, earlier?: number): Promise<number | null> {
     const { pinset, hooks } = this.#parts
@@ -432,7 +441,7 @@ export class Pins {
     const { prefixOf, hooks, time } = this.#parts
     const { denials, versions } = hooks()
     if (rollBackTo !== undefined) {
-      const edit = rolledBack(rollBackTo, call, { before, prefixOf })
+      const edit = rolledBack(this.#withAuthors.get(rollBackTo) ?? rollBackTo, call, { before, prefixOf })
       return { operation: this.#without({ ...(before as Pin), ...depthOf(edit.mode) }, edit), before } // there is one, or `rolledBack` throws
     }
     const source = pinUpdate ? await this.#source(pinUpdate, call) : undefined

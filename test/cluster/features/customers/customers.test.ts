@@ -136,6 +136,18 @@ for (const engine of ['raft', 'etcd'] as const) {
     const add = (name: string, options = {}) => one.tokens.add(name, { prefix: `${name}/`, ...options })
     const isUnauthorized = (error: unknown) => isFault(error, 'unauthorized')
 
+    test("a customer's failed call is rolled back to the operator's request, whose author the customer never sees", async () => {
+      const api = await other.as(await add('renewer'))
+      const cid = testCid('renewed')
+      const first = await other.pins.pin(cid, { name: 'renewer/first', author })
+      const { replaced, version, timestamp } = await api.pin(cid, { name: 'failed' })
+      const answer = await api.pin(cid, { rollBackTo: replaced ?? assert.fail(), version, seenCreated: timestamp })
+
+      assert.deepEqual(requestsOf((await other.pinset.get(cid)) ?? assert.fail()), requestsOf(first))
+      assert.equal(requestsOf(first)[0]?.user, 'root')
+      assert.doesNotMatch(JSON.stringify([replaced, answer]), /root/)
+    })
+
     test('limits are set and lifted for a caller that is already connected, and existing pins keep their copies', async () => {
       const api = await other.as(await add('plan', { pinsMax: 1 }))
       const [first, second, third] = cidsOf('plan', 3) as [Cid, Cid, Cid]
