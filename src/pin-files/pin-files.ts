@@ -236,7 +236,8 @@ function at<T>(line: number, work: () => T): T {
   try {
     return work()
   } catch (error) {
-    throw invalid(`line ${line}: ${messageOf(error)}`, error)
+    // The message may quote a cell or a key that has line breaks.
+    throw invalid(`line ${line}: ${messageOf(error).replace(/\r\n?|\n/g, '\\n')}`, error)
   }
 }
 

@@ -215,6 +215,8 @@ test('what is not certain is refused with its line and its cause', async () => {
     [`{"Keys":{"${a}":{"Type":"recursive"}}`, /^line 1: what begins there has no end/],
     [`{"Keys":{"${a}":{"Type":"recursive"} "${b}":{}}}`, /^line 1: it is not a JSON document/],
     [`cid,name\n${a},n, m`, /^line 2: "m" stands in a column without a head/],
+    [`cid,name\n${a},n,"m\no"`, /^line 2: "m\\no" stands in a column without a head/],
+    [`{"cid":"${a}","na\\r\\nme":"x"}`, /^line 1: the field "na\\nme" is not known/],
     [`${good}${good.slice(0, 90)}`, /^line 2: what begins there has no end: the file is cut off/],
     [`[${good.trim()},\n`, /^line 1: what begins there has no end/],
     [`${good}{"cid":"${a}"\n${good}`, /^line 2: it is not a JSON document/],
