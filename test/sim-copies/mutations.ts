@@ -157,7 +157,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'reads-the-replaced-pin-before-the-agreement',
     file: 'pins/pins',
-    line: 'before && this.#seen(before, call)',
+    line: 'before && this.#seenAsReplaced(before, call)',
     wrong: 'call.first'
   },
   {
