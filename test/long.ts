@@ -38,8 +38,8 @@ const amounts = flags.short
   : { seeds: 2_000, regionSeeds: 200, runsFactor: 5, chaosSeconds: 15, everyNthNemesis: 1 }
 /** Each batch prints a line, which shows the progress. */
 const seedsInBatch = 200
-/** The longest file, with every case of a sick member, takes about 20 minutes. */
-const checkMs = 3_600_000
+/** For a check that hangs. The longest ones, the search for the planted bugs of copies and the part `lag`, each take most of an hour. */
+const checkMs = 2 * 3_600_000
 /** On two cores, all parts together may take more than four hours. */
 const runMs = 8 * 3_600_000
 const untested: string[] = []
