@@ -61,7 +61,9 @@ test('tags and the delays apply without a restart', async () => {
   const [removal = assert.fail()] = await collect(cluster.trash())
   assert.equal(Number(removal.heldUntil) - removal.removedAt, 3_600_000)
   await alone.stop()
-  await until('the copy is replaced', async () => !(await cluster.allocation(testCid(1))).allocations.includes(alone.peer.peerId))
+  // If it has reported its copy in time, the only peer of its zone stays a holder beside its replacement.
+  const otherHolders = async () => (await cluster.allocation(testCid(1))).allocations.filter(id => id !== alone.peer.peerId)
+  await until('the copy is replaced', async () => (await otherHolders()).length === 2)
   assert.match((await cluster.changeConfig({ unset: ['unpin_delay'] })).notes.join(), /peer-2 did not confirm/)
 })
 
