@@ -60,8 +60,14 @@ test('tags and the delays apply without a restart', async () => {
   await cluster.unpin(testCid(0))
   const [removal = assert.fail()] = await collect(cluster.trash())
   assert.equal(Number(removal.heldUntil) - removal.removedAt, 3_600_000)
+  // A copy that was never reported would fail over, whatever the settings for repinning say.
+  for (const number of [0, 1])
+    await until('the copies are reported', async () => {
+      const reported = (await cluster.member(number).peer.overview()).peers.find(({ id }) => id === alone.peer.peerId)
+      return reported !== undefined && reported.pinned >= 11 && reported.queued + reported.pinning === 0
+    })
   await alone.stop()
-  // If it has reported its copy in time, the only peer of its zone stays a holder beside its replacement.
+  // The only peer of its zone stays a holder beside its replacement.
   const otherHolders = async () => (await cluster.allocation(testCid(1))).allocations.filter(id => id !== alone.peer.peerId)
   await until('the copy is replaced', async () => (await otherHolders()).length === 2)
   assert.match((await cluster.changeConfig({ unset: ['unpin_delay'] })).notes.join(), /peer-2 did not confirm/)
