@@ -9,7 +9,7 @@ import { type Json, objectOf } from '../api/json/fields.ts'
 import { pinFields, pinFromJson, pinTypes } from '../api/json/pins.ts'
 import { textField, texts } from '../api/json/values.ts'
 import { ClusterError, invalid, messageOf } from '../errors.ts'
-import { tryCid } from '../text/codec.ts'
+import { shorten, tryCid } from '../text/codec.ts'
 import { typedCid, typedTarget } from '../text/typed-cid.ts'
 import type { Cid, IpfsPath, Pin } from '../types.ts'
 import { JsonDocuments } from './json-documents.ts'
@@ -342,7 +342,8 @@ function pinOf(from: Json, notes: PinFileNotes): Pin {
   for (const field in from) {
     if (knownFields.has(field)) continue
     // A misspelt option would be lost. A field of a later version must not block a restore.
-    if (!isByProgram && !notes.takesOnlyPins) throw new Error(`the field "${field}" is not known: a pin has ${pinFieldNames.join(', ')}`)
+    if (!isByProgram && !notes.takesOnlyPins)
+      throw new Error(`the field "${shorten(field)}" is not known: a pin has ${pinFieldNames.join(', ')}`)
     noteUnknown(field, notes)
   }
   requireKnownChoices(from)

@@ -1,5 +1,5 @@
 /** Reads CSV files with the columns cid, name and type, as spreadsheets export them: separated by commas, semicolons or tabs. */
-import { tryCid } from '../text/codec.ts'
+import { shorten, tryCid } from '../text/codec.ts'
 
 interface TableRow {
   readonly cid: string
@@ -33,7 +33,9 @@ export class PinTable {
     if (twice !== undefined) throw new Error(`two columns have the name "${twice}": leave one, or name the other one differently`)
     const option = this.unused.find(name => optionNames.test(name))
     if (option !== undefined)
-      throw new Error(`the column "${option}" cannot be read: a table has cid, name and type, so take it out, or write the pins as JSON`)
+      throw new Error(
+        `the column "${shorten(option)}" cannot be read: a table has cid, name and type, so take it out, or write the pins as JSON`
+      )
   }
 
   /** @returns `undefined` if the line is not the header of a table */
@@ -61,7 +63,7 @@ export class PinTable {
     if (cells.every(cell => cell.trim() === '')) return undefined
     const extra = cells.find((cell, index) => (this.#columns[index] ?? '') === '' && cell.trim() !== '')
     if (extra !== undefined)
-      throw new Error(`"${extra}" stands in a column without a head: is a name with a separator in it not in quotes?`)
+      throw new Error(`"${shorten(extra)}" stands in a column without a head: is a name with a separator in it not in quotes?`)
     if (isInRow && cells.some(cell => this.#hasRows(cell)))
       throw new Error('a quote in it has no end: there are other CIDs before the next quote')
     const [cid, name = '', type = ''] = columnNames.map(column => cells[this.#columns.indexOf(column)])

@@ -271,6 +271,6 @@ export function formatDuration(ms: number): string {
 }
 
 /** Text for an error message, cut off because the input may be a megabyte long. */
-function shorten(text: string): string {
+export function shorten(text: string): string {
   return text.length <= 120 ? text : `${text.slice(0, 120)}…`
 }
