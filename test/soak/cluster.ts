@@ -106,15 +106,20 @@ export class Cluster implements AsyncDisposable {
     // A copy may leave only while both other machines confirm theirs, so most faults hold up the drain.
     const emptied = waitFor(`${name} is empty`, copiesLeft, hangMs, () => this.#run.isInFault)
     await this.#run.check(emptied.then(() => this.#run.count('drains')))
+    const startedMs = Date.now()
     // Together, so that new pins do not fill the peer first, and no fault keeps it out of the balance.
     await this.#run.fault(async () => {
+      // The blocks that a drain leaves behind count as used space, and would make the disks look even.
+      await this.insist('ipfs', 'gc')
       await this.insist('peers', 'uncordon', name)
       this.#run.isDraining = false
       await this.insist('peers', 'balance', '--yes', '--include-older', '--no-wait')
     })
     const progress = async () => {
-      const status = await this.client.balance()
-      if (status?.endedAt === null) return status.text
+      const last = await this.client.balance()
+      if (last?.endedAt === null) return last.text
+      // If nothing had to move, the last balance is that of an earlier round.
+      const status = last && last.startedAt >= startedMs ? last : undefined
       this.#run.say(`balance: ${status?.text ?? 'nothing had to move'}`)
       if (status && status.bytes > 0) this.#run.count('balances')
     }
