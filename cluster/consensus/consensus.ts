@@ -40,6 +40,18 @@ export interface Objection {
   readonly isForceable: boolean
 }
 
+/** The members that have been silent for so long that their votes may change. */
+export interface SilentMembers {
+  readonly demotable: readonly PeerId[]
+  /** These get their votes back if the majority stays the same. */
+  readonly promotable: readonly PeerId[]
+}
+
+export interface VoteChange {
+  readonly id: PeerId
+  readonly role: 'voter' | 'learner'
+}
+
 /** One of `consensus.etcd.endpoints`, as this peer sees it. */
 export interface EtcdMember {
   readonly endpoint: string
@@ -103,12 +115,13 @@ export interface Consensus extends AsyncDisposable {
    */
   removeMember(id: PeerId, options?: Abortable): Promise<void>
   /**
-   * Makes a voter a learner, if this peer leads and does not reach it, and three voters remain. Absent if members have no votes.
+   * Takes or restores the vote of one member that this peer, as the leader, does not reach (`members/vote-changes.ts`). Absent if members
+   * have no votes.
    *
-   * @returns whether it has @throws ClusterError `no_leader`
+   * @returns `undefined` if no change is due @throws ClusterError `no_leader`
    */
-  demoteSilent?(id: PeerId, options: Abortable): Promise<boolean>
-  /** The same for a voter that this peer replaces, however few remain. Works on any member. @throws ClusterError `no_leader` */
+  adjustVotes?(silent: SilentMembers, options: Abortable): Promise<VoteChange | undefined>
+  /** Takes the vote of a silent member that this peer replaces, however few remain. Works on any member. @throws ClusterError `no_leader` */
   demoteReplaced?(id: PeerId, options: Abortable): Promise<void>
   /** Why the others could not continue without `id`; `null` if they could. */
   objectionToRemoval(id: PeerId): Objection | null

@@ -5,7 +5,7 @@ import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.t
 import { Listeners } from '../../src/runtime/listeners.ts'
 import type { PeerId } from '../../src/types.ts'
 import { operationBytesMax } from '../state/state-machine.ts'
-import type { Consensus, ConsensusStatus, Objection, Outage, Proposed } from './consensus.ts'
+import type { Consensus, ConsensusStatus, Objection, Outage, Proposed, SilentMembers, VoteChange } from './consensus.ts'
 import { Driver, type DriverStatus } from './driver.ts'
 import { clusterIdOf } from './folder-identity.ts'
 import { LogStorage } from './log/storage.ts'
@@ -119,8 +119,8 @@ export class RaftConsensus implements Consensus {
     await this.#changes.remove(id, options)
   }
 
-  demoteSilent(id: PeerId, options: Abortable): Promise<boolean> {
-    return this.#changes.demoteSilent(id, options)
+  adjustVotes(silent: SilentMembers, options: Abortable): Promise<VoteChange | undefined> {
+    return this.#changes.adjustVotes(silent, options)
   }
 
   demoteReplaced(id: PeerId, options: Abortable): Promise<void> {

@@ -1,7 +1,7 @@
 /** Says who has no vote and why, and how many more voters may fail. */
 import { counted } from '../../src/text/counted.ts'
 import type { PeerHealth, PeerId } from '../../src/types.ts'
-import { votersMin } from '../consensus/members/changes.ts'
+import { votersMin } from '../consensus/members/vote-changes.ts'
 import { majority } from '../raft/quorum.ts'
 import type { HealthView } from './feature-health.ts'
 import { namesOf } from './name-lists.ts'

@@ -144,6 +144,8 @@ export function buildPeers(
     consensus,
     candidates,
     awayMs: peer => absences.of(peer),
+    dutyOf: peer => duties.of(peer),
+    hasReported: peer => (monitor.of(peer) ?? storedTags.of(peer)) !== undefined,
     olderMembers,
     isEnabled: () => settings.demotesSilentVoters,
     emit,

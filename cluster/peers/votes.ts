@@ -3,21 +3,27 @@
  * it, and five machines would stop at their third failure, however long the pauses between them.
  *
  * The member stays a member, with its identity and its pins. When it is back and has caught up, it asks for its vote as a newcomer does
- * (`consensus/members/own-membership.ts`). This file decides when a vote is due to go; consensus checks that three voters remain.
+ * (`consensus/members/own-membership.ts`). This file decides which members count as silent;
+ * `consensus/members/vote-changes.ts` takes only those votes that lower the majority.
  */
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import type { Worker } from '../../src/runtime/worker.ts'
-import type { PeerId } from '../../src/types.ts'
-import type { Consensus } from '../consensus/consensus.ts'
+import type { Pause, Worker } from '../../src/runtime/worker.ts'
+import type { MachineDuty, PeerId } from '../../src/types.ts'
+import type { ClusterMember, Consensus } from '../consensus/consensus.ts'
 import type { EmitEvent } from '../health/events.ts'
+import { nameOf } from '../health/name-lists.ts'
 import type { Candidate } from '../placement/allocator.ts'
+import { formerSelvesOf } from './former-selves.ts'
 
 export interface VotesParts {
-  readonly consensus: Pick<Consensus, 'status' | 'demoteSilent'>
+  readonly consensus: Pick<Consensus, 'status' | 'adjustVotes'>
   readonly candidates: () => readonly Pick<Candidate, 'id' | 'isAlive' | 'isLost'>[]
   /** How long a member has been unreachable for all others. */
   readonly awayMs: (peer: PeerId) => number
+  readonly dutyOf: (peer: PeerId) => MachineDuty
+  /** Whether this peer has ever had a report from the member. */
+  readonly hasReported: (peer: PeerId) => boolean
   /** The names of the members that have reported a version which demotes nobody. */
   readonly olderMembers: () => readonly string[]
   /** `flotilla.demote_silent_voters`. */
@@ -44,24 +50,35 @@ export class Votes {
     return older.length === 0 ? undefined : `until ${older.join(', ')} ${older.length === 1 ? 'is' : 'are'} upgraded`
   }
 
-  readonly worker: Worker = { name: 'votes', intervalMs: 1_000, work: signal => this.#demote(signal) }
+  readonly worker: Worker = { name: 'votes', intervalMs: 1_000, work: signal => this.#adjust(signal) }
 
-  async #demote(signal: AbortSignal): Promise<void> {
-    const { consensus, emit, log } = this.#parts
-    const { role, voters, members } = consensus.status()
-    if (role !== 'leader') return
-    for (const { id, name } of members.filter(({ id }) => voters.includes(id))) {
-      try {
-        if (this.#isDue(id) && (await consensus.demoteSilent?.(id, { signal })))
-          emit('vote taken', `${name || id} no longer counts for the majority, because it does not answer. It votes again when it is back`)
-      } catch (error) {
-        if (!(error instanceof ClusterError)) throw error
-        return log.info({ peer: id, reason: messageOf(error) }, 'vote not taken yet')
-      }
+  async #adjust(signal: AbortSignal): Promise<Pause | undefined> {
+    const { consensus, dutyOf, emit, log } = this.#parts
+    const { role, members } = consensus.status()
+    const silent = role === 'leader' ? members.filter(({ id }) => this.#isSilent(id)) : []
+    if (silent.length === 0) return undefined
+    const demotable = silent.filter(({ id }) => dutyOf(id) !== 'maintenance').map(({ id }) => id)
+    const promotable = silent.filter(member => this.#mayReturn(member, members)).map(({ id }) => id)
+    try {
+      const change = await consensus.adjustVotes?.({ demotable, promotable }, { signal })
+      if (change === undefined) return undefined
+      const name = nameOf(members, change.id)
+      if (change.role === 'voter') emit('vote restored', `${name} is a voter again, because the majority is the same with it`)
+      else emit('vote taken', `${name} no longer counts for the majority, because it does not answer. It votes again when it is back`)
+      return 'none'
+    } catch (error) {
+      if (!(error instanceof ClusterError)) throw error
+      log.info({ reason: messageOf(error) }, 'votes not changed yet')
+      return undefined
     }
   }
 
-  #isDue(peer: PeerId): boolean {
+  /** A newcomer whose join was interrupted has no folder yet, and could not join again as a voter. A former self has a successor. */
+  #mayReturn(member: ClusterMember, members: readonly ClusterMember[]): boolean {
+    return this.#parts.hasReported(member.id) && formerSelvesOf(member, members).length === 0
+  }
+
+  #isSilent(peer: PeerId): boolean {
     const { awayMs, candidates } = this.#parts
     const ms = awayMs(peer)
     if (ms === 0 || this.obstacle !== undefined) return false

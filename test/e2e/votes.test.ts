@@ -48,9 +48,9 @@ test('seven members lose five, one at a time, and all return: no pin is lost, an
   await using world = await DaemonWorld.open({ kubos: kubosOf(7), variables })
   await using load = startLoad(world)
 
-  for (const number of [6, 5, 4, 3, 2]) {
+  for (const [failures, voters] of [7, 5, 5, 3, 3].entries()) {
+    const number = 6 - failures
     await world.kill(number)
-    const voters = Math.max(3, number)
     await overviewWith(world, `${voters} voters are left`, found => found.voters === voters && found.votersReached === number)
     const before = load.acknowledged.length
     await until('pins are acknowledged', () => load.acknowledged.length > before + 2, 60_000)
@@ -61,7 +61,9 @@ test('seven members lose five, one at a time, and all return: no pin is lost, an
   assert.match(problemOf('peer-6'), /Until then it has no vote, and does not count against the majority/)
   assert.match(problemOf('peer-2'), /If one more peer fails, pins cannot be changed/)
 
-  for (const number of [6, 2, 4, 5, 3]) await world.start(number)
+  for (const number of [6, 2]) await world.start(number)
+  await overviewWith(world, 'a silent member has the fifth vote', found => found.voters === 5 && found.votersReached === 4)
+  for (const number of [4, 5, 3]) await world.start(number)
   await overviewWith(world, 'all vote', found => found.voters === 7 && found.spareVoters === 3)
   await load.stop()
   await settled(world.peers, { ignoresKubos: true })

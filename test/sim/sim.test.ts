@@ -67,6 +67,7 @@ test('votes are taken and given back during faults, and a connected majority ele
   const wanted = [
     'vote taken',
     'vote given',
+    'vote restored',
     'unaware of its promotion',
     'unaware of its demotion',
     'state installed',

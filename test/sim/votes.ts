@@ -1,6 +1,7 @@
 /** The profile `votes`: leaders take the votes of members that they do not reach, far sooner than a peer would, and the members ask for them back. */
 import { majority, voters } from '../../cluster/raft/quorum.ts'
 import type { NodeId } from '../../cluster/raft/types.ts'
+import type { PeerId } from '../../src/types.ts'
 import type { SimPeer } from './peer.ts'
 import { leaderOf } from './trouble.ts'
 import { Violation } from './violation.ts'
@@ -21,10 +22,10 @@ export class Demotions {
     world.after(world.random.between(1, 2 * intervalMs), () => {
       const peer = world.random.any(world.running().filter(({ core }) => core.role === 'leader'))
       if (peer === undefined) for (const member of world.running()) this.#countUnaware(member)
-      const voter = peer && world.random.any(peer.consensus?.status().voters ?? [])
-      if (this.isOn && voter)
-        peer.consensus?.demoteSilent(voter, {}).then(
-          isTaken => isTaken && world.count('vote taken'),
+      const ids = peer?.consensus?.members.map(({ id }) => id) ?? []
+      if (this.isOn)
+        peer?.consensus?.adjustVotes({ demotable: ids, promotable: ids.filter(id => world.peers.get(id)?.hasCore) }, {}).then(
+          change => change && world.count(change.role === 'learner' ? 'vote taken' : 'vote restored'),
           () => world.count('vote not taken')
         )
       this.start()
@@ -39,8 +40,13 @@ export class Demotions {
     const changed = [...world.peers.values()].find(({ id }) => before.includes(id) !== after.includes(id))
     if (changed === undefined) return
     const isPromoted = after.includes(changed.id)
-    if (isPromoted !== (changed === leader || leader.rpc?.isConnected(changed.id)))
-      throw new Violation('votes', `${leader.name} ${isPromoted ? 'promotes a silent member' : 'demotes a member that answers'}`)
+    const isSilent = (id: NodeId) => id !== leader.id && !leader.rpc?.isConnected(id as PeerId)
+    if (!isPromoted && !isSilent(changed.id)) throw new Violation('votes', `${leader.name} demotes a member that answers`)
+    if (isPromoted && isSilent(changed.id) && majority(after.length) > majority(before.length))
+      throw new Violation('votes', `${leader.name} raises the majority for a silent member`)
+    // Of two demotions, only the second lowers the majority.
+    if (!isPromoted && majority(after.length) === majority(before.length) && !after.some(isSilent))
+      throw new Violation('votes', `${leader.name} takes a vote without lowering the majority`)
     if (!isPromoted || world.isCalm) return
     world.count('vote given')
     const fault = world.random.pick(['none', 'none', 'member is cut off', 'leader crashes'])
@@ -70,13 +76,14 @@ export class Demotions {
     return [...chosen]
   }
 
-  /** Whether the leader has taken all votes that it can from the members that are down. */
+  /** Whether the leader has lowered the majority as far as it can. */
   get areDone(): boolean {
     const { peers } = this.#world
     const status = leaderOf(peers)?.core.status()
     if (status === undefined || status.configurationIndex > status.commit) return false
     const ids = voters(status.configuration)
-    return ids.length <= 3 || [...peers.values()].every(({ id, isUp }) => isUp || !ids.includes(id))
+    const running = [...peers.values()].filter(({ id, isUp }) => isUp && ids.includes(id))
+    return majority(ids.length) <= majority(Math.max(3, running.length))
   }
 
   /** Call it while there is no leader, because only an election depends on what a member takes itself for. */

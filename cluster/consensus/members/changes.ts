@@ -10,13 +10,14 @@ import { parseMultiaddr, parsePeerId } from '../../../src/text/codec.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { bytes, converted, type Decoded, type Endpoint, empty, endpoint, tuple, uint } from '../../net/endpoint.ts'
 import { hasMember, hasVoter } from '../../raft/membership.ts'
-import { voters } from '../../raft/quorum.ts'
 import type { Configuration, FollowerProgress } from '../../raft/types.ts'
 import { configurationBytes } from '../codec.ts'
+import type { SilentMembers, VoteChange } from '../consensus.ts'
 import type { Driver } from '../driver.ts'
 import type { DriverParts } from '../settings.ts'
-import { type Newcomer, withNewcomer, withoutMember, withRole } from './member-codec.ts'
+import { fromConfiguration, type Newcomer, withNewcomer, withoutMember, withRole } from './member-codec.ts'
 import { removedError } from './view.ts'
+import { nextVoteChange } from './vote-changes.ts'
 
 /** Decides which peers may become members, by what the cluster has agreed. */
 export interface Admissions {
@@ -68,8 +69,6 @@ const demote = endpoint('consensus/demote', { request, response: empty, timeoutM
 const remove = endpoint('consensus/remove', { request, response: empty, timeoutMs: null })
 type Change = Endpoint<MemberRequest, Welcome | null>
 
-/** Fewer voters could not bear a failure either, and would keep fewer copies of each change. */
-export const votersMin = 3
 /** Entries that a learner may lag behind when it is promoted. It gets them while the promotion is being committed. */
 const promotionLag = 256
 const retryMs = 250
@@ -112,10 +111,21 @@ export class MemberChanges {
     await this.#atLeader(promote, { hops: 0, member }, deadline(changeMs, signal), signal)
   }
 
-  /** See `Consensus.demoteSilent`. It is not forwarded, because the next leader may reach that member. */
-  async demoteSilent(id: PeerId, { signal }: Abortable): Promise<boolean> {
+  /** See `Consensus.adjustVotes`. It is not forwarded, because the next leader may reach those members. */
+  async adjustVotes({ demotable, promotable }: SilentMembers, { signal }: Abortable): Promise<VoteChange | undefined> {
+    let change: VoteChange | undefined
+    // The change is chosen when its turn has come, because an earlier one may have changed the voters.
+    const next = (present: Configuration): Configuration | undefined => {
+      const isSilent = (id: PeerId): boolean => this.#isSilent(id)
+      change = nextVoteChange(fromConfiguration(present), {
+        demotable: demotable.filter(isSilent),
+        promotable: promotable.filter(isSilent)
+      })
+      return change && withRole(present, change.id, change.role)
+    }
     try {
-      return await this.#demote(id, { votersMin, signal: deadline(changeMs, signal) })
+      await this.#change(next, deadline(changeMs, signal))
+      return change
     } catch (error) {
       signal?.throwIfAborted()
       throw error instanceof ClusterError ? error : noLeader('the change of the voters was not agreed in time')
@@ -204,7 +214,7 @@ export class MemberChanges {
         }, signal)
         return null
       case demote:
-        await this.#demote(member.id, { votersMin: 1, signal })
+        await this.#change(present => (this.#isSilent(member.id) ? withRole(present, member.id, 'learner') : undefined), signal)
         return null
       default:
         await this.#remove(member.id, signal)
@@ -227,18 +237,10 @@ export class MemberChanges {
     }, signal)
   }
 
-  /** It is decided when its turn has come, because an earlier change may have taken a vote too. @returns whether the vote was taken */
-  async #demote(id: PeerId, { votersMin, signal }: { readonly votersMin: number; readonly signal: AbortSignal }): Promise<boolean> {
+  /** A leader that is cut off reaches nobody, so it must reach a majority of the other voters. */
+  #isSilent(id: PeerId): boolean {
     const { driver, rpc } = this.#parts
-    let next: Configuration | undefined
-    await this.#change(present => {
-      const isSilent = id !== rpc.self && !rpc.isConnected(id)
-      // A leader that is cut off finds all others silent.
-      const hasMajorityWithout = driver.members.reach.objectionToRemoval(id) === null
-      next = isSilent && hasMajorityWithout && voters(present).length > votersMin ? withRole(present, id, 'learner') : undefined
-      return next
-    }, signal)
-    return next !== undefined
+    return id !== rpc.self && !rpc.isConnected(id) && driver.members.reach.objectionToRemoval(id) === null
   }
 
   /**
