@@ -15,7 +15,7 @@ import { openFolder } from './parts/open-folder.ts'
 import { ExportImport } from './pins/export-import.ts'
 import { nothingDenied } from './pins/pin-hooks.ts'
 import type { Factors } from './placement/replication.ts'
-import { removedBy } from './state/admission.ts'
+import { isAdmissionNote } from './state/admission.ts'
 import { type Note, noteRows } from './state/notes.ts'
 import { openStore, type StoreSettings } from './state/open-store.ts'
 import { encodeOperation } from './state/operations.ts'
@@ -98,7 +98,7 @@ export class StoppedPeer implements AsyncDisposable {
     const { clusterId, log, members } = this.#position()
     const { count, hash, skipped } = this.#pinset
     const notes: Note[] = []
-    for await (const { note } of noteRows(this.#state)) if (removedBy(note) === undefined) notes.push(note)
+    for await (const { note } of noteRows(this.#state)) if (!isAdmissionNote(note)) notes.push(note)
     return { clusterId, log, members, pins: count, stateHash: hash, notes, skipped }
   }
 

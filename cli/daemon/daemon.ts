@@ -37,7 +37,7 @@ export const daemonCommand = command({
         type: 'string',
         array: true,
         default: [],
-        describe: 'Address of any member of the cluster to join, with or without /p2p/<id>; ignored if the peer is a member already'
+        describe: 'Address of any member of the cluster to join, with or without /p2p/<id>; a member looks for the others there'
       })
       .hide('host')
       .example('$0 daemon', 'a new peer founds a cluster; a member rejoins its own')
@@ -97,7 +97,7 @@ async function runDaemon({ bootstrap }: { bootstrap: readonly Multiaddr[] }): Pr
   const supervise = async () => {
     for (;;) {
       try {
-        return await runPeer(run, settings(), stop)
+        if ((await runPeer(run, settings(), stop)) === 'stop') return
       } catch (error) {
         restartsMs = [...restartsMs.filter(atMs => performance.now() - atMs < restartWindowMs), performance.now()]
         if (!isBug(error) || restartsMs.length > restartsMax) throw error
@@ -159,11 +159,15 @@ async function retryOnFullDisk<T>(
 }
 
 /**
- * Runs until `stop`, or until the peer has left.
+ * Runs until `stop`, or until the peer has left or rejoined.
  *
  * @throws the error that ended it, or that kept it from starting
  */
-async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: PeerSettings, stop: AbortController): Promise<void> {
+async function runPeer(
+  { config, log, servers, uncaught }: PeerRun,
+  settings: PeerSettings,
+  stop: AbortController
+): Promise<'stop' | 'restart'> {
   const ended = new AbortController()
   let failure: unknown
   let killTimer: NodeJS.Timeout | undefined
@@ -180,6 +184,12 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
   const onLeft = () => {
     log.info({}, 'left the cluster')
     ended.abort(new Error('this peer has left the cluster'))
+  }
+  let hasRejoined = false
+  const onRejoined = () => {
+    log.info({}, 'rejoined the cluster')
+    hasRejoined = true
+    ended.abort(new Error('this peer restarts'))
   }
   const signal = AbortSignal.any([stop.signal, ended.signal])
   using _bugs = uncaught.watch(onFatal)
@@ -199,7 +209,17 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
     flushCompileCache()
     const { notifyUrl } = config.flotilla
     const notify = notifyUrl ? new Webhook(notifyUrl) : undefined
-    const parts = { io: systemIo, clock: systemClock, log, onFatal, onLeft, onWait, strayError: () => uncaught.sentence, notify }
+    const parts = {
+      io: systemIo,
+      clock: systemClock,
+      log,
+      onFatal,
+      onLeft,
+      onRejoined,
+      onWait,
+      strayError: () => uncaught.sentence,
+      notify
+    }
     await using peer = await startPeer(parts, settings, { signal })
     why = peer.whyNotReady
     await peer.awaitPolicy({ signal })
@@ -230,7 +250,7 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
     log.info({ peer: peer.peerId, cluster: peer.clusterId, rest, kubo, pinning, gateway }, 'ready')
     if (settings.wayToPins && (await peer.overview()).pins === 0) log.warn({}, settings.wayToPins)
     await aborted(signal)
-    if (config.cluster.leaveOnShutdown && failure === undefined) await leave(peer, log)
+    if (config.cluster.leaveOnShutdown && failure === undefined && !hasRejoined) await leave(peer, log)
   } catch (error) {
     // An error after `stop` is expected.
     if (!signal.aborted) throw error
@@ -238,6 +258,7 @@ async function runPeer({ config, log, servers, uncaught }: PeerRun, settings: Pe
     clearTimeout(killTimer)
   }
   if (failure !== undefined) throw failure
+  return hasRejoined && !stop.signal.aborted ? 'restart' : 'stop'
 }
 
 /** Time that a failed peer gets to shut down, in addition to `close_timeout`. */

@@ -52,6 +52,10 @@ export interface VoteChange {
   readonly role: 'voter' | 'learner'
 }
 
+/** `superseded`: the member that has replaced the peer answers. `refused`: the peer was not replaced, but has left or was removed. */
+export const rejoinOutcomes = ['admitted', 'superseded', 'refused'] as const
+export type RejoinOutcome = (typeof rejoinOutcomes)[number]
+
 /** One of `consensus.etcd.endpoints`, as this peer sees it. */
 export interface EtcdMember {
   readonly endpoint: string
@@ -123,6 +127,15 @@ export interface Consensus extends AsyncDisposable {
   adjustVotes?(silent: SilentMembers, options: Abortable): Promise<VoteChange | undefined>
   /** Takes the vote of a silent member that this peer replaces, however few remain. Works on any member. @throws ClusterError `no_leader` */
   demoteReplaced?(id: PeerId, options: Abortable): Promise<void>
+  /**
+   * Makes this peer a member again, if it has returned in the place of the peer that replaced it. A member is `admitted` without a change.
+   *
+   * @param findContact finds a member to ask, if the engine needs one
+   * @throws if the cluster does not answer
+   */
+  rejoin(findContact: () => Promise<PeerId>, options: Abortable): Promise<RejoinOutcome>
+  /** Stores the present addresses of this member. @throws ClusterError `no_leader` */
+  publishAddresses(options: Abortable): Promise<void>
   /** Why the others could not continue without `id`; `null` if they could. */
   objectionToRemoval(id: PeerId): Objection | null
   /** Why nothing can be agreed now. Call it only while `isAvailable` is false. */

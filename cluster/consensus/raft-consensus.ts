@@ -5,11 +5,11 @@ import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.t
 import { Listeners } from '../../src/runtime/listeners.ts'
 import type { PeerId } from '../../src/types.ts'
 import { operationBytesMax } from '../state/state-machine.ts'
-import type { Consensus, ConsensusStatus, Objection, Outage, Proposed, SilentMembers, VoteChange } from './consensus.ts'
+import type { Consensus, ConsensusStatus, Objection, Outage, Proposed, RejoinOutcome, SilentMembers, VoteChange } from './consensus.ts'
 import { Driver, type DriverStatus } from './driver.ts'
 import { clusterIdOf } from './folder-identity.ts'
 import { LogStorage } from './log/storage.ts'
-import { type Admissions, admit, join, MemberChanges, type Welcome } from './members/changes.ts'
+import { type Admissions, admit, join, MemberChanges, rejoin, type Welcome } from './members/changes.ts'
 import { Introductions } from './members/introductions.ts'
 import { type Newcomer, type RaftMember, toMember } from './members/member-codec.ts'
 import { OwnMembership, type OwnMembershipParts } from './members/own-membership.ts'
@@ -125,6 +125,14 @@ export class RaftConsensus implements Consensus {
 
   demoteReplaced(id: PeerId, options: Abortable): Promise<void> {
     return this.#changes.demoteReplaced(id, options)
+  }
+
+  async rejoin(findContact: () => Promise<PeerId>, options: Abortable): Promise<RejoinOutcome> {
+    return rejoin.call(this.#parts.rpc, await findContact(), { hops: 0, member: this.#settings.self }, options)
+  }
+
+  publishAddresses(options: Abortable): Promise<void> {
+    return this.#changes.renew(this.#settings.self, options)
   }
 
   async handOver({ signal }: { readonly signal: AbortSignal }): Promise<void> {

@@ -5,7 +5,7 @@ import type { ConsensusObserver } from '../../src/api/consensus-observer.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
-import type { Consensus } from '../consensus/consensus.ts'
+import type { ClusterMember, Consensus } from '../consensus/consensus.ts'
 import { EtcdConsensus } from '../consensus/etcd/etcd-consensus.ts'
 import { RaftConsensus } from '../consensus/raft-consensus.ts'
 import { whyNotReady } from '../peers/readiness.ts'
@@ -21,7 +21,13 @@ export type ConsensusParts = ReturnType<typeof buildConsensus>
 
 export function buildConsensus(foundation: Foundation, { onFatal }: { onFatal: (error: unknown) => void }) {
   const { self, clock, log, settings, opened, store, state, pinset, network, monitor, tasks, later } = foundation
-  const me = { id: self, name: settings.name, addresses: network.addresses }
+  const me: ClusterMember = {
+    id: self,
+    name: settings.name,
+    get addresses() {
+      return network.addresses
+    }
+  }
   const parts = {
     store,
     state,
@@ -34,7 +40,8 @@ export function buildConsensus(foundation: Foundation, { onFatal }: { onFatal: (
     mayVote: () => later.parts.replacement.mayVote,
     admissions: {
       admit: (peer: PeerId, token: Uint8Array, options: Abortable) => later.parts.invitations.admit(peer, token, options),
-      objection: (peer: PeerId, options: { readonly isInvited: boolean }) => later.parts.invitations.objection(peer, options)
+      objection: (peer: PeerId, options: { readonly isInvited: boolean }) => later.parts.invitations.objection(peer, options),
+      readmission: (member: ClusterMember) => later.parts.invitations.readmission(member)
     }
   }
   const engine: Engine =
@@ -48,7 +55,8 @@ export function buildConsensus(foundation: Foundation, { onFatal }: { onFatal: (
       self,
       outage: () => consensus.outage(),
       appliedBy: peer => monitor.of(peer)?.report.applied,
-      removedMs: removalTime.atMs
+      removedMs: removalTime.atMs,
+      isSuperseded: later.parts.rejoin.isSuperseded
     })
   const requireState = () => {
     if (!consensus.isReady) throw new ClusterError({ code: 'not_ready' }, whyNot())

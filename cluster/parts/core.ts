@@ -34,7 +34,11 @@ import { buildTracker, connectKubos } from './tracker.ts'
 export type Core = Awaited<ReturnType<typeof buildCore>>
 
 /** Opens the store and the network. Nothing is agreed or pinned before `start.ts` has run. */
-export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, strayError, notify }: PeerParts, tables: readonly Table[]) {
+export async function buildCore(
+  basis: Basis,
+  { io, onFatal, onLeft, onRejoined, onWait, strayError, notify }: PeerParts,
+  tables: readonly Table[]
+) {
   const { self, clock, log, opened } = basis
   const later = new Later<LaterParts>()
   const features = new Later<FeatureParts>()
@@ -64,7 +68,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
   const kubos = connectKubos(foundation, { ipfs, members: agreed.members })
   const { neighbours, swarmGuard } = kubos
   const admission = buildAdmission(lower, swarmGuard)
-  const peers = buildPeers(lower, { neighbours, swarmGuard, onLeft, isFolderEmpty: knownCluster === undefined })
+  const peers = buildPeers(lower, { neighbours, swarmGuard, onLeft, onRejoined, isFolderEmpty: knownCluster === undefined })
   const { pins, relocator, owners, changes, transfer } = buildPins(lower, peers)
   const copies = buildCopies(lower, peers, pins)
   const content = buildContent(lower, peers, admission)
@@ -83,6 +87,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
     consensus: agreed.consensus,
     invitations: peers.invitations,
     replacement: peers.replacement,
+    rejoin: peers.rejoin,
     pins,
     owners,
     relocator,

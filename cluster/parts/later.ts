@@ -12,6 +12,7 @@ import type { FeatureHealth } from '../health/feature-health.ts'
 import type { SectionSource } from '../health/report-section.ts'
 import type { ReportSender } from '../health/report-sender.ts'
 import type { Invitations } from '../peers/invitations.ts'
+import type { Rejoin } from '../peers/rejoin.ts'
 import type { PeerRemovalParts } from '../peers/removal.ts'
 import type { Replacement } from '../peers/replacement.ts'
 import type { Roster } from '../peers/roster.ts'
@@ -31,9 +32,10 @@ export interface LaterParts {
   /** The network and the tracker are built before consensus. */
   readonly consensus: Pick<Consensus, 'members' | 'removedAt' | 'readBarrier' | 'fenceAbandoned'>
   /** Consensus asks `Invitations` whether a peer may join, and `Invitations` proposes its changes to consensus. */
-  readonly invitations: Pick<Invitations, 'admit' | 'objection'>
+  readonly invitations: Pick<Invitations, 'admit' | 'objection' | 'readmission'>
   /** Consensus asks whether this peer may have a vote, and a replacement changes the members. */
   readonly replacement: Pick<Replacement, 'mayVote'>
+  readonly rejoin: Pick<Rejoin, 'isSuperseded'>
   /** The tracker reallocates a pin if its Kubo is full, and `Pins` needs the tracker. */
   readonly pins: Pick<Pins, 'giveAway'>
   readonly owners: Pick<Owners, 'latestPrefixOf'>

@@ -11,6 +11,7 @@ import { Capabilities } from '../peers/capabilities.ts'
 import { MachineDuties } from '../peers/duties.ts'
 import { Invitations } from '../peers/invitations.ts'
 import { Peers } from '../peers/peer-info.ts'
+import { Rejoin } from '../peers/rejoin.ts'
 import { PeerRemoval } from '../peers/removal.ts'
 import { Replacement } from '../peers/replacement.ts'
 import { Roster } from '../peers/roster.ts'
@@ -27,8 +28,9 @@ export function buildPeers(
     neighbours,
     swarmGuard,
     onLeft,
+    onRejoined,
     isFolderEmpty
-  }: { neighbours: Neighbours; swarmGuard: SwarmGuard; onLeft: () => void; isFolderEmpty: boolean }
+  }: { neighbours: Neighbours; swarmGuard: SwarmGuard; onLeft: () => void; onRejoined: () => void; isFolderEmpty: boolean }
 ) {
   const { self, clock, log, settings, network, pinset, agreed, ipfs, monitor, emit, later } = lower
   const { consensus, removalTime, members, requireState } = agreed
@@ -93,6 +95,7 @@ export function buildPeers(
     capabilities,
     nowMs,
     time,
+    isAlive: peer => roster.isAlive(peer),
     // One member that requires invitations is enough, whichever peer leads.
     isInvitationNeeded: () => settings.invitesOnly || members().some(peer => monitor.of(peer)?.report.invitesOnly),
     requireState
@@ -123,6 +126,7 @@ export function buildPeers(
   })
   const candidates = () => roster.candidates
   const olderMembers = () => capabilities.olderMembers('demotion')
+  const rejoin = new Rejoin({ network, consensus, onRejoined, clock, log })
   const replacement = new Replacement(
     {
       ...lower,
@@ -135,7 +139,8 @@ export function buildPeers(
       reportOf: peer => monitor.of(peer)?.report,
       olderMembers,
       lastCopies,
-      exclude: (peer, options) => invitations.exclude(peer, options),
+      invitations,
+      rejoin,
       onChange: () => later.parts.reporter.schedule()
     },
     { isFolderEmpty }
@@ -178,6 +183,7 @@ export function buildPeers(
     invitations,
     removal,
     replacement,
+    rejoin,
     votes,
     peers,
     secrets,

@@ -35,6 +35,8 @@ export interface PeerParts {
    * its answer first.
    */
   readonly onLeft: () => void
+  /** Called once a peer that was removed is a member again. The owner must dispose it, and start it anew. */
+  readonly onRejoined: () => void
   /** The last uncaught error, for `health`. `null` if there was none recently. */
   readonly strayError: () => string | null
   /** Where notifications of problems go. Without it, other members may send them. */

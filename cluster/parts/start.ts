@@ -2,6 +2,7 @@
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { assertDistinct } from '../health/report.ts'
 import { membershipWorker } from '../peers/membership-record.ts'
+import { ownAddressesWorker } from '../peers/own-addresses.ts'
 import { backfillWorker } from '../state/request-backfill.ts'
 import type { Core } from './core.ts'
 import type { Feature } from './feature.ts'
@@ -51,9 +52,10 @@ export async function enterCluster(
 }
 
 /** Waits until this peer has caught up, so that the first calls usually succeed. If that takes long, calls fail with `not_ready`. */
-export async function catchUp({ kubos, ipfs, agreed: { consensus } }: Core, { signal }: Abortable): Promise<void> {
+export async function catchUp({ kubos, ipfs, peers, agreed: { consensus } }: Core, { signal }: Abortable): Promise<void> {
   await kubos.start()
   ipfs.desired.onStatus(consensus.status())
+  peers.rejoin.onStatus(consensus.status())
   await consensus.caughtUp({ withinMs: catchUpMs, signal })
 }
 
@@ -66,13 +68,14 @@ export function startWorkers(core: Core, features: readonly Feature[]): void {
   tasks.spawn(clock, ipfs.missing.worker, copies.lost.worker, activity.worker, health.shortPins.worker)
   tasks.spawn(clock, health.arrivals.copyWorker, health.arrivals.storeWorker)
   tasks.spawn(clock, core.peers.storedTags.worker, upkeep.repinner.worker, upkeep.expiry, copies.failover.worker)
-  tasks.spawn(clock, core.peers.votes.worker, core.peers.replacement.worker)
+  tasks.spawn(clock, core.peers.votes.worker, core.peers.replacement.worker, core.peers.rejoin.worker)
+  tasks.spawn(clock, ownAddressesWorker({ ...core.agreed, log: core.log }))
   tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.episodes.worker, changes.worker)
   if (health.notices) tasks.spawn(clock, health.notices.worker)
   tasks.spawn(clock, ...features.flatMap(feature => feature.workers ?? []))
 }
 
-function watchConsensus({ log, settings, emit, agreed, ipfs, health }: Core): Disposable {
+function watchConsensus({ log, settings, emit, agreed, ipfs, peers, health }: Core): Disposable {
   let ledTerm = 0
   return agreed.consensus.onChange(status => {
     const { role, leader, leaderTerm, isReady } = status
@@ -80,6 +83,7 @@ function watchConsensus({ log, settings, emit, agreed, ipfs, health }: Core): Di
     if (role === 'leader' && ledTerm !== leaderTerm) emit('leader changed', `${settings.name} leads in term ${leaderTerm}`)
     if (role === 'leader') ledTerm = leaderTerm
     ipfs.desired.onStatus(status)
+    peers.rejoin.onStatus(status)
     agreed.removalTime.onStatus(status)
     health.reporter.schedule()
   })

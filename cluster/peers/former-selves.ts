@@ -2,6 +2,9 @@
 import { isLoopback } from '../../src/text/address.ts'
 import type { ClusterMember } from '../consensus/consensus.ts'
 
+/** The members notice a dead peer within seconds. One that some of them still reach after this time is alive. */
+export const noticedMs = 15_000
+
 /**
  * The other members that have the name and the address of `self`.
  *
@@ -18,7 +21,7 @@ export function formerSelvesOf(self: ClusterMember, members: readonly ClusterMem
 }
 
 /** Loopback addresses are the same on all machines, and IPv6 addresses often change. Each kind counts only if there is no better one. */
-function stableAddressesOf({ id, addresses }: ClusterMember): ReadonlySet<string> {
+export function stableAddressesOf({ id, addresses }: ClusterMember): ReadonlySet<string> {
   const all = addresses.map(address => address.replace(`/p2p/${id}`, ''))
   const remote = all.filter(address => !isLoopback(address))
   const stable = remote.filter(address => !address.startsWith('/ip6/'))

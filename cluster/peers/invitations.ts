@@ -9,13 +9,14 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Secret } from '../../src/secret.ts'
 import { formatTime } from '../../src/text/time.ts'
 import type { ListedInvitation, MadeInvitation, PeerId } from '../../src/types.ts'
-import type { Consensus } from '../consensus/consensus.ts'
+import type { ClusterMember, Consensus, RejoinOutcome } from '../consensus/consensus.ts'
 import type { Admissions } from '../consensus/members/changes.ts'
 import type { DeadlineTime } from '../health/cluster-time.ts'
-import { type AdmissionChange, type AgreedInvitation, type Denial, removalNote } from '../state/admission.ts'
+import { type AdmissionChange, type AgreedInvitation, type Denial, removalNote, replacementNote, returnNote } from '../state/admission.ts'
 import { decodeResult, encodeOperation, type PinOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Capabilities } from './capabilities.ts'
+import { formerSelvesOf } from './former-selves.ts'
 
 export interface InvitationsParts {
   readonly self: PeerId
@@ -25,6 +26,7 @@ export interface InvitationsParts {
   /** The time that the cluster agrees on, in whole Unix milliseconds. */
   readonly nowMs: () => number
   readonly time: DeadlineTime
+  readonly isAlive: (peer: PeerId) => boolean
   /** Whether a peer needs an invitation in addition to the secret. */
   readonly isInvitationNeeded: () => boolean
   /** @throws ClusterError `not_ready` */
@@ -93,7 +95,28 @@ export class Invitations implements Admissions {
     await this.#propose({ type: 'note', note: removalNote(peer, nowMs()) }, { signal })
   }
 
+  /** Commits that another peer takes the place of `member`, which may then come back without an invitation. @throws as `propose` */
+  async noteReplaced(member: ClusterMember, options: Abortable): Promise<void> {
+    const { pinset, nowMs } = this.#parts
+    if (!pinset.admission.replaced.has(member.id)) await this.#propose({ type: 'note', note: replacementNote(member, nowMs()) }, options)
+  }
+
+  /** Commits that this peer has its place back, if it was replaced. @throws as `propose` */
+  async noteReturned(options: Abortable): Promise<void> {
+    const { self, pinset, nowMs } = this.#parts
+    if (pinset.admission.replaced.has(self)) await this.#propose({ type: 'note', note: returnNote(self, nowMs()) }, options)
+  }
+
   // ---- checks on the leader ----
+
+  /** Without a successor, an operator has removed that machine, or the folder runs on another one. */
+  readmission(member: ClusterMember): RejoinOutcome {
+    const { pinset, consensus, isAlive } = this.#parts
+    const { removed, replaced } = pinset.admission
+    const successors = formerSelvesOf(member, consensus.members)
+    if (removed.has(member.id) || replaced.get(member.id) !== member.name || successors.length === 0) return 'refused'
+    return successors.some(({ id }) => isAlive(id)) ? 'superseded' : 'admitted'
+  }
 
   async admit(peer: PeerId, token: Uint8Array, { signal }: Abortable): Promise<void> {
     const hash = hashOf(token)

@@ -13,11 +13,15 @@ export interface ReadinessContext {
   readonly appliedBy: (peer: PeerId) => number | undefined
   /** When this peer was removed, in Unix milliseconds. `null` if it does not know. */
   readonly removedMs: number | null
+  /** See `Rejoin.isSuperseded`. */
+  readonly isSuperseded: boolean
 }
 
 /** Call it for a peer that is not ready. @returns a sentence without a capital and a full stop */
 export function whyNotReady(status: ConsensusStatus, context: ReadinessContext): string {
   const { removedAt, members, leader, isAvailable, agreed, applied, receivedBytes = 0 } = status
+  if (context.isSuperseded)
+    return 'another peer with the same name and address has replaced this one, and is running. To use this folder instead, stop that peer, and restart this one'
   if (removedAt !== null) return whyRemoved(removedAt, context)
   if (members.length === 0) return 'this peer is starting'
   if (!isAvailable) {

@@ -13,6 +13,9 @@
  *
  * Each step follows from the agreed state, so a restart continues. Only the fact that this peer is new is stored, until it has no former
  * self left. Otherwise two established members with the same name and address would remove each other at their first outage.
+ *
+ * The empty folder may be a mistake, such as a disk that was not mounted. So the former member is not banned, but noted as replaced, before
+ * step 2. If its folder returns, that note lets it join again (`rejoin.ts`), and makes it take the same steps against its successor.
  */
 
 import { ClusterError, messageOf } from '../../src/errors.ts'
@@ -38,14 +41,16 @@ import type { Pinset } from '../state/pinset.ts'
 import type { Store } from '../state/store.ts'
 import type { StoreCheck } from '../state/store-check.ts'
 import type { MachineDuties } from './duties.ts'
-import { formerSelvesOf } from './former-selves.ts'
+import { formerSelvesOf, noticedMs } from './former-selves.ts'
+import type { Invitations } from './invitations.ts'
+import type { Rejoin } from './rejoin.ts'
 
 export interface ReplacementParts {
   readonly me: ClusterMember
   readonly consensus: Pick<Consensus, 'status' | 'members' | 'isReady' | 'readBarrier' | 'removeMember' | 'demoteReplaced'>
   readonly store: Pick<Store, 'get' | 'write'>
   readonly storeCheck: Pick<StoreCheck, 'passed'>
-  readonly pinset: Pick<Pinset, 'list'> & { readonly groups: Pick<Pinset['groups'], 'ready'> }
+  readonly pinset: Pick<Pinset, 'list' | 'admission'> & { readonly groups: Pick<Pinset['groups'], 'ready'> }
   readonly relocator: Pick<Relocator, 'agree'>
   readonly duties: Pick<MachineDuties, 'inherit'>
   readonly candidates: () => readonly Candidate[]
@@ -54,8 +59,8 @@ export interface ReplacementParts {
   /** The members whose version demotes nobody. */
   readonly olderMembers: () => readonly string[]
   readonly lastCopies: (peer: PeerId, options: LastCopiesOptions) => Promise<LastCopies>
-  /** Commits that a peer stays out until it is invited again. */
-  readonly exclude: (peer: PeerId, options: Abortable) => Promise<void>
+  readonly invitations: Pick<Invitations, 'noteReplaced' | 'noteReturned'>
+  readonly rejoin: Pick<Rejoin, 'wasRemoved'>
   /** Called when {@link Replacement.reportSection} has changed. */
   readonly onChange: () => void
   readonly emit: EmitEvent
@@ -65,8 +70,8 @@ export interface ReplacementParts {
 
 const storeKey = key('p/newcomer')
 const intervalMs = 250
-/** The members notice a dead peer within seconds. One that some of them still reach after this time is alive. */
-const noticedMs = 15_000
+/** An established member learns only from the log that it was replaced while it was away. */
+const idleMs = 1_000
 /** With more last copies than this, no pin is taken over, and the leader's repair moves those that have a copy. */
 const lastCopiesMax = 100_000
 /** A pin that a client changes during its move is left for the next pass. */
@@ -102,12 +107,12 @@ export class Replacement {
 
   /** While this is true, the peer is not ready. */
   get isPending(): boolean {
-    return this.#pending.length > 0
+    return this.#pending.length > 0 || this.#parts.rejoin.wasRemoved
   }
 
   get mayVote(): boolean {
     const { voters } = this.#parts.consensus.status()
-    return !this.#pending.some(({ id }) => voters.includes(id))
+    return !this.#parts.rejoin.wasRemoved && !this.#pending.some(({ id }) => voters.includes(id))
   }
 
   get reportSection(): Report['replacing'] {
@@ -120,9 +125,17 @@ export class Replacement {
 
   readonly worker: Worker = { name: 'replacement', intervalMs, work: signal => this.#work({ signal }) }
 
+  get #hasReturned(): boolean {
+    return this.#parts.pinset.admission.replaced.has(this.#parts.me.id)
+  }
+
+  get #mayReplace(): boolean {
+    return this.#isNewcomer || this.#hasReturned
+  }
+
   get #formerSelves(): readonly ClusterMember[] {
     const { me, consensus } = this.#parts
-    return this.#isNewcomer ? formerSelvesOf(me, consensus.members).filter(({ id }) => !this.#answering.has(id)) : []
+    return this.#mayReplace ? formerSelvesOf(me, consensus.members).filter(({ id }) => !this.#answering.has(id)) : []
   }
 
   get #pending(): readonly ClusterMember[] {
@@ -130,16 +143,14 @@ export class Replacement {
   }
 
   async #work(options: Abortable): Promise<Pause> {
-    const { consensus, store, clock, log } = this.#parts
-    if (!this.#isNewcomer) return 'done'
+    const { consensus, rejoin, clock, log } = this.#parts
+    if (!this.#mayReplace || rejoin.wasRemoved) return idleMs
     if (!consensus.isReady) return intervalMs
-    if (this.#formerSelves.length === 0) {
-      this.#isNewcomer = false
-      await store.write([{ type: 'delete', key: storeKey }], { sync: false })
-      return 'done'
-    }
     const startMs = clock.monotonicMs()
     try {
+      // A peer that is catching up may know of its own replacement, but not yet of the present successor.
+      if (this.#hasReturned) await consensus.readBarrier(options)
+      if (this.#formerSelves.length === 0) await this.#finish(options)
       for (const former of this.#formerSelves) if (this.#isSilent(former.id)) await this.#replace(former, options)
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error
@@ -150,6 +161,13 @@ export class Replacement {
     const pauseMs = Math.max(this.#recheckMs, recheck.restFactor * (clock.monotonicMs() - startMs))
     this.#recheckMs = nextBackoff(this.#recheckMs, recheck.msMax)
     return pauseMs
+  }
+
+  async #finish(options: Abortable): Promise<void> {
+    const { invitations, store } = this.#parts
+    await invitations.noteReturned(options)
+    this.#isNewcomer = false
+    await store.write([{ type: 'delete', key: storeKey }], { sync: false })
   }
 
   /** This peer has the address of `former`, so its own failure to reach that one proves nothing. The others have to say so too. */
@@ -170,8 +188,10 @@ export class Replacement {
     return sinceMs
   }
 
-  async #replace({ id, name }: ClusterMember, { signal }: Abortable): Promise<void> {
-    const { me, consensus, storeCheck, pinset, duties, lastCopies, exclude, onChange, emit } = this.#parts
+  async #replace(former: ClusterMember, { signal }: Abortable): Promise<void> {
+    const { me, consensus, storeCheck, pinset, duties, lastCopies, invitations, onChange, emit } = this.#parts
+    const { id, name } = former
+    await invitations.noteReplaced(former, { signal })
     // With an older leader, the vote ends with the removal.
     if (this.#parts.olderMembers().length === 0) await consensus.demoteReplaced?.(id, { signal })
     await duties.inherit(me.id, { from: id, signal })
@@ -188,9 +208,9 @@ export class Replacement {
       return onChange()
     }
     if (!this.#isSilent(id)) return
-    await exclude(id, { signal })
     await consensus.removeMember(id, { signal })
-    emit('member replaced', `${name} has returned with an empty folder, and has replaced its former self ${id}`)
+    const folder = this.#hasReturned ? 'its earlier folder' : 'an empty folder'
+    emit('member replaced', `${name} has returned with ${folder}, and has replaced its former self ${id}`)
   }
 
   /** Pins that this peer cannot take, or that others keep changing, stay. The leader finds holders for them after the removal. */

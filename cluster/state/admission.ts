@@ -1,9 +1,10 @@
 /**
- * The agreed admission state: removed peers, and invitations. Only the hash of an invitation's token is stored, so reading the state does
+ * The agreed admission state: removed and replaced peers, and invitations. Only the hash of an invitation's token is stored, so reading the state does
  * not reveal it.
  *
  * A removal is stored as a note. Every released version writes notes in the same way, so removals are agreed even during a rolling upgrade,
- * and every version includes them in snapshots. Invitations have rows of their own, and need every member to support them.
+ * and every version includes them in snapshots. So is a replacement, whose notes 0.6.0 stores and ignores. Invitations have rows of their
+ * own, and need every member to support them.
  */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
@@ -61,13 +62,15 @@ export interface Admission {
   readonly invitations: ReadonlyMap<string, AgreedInvitation>
   /** Removed peers, in the order of their removal. Each stays out until it is invited again. */
   readonly removed: ReadonlyMap<PeerId, Removal>
+  /** Peers whose place another has taken or is taking, with their names. Each may take it back (`peers/replacement.ts`). */
+  readonly replaced: ReadonlyMap<PeerId, string>
 }
 
-export const emptyAdmission: Admission = { invitations: new Map(), removed: new Map() }
+export const emptyAdmission: Admission = { invitations: new Map(), removed: new Map(), replaced: new Map() }
 
 /** Limit on stored invitations. Used and expired ones are evicted for new ones. */
 const invitationsMax = 1_000
-/** Removed peers that are remembered. The oldest is forgotten first. */
+/** Removed peers that are remembered, and as many replaced ones. The oldest is forgotten first. */
 const removedMax = 10_000
 
 const prefix = 'i/'
@@ -131,7 +134,7 @@ function admitted(before: Admission, change: ChangeOf<'admit'>, index: number): 
   removed.delete(peer)
   const notes = (removal?.indexes ?? []).map((index): WriteOp => ({ type: 'delete', key: noteKey(index) }))
   return {
-    admission: { invitations: new Map(before.invitations).set(hash, used), removed },
+    admission: { ...before, invitations: new Map(before.invitations).set(hash, used), removed },
     writes: [writeOf(used), ...notes],
     denial: null
   }
@@ -160,16 +163,42 @@ export function removalNote(peer: PeerId, at: number): Note {
 }
 
 /** The peer that a note removes; `undefined` for any other note. */
-export function removedBy({ text }: Note): PeerId | undefined {
+function removedBy({ text }: Note): PeerId | undefined {
   // The proposer has validated the id.
   return text.startsWith(removalPrefix) && isId(text.slice(removalPrefix.length)) ? (text.slice(removalPrefix.length) as PeerId) : undefined
 }
 
-/** Applies a note. @returns `before` itself if the note is not a removal */
+const replacementPattern = /^(?:replaced (?<former>\w+) (?<name>.*)|returned (?<returned>\w+))$/s
+
+/** The note that another peer takes the place of this member. */
+export function replacementNote({ id, name }: { readonly id: PeerId; readonly name: string }, at: number): Note {
+  return { at, text: `replaced ${id} ${name}` }
+}
+
+/** The note that a replaced peer has its place back. */
+export function returnNote(peer: PeerId, at: number): Note {
+  return { at, text: `returned ${peer}` }
+}
+
+export function isAdmissionNote(note: Note): boolean {
+  return removedBy(note) !== undefined || replacementPattern.test(note.text)
+}
+
+/** Applies a note. @returns `before` itself if the note is about something else */
 export function notedAdmission(before: Admission, note: Note, index: number): AdmissionStep {
-  if (removedBy(note) === undefined) return { admission: before, writes: [], denial: null }
-  const removed = new Map(before.removed)
-  return { writes: remove(removed, note, index), admission: { ...before, removed }, denial: null }
+  if (!isAdmissionNote(note)) return { admission: before, writes: [], denial: null }
+  const [removed, replaced] = [new Map(before.removed), new Map(before.replaced)]
+  applyReplacement(replaced, note)
+  return { writes: remove(removed, note, index), admission: { ...before, removed, replaced }, denial: null }
+}
+
+/** It deletes no note, because a peer of 0.6.0 would keep that row. */
+function applyReplacement(replaced: Map<PeerId, string>, { text }: Note): void {
+  const { former, name = '', returned } = replacementPattern.exec(text)?.groups ?? {}
+  if (isId(former)) replaced.set(former, name)
+  if (isId(returned)) replaced.delete(returned)
+  const [oldest] = replaced.keys()
+  if (replaced.size > removedMax && oldest !== undefined) replaced.delete(oldest)
 }
 
 /** Adds the peer that the note removes. @returns deletions for the notes of forgotten peers */
@@ -192,7 +221,11 @@ function remove(removed: Map<PeerId, Removal>, note: Note, index: number): Write
 /** @throws Error for a damaged row */
 export async function readAdmission(rows: Pick<Rows, 'rows'>): Promise<Admission> {
   const removed = new Map<PeerId, Removal>()
-  for await (const { index, note } of noteRows(rows)) remove(removed, note, index)
+  const replaced = new Map<PeerId, string>()
+  for await (const { index, note } of noteRows(rows)) {
+    remove(removed, note, index)
+    applyReplacement(replaced, note)
+  }
   const invitations: AgreedInvitation[] = []
   for await (const [row, value] of rows.rows(prefixRange(prefix))) {
     const [index, at, expireAt, by, peer, used] = rowShape.parse(decode(value))
@@ -207,7 +240,7 @@ export async function readAdmission(rows: Pick<Rows, 'rows'>): Promise<Admission
     })
   }
   invitations.sort((a, b) => a.index - b.index)
-  return { removed, invitations: new Map(invitations.map(invitation => [invitation.hash, invitation])) }
+  return { removed, replaced, invitations: new Map(invitations.map(invitation => [invitation.hash, invitation])) }
 }
 
 /** @param index of the change */

@@ -51,7 +51,7 @@
  * | `t/c/`, `t/e/`, `t/n` | held rows of the trash by CID and by the end of the hold, and the number of rows | state/trash.ts |
  * | `t/d/` cid bytes | the denied CID that a row of the trash names | state/trash.ts |
  * | `y/` hash of a key | what a call with that idempotency key has done; without a hash: there was one | state/calls.ts |
- * | `a/` index | time and text of a note: a forced recovery, or a removed peer | state/notes.ts |
+ * | `a/` index | time and text of a note: a forced recovery, or a removed, replaced or returned peer | state/notes.ts |
  * | `i/` hash | an invitation, by the hash of its token | state/admission.ts |
  * | `f/admission` | changes with every change of notes and invitations; only with etcd | state/admission.ts |
  * | `o/` peer | the duty of a member, and until when | state/machines.ts |

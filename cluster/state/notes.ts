@@ -1,4 +1,4 @@
-/** Notes: an audit trail of forced recoveries and of removed peers. Stored by the index of their entry. */
+/** Notes: an audit trail of forced recoveries and of removed and replaced peers. Stored by the index of their entry. */
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { numberKey, numberOf, prefixRange } from './keys.ts'

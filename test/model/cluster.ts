@@ -150,7 +150,17 @@ export class ModelCluster implements AsyncDisposable {
     await using parts = new AsyncDisposableStack()
     const peer = parts.use(
       await startPeer(
-        { io: systemIo, clock: this.clock, log, onFatal, strayError: () => null, notify: undefined, onWait() {}, onLeft() {} },
+        {
+          io: systemIo,
+          clock: this.clock,
+          log,
+          onFatal,
+          strayError: () => null,
+          notify: undefined,
+          onWait() {},
+          onLeft() {},
+          onRejoined() {}
+        },
         { ...settings, ...pace }
       )
     )

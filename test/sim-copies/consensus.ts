@@ -3,7 +3,7 @@
  * or get a snapshot, elections, and calls with an unknown outcome. Raft has its own simulation (`test/sim`), and its heartbeats would take
  * most of the time of a seed.
  */
-import type { ClusterMember, Consensus, ConsensusStatus, Proposed } from '../../cluster/consensus/consensus.ts'
+import type { ClusterMember, Consensus, ConsensusStatus, Proposed, RejoinOutcome } from '../../cluster/consensus/consensus.ts'
 import { appliedWrite } from '../../cluster/consensus/log/marker.ts'
 import type { RaftConsensusParts } from '../../cluster/consensus/raft-consensus.ts'
 import { tables } from '../../cluster/features/features.ts'
@@ -233,6 +233,12 @@ export class ModelConsensus implements Consensus {
     await this.#reachLeader(options)
     this.#log.remove(id)
   }
+
+  async rejoin(): Promise<RejoinOutcome> {
+    return this.#log.isMember(this.#parts.rpc.self) ? 'admitted' : 'refused'
+  }
+
+  async publishAddresses(): Promise<void> {}
 
   objectionToRemoval(): null {
     return null

@@ -94,7 +94,17 @@ export class Member {
     hosts.set(name, host)
     const onFatal = (error: unknown) => life.aborted || world.crash(error)
     const peer = await startPeer(
-      { io: systemIo, clock, log: this.#log(life), onFatal, strayError: () => null, notify: undefined, onWait() {}, onLeft() {} },
+      {
+        io: systemIo,
+        clock,
+        log: this.#log(life),
+        onFatal,
+        strayError: () => null,
+        notify: undefined,
+        onWait() {},
+        onLeft() {},
+        onRejoined() {}
+      },
       this.#settings(name)
     )
     if (life.aborted) return

@@ -204,7 +204,7 @@ export class SimPeer implements Endpoint {
         log,
         random: below => random.below(below),
         origin: [random.next(), random.next()].map(half => half.toString(16).padStart(8, '0')).join(''),
-        admissions: { admit: async () => {}, objection: () => undefined },
+        admissions: { admit: async () => {}, objection: () => undefined, readmission: () => 'refused' },
         mayVote: () => true,
         onFatal: error => this.#stopped(life, error),
         createCore: (settings, restored) => {

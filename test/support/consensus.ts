@@ -115,6 +115,7 @@ export class TestPeers implements AsyncDisposable {
       capabilities: { require: () => {} },
       nowMs: () => this.nowMs,
       time: timeOf(() => this.nowMs),
+      isAlive: peer => rpc.isConnected(peer),
       isInvitationNeeded: () => this.invitesOnly,
       requireState: () => {}
     })

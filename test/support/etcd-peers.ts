@@ -93,6 +93,7 @@ export class EtcdPeers implements AsyncDisposable {
       capabilities: { require: () => {} },
       nowMs: () => Date.now(),
       time: timeOf(() => Date.now()),
+      isAlive: peer => rpc.isConnected(peer),
       isInvitationNeeded: () => this.invitesOnly,
       requireState: () => {}
     })

@@ -75,7 +75,17 @@ export class StoredPeers implements AsyncDisposable {
     const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + this.skippedMs }
     const log = openLog({ level: process.env.PEER_LOG ? 'debug' : 'silent', name: `peer-${number}` })
     const onFatal = (error: unknown) => void this.fatal.push({ number, error })
-    const parts = { io, clock, log, onFatal, onLeft: () => {}, onWait: () => {}, strayError: () => null, notify: undefined }
+    const parts = {
+      io,
+      clock,
+      log,
+      onFatal,
+      onLeft: () => {},
+      onRejoined: () => {},
+      onWait: () => {},
+      strayError: () => null,
+      notify: undefined
+    }
     const settings = settingsOf(number, this.kubos[number] ?? assert.fail(), this.#folder, this.#file)
     this.#peers.set(number, await startPeer(parts, { ...settings, store: { engine: this.engine, rocksdb: rocksDbFolder } }))
   }

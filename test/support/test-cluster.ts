@@ -82,6 +82,7 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
     log: openLog({ level: process.env.PEER_LOG ? 'debug' : 'silent', name: 'peer' }),
     onFatal: error => queueMicrotask(() => assert.ifError(error)),
     onLeft: () => {},
+    onRejoined: () => {},
     onWait: () => {},
     strayError: () => null,
     notify: undefined

@@ -8,7 +8,7 @@ import { type Abortable, deadline, logFailures, Tasks } from '../../../src/runti
 import { Listeners } from '../../../src/runtime/listeners.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Rpc } from '../../net/rpc.ts'
-import type { ClusterMember, Consensus, ConsensusStatus, EtcdMember, Objection, Outage, Proposed } from '../consensus.ts'
+import type { ClusterMember, Consensus, ConsensusStatus, EtcdMember, Objection, Outage, Proposed, RejoinOutcome } from '../consensus.ts'
 import { clusterIdOf, mirrorIdentityWrite } from '../folder-identity.ts'
 import type { Admissions } from '../members/changes.ts'
 import { removedError } from '../members/view.ts'
@@ -56,6 +56,8 @@ const leaseWaitMs = 2_000
 
 export class EtcdConsensus implements Consensus {
   readonly timer = new ProposalTimer()
+  /** This peer has started with an empty folder, although it was a member. Raft refuses that. */
+  hasLostFolder = false
   readonly #parts: EtcdConsensusParts
   readonly #settings: EtcdConsensusSettings
   readonly #tasks: Tasks
@@ -141,7 +143,8 @@ export class EtcdConsensus implements Consensus {
     this.#tasks.run('etcd membership', stop => this.#catchUpAndRenew(stop))
     this.#tasks.spawn(this.#parts.clock, ...this.#probes.workers)
     if (known === undefined) {
-      await this.#retry(options => this.#membership.join({ token, ...options }), { onWait, signal })
+      const isNew = await this.#retry(options => this.#membership.join({ token, ...options }), { onWait, signal })
+      this.hasLostFolder = !isNew
       await store.write([mirrorIdentityWrite({ clusterId: this.#clusterId, nodeId: rpc.self })], { sync: true })
       this.#wasMember = true
       this.#changed()
@@ -186,13 +189,15 @@ export class EtcdConsensus implements Consensus {
   async removeMember(id: PeerId, { signal }: Abortable = {}): Promise<void> {
     const objection = this.objectionToRemoval(id)
     if (objection) throw new ClusterError({ code: 'refused' }, objection.reason)
-    const limit = deadline(this.#settings.proposals.timeoutMs, signal)
-    try {
-      await this.#retry(options => this.#membership.remove(id, options), { signal: limit })
-    } catch (error) {
-      signal?.throwIfAborted()
-      throw error instanceof ClusterError ? error : this.#connectivity.unavailable()
-    }
+    await this.#changeMembers(options => this.#membership.remove(id, options), { signal })
+  }
+
+  rejoin(_findContact: unknown, { signal }: Abortable): Promise<RejoinOutcome> {
+    return this.#changeMembers(options => this.#membership.rejoin(options), { signal })
+  }
+
+  publishAddresses({ signal }: Abortable): Promise<void> {
+    return this.#changeMembers(options => this.#membership.renew(options), { signal })
   }
 
   objectionToRemoval(id: PeerId): Objection | null {
@@ -319,7 +324,7 @@ export class EtcdConsensus implements Consensus {
     }
   }
 
-  /** Catches up once, and then keeps name and addresses up to date. */
+  /** Catches up once, and then publishes a name or addresses that have changed since the last run. */
   async #catchUpAndRenew(stop: AbortSignal): Promise<void> {
     const { clock } = this.#parts
     for (;;) {
@@ -347,6 +352,15 @@ export class EtcdConsensus implements Consensus {
     this.#leadership.wake()
     rpc.setMembers(members.filter(({ id }) => id !== rpc.self))
     this.#listeners.notify(this.status())
+  }
+
+  async #changeMembers<T>(work: (options: Abortable) => Promise<T>, { signal }: Abortable): Promise<T> {
+    try {
+      return await this.#retry(work, { signal: deadline(this.#settings.proposals.timeoutMs, signal) })
+    } catch (error) {
+      signal?.throwIfAborted()
+      throw error instanceof ClusterError ? error : this.#connectivity.unavailable()
+    }
   }
 
   /** Repeats `work` until etcd has answered. @throws ClusterError `cannot_start` if waiting cannot help */

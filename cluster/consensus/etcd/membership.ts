@@ -7,7 +7,7 @@ import { cannotStart } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { stampKey } from '../../state/admission.ts'
-import type { ClusterMember } from '../consensus.ts'
+import type { ClusterMember, RejoinOutcome } from '../consensus.ts'
 import type { Admissions } from '../members/changes.ts'
 import { decodeCluster, encodeCluster, encodeMember } from './cluster-metadata.ts'
 import { rangeRequest, readRange, type Step } from './messages.ts'
@@ -49,25 +49,27 @@ export class EtcdMembership {
    * Makes this peer a member. Its mirror must be running.
    *
    * @param options.token of the invitation, if there is one
+   * @returns `false` if it was a member already
    * @throws ClusterError `cannot_start` if it may not become one; EtcdError
    */
-  async join({ token, signal }: { readonly token?: Uint8Array | undefined } & Abortable): Promise<void> {
-    const { etcd, mirror, reads, keys, admissions } = this.#parts
+  async join({ token, signal }: { readonly token?: Uint8Array | undefined } & Abortable): Promise<boolean> {
+    const { reads, admissions } = this.#parts
     const { id } = this.#self
-    const isMember = () => mirror.metadata.members.some(member => member.id === id)
     await reads.barrier({ signal })
-    if (token !== undefined && !isMember()) await admissions.admit(id, token, { signal })
-    while (!isMember()) {
-      const stamp = keys.row(stampKey)
-      const found = readRange(await etcd.call(rangeMethod, rangeRequest({ key: stamp }), { signal })).rows[0]
-      await reads.barrier({ signal })
-      const objection = admissions.objection(id, { isInvited: token !== undefined })
-      if (objection !== undefined) throw cannotStart(objection)
-      // A removal that is agreed meanwhile changes the stamp.
-      const when = [{ key: stamp, changedAt: found?.changedAt ?? 0 }]
-      const { isDone, revision } = await transact(this.#parts.etcd, { when, steps: [this.#own, newHead(keys)] }, { signal })
-      if (isDone) await mirror.reached(revision, { signal })
+    if (this.#isMember) return false
+    if (token !== undefined) await admissions.admit(id, token, { signal })
+    const objection = await this.#enter(() => admissions.objection(id, { isInvited: token !== undefined }), { signal })
+    if (objection !== undefined) throw cannotStart(objection)
+    return true
+  }
+
+  /** See `Consensus.rejoin`. @throws EtcdError */
+  async rejoin(options: Abortable): Promise<RejoinOutcome> {
+    const findObjection = (): RejoinOutcome | undefined => {
+      const outcome = this.#parts.admissions.readmission(this.#self)
+      return outcome === 'admitted' ? undefined : outcome
     }
+    return (await this.#enter(findObjection, options)) ?? 'admitted'
   }
 
   /** Publishes a changed name or address of this member. */
@@ -86,6 +88,27 @@ export class EtcdMembership {
     const { isDone, revision } = await transact(this.#parts.etcd, { when: [{ key, isThere: true }], steps }, { signal })
     if (isDone) await mirror.reached(revision, { signal })
     else await reads.barrier({ signal })
+  }
+
+  /** Creates the key of this peer, unless the latest state gives an objection. @returns that objection */
+  async #enter<T>(findObjection: () => T | undefined, { signal }: Abortable): Promise<T | undefined> {
+    const { etcd, mirror, reads, keys } = this.#parts
+    while (!this.#isMember) {
+      const stamp = keys.row(stampKey)
+      const found = readRange(await etcd.call(rangeMethod, rangeRequest({ key: stamp }), { signal })).rows[0]
+      await reads.barrier({ signal })
+      const objection = findObjection()
+      if (objection !== undefined) return objection
+      // A removal that is agreed meanwhile changes the stamp.
+      const when = [{ key: stamp, changedAt: found?.changedAt ?? 0 }]
+      const { isDone, revision } = await transact(etcd, { when, steps: [this.#own, newHead(keys)] }, { signal })
+      if (isDone) await mirror.reached(revision, { signal })
+    }
+    return undefined
+  }
+
+  get #isMember(): boolean {
+    return this.#parts.mirror.metadata.members.some(({ id }) => id === this.#self.id)
   }
 
   get #own(): Step {

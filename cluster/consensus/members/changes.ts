@@ -1,5 +1,5 @@
 /**
- * Membership changes: joining, updating name and addresses, promotion to voter, demotion to learner, removal. Any member accepts a request
+ * Membership changes: joining, rejoining, updating name and addresses, promotion to voter, demotion to learner, removal. Any member accepts a request
  * and forwards it to the leader, which carries them out one at a time.
  */
 
@@ -12,7 +12,7 @@ import { bytes, converted, type Decoded, type Endpoint, empty, endpoint, tuple, 
 import { hasMember, hasVoter } from '../../raft/membership.ts'
 import type { Configuration, FollowerProgress } from '../../raft/types.ts'
 import { configurationBytes } from '../codec.ts'
-import type { SilentMembers, VoteChange } from '../consensus.ts'
+import { type RejoinOutcome, rejoinOutcomes, type SilentMembers, type VoteChange } from '../consensus.ts'
 import type { Driver } from '../driver.ts'
 import type { DriverParts } from '../settings.ts'
 import { fromConfiguration, type Newcomer, withNewcomer, withoutMember, withRole } from './member-codec.ts'
@@ -25,6 +25,8 @@ export interface Admissions {
   admit(peer: PeerId, token: Uint8Array, options: Abortable): Promise<void>
   /** The reason why `peer` may not become a member, in a sentence; `undefined` if it may. */
   objection(peer: PeerId, options: { readonly isInvited: boolean }): string | undefined
+  /** Whether a former member may come back with its folder. */
+  readmission(member: Newcomer): RejoinOutcome
 }
 
 export interface MemberChangesParts extends Pick<DriverParts, 'storage' | 'rpc' | 'clock'> {
@@ -63,11 +65,14 @@ const changeMs = 15_000
 /** A peer with an empty folder calls `join`, or `admit` if it has an invitation. */
 export const join = endpoint('consensus/join', { request, response: welcome, timeoutMs: changeMs, isOpen: true })
 export const admit = endpoint('consensus/admit', { request, response: welcome, timeoutMs: changeMs, isOpen: true })
+/** A former member calls this, with the folder that it had. */
+export const rejoin = endpoint('consensus/rejoin', { request, response: z.enum(rejoinOutcomes), timeoutMs: changeMs, isOpen: true })
 const renew = endpoint('consensus/renew', { request, response: empty, timeoutMs: null })
 const promote = endpoint('consensus/promote', { request, response: empty, timeoutMs: null })
 const demote = endpoint('consensus/demote', { request, response: empty, timeoutMs: null })
 const remove = endpoint('consensus/remove', { request, response: empty, timeoutMs: null })
-type Change = Endpoint<MemberRequest, Welcome | null>
+type Answer = Welcome | RejoinOutcome | null
+type Change = Endpoint<MemberRequest, Answer>
 
 /** Entries that a learner may lag behind when it is promoted. It gets them while the promotion is being committed. */
 const promotionLag = 256
@@ -93,7 +98,7 @@ export class MemberChanges {
   }
 
   serve(): void {
-    for (const change of [join, admit, renew, promote, demote, remove] as Change[]) {
+    for (const change of [join, admit, rejoin, renew, promote, demote, remove] as Change[]) {
       change.serve(this.#parts.rpc, (request, { from, signal }) => {
         this.#requireAuthorized(from, request)
         return this.#atLeader(change, request, deadline(changeMs, signal))
@@ -151,7 +156,7 @@ export class MemberChanges {
   }
 
   /** Carries out the request if this peer leads, else forwards it. Retries until it is done or `changeMs` is over. */
-  async #atLeader(change: Change, request: MemberRequest, signal: AbortSignal, callerSignal?: AbortSignal): Promise<Welcome | null> {
+  async #atLeader(change: Change, request: MemberRequest, signal: AbortSignal, callerSignal?: AbortSignal): Promise<Answer> {
     const { driver, clock } = this.#parts
     let lastLeaderMs = clock.monotonicMs()
     try {
@@ -160,7 +165,7 @@ export class MemberChanges {
         const answer = await this.#attempt(change, request, signal)
         if (answer !== undefined) return answer
         if (driver.status().leader !== null) lastLeaderMs = clock.monotonicMs()
-        else if ((change === join || change === admit) && clock.monotonicMs() - lastLeaderMs > leaderlessMs)
+        else if ((change === join || change === admit || change === rejoin) && clock.monotonicMs() - lastLeaderMs > leaderlessMs)
           throw driver.members.reach.noLeader()
         await clock.sleep(retryMs, { signal })
       }
@@ -172,7 +177,7 @@ export class MemberChanges {
   }
 
   /** @returns `undefined` if it has to be retried */
-  async #attempt(change: Change, request: MemberRequest, signal: AbortSignal): Promise<Welcome | null | undefined> {
+  async #attempt(change: Change, request: MemberRequest, signal: AbortSignal): Promise<Answer | undefined> {
     const { driver, rpc } = this.#parts
     const { leader, removedAt } = driver.status()
     if (removedAt !== null) {
@@ -194,13 +199,15 @@ export class MemberChanges {
     }
   }
 
-  async #execute(change: Change, { member, token }: MemberRequest, signal: AbortSignal): Promise<Welcome | null> {
+  async #execute(change: Change, { member, token }: MemberRequest, signal: AbortSignal): Promise<Answer> {
     const { driver, storage, clusterId } = this.#parts
     switch (change) {
       case join:
       case admit:
         await this.#join(member, token, signal)
         return { clusterId: clusterId(), founding: await storage.founding(), present: driver.core.configuration }
+      case rejoin:
+        return this.#rejoin(member, signal)
       case renew:
         await this.#change(present => {
           this.#requireAdmitted(present, member.id, { isInvited: false })
@@ -235,6 +242,19 @@ export class MemberChanges {
       this.#requireAdmitted(present, member.id, { isInvited })
       return withNewcomer(present, member)
     }, signal)
+  }
+
+  async #rejoin(member: Newcomer, signal: AbortSignal): Promise<RejoinOutcome> {
+    const { driver, admissions } = this.#parts
+    let outcome: RejoinOutcome = 'admitted'
+    // As in a join, the decision has to see every acknowledged removal.
+    await driver.readBarrier({ signal })
+    await this.#change(present => {
+      if (hasMember(present, member.id)) return undefined
+      outcome = admissions.readmission(member)
+      return outcome === 'admitted' ? withNewcomer(present, member) : undefined
+    }, signal)
+    return outcome
   }
 
   /** A leader that is cut off reaches nobody, so it must reach a majority of the other voters. */

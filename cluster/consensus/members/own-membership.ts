@@ -91,6 +91,8 @@ export class OwnMembership {
     if (!this.#isReady) await this.#becomeReady(stop)
     // Only after catching up: a former member that replays the log would find its old vote there.
     if (this.#hasVote) return true
+    // A member that was replaced while it was away learns that from the latest state.
+    await this.#parts.readBarrier({ signal: stop })
     if (!this.#parts.mayVote()) return false
     await this.#parts.changes.promote(self, { signal: stop })
     return this.#hasVote

@@ -27,7 +27,7 @@ function why(
     ...status
   }
   const reach = new Reach({ self: a, isConnected: id => connected.includes(id) }, () => members)
-  return whyNotReady(whole, { self: a, outage: () => reach.outage(), appliedBy: () => 4_000, removedMs })
+  return whyNotReady(whole, { self: a, outage: () => reach.outage(), isSuperseded: false, appliedBy: () => 4_000, removedMs })
 }
 
 // Evidence for: Get and list
