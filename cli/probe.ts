@@ -26,8 +26,9 @@ export async function probe({ address, speaksHttps }: ProbedServer, path: string
   return { status: response.statusCode ?? 0, body: await text(response) }
 }
 
+/** A refill may take days, in which the peer serves its clients. */
 export async function isReady(server: ProbedServer): Promise<boolean> {
-  const response = await probe(server, '/health/ready').catch(() => undefined)
+  const response = await probe(server, '/health/ready?ignore-refill=true').catch(() => undefined)
   return response?.status === 204
 }
 

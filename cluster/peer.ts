@@ -1,5 +1,6 @@
 /** One peer of the cluster: builds the core, then the features, and starts them. */
 import type { Duplex } from 'node:stream'
+import type { ReadinessOptions } from '../src/api/call-options.ts'
 import type { Access, ClusterApi } from '../src/api/cluster-api.ts'
 import type { ConsensusObserver } from '../src/api/consensus-observer.ts'
 import type { ContentApi } from '../src/api/gateway.ts'
@@ -10,7 +11,6 @@ import { diskFaultOf } from '../src/runtime/disk-fault.ts'
 import type { Abortable } from '../src/runtime/lifetime.ts'
 import type { PeerId, PeerServices } from '../src/types.ts'
 import { buildFeatures, tables } from './features/features.ts'
-import { ReadinessProbe } from './health/readiness-probe.ts'
 import type { PinRequests } from './kubo/kubo.ts'
 import { Network } from './net/network.ts'
 import { buildCore } from './parts/core.ts'
@@ -37,7 +37,7 @@ export interface Peer extends ClusterApi, AsyncDisposable {
   /** The bytes of blocks that have come to this peer's Kubo in each way. */
   copiedBytes(): Promise<Readonly<Record<string, number | undefined>>>
   /** Whether a load balancer should send pins and uploads here. */
-  canTakePins(): Promise<boolean>
+  canTakePins(options?: ReadinessOptions): Promise<boolean>
   /** Sets the one observer, for as long as this peer runs. */
   observeConsensus(observer: ConsensusObserver): void
   /** Number of removals in the trash. */
@@ -90,8 +90,6 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
 
   const { consensus } = core.agreed
   const api: ClusterApi = { ...coreApi(core), ...apiOf(features.all) }
-  const { candidates, replacement } = core.peers
-  const readiness = new ReadinessProbe({ self, consensus, members: candidates, isReplacing: () => replacement.isPending, clock })
   const owned = opened.move()
   // The peer is the very object that `access` calls, so a wrapper around one of its calls sees every caller.
   return Object.assign<ClusterApi, Omit<Peer, keyof ClusterApi>>(api, {
@@ -105,7 +103,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
       offer: core.content.kubos.offeredBytes,
       bitswap: await core.ipfs.kubo.bitswap.receivedBytes()
     }),
-    canTakePins: () => readiness.canTakePins(),
+    canTakePins: options => core.readiness.probe.canTakePins(options),
     observeConsensus: core.agreed.observe,
     peerId: self,
     clusterId: consensus.status().clusterId,

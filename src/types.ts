@@ -412,6 +412,8 @@ export interface PeerHealth {
   readonly blockIndex?: IndexProgress
   /** Since its queue was last empty. Absent unless it has been fetching for some seconds. */
   readonly fetching?: Transfer
+  /** It has replaced its former self or lost its Kubo's content, and is not ready until it has its copies. Absent otherwise. */
+  readonly isRefilling?: boolean
   /** What its running scrub has read. Absent between two scrubs. */
   readonly scrubbing?: Transfer
   /** Time since its last scrub ended. Absent if none has, or if that is unknown. */

@@ -34,8 +34,8 @@ if (flags.help || !Number.isSafeInteger(seed) || seed < 1 || named.some(name => 
 }
 
 const amounts = flags.short
-  ? { seeds: 200, regionSeeds: 20, runsFactor: 1, chaosSeconds: 4, everyNthNemesis: 7 }
-  : { seeds: 2_000, regionSeeds: 200, runsFactor: 5, chaosSeconds: 15, everyNthNemesis: 1 }
+  ? { seeds: 200, profileSeeds: 20, runsFactor: 1, chaosSeconds: 4, everyNthNemesis: 7 }
+  : { seeds: 2_000, profileSeeds: 200, runsFactor: 5, chaosSeconds: 15, everyNthNemesis: 1 }
 /** Each batch prints a line, which shows the progress. */
 const seedsInBatch = 200
 /** For a check that hangs. The longest ones, the search for the planted bugs of copies and the part `lag`, each take most of an hour. */
@@ -93,7 +93,8 @@ const checksOf: Record<(typeof parts)[number], () => Check[]> = {
   ],
   'sim:copies': () => [
     ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.seeds),
-    ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.regionSeeds, '--profile', 'regions')
+    ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.profileSeeds, '--profile', 'regions'),
+    ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.profileSeeds, '--profile', 'replacements')
   ],
   properties: () =>
     testFiles(/^import .*(\/fast-check\.ts'|\b(testSeed|seededRandom|givenSeed|inputCount)\b)/m, {

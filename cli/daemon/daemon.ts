@@ -237,7 +237,7 @@ async function runPeer(
         trashSize: () => peer.trashSize(),
         repairedBlocks: () => peer.repairedBlocks(),
         pinRequests: () => peer.pinRequests(),
-        canTakePins: () => peer.canTakePins(),
+        canTakePins: options => peer.canTakePins(options),
         observeConsensus: observer => peer.observeConsensus(observer),
         serveHttp: servesMembersPort(config)
           ? accept => peer.serveHttp(socket => (isStillServed() ? accept(socket) : socket.destroy()))

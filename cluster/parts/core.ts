@@ -27,6 +27,7 @@ import { openNetwork } from './network.ts'
 import { buildPeers } from './peers.ts'
 import { buildPins, buildUpkeep } from './pins.ts'
 import { buildPipelines } from './pipelines.ts'
+import { buildReadiness } from './readiness.ts'
 import type { Basis, PeerParts } from './settings.ts'
 import { buildTracker, connectKubos } from './tracker.ts'
 
@@ -71,6 +72,7 @@ export async function buildCore(
   const peers = buildPeers(lower, { neighbours, swarmGuard, onLeft, onRejoined, isFolderEmpty: knownCluster === undefined })
   const { pins, relocator, owners, changes, transfer } = buildPins(lower, peers)
   const copies = buildCopies(lower, peers, pins)
+  const readiness = buildReadiness(lower, peers, copies)
   const content = buildContent(lower, peers, admission)
   const pipelines = buildPipelines(lower, { peers, pins, content, admission })
   const upkeep = buildUpkeep(lower, { peers, pins, relocator, copies })
@@ -88,6 +90,7 @@ export async function buildCore(
     invitations: peers.invitations,
     replacement: peers.replacement,
     rejoin: peers.rejoin,
+    refill: readiness.refill,
     pins,
     owners,
     relocator,
@@ -111,6 +114,7 @@ export async function buildCore(
     changes,
     transfer,
     copies,
+    readiness,
     content,
     networkCheck,
     pipelines,

@@ -7,6 +7,7 @@ import type { Admission } from '../admission/admission.ts'
 import type { Fragments } from '../admission/fragments.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { Arrivals } from '../copies/arrivals.ts'
+import type { Refill } from '../copies/refill.ts'
 import type { CopiesView } from '../copies/view.ts'
 import type { FeatureHealth } from '../health/feature-health.ts'
 import type { SectionSource } from '../health/report-section.ts'
@@ -36,6 +37,8 @@ export interface LaterParts {
   /** Consensus asks whether this peer may have a vote, and a replacement changes the members. */
   readonly replacement: Pick<Replacement, 'mayVote'>
   readonly rejoin: Pick<Rejoin, 'isSuperseded'>
+  /** A replacement begins a refill, which waits for the end of that replacement. */
+  readonly refill: Pick<Refill, 'begin'>
   /** The tracker reallocates a pin if its Kubo is full, and `Pins` needs the tracker. */
   readonly pins: Pick<Pins, 'giveAway'>
   readonly owners: Pick<Owners, 'latestPrefixOf'>

@@ -141,6 +141,7 @@ export function buildPeers(
       lastCopies,
       invitations,
       rejoin,
+      beginRefill: () => later.parts.refill.begin(),
       onChange: () => later.parts.reporter.schedule()
     },
     { isFolderEmpty }

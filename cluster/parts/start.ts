@@ -1,5 +1,6 @@
 /** The steps by which a peer that is built begins to work. */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { refillHealth } from '../health/refill-health.ts'
 import { assertDistinct } from '../health/report.ts'
 import { membershipWorker } from '../peers/membership-record.ts'
 import { ownAddressesWorker } from '../peers/own-addresses.ts'
@@ -12,7 +13,7 @@ import type { Hooks } from './hooks.ts'
 export const catchUpMs = 5_000
 
 export function attachFeatures(core: Core, features: readonly Feature[], hooks: Hooks): void {
-  const health = features.flatMap(feature => feature.health ?? [])
+  const health = [refillHealth(core.readiness.refill), ...features.flatMap(feature => feature.health ?? [])]
   const sections = health.flatMap(one => one.sections ?? [])
   assertDistinct(sections)
   core.features.set({ hooks, health, sections })
@@ -24,6 +25,7 @@ export async function serveMembers(core: Core, features: readonly Feature[]): Pr
   await agreed.removalTime.start()
   await core.admission.fragments.load()
   await peers.replacement.load()
+  await core.readiness.refill.load()
   core.pipelines.start()
   for (const feature of features) await feature.start?.(ipfs.subscriptions)
   peers.start()
@@ -38,12 +40,13 @@ export async function serveMembers(core: Core, features: readonly Feature[]): Pr
 
 /** Founds a cluster, joins one, or returns to the one that the folder belongs to. */
 export async function enterCluster(
-  { clock, settings, tasks, self, entrance, agreed, peers, health }: Core,
+  { clock, settings, tasks, self, entrance, agreed, peers, readiness, health }: Core,
   options: Abortable
 ): Promise<void> {
   entrance.nearby.start()
   await entrance.enter(agreed.engine, agreed.me, options)
   await peers.replacement.save()
+  if (agreed.engine.type === 'etcd' && agreed.engine.consensus.hasLostFolder) await readiness.refill.begin()
   health.reporter.start()
   const { membership } = settings.joining
   // With etcd a peer needs no data to find its cluster, and an old record would stand in the way of a later move to Raft.
@@ -65,7 +68,7 @@ export function startWorkers(core: Core, features: readonly Feature[]): void {
   ipfs.subscriptions.use(pinset.onReplaced(addRequests))
   addRequests()
   tasks.spawn(clock, core.storeCheck.worker, pinset.groups.worker(clock), core.admission.fragments.worker)
-  tasks.spawn(clock, ipfs.missing.worker, copies.lost.worker, activity.worker, health.shortPins.worker)
+  tasks.spawn(clock, ipfs.missing.worker, copies.lost.worker, core.readiness.refill.worker, activity.worker, health.shortPins.worker)
   tasks.spawn(clock, health.arrivals.copyWorker, health.arrivals.storeWorker)
   tasks.spawn(clock, core.peers.storedTags.worker, upkeep.repinner.worker, upkeep.expiry, copies.failover.worker)
   tasks.spawn(clock, core.peers.votes.worker, core.peers.replacement.worker, core.peers.rejoin.worker)

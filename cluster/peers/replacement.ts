@@ -9,7 +9,7 @@
  * | 1. It waits until all members say that the former one is silent. If that one answers, both stay. | no | no |
  * | 2. The former member loses its vote. This comes first, so that the majority never depends on a peer that has just started. | from then on | no |
  * | 3. It takes the duty and the pins of the former member, except those of which that one may have the last copy. | yes | no |
- * | 4. The former member is removed. If it may have a last copy it stays, `health` says so, and step 3 is repeated later. | yes | yes |
+ * | 4. The former member is removed. If it may have a last copy it stays, `health` says so, and step 3 is repeated later. | yes | after its refill (`copies/refill.ts`) |
  *
  * Each step follows from the agreed state, so a restart continues. Only the fact that this peer is new is stored, until it has no former
  * self left. Otherwise two established members with the same name and address would remove each other at their first outage.
@@ -61,6 +61,7 @@ export interface ReplacementParts {
   readonly lastCopies: (peer: PeerId, options: LastCopiesOptions) => Promise<LastCopies>
   readonly invitations: Pick<Invitations, 'noteReplaced' | 'noteReturned'>
   readonly rejoin: Pick<Rejoin, 'wasRemoved'>
+  readonly beginRefill: () => Promise<void>
   /** Called when {@link Replacement.reportSection} has changed. */
   readonly onChange: () => void
   readonly emit: EmitEvent
@@ -151,6 +152,7 @@ export class Replacement {
       // A peer that is catching up may know of its own replacement, but not yet of the present successor.
       if (this.#hasReturned) await consensus.readBarrier(options)
       if (this.#formerSelves.length === 0) await this.#finish(options)
+      if (this.isPending) await this.#parts.beginRefill()
       for (const former of this.#formerSelves) if (this.#isSilent(former.id)) await this.#replace(former, options)
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error
@@ -196,11 +198,13 @@ export class Replacement {
     if (this.#parts.olderMembers().length === 0) await consensus.demoteReplaced?.(id, { signal })
     await duties.inherit(me.id, { from: id, signal })
     // Kubo may be starting too, and it may have the copies of the former member.
-    if (this.#own?.freeBytes == null) return
+    if (!this.#isKuboUp) return
     await unlessAborted(storeCheck.passed(), signal)
     await pinset.groups.ready({ signal })
     const last = await lastCopies(id, { successor: me.id, namedMax: lastCopiesMax, signal })
     if (last.count <= lastCopiesMax) await this.#takePins(id, { except: new Set(last.named), signal })
+    // Pins that were left because Kubo has stopped meanwhile would lose this holder.
+    if (!this.#isKuboUp) return
     await consensus.readBarrier({ signal })
     const held = await lastCopies(id, { isHeld: true, signal })
     if (last.count + held.count > 0) {
@@ -228,6 +232,11 @@ export class Replacement {
         hasConflicts ||= moved.length < moves.length
       }
     }
+  }
+
+  get #isKuboUp(): boolean {
+    const own = this.#own
+    return own?.freeBytes != null && own.kuboOutage === undefined
   }
 
   get #own(): Candidate | undefined {

@@ -26,6 +26,8 @@
  * | `p/fragments/` pipeline, row | blocks that a pipeline has brought, and the roots that they are for | admission/fragments.ts |
  * | `p/removal` | when this peer was removed, in Unix milliseconds | peers/removal-time.ts |
  * | `p/newcomer` | this peer has come with an empty folder, and may still have to replace its former self | peers/replacement.ts |
+ * | `p/refill` | this peer may still have to get copies back, and is not ready until then | copies/refill.ts |
+ * | `p/unscrubbed` | Kubo has lost blocks, and no scrub has ended since | tracker/loss-check.ts |
  * | `p/swarm` | whether this peer's Kubo is in a private swarm, and with which others | admission/swarm-guard.ts |
  * | `p/tags` | the tags that the other members have last reported | peers/stored-tags.ts |
  * | `p/marks` | since when all members mark pins that are placed by hand | features/balance/marks.ts |

@@ -256,6 +256,12 @@ export class Reconciler {
     this.#wakeup.wake()
   }
 
+  /** Call it if many records are known to be wrong. No earlier comparison vouches for them until the sweep, which may have to wait. */
+  distrustRecords(): void {
+    this.#comparedMs = Number.NEGATIVE_INFINITY
+    this.requestSweep()
+  }
+
   /** Call it if operations may fit into memory again. */
   wake(): void {
     if (this.isBehind) this.#wakeup.wake()
@@ -404,11 +410,7 @@ export class Reconciler {
         const { pins, isComplete } = await this.#findRemoved(signal)
         this.#kuboPins = pins
         if (isComplete) this.#comparedMs = Math.max(this.#comparedMs, startMs)
-        else {
-          // The records are known to be wrong until the sweep, which may have to wait. No earlier comparison vouches for them.
-          this.#comparedMs = Number.NEGATIVE_INFINITY
-          this.requestSweep()
-        }
+        else this.distrustRecords()
         listing.endMs = clock.monotonicMs()
       }
     } catch (error) {

@@ -83,6 +83,11 @@ export class ScrubPasses {
     return isRunning ? { pins: pins + (this.#group ? this.#group.size - this.#group.open.size : 0), bytes } : undefined
   }
 
+  /** Whether a requested pass has yet to end. */
+  get isRequested(): boolean {
+    return this.#isRequested || this.#isUnthrottled
+  }
+
   /** Starts a pass at once that runs without rests, unless such a pass is running. It trusts nothing that was read before. */
   request(): void {
     if (this.#isUnthrottled) return

@@ -138,6 +138,11 @@ export class Scrubber {
     return this.#refusal !== '' || this.#hasOverflowed || this.#postponed.size >= postponedMax || this.#postponed.has(cid)
   }
 
+  /** Whether the pass of {@link requestPass} has yet to end. */
+  get hasRequestedPass(): boolean {
+    return this.#passes.isRequested
+  }
+
   /** Starts a pass at once that runs without rests. */
   requestPass(): void {
     this.#passes.request()

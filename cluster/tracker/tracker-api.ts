@@ -149,7 +149,7 @@ export interface Tracker extends AsyncDisposable {
   readonly inspectionError: string
   /** Whether the last check of this copy's blocks had no result, or Kubo refuses all checks. */
   isUnchecked(cid: Cid): boolean
-  /** Milliseconds since the records were compared with all pins of Kubo. `null` until then, and again after an outage of Kubo. */
+  /** Milliseconds since the records were compared with all pins of Kubo. `null` until then, and again after an outage of Kubo or a loss of its content. */
   readonly recordsAgeMs: number | null
   counts(): TrackerCounts
   /** Wanted pins that Kubo has got since the start of this peer, and did not have whole before. */

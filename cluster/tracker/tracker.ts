@@ -19,6 +19,7 @@ import { Executor, type ExecutorParts, type ExecutorSettings } from './executor.
 import { FetchMonitor, type FetchMonitorParts } from './fetch-monitor.ts'
 import { KuboFailures, type KuboFailuresParts } from './kubo-failures.ts'
 import { statusFromOperation, statusFromRecord } from './local-status.ts'
+import { LossCheck } from './loss-check.ts'
 import { Supplier, type SupplierSources } from './overdue/supplier.ts'
 import { Ownership } from './ownership.ts'
 import { PartialCopies, type PartialCopiesParts } from './partial-copies.ts'
@@ -88,6 +89,7 @@ const graceMs = 1_000
 export class KuboTracker implements Tracker {
   readonly partial: PartialCopies
   readonly spaceGuard: SpaceGuard
+  readonly lossCheck: LossCheck
   readonly #parts: TrackerParts
   readonly #tasks: Tasks
   readonly #queue: Queue
@@ -166,9 +168,18 @@ export class KuboTracker implements Tracker {
     )
     this.#reconciler = reconciler
     this.#scrubber = new Scrubber({ ...detector, onDamaged: (cid, damage) => this.#repair(cid, damage) }, settings)
+    const isUnpinning = (cid: Cid): boolean => this.#scheduler.operations.get(cid)?.pin === null
+    this.lossCheck = new LossCheck({
+      ...detector,
+      localBlocks: parts.prefetchSources.localBlocks,
+      scrubber: this.#scrubber,
+      isKuboUp: () => this.kuboError === '',
+      isUnpinning,
+      onPinsLost: () => reconciler.distrustRecords()
+    })
 
     // The scheduler has the executor perform the operations.
-    const names = new PinNames({ ...parts, isUnpinning: cid => this.#scheduler.operations.get(cid)?.pin === null })
+    const names = new PinNames({ ...parts, isUnpinning })
     const errorCodeOf = (cid: Cid) => {
       const operation = this.#scheduler.operations.get(cid)
       return operation?.error ? operation.errorCode : undefined
@@ -328,16 +339,18 @@ export class KuboTracker implements Tracker {
 
   get recordsAgeMs(): number | null {
     const { comparedMs } = this.#reconciler
-    return comparedMs > this.#kuboBackMs ? this.#parts.clock.monotonicMs() - comparedMs : null
+    const areTrusted = comparedMs > this.#kuboBackMs && this.lossCheck.vouchesSince(this.#kuboBackMs)
+    return areTrusted ? this.#parts.clock.monotonicMs() - comparedMs : null
   }
 
   start(): void {
     this.#isStarted = true
-    this.#parts.kubo.onDisconnect(() => this.#scrubber.startCheck.request())
+    this.#parts.kubo.onDisconnect(() => this.#onKuboRestart())
     const { clock } = this.#parts
     this.#tasks.spawn(
       clock,
       this.#presence.worker,
+      this.lossCheck.worker,
       this.partial.worker,
       this.#reconciler.removalWorker,
       this.#reconciler.sweepWorker,
@@ -586,12 +599,17 @@ export class KuboTracker implements Tracker {
     return wanted !== undefined && !record?.isPinned
   }
 
+  #onKuboRestart(): void {
+    this.lossCheck.request()
+    this.#scrubber.startCheck.request()
+  }
+
   #onKuboBack(queue: Queue, wasAway: boolean): void {
     queue.resume()
     this.#parts.onKuboChange()
     if (!wasAway) return
     this.#failures.onKuboBack()
-    this.#scrubber.startCheck.request()
+    this.#onKuboRestart()
     this.#kuboBackMs = this.#parts.clock.monotonicMs()
     this.#reconciler.requestSweep()
   }

@@ -1,6 +1,7 @@
 /** A route of the REST API as data: its description, and the handler. `routes.ts` lists all of them. */
 import type { FastifyReply } from 'fastify'
 import type { z } from 'zod'
+import type { ReadinessOptions } from '../../src/api/call-options.ts'
 import type { Caller, ClusterApi } from '../../src/api/cluster-api.ts'
 import type { CallerRights } from '../../src/api/customers.ts'
 import type { Described } from '../../src/api/json/fields.ts'
@@ -12,7 +13,7 @@ export interface RestCall<Query extends z.ZodObject = z.ZodObject> extends Route
   readonly api: ClusterApi
   /** It is not restricted to the caller: see `BaseVersion`. */
   readonly blocks: Pick<ClusterApi, 'readBlocks'>
-  readonly canTakePins: () => Promise<boolean>
+  readonly canTakePins: (options: ReadinessOptions) => Promise<boolean>
   readonly caller: CallerRights & Pick<Caller, 'allowance'>
   /** The query, parsed by the route's `query` schema. Empty without a schema. */
   readonly options: z.output<Query>

@@ -1,4 +1,5 @@
 /** The REST API of ipfs-cluster, port 9094, in front of `ClusterApi`. */
+import type { ReadinessOptions } from '../../src/api/call-options.ts'
 import type { Access, ClusterApi } from '../../src/api/cluster-api.ts'
 import type { UploadApi } from '../../src/api/upload-pipeline.ts'
 import { ClusterError } from '../../src/errors.ts'
@@ -21,7 +22,7 @@ export interface RestParts extends ApiServerParts {
   readonly api: ClusterApi
   readonly access: Access
   readonly uploads: UploadApi
-  readonly canTakePins: () => Promise<boolean>
+  readonly canTakePins: (options: ReadinessOptions) => Promise<boolean>
 }
 
 const service = {

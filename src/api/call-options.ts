@@ -64,3 +64,8 @@ export interface Staging {
   /** What the name will keep. With it, the copies of the pin call are the name's future ones too: 0 is the default, not the stored value. */
   readonly keep?: number | undefined
 }
+
+export interface ReadinessOptions {
+  /** A peer that is still getting its copies back counts as ready. */
+  readonly ignoresRefill?: boolean | undefined
+}

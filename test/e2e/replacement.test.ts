@@ -1,10 +1,11 @@
 /** Peers that return with an empty folder, with real daemons and Kubos. */
 import assert from 'node:assert/strict'
-import { rm } from 'node:fs/promises'
+import { rename, rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { chosenPeersOf } from '../../src/pin-requests.ts'
 import type { Cid } from '../../src/types.ts'
+import { damageBlock } from '../support/block-files.ts'
 import { EtcdServers, withoutEtcd } from '../support/etcd.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { settled } from '../support/settled.ts'
@@ -21,8 +22,19 @@ async function replaceFolder(world: KuboWorld, number: number, { withKubo = fals
     await world.startKubo(number)
   }
   await world.start(number)
+  await untilReady(world, number)
+}
+
+async function isReady(world: KuboWorld, number: number) {
   const url = `http://127.0.0.1:${world.peer(number).rest.split('/').at(-1)}/health/ready`
-  await until('it is ready', async () => (await fetch(url)).ok, 60_000)
+  return fetch(url).then(
+    ({ ok }) => ok,
+    () => false
+  )
+}
+
+function untilReady(world: KuboWorld, number: number) {
+  return until(`peer-${number} is ready`, () => isReady(world, number), 60_000)
 }
 
 async function pinOnlyAt(world: KuboWorld, number: number): Promise<Cid> {
@@ -58,10 +70,10 @@ for (const engine of ['raft', 'etcd'])
       await replaceFolder(world, number, { withKubo: true })
       const { peers } = await world.peer(number).client.overview()
       assert.deepEqual(peers.map(({ name }) => name).toSorted(), ['peer-0', 'peer-1', 'peer-2'])
+      assert.deepEqual(await holders(), before, 'a ready peer has its copies')
       await settled(world.daemons)
     }
 
-    assert.deepEqual(await holders(), before)
     const exported = await Array.fromAsync((await client.exportState()).pins)
     const placed = exported.find(({ cid }) => cid === chosen) ?? assert.fail()
     assert.deepEqual(chosenPeersOf(placed).toSorted(), [await world.idOf(1), await world.idOf(2)].toSorted())
@@ -110,4 +122,60 @@ test('a member that answers is not replaced by a peer with its name and address,
   await sleep(5_000)
 
   assert.equal((await client.overview()).peers.length, 4)
+})
+
+// Evidence for: A folder that returns
+for (const engine of ['raft', 'etcd'])
+  test(`all peers start in turn without their folders, and then with them again (${engine})`, {
+    timeout: 400_000,
+    skip: engine === 'etcd' && withoutEtcd
+  }, async () => {
+    await using etcd = engine === 'etcd' ? await EtcdServers.start() : undefined
+    await using world = await KuboWorld.open({
+      peers: 3,
+      variables: { ...factors, ...(etcd && { CLUSTER_ETCD_ENDPOINTS: etcd.endpoints.join() }) }
+    })
+    const [later = assert.fail(), ...cids] = await world.content(6)
+    for (const cid of cids) await world.peer(0).client.pin(cid)
+    await settled(world.daemons)
+    const placements = () => Promise.all(cids.map(async cid => (await world.peer(0).client.allocation(cid)).allocations))
+    const before = await placements()
+
+    for (const number of [2, 1, 0]) {
+      const { addresses } = await world.peer(2).client.id()
+      await world.kill(number)
+      await rename(world.folderOf(number), `${world.folderOf(number)}.disk`)
+      await world.start(number, number === 0 ? { CLUSTER_PEERADDRESSES: addresses.join() } : {})
+      await settled(world.daemons)
+    }
+    await world.peer(0).client.changeConfig({ set: { admission: 'invitation' } })
+    for (const number of [2, 1, 0]) {
+      await world.kill(number)
+      await rm(world.folderOf(number), { recursive: true })
+      await rename(`${world.folderOf(number)}.disk`, world.folderOf(number))
+      await world.start(number)
+      await untilReady(world, number)
+      await settled(world.daemons)
+    }
+
+    assert.deepEqual(await placements(), before)
+    await world.peer(0).client.pin(later, { replicationMin: -1, replicationMax: -1 })
+    await until('every peer makes copies again', async () => (await world.holders(later)).length === 3, 60_000)
+  })
+
+// Evidence for: Readiness
+test('a peer whose Kubo returns with its pins but without blocks is ready once it has them', { timeout: 300_000 }, async () => {
+  await using world = await KuboWorld.open({ peers: 3 })
+  const cids = await world.content(30)
+  for (const cid of cids) await world.peer(0).client.pin(cid)
+  await settled(world.daemons)
+  await world.source.stop()
+
+  await world.kubo(2).stop()
+  for (const cid of cids) await damageBlock(world.kubo(2), cid, 'delete')
+  await world.kubo(2).run()
+  await untilReady(world, 2)
+
+  const answers = await Promise.all(cids.map(cid => world.kubo(2).call(`block/stat?arg=${cid}&offline=true`)))
+  assert.deepEqual(new Set(answers.map(({ status }) => status)), new Set([200]))
 })

@@ -4,6 +4,7 @@
  * most of the time of a seed.
  */
 import type { ClusterMember, Consensus, ConsensusStatus, Proposed, RejoinOutcome } from '../../cluster/consensus/consensus.ts'
+import { formatVersion, identityWrite } from '../../cluster/consensus/folder-identity.ts'
 import { appliedWrite } from '../../cluster/consensus/log/marker.ts'
 import type { RaftConsensusParts } from '../../cluster/consensus/raft-consensus.ts'
 import { tables } from '../../cluster/features/features.ts'
@@ -49,6 +50,9 @@ export class AgreedLog {
   /** The removed pins whose content is held, by the id of their row. */
   readonly held = new Map<string, Pin>()
   members: readonly ClusterMember[]
+  readonly #learners = new Set<PeerId>()
+  /** The latest process of each peer. */
+  readonly processes = new Map<PeerId, ModelConsensus>()
   /** For each removed peer, the index of its removal. */
   readonly removals = new Map<PeerId, number>()
   leader: PeerId | null = null
@@ -62,8 +66,8 @@ export class AgreedLog {
   #lastWork: Promise<unknown> = this.#opened
   #changed = Promise.withResolvers<void>()
 
-  constructor(members: readonly PeerId[], parts: AgreedLogParts) {
-    this.members = members.map(id => ({ id, name: id, addresses: [] }))
+  constructor(members: readonly ClusterMember[], parts: AgreedLogParts) {
+    this.members = members
     this.parts = parts
   }
 
@@ -80,11 +84,27 @@ export class AgreedLog {
     return this.members.some(({ id }) => id === peer)
   }
 
+  get voters(): readonly PeerId[] {
+    return this.members.flatMap(({ id }) => (this.#learners.has(id) ? [] : id))
+  }
+
+  add({ id, name, addresses }: ClusterMember): void {
+    this.members = [...this.members, { id, name, addresses }]
+    this.setRole(id, 'learner')
+  }
+
+  setRole(peer: PeerId, role: 'voter' | 'learner'): void {
+    if (role === 'voter') this.#learners.delete(peer)
+    else this.#learners.add(peer)
+    this.parts.note(`${peer} is a ${role}`)
+    this.elect()
+  }
+
   /** Call it if peers or connections have changed. */
   elect(): void {
     const { clock, random, reaches } = this.parts
     const canLead = (peer: PeerId) =>
-      this.isMember(peer) && this.members.filter(({ id }) => reaches(peer, id)).length > this.members.length / 2
+      this.voters.includes(peer) && this.voters.filter(id => reaches(peer, id)).length > this.voters.length / 2
     if (this.leader !== null && !canLead(this.leader)) this.leader = null
     this.#notify()
     if (this.leader !== null) return
@@ -176,7 +196,7 @@ export interface LogAccess {
 }
 
 export class ModelConsensus implements Consensus {
-  readonly isReady = true
+  isReady = true
   members: readonly ClusterMember[]
   removedAt: number | null = null
   readonly #parts: RaftConsensusParts
@@ -185,6 +205,7 @@ export class ModelConsensus implements Consensus {
   readonly #listeners = new Set<(status: ConsensusStatus) => void>()
   readonly #stop = new AbortController()
   #leader: PeerId | null = null
+  #me: ClusterMember | undefined
   #applied = 0
   #progress = Promise.withResolvers<void>()
 
@@ -196,15 +217,22 @@ export class ModelConsensus implements Consensus {
   }
 
   get timeSources(): readonly PeerId[] {
-    return this.members.map(({ id }) => id)
+    return this.members.flatMap(({ id }) => (this.#log.isMember(id) && !this.#log.voters.includes(id) ? [] : id))
   }
 
-  async start(): Promise<void> {
+  async start(me: ClusterMember): Promise<void> {
     const { store, rpc } = this.#parts
     const value = await store.get(appliedKey)
     this.#applied = value === undefined ? 0 : numberOf('', value)
+    if (value === undefined) await store.write([identityWrite({ clusterId: 'simulated', nodeId: me.id }, formatVersion)], { sync: true })
+    this.#me = me
+    this.#log.processes.set(me.id, this)
+    if (!this.#log.isMember(me.id)) this.removedAt = this.#log.removals.get(me.id) ?? null
+    if (!this.#log.isMember(me.id) && this.removedAt === null) this.#log.add(me)
+    this.members = this.#log.members
+    this.isReady = this.#log.voters.includes(me.id)
     rpc.setMembers(this.members)
-    for (const loop of [this.#watchLeader(), this.#applyEntries()])
+    for (const loop of [this.#watchLeader(), this.#applyEntries(), this.#askForVote()])
       loop.catch(error => this.#stop.signal.aborted || this.#log.parts.onFailure(error))
   }
 
@@ -234,8 +262,19 @@ export class ModelConsensus implements Consensus {
     this.#log.remove(id)
   }
 
+  async demoteReplaced(id: PeerId, options: Abortable): Promise<void> {
+    await this.#reachLeader(options)
+    if (this.#log.voters.includes(id)) this.#log.setRole(id, 'learner')
+  }
+
   async rejoin(): Promise<RejoinOutcome> {
-    return this.#log.isMember(this.#parts.rpc.self) ? 'admitted' : 'refused'
+    const me = this.#me as ClusterMember // it has started
+    if (this.#log.isMember(me.id)) return 'admitted'
+    const leader = this.#log.leader && this.#log.processes.get(this.#log.leader)
+    if (!leader || leader.#applied < this.#log.entries.length) throw new ClusterError({ code: 'timeout' }, 'no leader answers')
+    const outcome = leader.#parts.admissions.readmission(me)
+    if (outcome === 'admitted') this.#log.add(me)
+    return outcome
   }
 
   async publishAddresses(): Promise<void> {}
@@ -314,12 +353,23 @@ export class ModelConsensus implements Consensus {
       if (leader !== this.#leader || members !== this.members) {
         this.#leader = leader
         this.members = members
-        if (!members.some(({ id }) => id === rpc.self)) this.removedAt = log.removals.get(rpc.self) ?? null
+        this.removedAt = members.some(({ id }) => id === rpc.self) ? null : (log.removals.get(rpc.self) ?? null)
         rpc.setMembers(members)
         for (const listener of this.#listeners) listener(this.status())
         this.#wake()
       }
       await changed
+    }
+  }
+
+  /** A learner is ready once it has caught up, and then asks for its vote. */
+  async #askForVote(): Promise<void> {
+    const { rpc, clock, mayVote } = this.#parts
+    while (!this.#log.voters.includes(rpc.self)) {
+      await clock.sleep(250, this.#stop)
+      if (!this.#isAvailable || this.#applied < this.#log.entries.length) continue
+      this.isReady = true
+      if (mayVote()) this.#log.setRole(rpc.self, 'voter')
     }
   }
 

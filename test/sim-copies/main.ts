@@ -1,6 +1,6 @@
 /** `npm run sim:copies`: runs seeds of the simulation of copies. */
 import { runCommand } from '../sim/command.ts'
-import { mutationNames, seedsMax } from './mutations.ts'
+import { mutationNames, profileOf, seedsMax } from './mutations.ts'
 import { archives, profiles } from './plan.ts'
 import type { Outcome } from './world.ts'
 
@@ -9,6 +9,7 @@ process.exitCode = await runCommand<Outcome>({
   loader: import.meta.resolve('./load.ts'),
   profiles: [...Object.keys(profiles), ...Object.keys(archives)],
   mutations: mutationNames,
+  profileOf,
   seedsMax,
   help: {
     ticks: 'number of calls and faults before all is repaired; drawn by the seed where it is not given',

@@ -10,7 +10,7 @@ import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { AbortScope, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import type { PeerId } from '../../src/types.ts'
+import type { Multiaddr, PeerId } from '../../src/types.ts'
 import { clockOf } from '../sim/clock.ts'
 import type { ModelKubo } from '../support/kubo-model/model-kubo.ts'
 import type { SimulatedServer } from '../support/kubo-model/simulated-server.ts'
@@ -28,7 +28,10 @@ export const requestTimeoutMs = 20_000
 const never = new Promise<never>(() => {})
 
 export class Member {
-  readonly id: PeerId
+  /** It changes with the folder. */
+  id: PeerId
+  readonly name: string
+  readonly addresses: readonly Multiaddr[]
   readonly kubo: ModelKubo
   readonly server: SimulatedServer
   /** Set while a process runs and has started. */
@@ -46,14 +49,17 @@ export class Member {
   onPinChanged: (() => void) | undefined
   readonly #world: World
   #disk = new MemoryDisk()
+  #folders = 0
   #life: AbortController | null = null
   #rpc: MemoryRpc | undefined
   #carrier: ModelCarrier | undefined
   /** Aborts when the connection to another peer ends. */
   readonly #connections = new Map<PeerId, AbortController>()
 
-  constructor(id: PeerId, { kubo, server }: Pick<Member, 'kubo' | 'server'>, world: World) {
-    this.id = id
+  constructor(number: number, { kubo, server }: Pick<Member, 'kubo' | 'server'>, world: World) {
+    this.name = `peer-${number}`
+    this.id = (world.plan.ending === 'replacements' ? this.#newId() : this.name) as PeerId
+    this.addresses = [`/dns4/${this.name}/tcp/9096` as Multiaddr]
     this.kubo = kubo
     this.server = server
     this.#world = world
@@ -73,7 +79,7 @@ export class Member {
     this.#life = new AbortController()
     const life = this.#life.signal
     const clock = this.#clock(life)
-    const name = `${this.id}-at-${world.agenda.now}`
+    const name = `${this.name}-at-${world.agenda.now}`
     this.#carrier = new ModelCarrier(this.id, async (to, signal) => {
       const connection = this.#connections.get(to)
       const other = world.members.find(({ id }) => id === to)
@@ -85,6 +91,7 @@ export class Member {
     })
     const host: Host = {
       name,
+      addresses: this.addresses,
       store: this.#store(life, clock),
       openRpc: () => this.#openRpc(life, clock),
       access: { log: world.log, random: world.random, lagMs: () => this.lagMs },
@@ -93,6 +100,7 @@ export class Member {
     }
     hosts.set(name, host)
     const onFatal = (error: unknown) => life.aborted || world.crash(error)
+    const onRejoined = () => life.aborted || world.spawn(this.stop().then(() => this.start()))
     const peer = await startPeer(
       {
         io: systemIo,
@@ -103,7 +111,7 @@ export class Member {
         notify: undefined,
         onWait() {},
         onLeft() {},
-        onRejoined() {}
+        onRejoined
       },
       this.#settings(name)
     )
@@ -129,6 +137,29 @@ export class Member {
       this.kill()
       this.#disk = image
     }
+  }
+
+  /** Kills its process, and gives it an empty folder with a new identity. @returns what brings the present folder back */
+  swapFolder(): () => void {
+    const { id } = this
+    const restore = this.saveDisk()
+    this.kill()
+    this.#disk = new MemoryDisk()
+    this.id = this.#newId()
+    return () => {
+      restore()
+      this.id = id
+    }
+  }
+
+  /** As a probe of `/health/ready`, with its timeout. */
+  async isReady(): Promise<boolean> {
+    return (await Promise.race([this.peer?.canTakePins(), this.#world.clock.sleep(3_000)])) === true
+  }
+
+  /** The notes of admission take only ids in base 58, which has no zero: the machine `peer-0` has the ids `peerA1`, `peerA2` and so on. */
+  #newId(): PeerId {
+    return `peer${'ABCDE'[Number(this.name.at(-1))]}${++this.#folders}` as PeerId
   }
 
   /** As SIGTERM. */
@@ -235,7 +266,7 @@ export class Member {
       demotesSilentVoters: true,
       scrubIntervalMs: 86_400_000,
       massRemovalThreshold: 0,
-      name: this.id,
+      name: this.name,
       version: '1.0.0',
       dataFolder: name,
       secrets: { present: null, hindrance: async () => '', keep: async () => {} },

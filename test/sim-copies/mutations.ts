@@ -469,6 +469,41 @@ export const mutations: readonly Mutation[] = [
     wrong: 'false'
   },
   {
+    name: 'is-ready-before-it-has-the-copies-of-its-former-self',
+    file: 'peers/replacement',
+    line: 'this.#parts.beginRefill()',
+    wrong: 'undefined',
+    profile: 'replacements'
+  },
+  {
+    name: 'forgets-its-refill-at-a-restart',
+    file: 'copies/refill',
+    line: 'this.#parts.store.get(storeKey)',
+    wrong: 'undefined',
+    profile: 'replacements'
+  },
+  {
+    name: 'takes-a-listed-pin-for-its-blocks',
+    file: 'tracker/loss-check',
+    line: 'size === null',
+    wrong: 'false',
+    profile: 'replacements'
+  },
+  {
+    name: 'waits-for-a-pin-that-nobody-has',
+    file: 'copies/awaited-pins',
+    line: 'otherCopies > 0',
+    wrong: 'true',
+    profile: 'replacements'
+  },
+  {
+    name: 'keeps-a-replaced-folder-out',
+    file: 'peers/replacement',
+    line: 'invitations.noteReplaced(former, { signal })',
+    wrong: 'undefined',
+    profile: 'replacements'
+  },
+  {
     name: 'checks-a-copy-without-hashing',
     file: 'kubo/copy-checker',
     line: "found.kind === 'damaged'",
@@ -477,3 +512,7 @@ export const mutations: readonly Mutation[] = [
 ]
 
 export const mutationNames: readonly string[] = [...new Set(mutations.map(({ name }) => name))]
+
+export function profileOf(mutation: string): string | undefined {
+  return mutations.find(({ name }) => name === mutation)?.profile
+}

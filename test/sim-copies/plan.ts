@@ -34,7 +34,7 @@ export type Call = (typeof calls | typeof trashCalls)[number] | BalanceCall
 export type Fault = (typeof faults)[number]
 
 /** The faults that a profile draws from. */
-export const profiles: Readonly<Record<string, readonly Fault[]>> = { all: faults, calm: [], regions: faults }
+export const profiles: Readonly<Record<string, readonly Fault[]>> = { all: faults, calm: [], regions: faults, replacements: faults }
 
 /** The profiles that `archive.ts` runs. */
 export const archives = {
@@ -72,7 +72,7 @@ export interface Plan {
   readonly files: number
   readonly steps: number
   /** What the run ends with. */
-  readonly ending?: 'prefetches' | 'balance' | 'sick members' | 'corruption' | 'broken disk' | 'broken pinner' | 'regions'
+  readonly ending?: 'prefetches' | 'balance' | 'sick members' | 'corruption' | 'broken disk' | 'broken pinner' | 'regions' | 'replacements'
   /** The region of each peer. Without it they have no tags. */
   readonly regions?: readonly string[]
   /** Where the ending with sick members begins in its list, so that a few seeds have all sicknesses. */
@@ -122,4 +122,10 @@ export function withRegions(plan: Plan, random: Random): Plan {
   const regions = [...random.pick(['aab', 'baa', 'aabc', 'aaabb', 'abbcc'])]
   const kinds = plan.kinds.filter(kind => kind !== 'remove peer' && kind !== 'drain')
   return { ...plan, regions, kinds, peers: regions.length, isKuboShared: false, repinDelayMs: 30_000, ending: 'regions' }
+}
+
+/** The plan in which machines get other disks. All stay members, and each has a Kubo of its own. */
+export function withReplacements(plan: Plan): Plan {
+  const kinds = plan.kinds.filter(kind => kind !== 'remove peer' && kind !== 'drain')
+  return { ...plan, kinds, steps: Math.ceil(plan.steps / 4), isKuboShared: false, repinDelayMs: 30_000, ending: 'replacements' }
 }

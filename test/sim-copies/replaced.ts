@@ -1,9 +1,11 @@
 /** What a simulated peer imports in place of the modules for its store, its network and Raft (`load.ts`). All its other modules are real. */
 import type { Dispatcher } from 'undici'
+import type { ClusterMember } from '../../cluster/consensus/consensus.ts'
 import type { RaftConsensusParts } from '../../cluster/consensus/raft-consensus.ts'
 import type { Rpc } from '../../cluster/net/rpc.ts'
 import type { Basis } from '../../cluster/parts/settings.ts'
 import type { Store } from '../../cluster/state/store.ts'
+import type { Multiaddr } from '../../src/types.ts'
 import type { ModelCarrier } from './carrier.ts'
 import { type LogAccess, ModelConsensus } from './consensus.ts'
 
@@ -11,6 +13,7 @@ import { type LogAccess, ModelConsensus } from './consensus.ts'
 export interface Host {
   /** The name of its data folder, and the host name of its Kubo. */
   readonly name: string
+  readonly addresses?: readonly Multiaddr[]
   readonly store: Store
   readonly access: LogAccess
   readonly openRpc: () => Rpc
@@ -36,14 +39,14 @@ export async function openFolder(folder: string): Promise<Store> {
 
 /** For `cluster/parts/network.ts`. The members are known from the start, so nobody is looked for. */
 export async function openNetwork({ settings }: Basis) {
-  const { openRpc, access, carrier } = hostOf(settings.dataFolder)
-  const network = Object.assign(openRpc(), { addresses: [], relayed: [], carrier, serveSockets: async () => new DisposableStack() })
+  const { openRpc, access, carrier, addresses = [] } = hostOf(settings.dataFolder)
+  const network = Object.assign(openRpc(), { addresses, relayed: [], carrier, serveSockets: async () => new DisposableStack() })
   accessByRpc.set(network, access)
   return {
     network,
     nearby: { start() {} },
     discovery: { worker: { name: 'discovery', intervalMs: 3_600_000, work() {} }, otherClusters: [] },
-    enter: ({ consensus }: { readonly consensus: ModelConsensus }) => consensus.start()
+    enter: ({ consensus }: { readonly consensus: ModelConsensus }, me: ClusterMember) => consensus.start(me)
   }
 }
 

@@ -5,7 +5,7 @@ import { requireFound } from '../sim/planted-bugs.ts'
 import { type Run, runSeeds } from '../sim/runs.ts'
 import { givenSeed } from '../support/long-run.ts'
 import { loadWorld } from './load.ts'
-import { mutationNames, seedsMax } from './mutations.ts'
+import { mutationNames, profileOf, seedsMax } from './mutations.ts'
 import { calls, faults, trashCalls } from './plan.ts'
 
 const cleanSeeds = 30
@@ -13,6 +13,7 @@ const correct = await loadWorld()
 // It imports the product, which must not be loaded before the hooks of `load.ts` are in place.
 const { sicknesses } = await import('./sick-members.ts')
 const { corruptions } = await import('./corruption.ts')
+const { diskLosses } = await import('./replacements.ts')
 
 // Evidence for: Unpin; Held content; Restore; Status; Collect garbage; Copies that are lost with a peer; Copies that keep failing
 test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every kind of call and fault`, async () => {
@@ -65,6 +66,17 @@ test('copies stay in their regions and on their chosen peers, through outages of
   assert.deepEqual(new Set(expected).difference(happened), new Set())
 })
 
+// Evidence for: Readiness; A folder that returns
+test('machines get other disks as fast as readiness allows, old folders return, and no content is lost', async () => {
+  const happened = new Set<string>()
+  for (let seed = 1; seed <= 6; seed++) {
+    const { failure, counts } = await correct.simulate(seed, { profile: 'replacements' })
+    assert.equal(failure, null, `npm run sim:copies -- --profile replacements --seed ${seed}: ${failure?.invariant}, ${failure?.message}`)
+    for (const what of Object.keys(counts)) happened.add(what)
+  }
+  assert.deepEqual(new Set([...diskLosses, 'old folder returns']).difference(happened), new Set())
+})
+
 test('an archive lives through new versions, collections, restarts and a dead member', async () => {
   const { failure, counts } = await correct.simulate(1, { profile: 'small-archive' })
   assert.equal(failure, null)
@@ -89,4 +101,5 @@ test('the same seed gives the same trace, also in a new thread, and another seed
 
 if (givenSeed !== undefined)
   for (const name of mutationNames)
-    test(`the simulation finds a peer that ${name.replaceAll('-', ' ')}`, t => requireFound(name, { loadWorld, seedsMax }, t))
+    test(`the simulation finds a peer that ${name.replaceAll('-', ' ')}`, t =>
+      requireFound(name, { loadWorld, seedsMax, profile: profileOf(name) }, t))

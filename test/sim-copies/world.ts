@@ -23,11 +23,24 @@ import { runCorruption } from './corruption.ts'
 import { Faults } from './faults.ts'
 import { type Invariant, Invariants } from './invariants.ts'
 import { Member } from './member.ts'
-import { type Call, calls, type Fault, type Plan, planOf, sequels, trashCalls, withEnding, withHolds, withRegions } from './plan.ts'
+import {
+  type Call,
+  calls,
+  type Fault,
+  type Plan,
+  planOf,
+  sequels,
+  trashCalls,
+  withEnding,
+  withHolds,
+  withRegions,
+  withReplacements
+} from './plan.ts'
 import { takeOverPlatform } from './platform.ts'
 import { runPrefetches } from './prefetches.ts'
 import { runRegions } from './regions.ts'
 import { hostOf, hosts } from './replaced.ts'
+import { runReplacements } from './replacements.ts'
 import { holdScripts, runScript } from './scripts.ts'
 import { runSickMembers } from './sick-members.ts'
 
@@ -56,6 +69,7 @@ export async function simulate(seed: number, { profile = 'all', ticks, trace }: 
   const random = new Random(seed)
   if (isArchive(profile)) return { seed, ...(await new World(archivePlan, random, trace, new Archive(profile, random.fork())).run()) }
   const drawn = planOf(random, profile)
+  if (profile === 'replacements') return { seed, ...(await new World(withReplacements(drawn), random, trace).run()) }
   const plan = seed % 4 === 0 ? withHolds(drawn, new Random(seed)) : drawn
   const ended = profile === 'regions' ? withRegions(drawn, random) : withEnding(plan, seed)
   const world = new World({ ...ended, steps: ticks ?? plan.steps }, random, trace)
@@ -131,10 +145,10 @@ export class World {
     })
     this.kubos = machines.map(({ kubo }) => kubo)
     this.members = [...machines, ...machines.slice(0, Number(plan.isKuboShared))].map(
-      (machine, number) => new Member(`peer-${number}` as PeerId, machine, this)
+      (machine, number) => new Member(number, machine, this)
     )
     this.log = new AgreedLog(
-      this.members.map(({ id }) => id),
+      this.members.map(({ id, name, addresses }) => ({ id, name, addresses })),
       {
         clock,
         random,
@@ -265,6 +279,7 @@ export class World {
     const run = { clients, faults, converge: () => this.#converge(clients, faults) }
     if (plan.ending === 'prefetches') await runPrefetches(this, steps.fork(), run)
     if (plan.ending === 'regions') await runRegions(this, steps.fork(), run)
+    if (plan.ending === 'replacements') await runReplacements(this, steps.fork(), run)
     if (plan.ending === 'balance') await runBalance(this, steps.fork(), run)
     if (plan.ending === 'sick members') await runSickMembers(this, steps.fork(), run)
     if (plan.ending === 'corruption') await runCorruption(this, steps.fork(), run)

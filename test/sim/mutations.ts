@@ -379,9 +379,16 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'demotes-below-three-voters',
-    file: 'consensus/members/changes',
-    line: 'voters(present).length > votersMin',
-    wrong: 'voters(present).length >= votersMin',
+    file: 'consensus/members/vote-changes',
+    line: 'Math.max(votersMin, voters - demotable)',
+    wrong: 'Math.max(1, voters - 2 * demotable)',
+    profile: 'votes'
+  },
+  {
+    name: 'takes-a-vote-that-gains-nothing',
+    file: 'consensus/members/vote-changes',
+    line: 'lowersMajority({ voters: voters.length, demotable: demotable.length })',
+    wrong: 'voters.length > votersMin',
     profile: 'votes'
   },
   {

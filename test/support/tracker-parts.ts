@@ -1,7 +1,8 @@
 /** Parts of a tracker for tests that are not about them: nothing is held or reported, and only `pin/add` fetches blocks. */
 import type { TrackerParts } from '../../cluster/tracker/tracker.ts'
+import { refused } from '../../src/errors.ts'
 
-const refusal = new Error('this Kubo fetches blocks only by pin/add')
+const refusal = refused('this Kubo fetches blocks only by pin/add')
 const refuse = (): never => {
   throw refusal
 }

@@ -1,7 +1,7 @@
 /** Says how far the peers are with fetching pins, and the leader with moving them. */
 
 import { counted } from '../../../src/text/counted.ts'
-import type { BalanceStatus, Overview, Transfer } from '../../../src/types.ts'
+import type { BalanceStatus, Overview, PeerHealth, Transfer } from '../../../src/types.ts'
 import { estimateTexts, sizeOrDash } from '../../output.ts'
 
 /** A line for a balance, one for the moves, and one for each peer that has been fetching for a while. */
@@ -9,8 +9,13 @@ export function describeTransfers({ balance, moves, peers }: Pick<Overview, 'bal
   return [
     ...(balance ? [describeBalance(balance)] : []),
     ...(moves ? [`Pins move to new holders: ${transferText(moves)}`] : []),
-    ...peers.flatMap(({ name, fetching }) => (fetching ? [`${name} is fetching: ${transferText(fetching)}`] : []))
+    ...peers.flatMap(describeFetching)
   ]
+}
+
+function describeFetching({ name, fetching, isRefilling }: PeerHealth): readonly string[] {
+  if (isRefilling) return [`${name} is not ready until it has its copies back${fetching ? `: ${transferText(fetching)}` : '.'}`]
+  return fetching ? [`${name} is fetching: ${transferText(fetching)}`] : []
 }
 
 export function describeBalance({ text }: Pick<BalanceStatus, 'text'>): string {

@@ -6,12 +6,18 @@ import { collectionJson } from '../../../src/api/json/repositories.ts'
 import { list } from '../../../src/api/json/values.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { localOptions } from '../../options/filters.ts'
+import { flag } from '../../options/kinds.ts'
+import { lazy } from '../../options/lazy-schema.ts'
 import { collectToDocument } from '../garbage.ts'
 import { graphOf } from '../graph.ts'
 import { alertsOf, metricNames, metricsOf } from '../monitoring.ts'
 import { type RestRoute, route } from '../route.ts'
 
 export const readinessPath = '/health/ready'
+
+const readinessOptions = lazy(() =>
+  z.object({ 'ignore-refill': flag().describe('a peer that is getting its copies back counts as ready') })
+)
 
 /** Anybody may ask, so the answer has no reason. */
 export function cannotTakePins(): ClusterError {
@@ -32,8 +38,9 @@ export const healthRoutes: readonly RestRoute[] = [
     right: null,
     summary: 'shows whether the peer can take pins, for load balancers',
     errors: { 503: 'the peer cannot take pins now' },
-    async answer({ canTakePins }) {
-      if (!(await canTakePins())) throw cannotTakePins()
+    query: readinessOptions,
+    async answer({ canTakePins, options }) {
+      if (!(await canTakePins({ ignoresRefill: options['ignore-refill'] }))) throw cannotTakePins()
     }
   }),
   route({

@@ -61,6 +61,7 @@ export const peerHealthJson = object<PeerHealth>({
   heldBytes: optional('held_bytes', number),
   blockIndex: optional('block_index', indexProgressJson),
   fetching: optional('fetching', transferJson),
+  isRefilling: optional('refilling', flag),
   scrubbing: optional('scrubbing', transferJson),
   scrubEndAgeMs: optional('scrub_end_age_ms', number),
   hasHiddenCounts: optional('counts_hidden', flag)
@@ -74,6 +75,7 @@ component(peerHealthJson, 'PeerHealth', undefined, {
   counts_hidden: 'set for a token with a prefix: `queued`, `pinning`, `failed` and `pinned` are then 0, and mean nothing',
   silent_ms: 'time since its last message',
   fetching: 'progress since its queue was last empty; absent unless it has been fetching for some seconds',
+  refilling: 'set while it gets its copies back, and is therefore not ready',
   scrubbing: 'what its running scrub has read; absent between two scrubs',
   scrub_end_age_ms: 'time since its last scrub ended',
   held_bytes: 'the size of the content of removed pins that its Kubo keeps'

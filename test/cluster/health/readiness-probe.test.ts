@@ -16,14 +16,20 @@ test('the route needs no login, fails without a majority, and does not say why',
   assert.deepEqual(await (await ask()).json(), { code: 503, message: 'this peer cannot take pins now' })
 })
 
-function probeOf(states: readonly object[], readBarrier = async () => {}) {
-  const members = peerIds.slice(0, 2).map((id, at) => ({ id, isAlive: true, freeBytes: 1, ...states[at] }))
+function probeOf(states: readonly object[], readBarrier = async () => {}, self = 0) {
+  const members = peerIds
+    .slice(0, 2)
+    .toSorted()
+    .map((id, at) => ({ id, isAlive: true, freeBytes: 1, isRefilling: false, isChecked: true, awayMs: 0, ...states[at] }))
   const consensus = { status: () => ({ isReady: true, isAvailable: true }) as never, readBarrier }
   return new ReadinessProbe({
-    self: members[0]?.id ?? assert.fail(),
+    self: members[self]?.id ?? assert.fail(),
     consensus,
     members: () => members,
     isReplacing: () => false,
+    lossCheck: { ensureChecked: async () => members[self]?.isChecked === true },
+    isRefilling: peer => members.find(({ id }) => id === peer)?.isRefilling,
+    awayMs: peer => members.find(({ id }) => id === peer)?.awayMs ?? 0,
     clock: { monotonicMs: () => 0 }
   })
 }
@@ -43,4 +49,15 @@ test('a known leader is not enough, and probes share their question to the major
   const barrier = t.mock.fn(() => Promise.reject(new Error('no answer')))
   const probe = probeOf([], barrier)
   assert.deepEqual([await probe.canTakePins(), await probe.canTakePins(), barrier.mock.callCount()], [false, false, 1])
+})
+
+test('a refill fails the probe, unless no other peer is known to be ready', async () => {
+  const refilling = { isRefilling: true }
+  for (const other of [{}, { isRefilling: undefined, freeBytes: null }, { isAlive: false, awayMs: 1_000 }])
+    assert.equal(await probeOf([refilling, other]).canTakePins(), false)
+  for (const other of [refilling, { freeBytes: 0 }, { kuboOutage: 'refused' }, { isAlive: false, awayMs: 5_000 }])
+    assert.equal(await probeOf([refilling, other]).canTakePins(), true)
+  assert.equal(await probeOf([refilling, refilling], undefined, 1).canTakePins(), false)
+  assert.equal(await probeOf([{ isChecked: false }]).canTakePins(), false)
+  assert.equal(await probeOf([refilling]).canTakePins({ ignoresRefill: true }), true)
 })

@@ -4,6 +4,7 @@ import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import type { Bootstrap } from '../../../cluster/consensus/raft-consensus.ts'
 import { isFault } from '../../../src/errors.ts'
+import { parseMultiaddr } from '../../../src/text/codec.ts'
 import { TestPeers } from '../../support/consensus.ts'
 import { three } from '../../support/consensus-pins.ts'
 import { newcomer, peerId } from '../../support/newcomer.ts'
@@ -131,4 +132,26 @@ test('a newcomer whose welcome got lost asks again with the same invitation', as
   await founder.invitations.admit(peerId(2), invitation.token.reveal(), {})
   const joined = await peers.start(2, peers.joinBy(invitation, 1))
   await until('it is ready', () => joined.consensus.status().isReady)
+})
+
+// Evidence for: A folder that returns
+test('a replaced member may return only in the place of its silent successor, and not after an operator has removed it', async () => {
+  await using peers = await TestPeers.open()
+  await three(peers)
+  const { invitations } = peers.get(peers.leader() ?? 1)
+  const successor = followerOf(peers)
+  const inPlaceOf = (number: number) => {
+    const { name, addresses } = newcomer(number)
+    return { id: peerId(4), name, addresses: addresses.map(address => parseMultiaddr(address.replace(peerId(number), peerId(4)))) }
+  }
+  const former = inPlaceOf(successor)
+  assert.equal(invitations.readmission(former), 'refused')
+  await invitations.noteReplaced(former, {})
+  assert.equal(invitations.readmission(former), 'superseded')
+  await peers.get(successor).kill()
+  assert.equal(invitations.readmission(former), 'admitted')
+  assert.equal(invitations.readmission({ ...former, addresses: newcomer(4).addresses }), 'refused')
+  assert.equal(invitations.readmission(inPlaceOf(1)), 'refused')
+  await invitations.exclude(former.id, {})
+  assert.equal(invitations.readmission(former), 'refused')
 })

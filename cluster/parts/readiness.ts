@@ -1,0 +1,44 @@
+/** Builds the answer to `GET /health/ready`, and the refill that it waits for. */
+import { Refill } from '../copies/refill.ts'
+import { ReadinessProbe } from '../health/readiness-probe.ts'
+import { refillSection } from '../health/refill-health.ts'
+import { HolderRules } from '../upkeep/holder-rules.ts'
+import type { CopiesParts } from './copies.ts'
+import type { LowerLayers } from './lower-layers.ts'
+import type { PeersParts } from './peers.ts'
+
+export function buildReadiness(
+  lower: LowerLayers,
+  { candidates, replacement, absences }: PeersParts,
+  { view }: CopiesParts
+): { readonly refill: Refill; readonly probe: ReadinessProbe } {
+  const { self, clock, pinset, monitor, later } = lower
+  const { consensus } = lower.agreed
+  const { tracker, verifier } = lower.ipfs
+  /** The pins that a successor could not take get their holders from the leader. */
+  const hasMisplacedPins = (): boolean => {
+    const rules = new HolderRules(candidates())
+    return pinset.groups.count(pin => pin.allocations.some(id => !rules.byId.has(id)) && rules.isMisplaced(pin)) > 0
+  }
+  const refill = new Refill({
+    ...lower,
+    consensus,
+    tracker,
+    verifier,
+    view,
+    candidates,
+    isReassigning: () => replacement.isPending || !pinset.groups.isReady || hasMisplacedPins(),
+    onChange: () => later.parts.reporter.schedule()
+  })
+  const probe = new ReadinessProbe({
+    self,
+    consensus,
+    members: candidates,
+    isReplacing: () => replacement.isPending,
+    lossCheck: tracker.lossCheck,
+    isRefilling: peer => (peer === self ? refill.isActive : monitor.of(peer) && refillSection.of(monitor.of(peer)?.report) === true),
+    awayMs: peer => absences.of(peer),
+    clock
+  })
+  return { refill, probe }
+}
