@@ -39,8 +39,14 @@ export class ReadinessProbe {
     if (!isReady || !isAvailable || limitation !== undefined || !this.#isKuboFit(self)) return false
     // Only the latest state shows that this peer was replaced, and only the check shows that Kubo has lost its content.
     const [hasMajority, isChecked] = await Promise.all([this.#reachesMajority(), ignoresRefill || this.#isKuboChecked()])
-    if (!hasMajority || isReplacing()) return false
+    if (!hasMajority || isReplacing() || this.#isVoteMissing()) return false
     return ignoresRefill || (isChecked && !isRefilling(self)) || this.#isLastResort()
+  }
+
+  /** A successor takes the vote of its former self before it gets its own. In between, the cluster bears one failure fewer. */
+  #isVoteMissing(): boolean {
+    const { role, voters } = this.#parts.consensus.status()
+    return role === 'learner' && voters.length % 2 === 0
   }
 
   #isKuboChecked(): Promise<boolean> {

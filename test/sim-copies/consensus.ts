@@ -294,7 +294,9 @@ export class ModelConsensus implements Consensus {
   status(): ConsensusStatus {
     const { members, removedAt, isReady, timeSources: voters } = this
     const [leader, applied] = [this.#leader, this.#applied]
-    const role = leader === this.#parts.rpc.self ? 'leader' : 'follower'
+    const { self } = this.#parts.rpc
+    const isLearner = removedAt === null && !voters.includes(self)
+    const role = leader === self ? 'leader' : isLearner ? 'learner' : 'follower'
     const { leaderTerm } = this.#log
     return {
       clusterId: 'simulated',

@@ -73,6 +73,8 @@ export async function runReplacements(
     if (random.chance(0.4)) await restartOne(world, random, member)
     if (!(await untilAllAreReady(world, random)))
       return world.fail(oldDisks ? 'a replacement can be undone' : 'every peer becomes ready', `after ${step} at ${member.name}`)
+    const lacking = kept.find(content => log.pins.get(content.cid)?.allocations.length === 0 && !hasCopy(member.kubo, content))
+    if (lacking) return world.fail('a tool that waits for readiness loses no content', `${member.name} is ready without ${lacking.cid}`)
   }
   const haveVotes = () => log.voters.toSorted().join() === members.map(({ id }) => id).join()
   if (!(await world.until(haveVotes, { limitMs: readyMs, everyMs: 1_000 })))
@@ -82,7 +84,7 @@ export async function runReplacements(
 /** Kills the peer that refills, or one of its sources. */
 async function restartOne({ members, clock }: World, random: Random, refilling: Member): Promise<void> {
   const member = random.any([refilling, refilling, ...members]) as Member
-  await clock.sleep(random.between(1, 6_000))
+  await clock.sleep(random.between(1, random.pick([2_500, 6_000])))
   member.kill()
   await clock.sleep(random.between(1, 8_000))
   await member.start()

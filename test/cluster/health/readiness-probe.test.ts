@@ -21,7 +21,7 @@ function probeOf(states: readonly object[], readBarrier = async () => {}, self =
     .slice(0, 2)
     .toSorted()
     .map((id, at) => ({ id, isAlive: true, freeBytes: 1, isRefilling: false, isChecked: true, awayMs: 0, ...states[at] }))
-  const consensus = { status: () => ({ isReady: true, isAvailable: true }) as never, readBarrier }
+  const consensus = { status: () => ({ isReady: true, isAvailable: true, ...states[self] }) as never, readBarrier }
   return new ReadinessProbe({
     self: members[self]?.id ?? assert.fail(),
     consensus,
@@ -60,4 +60,9 @@ test('a refill fails the probe, unless no other peer is known to be ready', asyn
   assert.equal(await probeOf([refilling, refilling], undefined, 1).canTakePins(), false)
   assert.equal(await probeOf([{ isChecked: false }]).canTakePins(), false)
   assert.equal(await probeOf([refilling]).canTakePins({ ignoresRefill: true }), true)
+})
+
+test('a learner fails the probe while its vote would let one more voter fail', async () => {
+  assert.equal(await probeOf([{ role: 'learner', voters: ['a', 'b'] }]).canTakePins(), false)
+  assert.equal(await probeOf([{ role: 'learner', voters: ['a', 'b', 'c'] }]).canTakePins(), true)
 })
