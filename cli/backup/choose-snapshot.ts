@@ -44,15 +44,31 @@ export async function chooseSnapshot(
   if (fitting.length === 0)
     throw refused(`the snapshots of this backup are limited to other prefixes: give --prefix or --snapshot, ${seeList}`)
   // A timer may have saved the empty cluster that is about to be restored.
-  const readable = fitting.filter(({ state }) => state !== 'unreadable')
+  const readable = fitting.filter(snapshot => snapshot.state !== 'unreadable' && !isOutdated(snapshot, fitting))
   const chosen = readable.find(({ pins }) => pins > 0) ?? readable[0] ?? fail(`no snapshot can be read: ${seeList}`)
   requireNoBetter(chosen, readable.slice(readable.indexOf(chosen) + 1), { withoutKeys })
-  for (const { id, state } of fitting.slice(0, fitting.indexOf(chosen)))
-    onNote(`The later snapshot ${id} ${state === 'unreadable' ? 'cannot be read' : 'has no pins'}, and is passed over.`)
+  for (const later of fitting.slice(0, fitting.indexOf(chosen)))
+    onNote(`The later snapshot ${later.id} ${whyPassedOver(later)}, and is passed over.`)
+  const confirmed = readable.find(({ isUnconfirmed, pins }) => !isUnconfirmed && pins > 0)
+  if (chosen.isUnconfirmed && confirmed)
+    onNote(`The last snapshot that a majority has confirmed is of ${formatUtc(confirmed.time)}: --snapshot ${confirmed.id} restores it.`)
   const drops = snapshotsBeforeDrops(snapshots.slice(0, snapshots.indexOf(chosen) + 1))
   for (const { id, time } of readable.filter(({ id }) => drops.has(id)).slice(0, namedDropsMax))
     onNote(`${counted(drops.get(id) ?? 0, 'pin')} went after ${formatUtc(time)}. If that was an accident, use --snapshot ${id}.`)
   return chosen
+}
+
+/** Whether an unconfirmed snapshot is known to have an older state than one that was made before it, as from a peer that was cut off. */
+export function isOutdated(snapshot: Snapshot, others: readonly Snapshot[]): boolean {
+  const { isUnconfirmed, logIndex, sequence, cluster } = snapshot
+  if (!isUnconfirmed || logIndex === undefined) return false
+  const earlier = others.filter(other => other.sequence < sequence && other.state !== 'unreadable')
+  return earlier.some(other => other.cluster === cluster && isSameCluster(other, snapshot) && (other.logIndex ?? 0) > logIndex)
+}
+
+function whyPassedOver({ state, pins }: Snapshot): string {
+  if (state === 'unreadable') return 'cannot be read'
+  return pins === 0 ? 'has no pins' : 'was made from a peer that had fallen behind'
 }
 
 /** A restore of `chosen` would report success without what only an earlier snapshot has. @param earlier the latest first */

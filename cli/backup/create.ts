@@ -16,6 +16,7 @@ import { copiesOf } from '../state/copies.ts'
 import { describeMissing } from '../state/fill.ts'
 import { spooledInput } from '../stored-input.ts'
 import { ArrivingPins } from './arriving-pins.ts'
+import { ClusterReads } from './cluster-reads.ts'
 import type { Meter } from './meter.ts'
 import { type LeftOut, pinsOfLines, pinsUnder } from './pins.ts'
 import { type Changes, EarlierPins, type PinWithPast, requireSamePassphrase, wasWhole } from './previous-run.ts'
@@ -69,13 +70,17 @@ export async function createSnapshot(cluster: Cluster, repository: Repository, o
   const { signal, clock, onProgress } = repository.options
   await using blocks = await repository.openBlocks()
   const { clusterId } = await cluster.overview({ signal })
+  const reads = new ClusterReads(repository.options)
   // Before the pins, so that no version of a name is newer than they are.
-  const { document, ...state } = await fetchState(cluster, { prefix, passphrase, signal })
+  const { document, ...state } = await reads.read(({ allowsUnconfirmed }) =>
+    fetchState(cluster, { prefix, passphrase, allowsUnconfirmed, signal })
+  )
   const series = { cluster: clusterId, origins: [...state.origins], prefix }
   const { snapshots } = repository
   const previous = comparable(snapshots, series).at(-1)
   if (passphrase && state.keys === 'saved' && !options.changePassphrase) await requireSamePassphrase(repository, passphrase, series)
-  const { pins } = await cluster.exportState({ consistency: 'linearizable', signal })
+  const { pins, index: logIndex } = await reads.read(mode => cluster.exportState({ ...mode, signal }))
+  const { isUnconfirmed } = reads
   let count = 0
   const counted = async function* () {
     for await (const pin of pinsUnder(pins, prefix)) {
@@ -87,7 +92,7 @@ export async function createSnapshot(cluster: Cluster, repository: Repository, o
   if (prefix !== '' && count === 0 && !state.hasItems && previous === undefined)
     throw refused(`no snapshot was made, because no pin, token or name begins with ${prefix}: check --prefix against "flotilla pin ls"`)
   const draft = await repository.begin(blocks, series)
-  const run = new Run({ cluster, repository, draft }, options)
+  const run = new Run({ cluster, repository, draft }, { ...options, isUnconfirmed })
   meter.start(count)
   using _progress = clock.every(progressMs, () => onProgress(meter.describe()))
   try {
@@ -96,7 +101,7 @@ export async function createSnapshot(cluster: Cluster, repository: Repository, o
     if (document !== null) await draft.write('state', JSON.stringify(document))
     const repaired = await repairOlder(repository, draft, run.ends)
     const trend = nextTrend(snapshots, { ...series, ...draft.counts }, { wentPins: changes?.wentWithContent, dropShareMax })
-    const snapshot = await draft.commit({ isComplete: true, continues: state.continues, keys: state.keys, trend })
+    const snapshot = await draft.commit({ isComplete: true, isUnconfirmed, logIndex, continues: state.continues, keys: state.keys, trend })
     const damagedSnapshots = snapshots.filter(({ id, verdict }) => (draft.verdicts.get(id) ?? verdict) !== 0).length
     return { snapshot, state, repaired, changes, drop: newDrop(snapshots, trend), damagedSnapshots }
   } catch (error) {
@@ -124,14 +129,18 @@ interface Parts {
   readonly draft: SnapshotDraft
 }
 
+interface RunOptions extends CreateOptions {
+  readonly isUnconfirmed: boolean
+}
+
 class Run {
   readonly ends: { readonly sources: readonly BlockSource[]; readonly sink: BlockSink; readonly signal: AbortSignal | undefined }
   readonly #parts: Parts
-  readonly #options: CreateOptions
+  readonly #options: RunOptions
   readonly #arriving: ArrivingPins
   #waitedMs = 0
 
-  constructor(parts: Parts, options: CreateOptions) {
+  constructor(parts: Parts, options: RunOptions) {
     const { cluster, repository, draft } = parts
     const { signal, clock } = repository.options
     this.#parts = parts
@@ -195,6 +204,7 @@ class Run {
     const unsaved = new Map<Cid, Unsaved>()
     if (retried.length === 0) return unsaved
     const pins = retried.map(({ pin }) => pin)
+    if (this.#options.isUnconfirmed) return this.#retryUnconfirmed(pins)
     const { cluster } = this.#parts
     const { signal } = this.ends
     await this.#waitForFetches(pins.map(({ cid }) => cid))
@@ -216,6 +226,14 @@ class Run {
       const isNeverHad = isPinned && arriving.has(cid) && missing.every(({ kind }) => kind === 'absent' || kind === 'unsupported')
       unsaved.set(cid, { cid, name, isNeverHad, ...explain(missing, isPinned ? holders : undefined) })
     }
+    return unsaved
+  }
+
+  /** Without a majority, no status is evidence that a pin was removed or has never arrived, so only the walk counts. */
+  async #retryUnconfirmed(pins: readonly Pin[]): Promise<ReadonlyMap<Cid, Unsaved>> {
+    const unsaved = new Map<Cid, Unsaved>()
+    for await (const { root, missing } of walk(pins, this.ends))
+      if (missing.length > 0) unsaved.set(root.cid, { cid: root.cid, name: root.name, ...explain(missing, new Map()) })
     return unsaved
   }
 

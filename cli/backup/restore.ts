@@ -14,7 +14,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { type Cid, type Pin, type PinsPage, pageLimitMax, type ShortageKind } from '../../src/types.ts'
 import { copiesOf } from '../state/copies.ts'
 import { type Filled, fillCluster, hasPinExpired, isWholeAndPinned, lacking } from '../state/fill.ts'
-import { isSameCluster } from './choose-snapshot.ts'
+import { isOutdated, isSameCluster } from './choose-snapshot.ts'
 import type { Meter } from './meter.ts'
 import { type LeftOut, pinsOfLines, pinsUnder, withoutErased, withoutPastExpiry } from './pins.ts'
 import type { Snapshot } from './repository/catalog.ts'
@@ -222,7 +222,7 @@ async function laterStates(repository: Repository, restored: Snapshot): Promise<
     const { id, origins, continues, prefix, parts } = snapshot
     const descends = (from: readonly string[]) => isSameCluster(snapshot, restored) || from.some(one => one === restored.origins[0])
     const series = JSON.stringify([origins[0], prefix])
-    if (!('state' in parts) || states.has(series) || !descends(origins)) continue
+    if (!('state' in parts) || states.has(series) || !descends(origins) || isOutdated(snapshot, snapshots)) continue
     const document = await stateOf(repository, snapshot).catch(ignoring('unreadable'))
     states.set(document == null ? id : series, { id, document, hadAllTokens: descends(continues) })
   }

@@ -12,6 +12,7 @@ import {
   type SavedSigner,
   type SavedState,
   type SavedToken,
+  type SaveStateOptions,
   savedPages,
   savedStateJson,
   stateUnder
@@ -56,14 +57,18 @@ export interface Saved {
   readonly hasItems: boolean
 }
 
+interface FetchOptions extends Pick<SaveStateOptions, 'prefix' | 'allowsUnconfirmed'>, Abortable {
+  readonly passphrase?: Secret<string> | undefined
+}
+
 /** Reads the state. Keys are requested only with a passphrase, and are in the document only encrypted. */
 export async function fetchState(
   api: Pick<ClusterApi, 'saveState'>,
-  { prefix, passphrase, signal }: { readonly prefix?: string | undefined; readonly passphrase?: Secret<string> | undefined } & Abortable
+  { prefix, passphrase, allowsUnconfirmed, signal }: FetchOptions
 ): Promise<Saved> {
   let pages: readonly SavedState[]
   try {
-    pages = await Array.fromAsync(api.saveState({ prefix, withKeys: passphrase !== undefined, signal }))
+    pages = await Array.fromAsync(api.saveState({ prefix, withKeys: passphrase !== undefined, allowsUnconfirmed, signal }))
   } catch (error) {
     if (!isFault(error, 'older_peers') && !(isFault(error, 'unauthorized') && error.fault.isKnown)) throw error
     const note = `Tokens, names, published pinsets and deny rules are not saved: ${error.message}.`

@@ -37,6 +37,8 @@ export interface BlockTransferParts {
   readonly members: () => readonly KnownPeer[]
   /** @throws ClusterError `not_ready` while this peer cannot know the deny rules */
   readonly requireState: () => void
+  /** Whether this member reaches no majority. Clients then read blocks under the stored deny rules, so that a backup is possible. */
+  readonly isCutOff: () => boolean
   readonly clock: Pick<Clock, 'monotonicMs' | 'every'>
 }
 
@@ -85,7 +87,7 @@ export class BlockTransfer {
     { ahead = 0, isUnverified = false, isForClient, signal, ...order }: ReadBlocksOptions & ReadOrder & TransferOptions = {}
   ): AsyncIterable<Block | MissingBlock> {
     if (ahead > aheadMax) throw invalid(`at most ${aheadMax} blocks can be read ahead`)
-    using _permit = this.#admit(wanted.length)
+    using _permit = this.#admit(wanted.length, { isForClient })
     const orders = await this.#ordersOf(new Set(wanted.map(({ root }) => root)), order)
     const left = new Map<Cid, Search>()
     for (const [cid, root] of new Map(wanted.map(({ cid, root }) => [blockCid(cid), root]))) {
@@ -288,9 +290,9 @@ export class BlockTransfer {
     return member
   }
 
-  #admit(blocks: number): Disposable {
+  #admit(blocks: number, { isForClient }: TransferOptions = {}): Disposable {
     if (blocks > wantedMax) throw invalid(`one call can ask for at most ${wantedMax} blocks`)
-    this.#parts.requireState()
+    if (!(isForClient && this.#parts.isCutOff())) this.#parts.requireState()
     if (this.#running >= transfersMax)
       throw new ClusterError({ code: 'overloaded', retryAfterMs: 1_000 }, `this peer is moving ${transfersMax} batches of blocks already`)
     this.#running++

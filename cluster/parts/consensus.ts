@@ -53,6 +53,10 @@ export function buildConsensus(foundation: Foundation, { onFatal }: { onFatal: (
   const requireState = () => {
     if (!consensus.isReady) throw new ClusterError({ code: 'not_ready' }, whyNot())
   }
+  const isCutOff = (): boolean => {
+    const { isAvailable, removedAt } = consensus.status()
+    return engine.consensus.hasState && removedAt === null && !isAvailable
+  }
   return {
     me,
     engine,
@@ -76,6 +80,11 @@ export function buildConsensus(foundation: Foundation, { onFatal }: { onFatal: (
     whyNot,
     /** @throws ClusterError `not_ready` */
     requireState,
+    /**
+     * Whether this member has a stored state, and reaches no majority. After a restart it may then never become ready, because only a
+     * leader or etcd can confirm its last changes. A backup can still read that state.
+     */
+    isCutOff,
     /** @throws ClusterError `not_ready` */
     async requireFresh({ consistency, signal }: ReadOptions = {}) {
       requireState()

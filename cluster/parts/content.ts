@@ -54,6 +54,7 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts, { gate,
     pinset,
     members: () => roster.peers,
     requireState: agreed.requireState,
+    isCutOff: agreed.isCutOff,
     isDenied,
     reportDamage: (peer, suspected) => reports.send(peer, suspected),
     clock

@@ -19,7 +19,7 @@ import type { Core } from './core.ts'
 
 export function coreApi(core: Core): CoreApi & StopPlanApi {
   const { self, settings, pinset, pins, changes, transfer, owners, content, health, events, activity, lists } = core
-  const { consensus, requireState, requireFresh } = core.agreed
+  const { consensus, requireState, requireFresh, isCutOff } = core.agreed
   const { roster, candidates, absences, duties, invitations, removal, peers, secrets, time } = core.peers
   const { statuses, wait, recovery, repositories, view } = core.copies
   const { hooks } = core.features.parts
@@ -142,6 +142,7 @@ export function coreApi(core: Core): CoreApi & StopPlanApi {
     },
     async exportState(options = {}) {
       await lists.enter('pins', options)
+      if (!(options.allowsUnconfirmed && isCutOff())) requireState()
       const { index, pins } = await transfer.export(options)
       return { index, pins: lists.timeSliced(pins) }
     },

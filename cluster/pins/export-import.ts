@@ -54,9 +54,9 @@ export class ExportImport {
     this.#defaults = defaults
   }
 
+  /** The caller checks that this peer has a state. */
   async export({ consistency, signal }: ReadOptions = {}): Promise<StateExport> {
-    const { consensus, pinset, requireState } = this.#parts
-    requireState()
+    const { consensus, pinset } = this.#parts
     if (consistency === 'linearizable') await consensus.readBarrier({ signal })
     signal?.throwIfAborted()
     const { index, pins } = await pinset.exportSnapshot()

@@ -1,7 +1,7 @@
 /** Options that filter lists, and choose which peers a call asks. */
 import { z } from 'zod'
 import { pinTypeFilter, statusFilter } from '../../src/api/json/options.ts'
-import { consistency, local } from '../../src/api/params.ts'
+import { consistency, local, unconfirmed } from '../../src/api/params.ts'
 import { invalid } from '../../src/errors.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import { parseTime } from '../../src/text/time.ts'
@@ -11,6 +11,8 @@ import { lazy, type OutputOf } from './lazy-schema.ts'
 
 /** This schema only describes the option: `../../http/paths.ts` reads it for every `GET`. */
 export const consistencyOptions = lazy(() => z.object({ consistency: declaredOption(consistency) }))
+
+export const exportOptions = lazy(() => consistencyOptions().extend({ unconfirmed: declaredOption(unconfirmed) }))
 
 export const pinFilter = lazy(() =>
   z.object({

@@ -4,7 +4,7 @@ import { invalid } from '../errors.ts'
 import { Secret } from '../secret.ts'
 import { latin1Bytes } from '../text/bytes.ts'
 import { type BackupReport, backupFailures } from '../types.ts'
-import type { Signed } from './call-options.ts'
+import type { Signed, UnconfirmedOptions } from './call-options.ts'
 import type { Declarations } from './declaration.ts'
 import { component, describeFields, doc, serverOnly } from './descriptions.ts'
 import { runFields } from './json/backup-status.ts'
@@ -91,7 +91,7 @@ export interface SavedName extends SavedSigner, Omit<Name, 'id' | 'versions' | '
   readonly lastNumber: number
 }
 
-export interface SaveStateOptions {
+export interface SaveStateOptions extends UnconfirmedOptions {
   /** Only the tokens and the names under this prefix. */
   readonly prefix?: string | undefined
   /** Includes the private keys. */
@@ -192,7 +192,7 @@ export function joinedPages(first: SavedState, others: readonly SavedState[]): S
 export interface BackupApi {
   /**
    * What a backup saves beside the pins: tokens, deny rules, published pinsets and names, as of one moment. No change is missing that was
-   * agreed before the call. The last page has `done`.
+   * agreed before the call, except with `allowsUnconfirmed`. The last page has `done`.
    * @throws ClusterError `no_leader`, `not_ready`
    */
   saveState(options?: SaveStateOptions & Signed): AsyncIterable<SavedPage>
@@ -367,7 +367,8 @@ export const backupCalls: Declarations<BackupApi> = {
     isEndless: true,
     options: {
       prefix: param.text('prefix', doc('only the tokens and the names under it', { absent: 'everything' })),
-      withKeys: param.flag('keys', doc('includes the private keys, not encrypted', { absent: '`false`' }))
+      withKeys: param.flag('keys', doc('includes the private keys, not encrypted', { absent: '`false`' })),
+      allowsUnconfirmed: param.unconfirmed
     },
     isStrict: true,
     yields: savedPageJson,

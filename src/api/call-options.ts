@@ -50,6 +50,11 @@ export interface ReadOptions extends ListOptions {
   readonly consistency?: Consistency | undefined
 }
 
+export interface UnconfirmedOptions {
+  /** A member that reaches no majority answers from its stored state, even if it is not ready. Acknowledged changes may be missing. */
+  readonly allowsUnconfirmed?: boolean | undefined
+}
+
 /**
  * `local`: the state that the answering peer has applied, which contains every change that was acknowledged through this peer.
  * `linearizable`: every change that was acknowledged by any peer before the call; it needs a leader, and costs one round trip to it.

@@ -34,7 +34,7 @@ import type {
   Status,
   WishedChange
 } from '../types.ts'
-import type { ListOptions, OfOwner, ReadOptions, Scoped, Signed, Staging } from './call-options.ts'
+import type { ListOptions, OfOwner, ReadOptions, Scoped, Signed, Staging, UnconfirmedOptions } from './call-options.ts'
 import type { PinPage } from './pin-page.ts'
 
 export interface CoreApi {
@@ -226,7 +226,7 @@ export interface CoreApi {
    * the call; otherwise the export has what this peer has applied.
    * @throws ClusterError `not_ready`; with `linearizable` also `no_leader` and `timeout`
    */
-  exportState(options?: ReadOptions): Promise<StateExport>
+  exportState(options?: ReadOptions & UnconfirmedOptions): Promise<StateExport>
 
   /**
    * Pins many CIDs, about a hundred in each log entry. Each pin keeps its options but gets holders of this cluster, and by default it never

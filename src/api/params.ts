@@ -149,6 +149,11 @@ export function nullAs<T>(word: string, { read, write = String }: TextFormat<T>)
   }
 }
 
+export const unconfirmed = flag(
+  'unconfirmed',
+  doc('`true`: needs no majority, even after a restart, and may lack the latest changes', { absent: '`false`' })
+)
+
 /** The server also takes this parameter from the header `X-Flotilla-Consistency`. */
 export const consistency = oneOf(
   'consistency',

@@ -5,7 +5,7 @@
  * Regular calls are inherited. This file has the irregular ones, a few checks around regular ones, and methods that `ClusterApi` lacks.
  */
 
-import type { OfOwner, ReadOptions } from '../api/call-options.ts'
+import type { OfOwner, ReadOptions, UnconfirmedOptions } from '../api/call-options.ts'
 import type { ClusterApi } from '../api/cluster-api.ts'
 import type { PinCall, RequestCall, StatusesOptions } from '../api/core.ts'
 import {
@@ -370,8 +370,8 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     return resumingFeed(rest => this.feed(rest), options)
   }
 
-  override async exportState({ consistency, signal }: ReadOptions = {}): Promise<StateExport> {
-    const call = { query: queryOf({ consistency }), signal }
+  override async exportState({ consistency, allowsUnconfirmed, signal }: ReadOptions & UnconfirmedOptions = {}): Promise<StateExport> {
+    const call = { query: queryOf({ consistency, unconfirmed: allowsUnconfirmed }), signal }
     const reply = await this.#calls.request('/state/export', call)
     return { index: Number(reply.headers[indexHeader] ?? 0), pins: this.#calls.linesOf(reply, call, pinJson) }
   }

@@ -43,6 +43,10 @@ export const manifestSchema = startSchema.extend({
   /** COMPAT(0.3.0): its manifests have none. */
   trend: trendSchema.optional(),
   isComplete: z.boolean(),
+  /** No majority has confirmed that the state was current. Such a snapshot is never complete, which is what earlier releases go by. */
+  isUnconfirmed: z.boolean().optional(),
+  /** The position of the saved pins in the log of the cluster. Releases up to 0.6.0 record none. */
+  logIndex: count.optional(),
   /** As in the saved state. */
   continues: z.array(z.string()).default([]),
   /** The private keys of names and published pinsets. `none`: there were none, or the state was not saved. */

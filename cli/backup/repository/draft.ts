@@ -26,6 +26,8 @@ interface Settings extends Abortable {
 
 interface Ending {
   readonly isComplete: boolean
+  readonly isUnconfirmed?: boolean
+  readonly logIndex?: number
   readonly continues?: readonly string[]
   readonly keys?: Manifest['keys']
   readonly trend?: Manifest['trend']
@@ -109,10 +111,10 @@ export class SnapshotDraft {
   }
 
   /**
-   * @param options.isComplete it is not, whatever this says, if a root is missing that the cluster has had
+   * @param options.isComplete it is not, whatever this says, if a root is missing that the cluster has had, or if it is unconfirmed
    * @throws ClusterError `refused` if blocks that the run has relied on may be gone
    */
-  async commit({ isComplete, continues = [], keys = 'none', trend, details = null }: Ending): Promise<Snapshot> {
+  async commit({ isComplete, isUnconfirmed, logIndex, continues = [], keys = 'none', trend, details = null }: Ending): Promise<Snapshot> {
     const { target, clock } = this.#parts
     const { id, start, signal } = this.#settings
     await this.flush()
@@ -122,7 +124,9 @@ export class SnapshotDraft {
     const manifest: Manifest = {
       ...start,
       ...this.#counts,
-      isComplete: isComplete && this.#counts.missingPins === 0,
+      isComplete: isComplete && !isUnconfirmed && this.#counts.missingPins === 0,
+      ...(isUnconfirmed && { isUnconfirmed }),
+      ...(logIndex !== undefined && { logIndex }),
       continues: [...continues],
       keys,
       ...(trend && { trend }),

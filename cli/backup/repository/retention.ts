@@ -16,7 +16,7 @@ const periods = {
 } satisfies Record<string, (snapshot: Dated) => string | number>
 
 type Period = keyof typeof periods
-type Dated = Pick<Snapshot, 'id' | 'time' | 'cluster' | 'origins' | 'prefix' | 'keys' | 'isComplete' | 'state'>
+type Dated = Pick<Snapshot, 'id' | 'time' | 'cluster' | 'origins' | 'prefix' | 'keys' | 'isComplete' | 'isUnconfirmed' | 'state'>
 
 /** For each kind of period, how many of the latest that have a snapshot keep their last one. */
 export type Policy = Readonly<Partial<Record<Period, number>>>
@@ -48,7 +48,7 @@ export function countsAsComplete({ isComplete, state }: Dated): boolean {
  * Applies the policy to each series three times: to its complete snapshots, so that failed runs never push those out; to those that were
  * complete when made, because a check records a passing read error as damage; and to all, so that the latest work stays although one pin is
  * lost for good. Every rule keeps the last one. Private keys stay while later runs leave them out. An unreadable snapshot always stays,
- * because nothing says what it holds.
+ * because nothing says what it holds. Each series is also judged without its unconfirmed snapshots, so that those push out no other.
  *
  * @param snapshots the oldest first
  * @returns the rules that keep each, by id
@@ -56,7 +56,9 @@ export function countsAsComplete({ isComplete, state }: Dated): boolean {
 export function keptBy(policy: Policy, snapshots: readonly Dated[]): ReadonlyMap<string, ReadonlySet<string>> {
   const kept = new Map<string, Set<string>>()
   const keep = ({ id }: Dated, rule: string) => kept.set(id, (kept.get(id) ?? new Set()).add(rule))
-  for (const series of Map.groupBy(snapshots.toReversed(), seriesOf).values()) {
+  const allSeries = [...Map.groupBy(snapshots.toReversed(), seriesOf).values()]
+  const confirmedSeries = allSeries.map(series => series.filter(({ isUnconfirmed }) => !isUnconfirmed))
+  for (const series of [...confirmedSeries, ...allSeries]) {
     for (const candidates of [series.filter(countsAsComplete), series.filter(({ isComplete }) => isComplete), series])
       for (const [name, periodOf] of Object.entries(periods)) {
         const lastOfEach = Map.groupBy(candidates, (snapshot): string | number => periodOf(snapshot)).values()

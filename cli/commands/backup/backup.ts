@@ -13,7 +13,7 @@ import { expectCommand } from './expect.ts'
 import { getCommand, listFiles } from './files.ts'
 import { diffCommand, listPins, prefixOption } from './pins.ts'
 import { pruneCommand } from './prune.ts'
-import { openRepository, snapshotJson, withTarget } from './repository.ts'
+import { openRepository, snapshotJson, unconfirmedWarning, withTarget } from './repository.ts'
 import { restoreCommand } from './restore.ts'
 
 const listCommand = command({
@@ -26,7 +26,7 @@ const listCommand = command({
       .option('prefix', prefixOption)
       .option('recursive', { type: 'boolean', alias: 'r', default: false, describe: 'Also list the files in subfolders' })
       .epilogue(
-        'STATE is "complete" if every pin was saved and no damage is known; "incomplete" if create could not save everything; "damaged" if ' +
+        'STATE is "complete" if every pin was saved and no damage is known; "incomplete" if create could not save everything, or had no majority; "damaged" if ' +
           'saved pins lack blocks; "unverified" if something was lost since the last check; "unreadable" if its own files are damaged.'
       ),
   async handler({ what, ...options }) {
@@ -69,12 +69,17 @@ async function listSnapshots({ target, json }: { readonly target: string; readon
     sizeOrDash(snapshot.written.bytes),
     ...(hasClusters ? [clusterOf(snapshot)] : []),
     ...(hasPrefixes ? [snapshot.prefix || '-'] : []),
-    `${describeState(snapshot)}${snapshot.erasedPins > 0 ? `, except for erased content in ${counted(snapshot.erasedPins, 'pin')}` : ''}`
+    `${describeState(snapshot)}${describeLimits(snapshot)}`
   ]
   const head = ['SNAPSHOT', 'TIME', 'PINS', 'NEW DATA', ...(hasClusters ? ['CLUSTER'] : []), ...(hasPrefixes ? ['PREFIX'] : []), 'STATE']
   printLines(tableOf(head, snapshots.map(rowOf)))
   if (snapshots.some(({ state }) => state !== 'complete' && state !== 'incomplete'))
     noteLine('flotilla backup check names what is damaged, and the next flotilla backup create repairs what the cluster still has.')
+}
+
+function describeLimits({ erasedPins, isUnconfirmed }: Snapshot): string {
+  const erased = erasedPins > 0 ? `, except for erased content in ${counted(erasedPins, 'pin')}` : ''
+  return isUnconfirmed ? `${erased}; ${unconfirmedWarning}` : erased
 }
 
 function describeState({ state, verdict, missingPins, neverHadPins }: Snapshot): string {

@@ -3,11 +3,12 @@ import { createHash, randomBytes } from 'node:crypto'
 import { invalid } from '../../../src/errors.ts'
 import { counted } from '../../../src/text/counted.ts'
 import type { Cid } from '../../../src/types.ts'
+import type { Snapshot } from '../../backup/repository/catalog.ts'
 import type { CheckOptions, CheckResult } from '../../backup/repository/check.ts'
 import { command } from '../../command.ts'
 import { Failed, type ProgressLine, printJson, printLine, printLines, sizeOrDash } from '../../output.ts'
 import { Reporter } from './reporter.ts'
-import { openRepository, withTarget } from './repository.ts'
+import { openRepository, unconfirmedWarning, withTarget } from './repository.ts'
 
 export const checkCommand = command({
   command: 'check <target>',
@@ -102,7 +103,7 @@ function isBad({ verdicts, damagedPacks }: CheckResult): boolean {
   return Object.values(verdicts).some(verdict => verdict !== 0) || damagedPacks.some(({ isNew }) => isNew)
 }
 
-function* summaryOf(result: CheckResult, snapshots: readonly { readonly isComplete: boolean }[]): Iterable<string> {
+function* summaryOf(result: CheckResult, snapshots: readonly Snapshot[]): Iterable<string> {
   const { verdicts, blocks, packs, read, rebuiltIndexes, damagedPacks, isRecorded } = result
   const bad = Object.entries(verdicts).filter(([, verdict]) => verdict !== 0)
   for (const { name, isMissing } of damagedPacks.slice(0, linesMax)) yield `packs/${name}.car is ${isMissing ? 'missing' : 'damaged'}`
@@ -122,7 +123,10 @@ function* summaryOf(result: CheckResult, snapshots: readonly { readonly isComple
   if (damagedPacks.length > 0) yield 'No snapshot needs the damaged bytes; flotilla backup prune removes them.'
   else if (read.packs === packs) yield 'No damage was found.'
   else yield `Nothing is missing or cut short. The bytes of ${counted(packs - read.packs, 'pack')} were not verified.`
-  const incomplete = snapshots.filter(({ isComplete }) => !isComplete).length
+  for (const { id, isUnconfirmed } of snapshots) if (isUnconfirmed) yield `The snapshot ${id} ${unconfirmedWarning}.`
+  const incomplete = snapshots.filter(({ isComplete, isUnconfirmed, missingPins }) =>
+    isUnconfirmed ? missingPins > 0 : !isComplete
+  ).length
   if (incomplete > 0) yield `${counted(incomplete, 'snapshot')} did not get everything when made: see flotilla backup ls.`
 }
 

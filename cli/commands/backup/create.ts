@@ -10,7 +10,7 @@ import { failureOf, identifyTarget, RefusedRun, reportBackup } from '../../backu
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { Failed, formatUtc, incompleteExitCode, noteLine, printJson, printLines, shellWord, sizeOrDash } from '../../output.ts'
-import { openRepository, snapshotJson } from './repository.ts'
+import { openRepository, snapshotJson, unconfirmedWarning } from './repository.ts'
 import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
 export const createCommand = command({
@@ -29,7 +29,8 @@ export const createCommand = command({
       .example('$0 backup create /mnt/backup --passphrase-file pass.txt', 'stores only new blocks; resumes after an interruption')
       .example('$0 backup create s3://bucket/ann --prefix ann/', 'the pins of one customer')
       .epilogue(
-        'Content is not encrypted. The exit code is 3 if the snapshot was made, but lacks content that the cluster has had; those pins are named.'
+        'Content is not encrypted. The exit code is 3 if the snapshot was made, but lacks content that the cluster has had; those pins are named. ' +
+          'It is also 3 if the cluster has no majority: the snapshot then has the state of one peer, and may lack the latest changes.'
       ),
   async handler({ target, json, maxDrop, prefix = '', ...options }) {
     await using client = connect(options)
@@ -51,7 +52,8 @@ export const createCommand = command({
     const { isComplete, pins, missingPins } = snapshot
     for (const note of state.notes) noteLine(note)
     if (drop) noteLine(`${counted(drop.pins, 'pin')} went since the snapshot ${drop.id}, so a prune keeps it until --remove names it.`)
-    if (state.isWhole) await report({ isComplete, pins, missingPins, damagedSnapshots })
+    // A report needs a majority, and an unconfirmed snapshot must not silence the alarm about overdue backups.
+    if (state.isWhole && !snapshot.isUnconfirmed) await report({ isComplete, pins, missingPins, damagedSnapshots })
     const { targetId } = identifyTarget(target)
     if (!json) printLines([...summaryOf(created, targetId)])
     else
@@ -116,6 +118,7 @@ function* summaryOf({ snapshot, state, repaired, changes }: Created, targetId: s
   if (neverHadPins > 0) yield `Listed without content, which the cluster never had: ${counted(neverHadPins, 'pin')}.`
   for (const { snapshot, damagedPins } of repaired)
     yield `The snapshot ${snapshot.id} ${damagedPins === 0 ? 'is repaired' : `still has ${counted(damagedPins, 'damaged pin')}`}.`
-  if (missingPins === 0) yield `The snapshot ${id} is complete.`
-  else yield `The snapshot ${id} is INCOMPLETE: it lacks content of ${counted(missingPins, 'pin')}.`
+  if (snapshot.isComplete) yield `The snapshot ${id} is complete.`
+  if (snapshot.isUnconfirmed) yield `The snapshot ${id} ${unconfirmedWarning}.`
+  if (missingPins > 0) yield `The snapshot ${id} is INCOMPLETE: it lacks content of ${counted(missingPins, 'pin')}.`
 }

@@ -77,6 +77,9 @@ export async function openRepository(
   return { repository, progress, [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }
 
+/** What every command says of an unconfirmed snapshot. */
+export const unconfirmedWarning = 'was made without a majority, and may lack the latest changes'
+
 export function snapshotJson({
   id,
   time,
@@ -88,12 +91,14 @@ export function snapshotJson({
   erasedPins,
   written,
   state,
+  isUnconfirmed = false,
   verdict
 }: Snapshot): Json {
   return {
     id,
     time: new Date(time).toISOString(),
     state,
+    is_unconfirmed: isUnconfirmed,
     cluster,
     prefix,
     pins,

@@ -9,7 +9,7 @@ import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { parsePastTime } from '../../option-values.ts'
 import { Failed, formatUtc, incompleteExitCode, noteLine, printJson, printLines, sizeOrDash } from '../../output.ts'
-import { openRepository } from './repository.ts'
+import { openRepository, unconfirmedWarning } from './repository.ts'
 import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
 /** The options that choose a snapshot, or what is taken from it. */
@@ -75,6 +75,7 @@ export const restoreCommand = command({
       ? undefined
       : await toItsEnd(signal, () => chooseSnapshot(repository, { ...options, id, at, prefix, cids }, note => say([note])))
     if (snapshot) say([`Snapshot ${snapshot.id} of ${formatUtc(snapshot.time)}, with ${counted(snapshot.pins, 'pin')}.`])
+    if (snapshot?.isUnconfirmed) say([`This snapshot ${unconfirmedWarning}.`])
     const meter = new Meter(clock, { bytesPerSecond: options.limitRate })
     const leftOut = new LeftOutPins<Unrestored['kind']>(progress, 'not restored')
     const states: StateOutcome[] = []
@@ -108,6 +109,7 @@ export const restoreCommand = command({
       printJson({
         snapshot: snapshot?.id ?? null,
         is_complete: isComplete,
+        is_unconfirmed: snapshot?.isUnconfirmed ?? false,
         is_dry_run: isTrial,
         restored_pins: restored.pins,
         added_pins: restored.added,

@@ -18,7 +18,7 @@ export function buildBackup(
   { rules, names, objectionToRow }: Pick<RestoreParts, 'rules' | 'names' | 'objectionToRow'>
 ): BackupFeature {
   const { capabilities, nowMs } = peers
-  const { consensus, requireState } = agreed
+  const { consensus, requireState, isCutOff } = agreed
   const shared = { consensus, pinset, capabilities, nowMs, requireState, emit }
   const ledger = new BackupLedger(shared)
   const reports = new Reports({ ...shared, ledger, rows })
@@ -27,7 +27,7 @@ export function buildBackup(
     api: {
       async *saveState(options) {
         await storeCheck.passed()
-        yield* saveState({ ...shared, ledger }, options)
+        yield* saveState({ ...shared, ledger, isCutOff }, options)
       },
       restoreState: (page, options) => new Restoration({ ...shared, ledger, rows, rules, names, objectionToRow }, page, options).run(),
       reportBackup: (report, options) => reports.report(report, options),

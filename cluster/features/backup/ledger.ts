@@ -32,12 +32,15 @@ export class BackupLedger {
     this.#parts = parts
   }
 
-  /** {@link SavedState.origins} for a state that is read afterwards. */
-  async origins(options: Abortable): Promise<readonly string[]> {
-    const { pinset, capabilities, consensus, requireState } = this.#parts
-    requireState()
+  /** Gives the cluster an origin if it has none. The row cannot be agreed until every member has reported the capability. */
+  async agreeOnOrigin(options: Abortable): Promise<void> {
+    const { pinset, capabilities } = this.#parts
     if (pinset.table(backupTable) === null && capabilities.has(backupTable)) await this.change(row => row, options)
-    // The row cannot be agreed until every member has reported the capability.
+  }
+
+  /** {@link SavedState.origins}. Until an origin is agreed, the id of the cluster takes its place. */
+  origins(): readonly string[] {
+    const { pinset, consensus } = this.#parts
     const row = pinset.table(backupTable)
     if (row === null) return [consensus.status().clusterId]
     const { origin, restores } = row

@@ -24,17 +24,23 @@ import { denyTable } from '../takedown/deny-table.ts'
 import type { BackupLedger, LedgerParts } from './ledger.ts'
 import { savedRows } from './saved-rows.ts'
 
-export interface SaveParts extends Pick<LedgerParts, 'consensus' | 'nowMs' | 'emit'> {
+export interface SaveParts extends Pick<LedgerParts, 'consensus' | 'nowMs' | 'requireState' | 'emit'> {
   readonly pinset: Pick<Pinset, 'tokens' | 'table' | 'tables'>
-  readonly ledger: Pick<BackupLedger, 'origins' | 'continues'>
+  readonly ledger: Pick<BackupLedger, 'agreeOnOrigin' | 'origins' | 'continues'>
+  /** Whether this member has a stored state, and reaches no majority. */
+  readonly isCutOff: () => boolean
 }
 
 export async function* saveState(
-  { consensus, pinset, ledger, nowMs, emit }: SaveParts,
-  { prefix = '', withKeys = false, author, signal }: SaveStateOptions & Signed = {}
+  { consensus, pinset, ledger, nowMs, requireState, isCutOff, emit }: SaveParts,
+  { prefix = '', withKeys = false, allowsUnconfirmed, author, signal }: SaveStateOptions & Signed = {}
 ): AsyncIterable<SavedPage> {
-  const origins = await ledger.origins({ signal })
-  await consensus.readBarrier({ signal })
+  if (!(allowsUnconfirmed && isCutOff())) requireState()
+  if (!allowsUnconfirmed) {
+    await ledger.agreeOnOrigin({ signal })
+    await consensus.readBarrier({ signal })
+  }
+  const origins = ledger.origins()
   const continues = ledger.continues()
   const head = emptied({ origins, continues: continues.length > 0 ? continues : undefined, takenAt: nowMs(), prefix: '' })
   const state = stateUnder({ ...head, ...savedItems(pinset, withKeys) }, prefix)

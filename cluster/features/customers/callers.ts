@@ -24,6 +24,8 @@ export interface CallersParts extends OwnPinsParts {
   readonly isTokenRequired: () => boolean
   /** @throws ClusterError `not_ready` while this peer cannot know which tokens there are */
   readonly requireState: () => void
+  /** Whether this member has a stored state, and reaches no majority. */
+  readonly isCutOff: () => boolean
   readonly allowanceOf: (token: AgreedToken) => Promise<TokenAllowance>
   readonly beginUpload: Quotas['beginUpload']
   /** Called with the name of a token each time it is used. */
@@ -42,7 +44,7 @@ export class Callers implements Access {
 
   holder(text: string, address: string, port?: Port): Caller | ClusterError {
     const hash = createHash('sha256').update(text).digest('hex')
-    const token = this.#valid(hash)
+    const token = this.#valid(hash, port)
     if (token instanceof ClusterError) return token
     this.#parts.onUse(token.name)
     const { name, may, prefix } = token
@@ -50,7 +52,7 @@ export class Callers implements Access {
     const api = prefix === '' ? whole : customerApi(this.#parts, new LiveScope(token, this.#parts.tokens))
     const author = { name, address, ...(port && { port }) }
     const current = () => {
-      const present = this.#valid(hash)
+      const present = this.#valid(hash, port)
       if (present instanceof ClusterError) throw present
       return present
     }
@@ -75,13 +77,21 @@ export class Callers implements Access {
     return { author, may, prefix: '', api: restricted(this.#parts.api, { author, may, ...(isAnonymous && { current }) }) }
   }
 
-  #valid(hash: string): AgreedToken | ClusterError {
-    const { tokens, requireState, nowMs, time } = this.#parts
+  #valid(hash: string, port: Port | undefined): AgreedToken | ClusterError {
+    const { requireState, isCutOff } = this.#parts
     try {
       requireState()
     } catch (error) {
+      // An operator must be able to back up the last survivor. A token that the stored state lacks may be new, so it is not called invalid.
+      const stored = port === 'rest' && isCutOff() ? this.#stored(hash) : undefined
+      if (stored !== undefined && !(stored instanceof ClusterError) && stored.prefix === '') return stored
       return error instanceof ClusterError ? error : new ClusterError({ code: 'not_ready' }, messageOf(error))
     }
+    return this.#stored(hash)
+  }
+
+  #stored(hash: string): AgreedToken | ClusterError {
+    const { tokens, nowMs, time } = this.#parts
     const { byName } = tokens()
     if (this.#byHash.of !== byName) this.#byHash = { of: byName, tokens: new Map([...byName.values()].flatMap(hashEntriesOf)) }
     const token = this.#byHash.tokens.get(hash)

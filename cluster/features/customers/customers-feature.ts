@@ -72,6 +72,7 @@ export function buildCustomers(
         nowMs,
         time,
         requireState,
+        isCutOff: core.agreed.isCutOff,
         allowanceOf: token => tokens.allowanceOf(token),
         beginUpload: (...call) => quotas.beginUpload(...call),
         onUse: name => tokens.noteUse(name)

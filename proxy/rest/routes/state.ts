@@ -6,7 +6,7 @@ import { importProgressJson } from '../../../src/api/json/import.ts'
 import { exportedPinToJson, pinJson } from '../../../src/api/json/pins.ts'
 import { pinsOfExport } from '../../../src/pin-files/pin-files.ts'
 import { sendLines } from '../../http/reply.ts'
-import { consistencyOptions } from '../../options/filters.ts'
+import { exportOptions } from '../../options/filters.ts'
 import { importOptions, importOptionsOf } from '../../options/import-options.ts'
 import { type RestRoute, route } from '../route.ts'
 
@@ -17,12 +17,12 @@ export const stateRoutes: readonly RestRoute[] = [
     right: 'read',
     id: 'export_state',
     summary: 'exports all pins',
-    query: consistencyOptions,
+    query: exportOptions,
     answers: pinJson,
     isStream: true,
     headers: { [indexHeader]: 'the number of the last change that the pins contain' },
-    answer: async ({ api, consistency, signal, reader }, reply) => {
-      const { index, pins } = await api.exportState({ consistency, signal, reader })
+    answer: async ({ api, options, consistency, signal, reader }, reply) => {
+      const { index, pins } = await api.exportState({ consistency, allowsUnconfirmed: options.unconfirmed, signal, reader })
       reply.raw.setHeader(indexHeader, index)
       await sendLines(reply, pins, exportedPinToJson)
     }

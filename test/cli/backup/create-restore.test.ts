@@ -6,6 +6,7 @@ import { createSnapshot, type Unsaved } from '../../../cli/backup/create.ts'
 import { Meter } from '../../../cli/backup/meter.ts'
 import { Repository } from '../../../cli/backup/repository/repository.ts'
 import { type RestoreOptions, restoreLost, restoreSnapshot, type Unrestored } from '../../../cli/backup/restore.ts'
+import type { UnconfirmedOptions } from '../../../src/api/call-options.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { Secret } from '../../../src/secret.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
@@ -52,6 +53,29 @@ class World implements Disposable {
     const options = { prefix: '', metadata: {}, hasNames: true, addresses: [], createdAt: 1_000, createdBy: '' }
     const list = { ...options, name: 'all', ipns: 'k51', sequence: 1, key: new Secret(new Uint8Array(32)) }
     this.saved.state = { ...this.saved.state, lists: [list] }
+  }
+
+  /** Reads that need a majority fail for a time. @param options.index that of the last change which the peer has */
+  loseMajority({ forMs = Number.POSITIVE_INFINITY, index = 1 } = {}): void {
+    const { api } = this.saved
+    const { saveState, exportState, statuses } = api
+    const untilMs = this.clock.monotonicMs() + forMs
+    const check = ({ allowsUnconfirmed }: UnconfirmedOptions = {}): void => {
+      if (!allowsUnconfirmed && this.clock.monotonicMs() < untilMs)
+        throw new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'no leader')
+    }
+    api.saveState = options => {
+      check(options)
+      return saveState(options)
+    }
+    api.exportState = async options => {
+      check(options)
+      return { ...(await exportState(options)), index }
+    }
+    api.statuses = options => {
+      check()
+      return statuses(options)
+    }
   }
 
   trees(count: number): readonly Cid[] {
@@ -660,4 +684,45 @@ test('a prefix that selects nothing is refused, unless it has been saved before'
   await assert.rejects(world.create({ prefix: 'anne/' }), /no pin, token or name begins with anne/)
   world.saved.pins.clear()
   assert.equal((await world.create({ prefix: 'ann/' })).drop?.pins, 1)
+})
+
+test('a backup waits for an election, and is complete', async () => {
+  using world = new World()
+  world.trees(1)
+  world.loseMajority({ forMs: 20_000 })
+  const { snapshot } = await world.create()
+  assert.deepEqual([snapshot.state, snapshot.isUnconfirmed], ['complete', undefined])
+})
+
+test('a snapshot without a majority is never complete, and a restore takes it and names the confirmed one', async () => {
+  using world = new World()
+  world.trees(1)
+  const confirmed = await world.create()
+  world.trees(1)
+  world.loseMajority({ index: 2 })
+  const { snapshot } = await world.create()
+  assert.deepEqual([snapshot.state, snapshot.isUnconfirmed, snapshot.missingPins], ['incomplete', true, 0])
+  const notes: string[] = []
+  assert.equal(await world.choose({}, note => notes.push(note)), snapshot.id)
+  assert.match(notes.join(), new RegExp(`--snapshot ${confirmed.snapshot.id}`))
+  assert.deepEqual(await world.restore(), { pins: 2, unrestored: [] })
+})
+
+test('without a majority, a pin without content is listed as missing, whatever the peer says of its copies', async () => {
+  using world = new World()
+  const cid = world.dead('elsewhere')
+  world.loseMajority()
+  const { snapshot, unsaved } = await world.create()
+  assert.deepEqual([snapshot.pins, snapshot.missingPins, unsaved], [1, 1, [[cid, 'absent']]])
+})
+
+test('a restore passes over the snapshot of a peer that had fallen behind the backup before', async () => {
+  using world = new World()
+  world.trees(1)
+  const confirmed = await world.create()
+  world.loseMajority({ index: 0 })
+  await world.create()
+  const notes: string[] = []
+  assert.equal(await world.choose({}, note => notes.push(note)), confirmed.snapshot.id)
+  assert.match(notes.join(), /had fallen behind/)
 })

@@ -85,6 +85,7 @@ function open(holders: readonly PeerId[]) {
     return blocks
   })
   const transfer = new BlockTransfer({
+    isCutOff: () => false,
     self: a,
     kubos: kubos as KuboBlocks,
     pinset: {

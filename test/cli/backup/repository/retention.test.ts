@@ -62,3 +62,14 @@ test('a snapshot is not pushed out by one of a new cluster with the same id, by 
     assert.deepEqual(kept('1', [saved, snapshot(second, later), snapshot(third, later)]), [first, third])
   assert.deepEqual(kept('1', [saved, snapshot(second, { keys: 'left_out' }), snapshot(third, { keys: 'saved' })]), [third])
 })
+
+test('an unconfirmed snapshot pushes out no other, and goes once later ones are made', () => {
+  const earlier = [
+    snapshot('2027-01-01', { keys: 'saved' }),
+    snapshot('2027-01-02', { keys: 'left_out' }),
+    snapshot('2027-01-03', { keys: 'left_out', state: 'incomplete' })
+  ]
+  const unconfirmed = { ...snapshot('2027-01-04', { keys: 'saved', state: 'incomplete' }), isUnconfirmed: true }
+  assert.deepEqual(kept('1', [...earlier, unconfirmed]), ['2027-01-01', '2027-01-02', '2027-01-03', '2027-01-04'])
+  assert.deepEqual(kept('1', [...earlier, unconfirmed, snapshot('2027-01-05', { keys: 'saved' })]), ['2027-01-05'])
+})

@@ -92,7 +92,7 @@ class Cluster implements AsyncDisposable {
     this.parts = shared
     const reports = new Reports({ ...shared, ledger, rows: this.rows })
     this.api = {
-      saveState: options => readState({ ...shared, ledger }, options),
+      saveState: options => readState({ ...shared, ledger, isCutOff: () => false }, options),
       restoreState: (page, options) =>
         new Restoration({ ...shared, ledger, rows: this.rows, objectionToRow: () => undefined }, page, options).run(),
       reportBackup: report => reports.report(report),

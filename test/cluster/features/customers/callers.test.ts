@@ -96,3 +96,20 @@ test('a token is called expired only once a second clock has confirmed the time'
   })
   assert.deepEqual(codes, ['not_ready', 'unauthorized'])
 })
+
+test('a peer that is not ready accepts only the stored token of an operator, at the REST API, while it is cut off', () => {
+  const outcomeOf = ({ prefix = '', secret = 'secret', isCutOff = true }, port: 'rest' | 'proxy' = 'rest') => {
+    const token = { name: 'a', hash: createHash('sha256').update('secret').digest('hex'), expireAt: null, prefix }
+    const parts = {
+      tokens: () => ({ byName: new Map([['a', token]]) }),
+      requireState: () => assert.fail(new ClusterError({ code: 'not_ready' }, 'no leader')),
+      isCutOff: () => isCutOff,
+      onUse() {}
+    }
+    const caller = new Callers(parts as unknown as CallersParts).holder(secret, '', port) // a login needs no more
+    return caller instanceof ClusterError ? caller.fault.code : 'accepted'
+  }
+  assert.equal(outcomeOf({}), 'accepted')
+  for (const other of [{ prefix: 'a/' }, { secret: 'unknown' }, { isCutOff: false }]) assert.equal(outcomeOf(other), 'not_ready')
+  assert.equal(outcomeOf({}, 'proxy'), 'not_ready')
+})

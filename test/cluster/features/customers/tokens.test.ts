@@ -64,6 +64,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
     }
   } as unknown as ClusterApi
   const callers = new Callers({
+    isCutOff: () => false,
     policy: () => ({}),
     isTokenRequired: () => false,
     beginUpload: () => assert.fail('nothing is uploaded here'),
