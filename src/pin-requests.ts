@@ -32,6 +32,18 @@ export interface PinRequest extends Replication {
   readonly expireAt?: number
   /** Bytes of the content, if they were known when the request was made. */
   readonly size?: number
+  /** The peers that were chosen as holders with this request. */
+  readonly choice?: PeerChoice | undefined
+}
+
+export interface PeerChoice {
+  /** Never empty. */
+  readonly peers: readonly PeerId[]
+  /**
+   * The prefix of the customer who has chosen, or empty if an operator has placed a customer's request. It is absent for an operator's
+   * own request, and if the chooser is unknown, because releases up to 0.6.0 record none.
+   */
+  readonly by?: string | undefined
 }
 
 export interface RequestFilter {
@@ -53,13 +65,13 @@ export interface Requested {
 const prefix = 'pinsvc/'
 /** Metadata key that is set while the pin has no base request. */
 const requestsOnlyKey = 'pinsvc'
-/** Metadata key with the replication and the origins of the base request, if the pin has others. */
+/** Metadata key with the replication, the origins and the choice of the base request, if they do not follow from the pin. */
 const baseKey = `${prefix}base`
 /** Metadata key with the user or the token that made the base request. Only a peer writes it. */
 const authorKey = 'flotilla/by'
 /**
- * Metadata key with the peers that a client has chosen as holders, separated by commas. Only a peer writes it, and of all answers only
- * exports have it.
+ * Metadata key of the *mark*: the peers of the choice that is in force, separated by commas. Only a peer writes it, and of all answers only
+ * exports have it. Placement reads only the mark. The entry of the request does not repeat these peers, so changing the mark renames them.
  */
 const placedKey = 'flotilla/placed'
 /** Releases up to 0.5.0 write this in place of the peers. */
@@ -76,16 +88,17 @@ const parsed = new WeakMap<Pin, readonly PinRequest[]>()
 export function requestsOf(pin: Pin): readonly PinRequest[] {
   const known = parsed.get(pin)
   if (known !== undefined) return known
-  const requests = parseRequests(pin)
+  const requests = withUnclaimedMark(parseRequests(pin), pin)
   if (hasRequests(pin)) parsed.set(pin, requests)
   return requests
 }
 
 function parseRequests(pin: Pin): readonly PinRequest[] {
   const { name, timestamp, metadata, expireAt } = pin
+  const marked = chosenPeersOf(pin)
   const requests: PinRequest[] = []
   for (const key in metadata) {
-    const request = requestIn(key, metadata[key] ?? '', pin)
+    const request = requestIn(key, metadata[key] ?? '', pin, marked)
     if (request !== undefined) requests.push(request)
   }
   if (requestsOnlyKey in metadata && requests.length > 0) return requests
@@ -100,9 +113,43 @@ function parseRequests(pin: Pin): readonly PinRequest[] {
     meta: withoutReserved(metadata),
     origins: own.origins === undefined ? pin.origins : originsIn(own.origins),
     ...replicationIn(own.copies, pin),
-    ...(expireAt !== null && { expireAt })
+    ...(expireAt !== null && { expireAt }),
+    ...choiceIn(own.chosen, marked)
   }
   return [base, ...requests]
+}
+
+/** Gives the mark to its presumed request, unless an entry claims it. */
+function withUnclaimedMark(requests: readonly PinRequest[], pin: Pin): readonly PinRequest[] {
+  const peers = chosenPeersOf(pin)
+  if (peers.length === 0 || requests.some(({ choice }) => hasPeers(choice, peers))) return requests
+  const chooser = presumedChooser(requests)
+  return requests.map(request => (request === chooser ? { ...request, choice: { peers } } : request))
+}
+
+/** The base request, which is usually an operator's. Else the oldest, because a customer can choose only before other owners come. */
+function presumedChooser(requests: readonly PinRequest[]): PinRequest {
+  return requests.find(({ key }) => key === '') ?? requests.reduce((oldest, other) => (other.created < oldest.created ? other : oldest))
+}
+
+/**
+ * The choice that decides the holders of a pin with these requests. A customer's choice counts only while no other owner wants the pin.
+ * @param pin among equal choices, the one that it is marked with stays in force
+ */
+export function choiceInForce(requests: readonly PinRequest[], pin: Pin): PeerChoice | undefined {
+  const choices = requests.flatMap(({ choice }) => choice ?? [])
+  const binding = choices.filter(choice => !isCustomerChoice(choice))
+  const eligible = binding.length > 0 ? binding : choices.filter(({ by = '' }) => requests.every(({ name }) => name.startsWith(by)))
+  return eligible.find(choice => hasPeers(choice, chosenPeersOf(pin))) ?? eligible[0]
+}
+
+/** Whether a customer is known to have made the choice. */
+export function isCustomerChoice(choice: PeerChoice | undefined): boolean {
+  return choice?.by !== undefined && choice.by !== ''
+}
+
+function hasPeers(choice: PeerChoice | undefined, peers: readonly PeerId[]): boolean {
+  return choice?.peers.join() === peers.join()
 }
 
 /** The requests whose names begin with the prefix of a token. All of them for a caller without one. */
@@ -146,11 +193,12 @@ export function isShared({ metadata }: Pick<Pin, 'metadata'>): boolean {
 /**
  * Parses a metadata entry.
  * @param pin has the replication of an entry that states none
+ * @param marked the peers of a choice that states none
  * @returns `undefined` if it is not a request
  */
-export function requestIn(key: string, value: string, pin: Replication): PinRequest | undefined {
+export function requestIn(key: string, value: string, pin: Replication, marked: readonly PeerId[] = []): PinRequest | undefined {
   if (!key.startsWith(prefix) || key === prefix) return undefined
-  const { user, name, created, meta, origins, plain, expire, size, copies } = fieldsIn(value)
+  const { user, name, created, meta, origins, plain, expire, size, copies, chosen } = fieldsIn(value)
   const ms = timeIn(created)
   if (ms === undefined) return undefined
   const expireAt = timeIn(expire)
@@ -164,7 +212,8 @@ export function requestIn(key: string, value: string, pin: Replication): PinRequ
     ...replicationIn(copies, pin),
     ...(plain === true && { isPlain: true }),
     ...(expireAt !== undefined && { expireAt }),
-    ...(typeof size === 'number' && { size })
+    ...(typeof size === 'number' && { size }),
+    ...choiceIn(chosen, marked)
   }
 }
 
@@ -185,6 +234,13 @@ function originsIn(value: unknown): readonly Multiaddr[] {
   return Array.isArray(value) ? (value.filter(origin => typeof origin === 'string') as Multiaddr[]) : []
 }
 
+function choiceIn(value: unknown, marked: readonly PeerId[]): Pick<PinRequest, 'choice'> {
+  if (typeof value !== 'object' || value === null) return {}
+  const { by, peers: stated }: { readonly by?: unknown; readonly peers?: unknown } = value
+  const peers = typeof stated === 'string' ? (stated.split(',') as PeerId[]) : marked // they are only compared with the ids of members
+  return peers.length === 0 ? {} : { choice: { peers, ...(typeof by === 'string' && { by }) } }
+}
+
 function replicationIn(copies: unknown, { replicationMin, replicationMax }: Replication): Replication {
   const [min, max] = Array.isArray(copies) && copies.every(Number.isSafeInteger) ? (copies as number[]) : []
   const isValid = min !== undefined && max !== undefined && areValidFactors(min, max)
@@ -192,7 +248,7 @@ function replicationIn(copies: unknown, { replicationMin, replicationMax }: Repl
 }
 
 /**
- * The pin with these requests, of which there is at least one. Its holders are not changed.
+ * The pin with these requests, of which there is at least one. Its holders are not changed, and its mark follows from the requests.
  * @param replication of the pin. Default: the most that a request asks for
  */
 export function withRequests(pin: Pin, requests: readonly PinRequest[], replication: Replication = mostCopies(requests)): Pin {
@@ -202,10 +258,18 @@ export function withRequests(pin: Pin, requests: readonly PinRequest[], replicat
   const origins = [...new Set(newest.flatMap(request => request.origins))].slice(0, Math.max(originsMax, base?.origins.length ?? 0))
   const entries: (readonly [string, string])[] = Object.entries(base?.meta ?? { [requestsOnlyKey]: 'only' })
   if (base?.user) entries.push([authorKey, base.user])
-  entries.push(...Object.entries(placedMarkOf(pin)))
-  const own = base && { ...copiesOf(base, replication), ...(origins.length > new Set(base.origins).size && { origins: base.origins }) }
+  const marked = choiceInForce(requests, pin)?.peers ?? []
+  if (marked.length > 0) entries.push([placedKey, marked.join()])
+  const isImplied = isChoiceImplied(requests)
+  const chosenOf = (request: PinRequest): StoredChoice => (isImplied ? {} : storedChoiceOf(request, marked))
+  const own = base && {
+    ...copiesOf(base, replication),
+    ...(origins.length > new Set(base.origins).size && { origins: base.origins }),
+    ...chosenOf(base)
+  }
   if (base && own && Object.keys(own).length > 0) entries.push([baseKey, JSON.stringify({ at: base.created, ...own })])
-  for (const request of requests) if (request.key !== '') entries.push([`${prefix}${request.key}`, entryOf(request, replication)])
+  for (const request of requests)
+    if (request.key !== '') entries.push([`${prefix}${request.key}`, entryOf(request, replication, chosenOf(request))])
   const primary = base ?? newest[0]
   const ends = (base ? [base] : requests).map(({ expireAt = Number.POSITIVE_INFINITY }) => expireAt)
   const end = ends.reduce((one, other) => Math.max(one, other))
@@ -262,10 +326,10 @@ function mostCopies(requests: readonly Replication[]): Replication {
 
 /** Bytes that a request takes in its pin. */
 export function requestBytes(request: PinRequest): number {
-  return prefix.length + request.key.length + Buffer.byteLength(entryOf(request, request))
+  return prefix.length + request.key.length + Buffer.byteLength(entryOf(request, request, storedChoiceOf(request, [])))
 }
 
-function entryOf(request: PinRequest, pin: Replication): string {
+function entryOf(request: PinRequest, pin: Replication, chosen: StoredChoice): string {
   const { user, name, created, meta, origins, isPlain, expireAt, size } = request
   return JSON.stringify({
     ...(user !== '' && { user }),
@@ -276,8 +340,23 @@ function entryOf(request: PinRequest, pin: Replication): string {
     ...(isPlain && { plain: true }),
     ...(expireAt !== undefined && { expire: formatTime(expireAt) }),
     ...(size !== undefined && { size }),
-    ...copiesOf(request, pin)
+    ...copiesOf(request, pin),
+    ...chosen
   })
+}
+
+interface StoredChoice {
+  readonly chosen?: { readonly by: string | undefined; readonly peers?: string }
+}
+
+function storedChoiceOf({ choice }: PinRequest, marked: readonly PeerId[]): StoredChoice {
+  if (choice === undefined) return {}
+  return { chosen: { by: choice.by, ...(!hasPeers(choice, marked) && { peers: choice.peers.join() }) } }
+}
+
+/** Whether the mark alone says all about the choices. So a pin that an operator has placed needs no entry for its base request. */
+function isChoiceImplied(requests: readonly PinRequest[]): boolean {
+  return requests.every(({ key, choice }) => choice === undefined || (choice.by === undefined && (key === '' || requests.length === 1)))
 }
 
 /** Stored only if it differs from the pin's. So a request that an earlier release has written has the replication of its pin. */

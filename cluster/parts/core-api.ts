@@ -11,7 +11,7 @@ import type { PeerId, Pin } from '../../src/types.ts'
 import { resolvePath } from '../content/resolve-path.ts'
 import { planStop } from '../copies/stop-plan.ts'
 import { isSmallList } from '../pins/list-limits.ts'
-import { asSeen, hasExpired, notPinned } from '../pins/request-edits.ts'
+import { asSeen, hasExpired, notPinned, shareOf } from '../pins/request-edits.ts'
 import { explained } from '../placement/explanation.ts'
 import { planned } from '../placement/plan.ts'
 import { withMatched } from '../state/pin-match.ts'
@@ -96,9 +96,11 @@ export function coreApi(core: Core): CoreApi & StopPlanApi {
         await requireFresh(options)
         return pinset.pages()
       }),
-    async explain(cid, { network, signal } = {}) {
+    async explain(cid, { network, scope, signal } = {}) {
       requireState()
-      const placement = explained(cid, await pinset.get(cid), {
+      const pin = await pinset.get(cid)
+      const placement = explained(cid, pin, {
+        seen: pin && scope ? shareOf(pin, scope.prefix, time.passedMs()) : pin,
         candidates: candidates(),
         nameOf: names(),
         awayMs: peer => absences.of(peer),

@@ -215,11 +215,16 @@ export class ExportImport {
     if (before.type !== 'pin' || given.type !== 'pin') return existing === 'keep' ? undefined : { pin: given }
     const { prefixOf } = this.#parts
     const present = requestsOf(before)
-    const resolve = (old: PinRequest, added: PinRequest): PinRequest => {
+    const choose = (old: PinRequest, added: PinRequest): PinRequest => {
       if (existing !== 'replace') return existing === 'keep' ? old : added
       // An old backup must not undo what the owner of a token or a client of the pinning service has changed since.
       const isOwned = old.key !== '' || prefixOf(old.name) !== undefined
       return isOwned && old.created >= added.created ? old : endingNoEarlier(added, old)
+    }
+    // The present holders stay, so the choice of them does.
+    const resolve = (old: PinRequest, added: PinRequest): PinRequest => {
+      const request = choose(old, added)
+      return request === old || old.choice === undefined ? request : { ...request, choice: old.choice }
     }
     const requests = merged(present, requestsOf(given), { prefixOf, resolve })
     if (requests.length === present.length && requests.every((request, at) => request === present[at])) return undefined
@@ -230,7 +235,6 @@ export class ExportImport {
     const isShared = requests.length > 1 || existing === 'keep'
     const basis =
       isShared && (before.mode === 'recursive' || given.mode === 'direct') ? { ...before, allocations: given.allocations } : given
-    // The present holders stay, so their mark does.
     const metadata = placedMarkOf(isPlacedByHand(before) ? before : given)
     return { pin: withRequests({ ...basis, metadata }, requests), isExtended }
   }

@@ -11,6 +11,7 @@ import {
   hasRequests,
   isStaged,
   ownRequests,
+  type PeerChoice,
   type PinRequest,
   requestsOf,
   withChosenPeers,
@@ -31,6 +32,7 @@ import type { Table } from '../state/table.ts'
 import { authorOfRemoval, type Removal, type TrashRow } from '../state/trash.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 import { placed } from './holders.ts'
+import { inheritedChoice, keepingOperatorChoice, withChoice } from './peer-choice.ts'
 import type { Addition, DenialHook, PinHooks, RemovalCause } from './pin-hooks.ts'
 import {
   asSeen,
@@ -41,13 +43,15 @@ import {
   type IsUnder,
   merged,
   notPinned,
+  type PinContext,
   type PinEdit,
   type PrefixOf,
   pinned,
   requireRoom,
   rolledBack,
   shareOf,
-  unpinned
+  unpinned,
+  unredactedShareOf
 } from './request-edits.ts'
 
 export interface PinsParts {
@@ -110,8 +114,8 @@ export class Pins {
   readonly #locks = new Mutexes<Cid>()
   /** What an operation without a row in the trash removes, for the event that follows once it is agreed. */
   readonly #untrashed = new WeakMap<PinOperation, { readonly count: number; readonly author: Author | undefined }>()
-  /** For each replaced pin that a customer was told of, the same with the authors that the customer must not see. A rollback restores them. */
-  readonly #withAuthors = new WeakMap<Pin, Pin>()
+  /** For each replaced pin that a customer was told of, the same with what the customer must not see. A rollback restores that. */
+  readonly #unredacted = new WeakMap<Pin, Pin>()
 
   constructor(parts: PinsParts, settings: PinsSettings) {
     this.#parts = parts
@@ -210,7 +214,7 @@ export class Pins {
     await this.#parts.time.awaitClocks({ signal })
     const size = options === null || scope === undefined ? null : await this.#sizeOf(cid, { ...options, scope, signal })
     const before = await this.#parts.pinset.get(cid)
-    if (options !== null) return this.#preparePin(cid, { ...options, request, author, scope }, { before, size })
+    if (options !== null) return this.#preparePin(cid, { ...options, request, author, scope, owner }, { before, size })
     const edit = this.#unpinned(cid, before, { request, scope, owner, author })
     return { operation: this.#removal(before as Pin, edit, { reason: 'removed', author }), before } // there is one, or `unpinned` throws
   }
@@ -417,9 +421,10 @@ export class Pins {
   }
 
   #seenAsReplaced(pin: Pin, call: Scoped): Pin | undefined {
-    const seen = this.#seen(pin, call)
-    const withAuthors = call.scope && shareOf(pin, call.scope.prefix, this.#parts.time.passedMs(), () => true)
-    if (seen && withAuthors) this.#withAuthors.set(seen, withAuthors)
+    if (call.scope === undefined) return pin
+    const nowMs = this.#parts.time.passedMs()
+    const seen = shareOf(pin, call.scope.prefix, nowMs, this.#parts.isUnder)
+    if (seen) this.#unredacted.set(seen, unredactedShareOf(pin, call.scope.prefix, nowMs))
     return seen
   }
 
@@ -436,12 +441,16 @@ export class Pins {
     return isOwn && mode === pin.mode ? null : hooks().quotas.sizeOf(scope, { cid, mode }, { earlier, signal })
   }
 
-  async #preparePin(cid: Cid, call: PinCall, { before, size }: { before: Pin | undefined; size: number | null }): Promise<Prepared> {
+  async #preparePin(
+    cid: Cid,
+    call: PinCall & OfOwner,
+    { before, size }: { before: Pin | undefined; size: number | null }
+  ): Promise<Prepared> {
     const { pinUpdate, scope, service, rollBackTo } = call
     const { prefixOf, hooks, time } = this.#parts
     const { denials, versions } = hooks()
     if (rollBackTo !== undefined) {
-      const edit = rolledBack(this.#withAuthors.get(rollBackTo) ?? rollBackTo, call, { before, prefixOf })
+      const edit = rolledBack(this.#unredacted.get(rollBackTo) ?? rollBackTo, call, { before, prefixOf })
       return { operation: this.#without({ ...(before as Pin), ...depthOf(edit.mode) }, edit), before } // there is one, or `rolledBack` throws
     }
     const source = pinUpdate ? await this.#source(pinUpdate, call) : undefined
@@ -449,22 +458,40 @@ export class Pins {
     const wallMs = this.#parts.clock.wallMs()
     const edit = pinned(call, { cid, before, source, time, wallMs, defaults, size, prefixOf, isListed: versions.isListed })
     if (denials.hasRules) await requireAllowed(denials, { cid, mode: edit.mode }, call)
-    const operation = { type: 'pin', pin: this.#compose(cid, call, { edit, before, source }), basedOn: before?.version ?? 0 } as const
+    const inherited = await this.#inheritedChoice(edit.request, call)
+    const operation = {
+      type: 'pin',
+      pin: this.#compose(cid, call, { edit, before, source, inherited }),
+      basedOn: before?.version ?? 0
+    } as const
     const addition =
       scope && additionOf({ cid, size, replaces: pinUpdate ?? service?.replaces?.cid, drops: service?.drops }, { ...edit, before })
     return { operation, before, addition }
   }
 
-  #compose(cid: Cid, call: PinCall, { edit, before, source }: { edit: PinEdit; before: Pin | undefined; source: Pin | undefined }): Pin {
+  /** The choice of peers that `request` takes over from the version before it. */
+  async #inheritedChoice(
+    request: PinRequest,
+    { pinUpdate, service, previousVersion, chosenPeers }: PinCall
+  ): Promise<PeerChoice | undefined> {
+    if (chosenPeers?.length) return { peers: chosenPeers }
+    const cid = pinUpdate ?? service?.replaces?.cid ?? previousVersion
+    const previous = cid && (await this.#parts.pinset.get(cid))
+    return previous && inheritedChoice(previous, request, this.#parts.prefixOf)
+  }
+
+  #compose(cid: Cid, call: PinCall & OfOwner, { edit, before, source, inherited }: Composition): Pin {
     const pinUpdate = edit.mayPlace ? (call.replaces ?? call.pinUpdate ?? null) : null
-    const userAllocations = edit.mayPlace ? (call.userAllocations ?? []) : []
-    const isPlaced = userAllocations.length > 0 && call.isPlacedByHand !== false
-    const chosenBefore = chosenPeersOf(before ?? source ?? newPin)
-    const inherited = edit.mayPlace && call.chosenPeers?.length ? call.chosenPeers : chosenBefore
+    const given = call.userAllocations ?? []
     // Each choice is a group in the index, so only members count, in one order.
-    const chosen = isPlaced ? this.#membersAmong(userAllocations) : inherited
-    const metadata = withChosenPeers(newPin.metadata, chosen)
-    const pin = withRequests({ ...newPin, cid, ...depthOf(edit.mode), pinUpdate, metadata }, edit.requests)
+    const named = given.length > 0 && call.isPlacedByHand !== false ? this.#membersAmong(given) : undefined
+    const customer = call.owner === undefined ? call.scope?.prefix : undefined
+    const { requests, isAccepted: isPlaced } = withChoice(edit, { named, customer, before, inherited, prefixOf: this.#parts.prefixOf })
+    const userAllocations = isPlaced || (edit.mayPlace && named === undefined) ? given : []
+    const chosenBefore = chosenPeersOf(before ?? newPin)
+    const metadata = withChosenPeers(newPin.metadata, chosenBefore)
+    const pin = withRequests({ ...newPin, cid, ...depthOf(edit.mode), pinUpdate, metadata }, requests)
+    const chosen = chosenPeersOf(pin)
     const { replicationMin: min, replicationMax: max } = pin
     if (edit.replicationMax === -1 && edit.replicationMin > 0) requirePeers({ min: edit.replicationMin, max }, this.#parts.candidates())
     // A pin on every peer needs no allocation.
@@ -513,13 +540,14 @@ export class Pins {
     const common = { basedOn: before.version, ...(removal && { removal }) }
     if (edit.requests.length === 0) return { type: 'unpin', cid: before.cid, ...common }
     const basis = { ...before, version: 0 }
-    const pin = withRequests(basis, edit.requests)
+    const requests = keepingOperatorChoice(edit)
+    const pin = withRequests(basis, requests)
     if (pin.replicationMin === before.replicationMin && pin.replicationMax === before.replicationMax) return { type: 'pin', pin, ...common }
     try {
       return { type: 'pin', pin: placed(pin, { before, candidates: this.#parts.candidates() }), ...common }
     } catch (error) {
       if (!isFault(error, 'not_enough_peers')) throw error
-      return { type: 'pin', pin: withRequests(basis, edit.requests, before), ...common }
+      return { type: 'pin', pin: withRequests(basis, requests, before), ...common }
     }
   }
 
@@ -531,6 +559,11 @@ export class Pins {
     if (seen.type !== 'pin') throw refused('this pin type cannot be updated')
     return seen
   }
+}
+
+interface Composition extends Pick<PinContext, 'before' | 'source'> {
+  readonly edit: PinEdit
+  readonly inherited: PeerChoice | undefined
 }
 
 interface Decision<Answer> {

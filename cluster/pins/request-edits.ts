@@ -52,6 +52,8 @@ export interface PinContext {
 }
 
 export interface PinEdit extends Edit {
+  /** The one of `requests` that the call sets. */
+  readonly request: PinRequest
   readonly mode: PinMode
   /** The copies that the call itself needs. */
   readonly replicationMin: number
@@ -86,7 +88,8 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
   requireUnchanged(cid, { before: own.length > 0 ? before : undefined, request: old, count: present.length }, call)
   const mayPlace = service === undefined ? own.length === present.length : before === undefined
   const bytes = size ?? own.find(request => request.size !== undefined)?.size ?? null
-  const request = { ...asked(call, old, context), ...slot, ...(bytes !== null && slot.key !== '' && { size: bytes }) }
+  const kept = { ...slot, ...(old?.choice && { choice: old.choice }) }
+  const request = { ...asked(call, old, context), ...kept, ...(bytes !== null && slot.key !== '' && { size: bytes }) }
   const requests = [...others, request]
   if (request.key !== '') requireRoom(request, { old, others, prefix: scope?.prefix ?? context.prefixOf(request.name) })
   const mode = source?.mode ?? call.mode ?? (isRenewal(call) && own.length > 0 ? before?.mode : undefined) ?? 'recursive'
@@ -96,7 +99,16 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
     throw refused('cannot repin a CID which is already pinned in recursive mode (new pin is pinned as direct). Unpin it first.')
   const { replicationMin, replicationMax } = request
   const isNew = own.length === 0
-  return { requests, removed: [], replicationMin, replicationMax, isNew, mayPlace, mode: before?.mode === 'recursive' ? 'recursive' : mode }
+  return {
+    requests,
+    request,
+    removed: [],
+    replicationMin,
+    replicationMax,
+    isNew,
+    mayPlace,
+    mode: before?.mode === 'recursive' ? 'recursive' : mode
+  }
 }
 
 /**
@@ -198,15 +210,26 @@ export function shareOf(pin: Pin, prefix: string, nowMs: number, isUnder?: IsUnd
   return { ...withRequests(pin, asSeen(own, prefix, isUnder)), pinUpdate: null }
 }
 
+/** As {@link shareOf}, with the authors and the choices that the owner must not see. There is a request under the prefix. */
+export function unredactedShareOf(pin: Pin, prefix: string, nowMs: number): Pin {
+  const own = ownRequests(requestsOf(pin), prefix).filter(request => !hasExpired(request, nowMs))
+  return withRequests(
+    pin,
+    asSeen(own, prefix, () => true).map((seen, at) => ({ ...seen, choice: own[at]?.choice }))
+  )
+}
+
 /**
- * An owner's requests without internal fields. Its ordinary request is the base request.
+ * An owner's requests without internal fields, and with only the choices that it is known to have made. Its ordinary request is the base
+ * request.
  * @param isUnder the owner learns only these users, and so never the login of an operator. Default: none
  */
 export function asSeen(own: readonly PinRequest[], prefix: string, isUnder?: IsUnder): readonly PinRequest[] {
   const ordinary = ordinaryOf(own)
   return own.map(request => {
-    const { isPlain: _, size: _size, ...seen } = request
-    return { ...seen, key: request === ordinary ? '' : seen.key, user: isUnder?.(seen.user, prefix) ? seen.user : '' }
+    const { isPlain: _, size: _size, choice, ...seen } = request
+    const ownChoice = choice?.by?.startsWith(prefix) && { choice: { peers: choice.peers } }
+    return { ...seen, ...ownChoice, key: request === ordinary ? '' : seen.key, user: isUnder?.(seen.user, prefix) ? seen.user : '' }
   })
 }
 

@@ -8,6 +8,8 @@ import { allocate, type Candidate, canTake, exclusionOf, placementOf, relocate }
 import type { Factors } from './replication.ts'
 
 export interface ExplanationParts {
+  /** The pin as the caller sees it. Only its choice of peers is named. */
+  readonly seen: Pin | undefined
   readonly candidates: readonly Candidate[]
   readonly nameOf: (peer: PeerId) => string
   /** How long a member has been away. 0 if it is there. */
@@ -21,7 +23,7 @@ export interface ExplanationParts {
 }
 
 export function explained(cid: Cid, pin: Pin | undefined, parts: ExplanationParts): PinPlacement {
-  const { candidates, nameOf, spreadOver, factors } = parts
+  const { seen, candidates, nameOf, spreadOver, factors } = parts
   const { min, max } = pin ? { min: requestedFactors(pin).replicationMin, max: pin.replicationMax } : factors
   const isEverywhere = pin ? pin.allocations.length === 0 : max === -1
   const { chosen, problem } =
@@ -35,7 +37,7 @@ export function explained(cid: Cid, pin: Pin | undefined, parts: ExplanationPart
     const untagged = spreadOver.filter((_, at) => location[at] == null)
     const unknown =
       untagged.length === 0 ? '' : `; it has no tag ${untagged.join(', ')} (informer.tags.tags), so it counts as a place of its own`
-    const byHand = pin && !isEverywhere && chosenPeersOf(pin).includes(id) ? '; it was chosen by hand' : ''
+    const byHand = seen && !isEverywhere && chosenPeersOf(seen).includes(id) ? '; it was chosen by hand' : ''
     const reason = isChosen
       ? reasonOfHolder(candidate, { isPinned: pin !== undefined, isEverywhere, stays: staying.includes(id) }, parts)
       : reasonOfOther(candidate, { chosen, next, max, candidates })

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import type { PinCall, ServiceRequest } from '../../src/api/core.ts'
 import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
-import { chosenPeersOf, isServiceRequestOf, type PinRequest, type Requested, requestId, requestsOf } from '../../src/pin-requests.ts'
+import { isServiceRequestOf, type PinRequest, type Requested, requestId, requestsOf } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { tryCid } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
@@ -73,7 +73,7 @@ export class Ledger {
     const old = await this.#findOwn(id, owner)
     const { cid, allocations, pinUpdate } = old.pin
     const { key, replicationMin, replicationMax } = old.request
-    const holders = { userAllocations: allocations, isPlacedByHand: false, chosenPeers: chosenPeersOf(old.pin) }
+    const holders = { userAllocations: allocations, isPlacedByHand: false }
     const like = { replicationMin, replicationMax, ...holders }
     if (cid === wantedPin.cid) return this.#add(wantedPin, owner, { like, replaces: { cid, key } })
     const replaces = (await this.#isPinned(old.pin)) ? cid : (pinUpdate ?? cid)

@@ -157,7 +157,7 @@ export interface CoreApi {
    * Why `cid` is on its peers, and why not on the others. For a CID that is not pinned: where it would go.
    * @throws ClusterError `not_ready`
    */
-  explain(cid: Cid, options?: Abortable & { network?: boolean | undefined }): Promise<PinPlacement>
+  explain(cid: Cid, options?: Abortable & Scoped & { network?: boolean | undefined }): Promise<PinPlacement>
 
   /**
    * Requests of the pinning service, the newest first. They are read lazily. Not available over HTTP.
@@ -314,6 +314,8 @@ export interface PinCall extends PinOptions, RequestCall, Scoped, Abortable {
   readonly isPlacedByHand?: boolean | undefined
   /** The peers that a client had chosen for that other pin. They are remembered for this one too. Not available over HTTP. */
   readonly chosenPeers?: readonly PeerId[] | undefined
+  /** The pin from which a new version of a name takes over the choice of peers. Not available over HTTP. */
+  readonly previousVersion?: Cid | undefined
   /** Not available over HTTP. */
   readonly service?: ServiceRequest | undefined
   /** Makes the call a temporary request for the next version of a name. Its name and expiry are then ignored. */

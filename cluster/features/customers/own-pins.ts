@@ -230,7 +230,7 @@ export class OwnPins implements Partial<ClusterApi> {
 
   async explain(cid: Cid, options?: Abortable): ReturnType<ClusterApi['explain']> {
     await this.allocation(cid, options)
-    const placement = await this.#parts.api.explain(cid, options)
+    const placement = await this.#parts.api.explain(cid, { ...options, scope: this.#scope })
     return { ...placement, peers: placement.peers.map(peer => ({ ...peer, freeBytes: null })) }
   }
 

@@ -33,7 +33,7 @@ import {
 } from '../../../src/api/names.ts'
 import { partsOf } from '../../../src/blocks/cids.ts'
 import { ClusterError, invalid, isFault, refused } from '../../../src/errors.ts'
-import { chosenPeersOf, type PinRequest, requestsOf } from '../../../src/pin-requests.ts'
+import { type PinRequest, requestsOf } from '../../../src/pin-requests.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../../src/runtime/mutexes.ts'
@@ -196,7 +196,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       replicationMax: call.replicationMax || (stored?.replicationMax ?? 0),
       userAllocations: call.userAllocations?.length ? call.userAllocations : (held?.allocations ?? []),
       isPlacedByHand: !!call.userAllocations?.length,
-      chosenPeers: held && chosenPeersOf(held)
+      previousVersion: held?.cid
     }
   }
 

@@ -82,7 +82,7 @@ test('thousands of pins take a few entries, are on every peer, and come out as t
 test('a pin stays marked as placed by hand if a file without the mark replaces it', async () => {
   await using peers = await three()
   const transfer = transferOf(peers.get(1))
-  await imported(transfer, pins(0, 1, { metadata: { 'flotilla/placed': 'true' } }))
+  await imported(transfer, pins(0, 1, { replicationMin: 2, replicationMax: 2, metadata: { 'flotilla/placed': 'true' } }))
   await imported(transfer, pins(0, 1, { name: 'other', metadata: {} }))
   const [pin] = await collect((await transfer.export()).pins)
   assert.deepEqual([pin?.name, pin && isPlacedByHand(pin)], ['other', true])

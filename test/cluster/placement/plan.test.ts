@@ -55,7 +55,7 @@ test('each pin of a drained peer moves, cannot move, or is on every peer', async
 
 test('the explanation promises a replacement only if there is one, and says nothing of copies', () => {
   const parts = { candidates: candidatesWith(), nameOf: String, awayMs: () => 0, delayMs: 1, spreadOver: [], factors: { min: 1, max: 1 } }
-  const reasons = (pin: Pin) => explained(pin.cid, pin, parts).peers.map(({ reason }) => reason)
+  const reasons = (pin: Pin) => explained(pin.cid, pin, { ...parts, seen: pin }).peers.map(({ reason }) => reason)
   assert.match(reasons(onTwo)[0] ?? '', /another peer will replace it/)
   assert.match(reasons(onThree)[0] ?? '', /no other peer can take the pin/)
   assert.equal(reasons(everywhere)[0], 'should hold it, as every peer')
