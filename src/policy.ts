@@ -7,6 +7,7 @@ export interface Policy {
   readonly replicationMax: number
   readonly isRepinningDisabled: boolean
   readonly allocateBy: readonly string[]
+  readonly spreadsOlderPins: boolean
   readonly isTokenRequired: boolean
   readonly admission: 'secret' | 'invitation'
   readonly demotesSilentVoters: boolean

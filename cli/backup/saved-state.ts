@@ -180,7 +180,8 @@ export async function openState(document: unknown, options: OpenStateOptions): P
     const items = new Map<string, RestoredItem>()
     for (const one of [...own, ...later.map(({ state }) => state).filter(({ prefix }) => prefix === '')]) {
       const denyRules = one.denyRules.filter(({ cid }) => items.get(cid)?.status !== 'restored')
-      for (const item of await send(api, { ...emptied(one), denyRules }, 'deny_rule', { ...options, signal }))
+      // The time of the marks goes with the rules, because it too must precede the pins of every restore.
+      for (const item of await send(api, { ...emptied(one), marksSince: one.marksSince, denyRules }, 'deny_rule', { ...options, signal }))
         if (!items.has(item.name) || item.status !== 'superseded') items.set(item.name, item)
     }
     const rules = [...items.values()]

@@ -366,6 +366,13 @@ export const rows = {
       'Whether a voter that has been unreachable for a minute, or for flotilla.repin_delay if that is shorter, stops counting for the majority until it is back. Three voters always remain.',
       rare
     ),
+    spreadOlderPins: row(
+      'spread_older_pins',
+      flag,
+      false,
+      'Whether pins that are older than this cluster, as after an import, also move to spread their copies. They may have been placed by hand without a record of that.',
+      rare
+    ),
     repinDelayMs: row(
       'repin_delay',
       duration({ leastMs: 1_000 }),

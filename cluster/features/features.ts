@@ -44,7 +44,7 @@ export function buildFeatures(core: Core) {
   const config = buildConfig(core)
   const search = buildSearch(core)
   const feed = buildFeed(core)
-  const balance = buildBalance(core)
+  const balance = buildBalance(core, config)
   const trash = buildTrash(core)
   const blockIndex = buildBlockIndex(core)
   const takedown = buildTakedown(core, { blockIndex, trash })
@@ -53,7 +53,12 @@ export function buildFeatures(core: Core) {
   const names = buildNames(core, { ipns, denials, trash })
   const gateway = buildGateway(core, { blockIndex, names, denials })
   const customers = buildCustomers(core, { config, names })
-  const backup = buildBackup(core, { rules: takedown.rules, names: names.names, objectionToRow: config.objectionToRow })
+  const backup = buildBackup(core, {
+    rules: takedown.rules,
+    names: names.names,
+    objectionToRow: config.objectionToRow,
+    marks: balance.marks
+  })
   const followers = buildFollowers(core, { ipns, restoredLists: backup.restoredLists })
   const localContent = buildLocalContent(core, followers)
 

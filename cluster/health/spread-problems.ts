@@ -21,7 +21,7 @@ export function spreadNotes({ leaderReport }: HealthView): readonly string[] {
   const reason =
     delayMs === null
       ? 'cluster.disable_repinning is set'
-      : 'pins that were placed by hand stay where they are, as do those that are older than this cluster'
+      : 'pins that were placed by hand stay where they are, as do those that are older than this cluster. "flotilla config set spread_older_pins=true" lets the older ones move'
   const notes: string[] = []
   if (moving > 0) notes.push(`${counted(moving, 'pin')} will move to the places that were asked for: "flotilla peers plan" shows where.`)
   if (staying > 0) notes.push(`${counted(staying, 'pin')} could be spread better, but ${reason}.`)

@@ -90,7 +90,9 @@ export class SpreadRules {
     }
     const kubos = present.map(id => this.#byId.get(id)?.kuboId ?? id)
     const isUnused = ({ id, kuboId }: Candidate): boolean => !kubos.includes(kuboId ?? id)
-    if (isPlacedByHand(pin)) return this.#targets.flat().filter(one => chosen.includes(one.id) && isUnused(one) && replacesOne(one.id, 0))
+    // A choice of which no peer is a member, as after a restore into a new cluster, says nothing about the present holders.
+    if (chosen.some(id => this.#byId.has(id)))
+      return this.#targets.flat().filter(one => chosen.includes(one.id) && isUnused(one) && replacesOne(one.id, 0))
     // Each holder is its own only neighbour, so no two share a region.
     if (present.every(id => (neighboursOf(id, present, this.#byId)[0] ?? 0) <= 1)) return []
     return this.#targets.flatMap(together => {

@@ -61,7 +61,9 @@ export class Spreader {
   readonly #parts: SpreaderParts
   readonly #loop: RepairLoop
   readonly #surplus: GroupPass<'incomplete'>
-  readonly #improvable: GroupPass<'incomplete' | 'older' | 'no room'>
+  #improvable: GroupPass<'incomplete' | 'older' | 'no room'>
+  /** As it was at the last step. */
+  #marksSince = 0
   /** The pins of the last page that wait for the limits. */
   #additions: Addition[] = []
   /** By CID and member. */
@@ -97,6 +99,7 @@ export class Spreader {
    */
   async step({ mayAdd, signal }: { readonly mayAdd: boolean } & Abortable): Promise<boolean> {
     const { queue } = this.#loop
+    this.#restartIfOlderPinsMayMove()
     const surplus = await this.#surplus.nextPage(queue.groupsOf('surplus'))
     if (surplus) await this.#removeHolders(await this.#read(surplus), { signal })
     else if (!mayAdd) return false
@@ -107,6 +110,13 @@ export class Spreader {
       this.#additions = await this.#additionsFor(await this.#read(improvable), { signal })
     }
     return true
+  }
+
+  /** After millions of skipped pins, the next pass would be hours away. */
+  #restartIfOlderPinsMayMove(): void {
+    const marksSince = this.#parts.marksSince()
+    if (marksSince < this.#marksSince) this.#improvable = new GroupPass(this.#parts)
+    this.#marksSince = marksSince
   }
 
   async #read(cids: readonly Cid[]): Promise<readonly Pin[]> {

@@ -25,6 +25,8 @@ export interface SavedState {
   /** Those of the origins whose backup was restored into the saved cluster wholly, and to the end. Absent if there is none. */
   readonly continues?: readonly string[] | undefined
   readonly takenAt: number
+  /** Since when the saved cluster has marked the pins that were placed by hand. Only the last page has it, and none up to 0.6.0. */
+  readonly marksSince?: number | undefined
   /** Only what belongs to this prefix was saved. Empty: everything. */
   readonly prefix: string
   readonly tokens: readonly SavedToken[]
@@ -161,6 +163,7 @@ export function stateUnder(state: SavedState, prefix: string): SavedState {
   const longer = prefix.length > state.prefix.length ? prefix : state.prefix
   return {
     ...emptied({ ...state, prefix: longer }),
+    ...marksOf(state),
     tokens: state.tokens.filter(token => token.prefix.startsWith(prefix)),
     names: state.names.filter(({ label }) => label.startsWith(prefix))
   }
@@ -173,7 +176,7 @@ export function* savedPages(state: SavedState): Generator<SavedPage, void, undef
     for (let at = 0; at < items.length; at += savedPageMax)
       yield { ...emptied(state), [part]: items.slice(at, at + savedPageMax), done: false }
   }
-  yield { ...emptied(state), done: true }
+  yield { ...emptied(state), ...marksOf(state), done: true }
 }
 
 export function joinedPages(first: SavedState, others: readonly SavedState[]): SavedState {
@@ -181,12 +184,17 @@ export function joinedPages(first: SavedState, others: readonly SavedState[]): S
   const rows = pages.flatMap(page => page.rows ?? [])
   return {
     ...emptied(first),
+    ...marksOf(others.at(-1) ?? first),
     tokens: pages.flatMap(page => page.tokens),
     denyRules: pages.flatMap(page => page.denyRules),
     lists: pages.flatMap(page => page.lists),
     names: pages.flatMap(page => page.names),
     ...(rows.length > 0 && { rows })
   }
+}
+
+function marksOf({ marksSince }: SavedState): Pick<SavedState, 'marksSince'> {
+  return marksSince === undefined ? {} : { marksSince }
 }
 
 export interface BackupApi {
@@ -293,6 +301,7 @@ export const savedStateJson = object<SavedState>({
   origins: field('origins', list(storedText)),
   continues: optional('continues', list(storedText)),
   takenAt: field('taken', time),
+  marksSince: optional('marks_since', time),
   prefix: field('prefix', storedText),
   tokens: field('tokens', list(savedTokenJson)),
   denyRules: field('deny_rules', list(denyRuleJson)),
@@ -302,6 +311,7 @@ export const savedStateJson = object<SavedState>({
 })
 component(savedStateJson, 'SavedState', 'The agreed state beside the pins, or one page of it.', {
   origins: 'identifies the saved cluster, and those from which it was restored',
+  marks_since: 'only in the last page: later pins are marked if they were placed by hand. Restore it before the pins',
   prefix: 'only what belongs to it was saved',
   rows: 'rows of other agreed tables; a value is CBOR in base64'
 })

@@ -15,11 +15,11 @@ export interface BackupFeature extends Feature<BackupApi> {
 
 export function buildBackup(
   { pinset, storeCheck, agreed, peers, rows, emit }: Core,
-  { rules, names, objectionToRow }: Pick<RestoreParts, 'rules' | 'names' | 'objectionToRow'>
+  { rules, names, objectionToRow, marks }: Pick<RestoreParts, 'marks' | 'rules' | 'names' | 'objectionToRow'>
 ): BackupFeature {
   const { capabilities, nowMs } = peers
   const { consensus, requireState, isCutOff } = agreed
-  const shared = { consensus, pinset, capabilities, nowMs, requireState, emit }
+  const shared = { consensus, pinset, capabilities, marks, nowMs, requireState, emit }
   const ledger = new BackupLedger(shared)
   const reports = new Reports({ ...shared, ledger, rows })
   return {

@@ -24,6 +24,7 @@ import type { RowWriter } from '../../peers/row-writer.ts'
 import { decodeResult, encodeOperation, tableOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { digestOf } from '../../state/tokens.ts'
+import type { Marks } from '../balance/marks.ts'
 import { checkedToken, tokensMax } from '../customers/tokens.ts'
 import { publicationTable } from '../followers/publication-table.ts'
 import { publicationsMax } from '../followers/publisher/publisher.ts'
@@ -39,6 +40,7 @@ import { prepareRow, type RowRestoreParts } from './saved-rows.ts'
 
 export interface RestoreParts extends Omit<LedgerParts, 'pinset'>, Pick<RowRestoreParts, 'objectionToRow'> {
   readonly pinset: Pick<Pinset, 'tokens' | 'table' | 'tables' | 'count' | 'trashCounts'>
+  readonly marks: Pick<Marks, 'since' | 'adopt'>
   readonly ledger: BackupLedger
   readonly rows: Pick<RowWriter, 'change'>
   readonly rules: Pick<Rules, 'preview'>
@@ -70,11 +72,14 @@ export class Restoration {
   }
 
   async run(): Promise<readonly RestoredItem[]> {
-    const { consensus, capabilities, ledger, requireState, emit } = this.#parts
+    const { consensus, capabilities, ledger, marks, requireState, emit } = this.#parts
     const { isTrial, completes = [], author, signal } = this.#call.options
     const steps = this.#steps()
     requireState()
     await consensus.readBarrier({ signal })
+    const { marksSince } = this.#call.page
+    // Pins are restored even while the capability is missing, so this comes first.
+    if (!isTrial && marksSince !== undefined) await marks.adopt(marksSince, { signal })
     capabilities.require(backupTable, 'tokens, deny rules, published pinsets and names can be restored')
     if (!isTrial) await this.#raiseListSequence()
     const items: RestoredItem[] = []
@@ -95,8 +100,13 @@ export class Restoration {
 
   /** Checks the whole page. @throws ClusterError `invalid` */
   #steps(): readonly Step[] {
-    const { origins, takenAt, prefix, tokens, denyRules, lists, names, rows = [] } = this.#call.page
-    if (origins.length === 0 || origins.length > originsMax || takenAt < 0 || [prefix, ...origins].some(text => text.length > 200))
+    const { origins, takenAt, marksSince = 0, prefix, tokens, denyRules, lists, names, rows = [] } = this.#call.page
+    if (
+      origins.length === 0 ||
+      origins.length > originsMax ||
+      Math.min(takenAt, marksSince) < 0 ||
+      [prefix, ...origins].some(text => text.length > 200)
+    )
       throw invalid('this is no saved state: it needs its origins and its time')
     if ([tokens, denyRules, lists, names, rows].some(items => items.length > savedPageMax))
       throw invalid(`a page has at most ${savedPageMax} items of each kind`)

@@ -17,6 +17,7 @@ import { isGeneric } from '../../state/generic-table.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { Table } from '../../state/table.ts'
 import { removingHash } from '../../state/tokens.ts'
+import type { Marks } from '../balance/marks.ts'
 import { type AgreedPublication, publicationTable } from '../followers/publication-table.ts'
 import { SigningKey } from '../ipns/keys.ts'
 import { type AgreedName, nameTable } from '../names/name-table.ts'
@@ -26,13 +27,14 @@ import { savedRows } from './saved-rows.ts'
 
 export interface SaveParts extends Pick<LedgerParts, 'consensus' | 'nowMs' | 'requireState' | 'emit'> {
   readonly pinset: Pick<Pinset, 'tokens' | 'table' | 'tables'>
+  readonly marks: Pick<Marks, 'since'>
   readonly ledger: Pick<BackupLedger, 'agreeOnOrigin' | 'origins' | 'continues'>
   /** Whether this member has a stored state, and reaches no majority. */
   readonly isCutOff: () => boolean
 }
 
 export async function* saveState(
-  { consensus, pinset, ledger, nowMs, requireState, isCutOff, emit }: SaveParts,
+  { consensus, pinset, ledger, marks, nowMs, requireState, isCutOff, emit }: SaveParts,
   { prefix = '', withKeys = false, allowsUnconfirmed, author, signal }: SaveStateOptions & Signed = {}
 ): AsyncIterable<SavedPage> {
   if (!(allowsUnconfirmed && isCutOff())) requireState()
@@ -43,7 +45,7 @@ export async function* saveState(
   const origins = ledger.origins()
   const continues = ledger.continues()
   const head = emptied({ origins, continues: continues.length > 0 ? continues : undefined, takenAt: nowMs(), prefix: '' })
-  const state = stateUnder({ ...head, ...savedItems(pinset, withKeys) }, prefix)
+  const state = stateUnder({ ...head, marksSince: marks.since, ...savedItems(pinset, withKeys) }, prefix)
   if (withKeys && state.lists.length + state.names.length > 0) emit('keys exported', 'private keys were read for a backup', { author })
   const slicer = new TimeSlicer()
   for (const page of savedPages(state)) {

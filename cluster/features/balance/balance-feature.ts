@@ -2,6 +2,7 @@
 
 import { z } from 'zod'
 import type { BalanceApi } from '../../../src/api/balance.ts'
+import type { AgreedPolicy } from '../../../src/policy.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { nameOf } from '../../health/name-lists.ts'
@@ -16,12 +17,13 @@ import { Marks } from './marks.ts'
 
 export interface BalanceFeature extends Feature<BalanceApi> {
   readonly hook: BalanceHook
+  readonly marks: Pick<Marks, 'since' | 'adopt'>
 }
 
 /** Since when the member knows that all members mark pins that are placed by hand (`marks.ts`), in Unix milliseconds. */
 const marksSection = reportSection('marksSince', z.number())
 
-export function buildBalance(core: Core): BalanceFeature {
+export function buildBalance(core: Core, { policy }: { readonly policy: AgreedPolicy }): BalanceFeature {
   const { self, clock, log, settings, store, monitor, pinset, pins, ipfs, upkeep, emit } = core
   const { consensus, requireState, isLeader } = core.agreed
   const { candidates, roster, capabilities, nowMs } = core.peers
@@ -29,7 +31,7 @@ export function buildBalance(core: Core): BalanceFeature {
   const shared = { pinset, pins, candidates, isLeader, emit, clock, log, view, nowMs, nameOf: (peer: PeerId) => nameOf(roster.peers, peer) }
   const record = new BalanceRecord({ ...shared, consensus, capabilities })
   const reportedMs = (): readonly number[] => candidates().flatMap(({ id }) => marksSection.of(monitor.of(id)?.report) ?? [])
-  const marks = new Marks({ store, capabilities, isReady: () => consensus.isReady, reportedMs, nowMs })
+  const marks = new Marks({ store, pinset, capabilities, isReady: () => consensus.isReady, reportedMs, nowMs })
   const sizes = ({ signal }: Abortable) => repositories.sizes({ sizeOnly: true, signal })
   const reportOf = (peer: PeerId) => {
     if (peer === self) return { kuboDiskBytes: ipfs.informer.scarceDiskBytes ?? undefined, marksSince: marks.since }
@@ -45,7 +47,9 @@ export function buildBalance(core: Core): BalanceFeature {
       }
     }
   )
+  const spreadsOlderPins = (): boolean => policy().spreadsOlderPins ?? settings.policy.keys.spreadsOlderPins.own
   return {
+    marks,
     api: {
       planBalance: options => calls.plan(options),
       startBalance: options => calls.start(options),
@@ -58,7 +62,7 @@ export function buildBalance(core: Core): BalanceFeature {
     hook: {
       bytesLeft: () => record.bytesLeft,
       isMoving: cid => record.row?.moves.some(move => move.cid === cid) ?? false,
-      marksSince: () => calls.marksSince,
+      marksSince: () => (spreadsOlderPins() ? 0 : calls.marksSince),
       watchCollection: (results, peers, options) => calls.noting(results, peers, options)
     },
     health: {

@@ -1,17 +1,21 @@
 /**
  * Since when pins that are placed by hand are known to carry a mark: since any member first saw that all members write it. An older pin
  * without a mark may have been placed by hand all the same. Each peer stores the earliest time that it has heard of, so that the time
- * outlasts the machines that the cluster began with.
+ * outlasts the machines that the cluster began with. A backup carries the time into the cluster that it is restored in.
  */
 
+import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Pause, Worker } from '../../../src/runtime/worker.ts'
 import type { Capabilities } from '../../peers/capabilities.ts'
+import { predatesMarks } from '../../placement/spread-rules.ts'
 import { key, numberKey, numberOf } from '../../state/keys.ts'
+import type { Pinset } from '../../state/pinset.ts'
 import type { Store } from '../../state/store.ts'
 import { balanceTable } from './balance-table.ts'
 
 export interface MarksParts {
   readonly store: Pick<Store, 'getMany' | 'write'>
+  readonly pinset: Pick<Pinset, 'list'>
   readonly capabilities: Pick<Capabilities, 'has'>
   /** Whether this peer is ready. Until then, it does not know all members. */
   readonly isReady: () => boolean
@@ -40,18 +44,36 @@ export class Marks {
 
   readonly worker: Worker = { name: 'marks', intervalMs: checkMs, setUp: () => this.#read(), work: () => this.#recordEarliest() }
 
+  /**
+   * Takes the earlier time of a saved cluster, before its pins are restored. That time is no evidence about the pins which this cluster
+   * has already, so it is not taken if it would let one of those move.
+   */
+  async adopt(savedMs: number, { signal }: Abortable): Promise<void> {
+    const { pinset, reportedMs, nowMs } = this.#parts
+    const ownMs = Math.min(this.#since ?? nowMs(), ...reportedMs())
+    if (savedMs >= ownMs) return
+    for await (const pin of pinset.list()) {
+      signal?.throwIfAborted()
+      if (predatesMarks(pin, ownMs) && !predatesMarks(pin, savedMs)) return
+    }
+    await this.#lowerTo(savedMs)
+  }
+
   async #read(): Promise<void> {
     const [stored] = await this.#parts.store.getMany([key(row)])
     this.#since = stored === undefined ? undefined : numberOf('', stored)
   }
 
   async #recordEarliest(): Promise<Pause> {
-    const { store, capabilities, isReady, reportedMs, nowMs } = this.#parts
+    const { capabilities, isReady, reportedMs, nowMs } = this.#parts
     if (!isReady() || !capabilities.has(balanceTable)) return checkMs
-    const earliest = Math.min(this.#since ?? nowMs(), ...reportedMs())
-    if (earliest === this.#since) return recheckMs
-    this.#since = earliest
-    await store.write([{ type: 'put', key: key(row), value: numberKey('', this.#since) }], { sync: false })
+    await this.#lowerTo(Math.min(this.#since ?? nowMs(), ...reportedMs()))
     return recheckMs
+  }
+
+  async #lowerTo(sinceMs: number): Promise<void> {
+    if (this.#since !== undefined && this.#since <= sinceMs) return
+    this.#since = sinceMs
+    await this.#parts.store.write([{ type: 'put', key: key(row), value: numberKey('', sinceMs) }], { sync: false })
   }
 }

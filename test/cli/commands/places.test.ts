@@ -1,6 +1,7 @@
 /** What the commands say about the places of copies, on three peers of which the last is off-site. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
+import { fetchState, openState } from '../../../cli/backup/saved-state.ts'
 import { chosenPeersOf } from '../../../src/pin-requests.ts'
 import { testCid } from '../../support/cids.ts'
 import { start } from '../../support/command.ts'
@@ -98,6 +99,21 @@ test('only complete pins that nobody has placed are spread, as the plan says, an
   assert.deepEqual(await gains(), ['peer-2 1'])
   cluster.release(testCid(3))
   await until('the other pin has moved', () => hasMoved(3))
+
+  await cluster.changeConfig({ set: { spread_older_pins: 'true' } })
+  await until('the imported pin has moved', () => hasMoved(2))
+  assert.deepEqual((await cluster.allocation(testCid(1))).allocations, byHand.allocations)
+})
+
+test('a pin is spread after the state of its cluster was restored, also with a prefix', async () => {
+  const saved = await testCluster()
+  const fetched = async () => (await fetchState(saved, { prefix: 'ann/' })).document
+  await until('the saved cluster marks its pins', async () => (await fetched())?.marks_since !== undefined)
+  const pin = await saved.pin(testCid(1), { name: 'ann/a' })
+  const { cluster } = await open()
+  await (await openState(await fetched(), { prefix: 'ann/' })).restoreBefore(cluster)
+  await Array.fromAsync(cluster.importPins(streamOf([{ ...pin, replicationMin: 2, replicationMax: 2, allocations: peerIds.slice(0, 2) }])))
+  await until('it has an off-site holder', async () => (await cluster.allocation(pin.cid)).allocations.includes(peerIds[2]))
 })
 
 test('a new version that cannot go to a chosen peer remembers it, and moves there later', async () => {

@@ -40,6 +40,12 @@ test('a pin moves only to a member that may take it and is known to be elsewhere
   assert.equal(new SpreadRules(members('a1 a2 b1', { a1: cordoned })).holderToRemove(pinOn('a1 a2 b1')), 'a2')
 })
 
+test('a pin is spread if none of its chosen peers is a member', () => {
+  const rules = new SpreadRules(members('a1 a2 b1'))
+  assert.match(rules.finalHolders(pinOn('a1 a2', 'x1 x2'), { mayAdd: true }).join(' '), /^a\d b1$/)
+  assert.equal(rules.verdictOf(pinOn('a1 a2', 'x1 a2')), 'by hand')
+})
+
 test('chosen peers count for more than regions, and a drained or removed one gets nothing back', () => {
   const final = (pin: Pin, all: Candidate[]) => new SpreadRules(all).finalHolders(pin, { mayAdd: true }).join(' ')
   assert.equal(new SpreadRules(members('a1 a2 b1')).verdictOf(pinOn('a1 a2', 'a1')), 'by hand')

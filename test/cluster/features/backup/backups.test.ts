@@ -70,6 +70,7 @@ class Cluster implements AsyncDisposable {
     const self = this
     const shared = {
       pinset: world.pinset,
+      marks: { since: undefined },
       consensus: {
         propose: (data: Uint8Array) => (last = last.then(() => apply(data))),
         readBarrier: async () => {},
