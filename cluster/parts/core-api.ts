@@ -11,7 +11,7 @@ import type { PeerId, Pin } from '../../src/types.ts'
 import { resolvePath } from '../content/resolve-path.ts'
 import { planStop } from '../copies/stop-plan.ts'
 import { isSmallList } from '../pins/list-limits.ts'
-import { asSeen, hasExpired, notPinned } from '../pins/request-edits.ts'
+import { asSeen, hasExpired, notPinned, shareOf } from '../pins/request-edits.ts'
 import { explained } from '../placement/explanation.ts'
 import { planned } from '../placement/plan.ts'
 import { withMatched } from '../state/pin-match.ts'
@@ -19,7 +19,7 @@ import type { Core } from './core.ts'
 
 export function coreApi(core: Core): CoreApi & StopPlanApi {
   const { self, settings, pinset, pins, changes, transfer, owners, content, health, events, activity, lists } = core
-  const { consensus, requireState, requireFresh } = core.agreed
+  const { consensus, requireState, requireFresh, isCutOff } = core.agreed
   const { roster, candidates, absences, duties, invitations, removal, peers, secrets, time } = core.peers
   const { statuses, wait, recovery, repositories, view } = core.copies
   const { hooks } = core.features.parts
@@ -96,9 +96,11 @@ export function coreApi(core: Core): CoreApi & StopPlanApi {
         await requireFresh(options)
         return pinset.pages()
       }),
-    async explain(cid, { network, signal } = {}) {
+    async explain(cid, { network, scope, signal } = {}) {
       requireState()
-      const placement = explained(cid, await pinset.get(cid), {
+      const pin = await pinset.get(cid)
+      const placement = explained(cid, pin, {
+        seen: pin && scope ? shareOf(pin, scope.prefix, time.passedMs()) : pin,
         candidates: candidates(),
         nameOf: names(),
         awayMs: peer => absences.of(peer),
@@ -142,6 +144,7 @@ export function coreApi(core: Core): CoreApi & StopPlanApi {
     },
     async exportState(options = {}) {
       await lists.enter('pins', options)
+      if (!(options.allowsUnconfirmed && isCutOff())) requireState()
       const { index, pins } = await transfer.export(options)
       return { index, pins: lists.timeSliced(pins) }
     },

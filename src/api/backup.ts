@@ -4,7 +4,7 @@ import { invalid } from '../errors.ts'
 import { Secret } from '../secret.ts'
 import { latin1Bytes } from '../text/bytes.ts'
 import { type BackupReport, backupFailures } from '../types.ts'
-import type { Signed } from './call-options.ts'
+import type { Signed, UnconfirmedOptions } from './call-options.ts'
 import type { Declarations } from './declaration.ts'
 import { component, describeFields, doc, serverOnly } from './descriptions.ts'
 import { runFields } from './json/backup-status.ts'
@@ -25,6 +25,8 @@ export interface SavedState {
   /** Those of the origins whose backup was restored into the saved cluster wholly, and to the end. Absent if there is none. */
   readonly continues?: readonly string[] | undefined
   readonly takenAt: number
+  /** Since when the saved cluster has marked the pins that were placed by hand. Only the last page has it, and none up to 0.6.0. */
+  readonly marksSince?: number | undefined
   /** Only what belongs to this prefix was saved. Empty: everything. */
   readonly prefix: string
   readonly tokens: readonly SavedToken[]
@@ -91,7 +93,7 @@ export interface SavedName extends SavedSigner, Omit<Name, 'id' | 'versions' | '
   readonly lastNumber: number
 }
 
-export interface SaveStateOptions {
+export interface SaveStateOptions extends UnconfirmedOptions {
   /** Only the tokens and the names under this prefix. */
   readonly prefix?: string | undefined
   /** Includes the private keys. */
@@ -161,6 +163,7 @@ export function stateUnder(state: SavedState, prefix: string): SavedState {
   const longer = prefix.length > state.prefix.length ? prefix : state.prefix
   return {
     ...emptied({ ...state, prefix: longer }),
+    ...marksOf(state),
     tokens: state.tokens.filter(token => token.prefix.startsWith(prefix)),
     names: state.names.filter(({ label }) => label.startsWith(prefix))
   }
@@ -173,7 +176,7 @@ export function* savedPages(state: SavedState): Generator<SavedPage, void, undef
     for (let at = 0; at < items.length; at += savedPageMax)
       yield { ...emptied(state), [part]: items.slice(at, at + savedPageMax), done: false }
   }
-  yield { ...emptied(state), done: true }
+  yield { ...emptied(state), ...marksOf(state), done: true }
 }
 
 export function joinedPages(first: SavedState, others: readonly SavedState[]): SavedState {
@@ -181,6 +184,7 @@ export function joinedPages(first: SavedState, others: readonly SavedState[]): S
   const rows = pages.flatMap(page => page.rows ?? [])
   return {
     ...emptied(first),
+    ...marksOf(others.at(-1) ?? first),
     tokens: pages.flatMap(page => page.tokens),
     denyRules: pages.flatMap(page => page.denyRules),
     lists: pages.flatMap(page => page.lists),
@@ -189,10 +193,14 @@ export function joinedPages(first: SavedState, others: readonly SavedState[]): S
   }
 }
 
+function marksOf({ marksSince }: SavedState): Pick<SavedState, 'marksSince'> {
+  return marksSince === undefined ? {} : { marksSince }
+}
+
 export interface BackupApi {
   /**
    * What a backup saves beside the pins: tokens, deny rules, published pinsets and names, as of one moment. No change is missing that was
-   * agreed before the call. The last page has `done`.
+   * agreed before the call, except with `allowsUnconfirmed`. The last page has `done`.
    * @throws ClusterError `no_leader`, `not_ready`
    */
   saveState(options?: SaveStateOptions & Signed): AsyncIterable<SavedPage>
@@ -293,6 +301,7 @@ export const savedStateJson = object<SavedState>({
   origins: field('origins', list(storedText)),
   continues: optional('continues', list(storedText)),
   takenAt: field('taken', time),
+  marksSince: optional('marks_since', time),
   prefix: field('prefix', storedText),
   tokens: field('tokens', list(savedTokenJson)),
   denyRules: field('deny_rules', list(denyRuleJson)),
@@ -302,6 +311,7 @@ export const savedStateJson = object<SavedState>({
 })
 component(savedStateJson, 'SavedState', 'The agreed state beside the pins, or one page of it.', {
   origins: 'identifies the saved cluster, and those from which it was restored',
+  marks_since: 'only in the last page: later pins are marked if they were placed by hand. Restore it before the pins',
   prefix: 'only what belongs to it was saved',
   rows: 'rows of other agreed tables; a value is CBOR in base64'
 })
@@ -367,7 +377,8 @@ export const backupCalls: Declarations<BackupApi> = {
     isEndless: true,
     options: {
       prefix: param.text('prefix', doc('only the tokens and the names under it', { absent: 'everything' })),
-      withKeys: param.flag('keys', doc('includes the private keys, not encrypted', { absent: '`false`' }))
+      withKeys: param.flag('keys', doc('includes the private keys, not encrypted', { absent: '`false`' })),
+      allowsUnconfirmed: param.unconfirmed
     },
     isStrict: true,
     yields: savedPageJson,

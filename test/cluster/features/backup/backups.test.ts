@@ -70,6 +70,7 @@ class Cluster implements AsyncDisposable {
     const self = this
     const shared = {
       pinset: world.pinset,
+      marks: { since: undefined },
       consensus: {
         propose: (data: Uint8Array) => (last = last.then(() => apply(data))),
         readBarrier: async () => {},
@@ -92,7 +93,7 @@ class Cluster implements AsyncDisposable {
     this.parts = shared
     const reports = new Reports({ ...shared, ledger, rows: this.rows })
     this.api = {
-      saveState: options => readState({ ...shared, ledger }, options),
+      saveState: options => readState({ ...shared, ledger, isCutOff: () => false }, options),
       restoreState: (page, options) =>
         new Restoration({ ...shared, ledger, rows: this.rows, objectionToRow: () => undefined }, page, options).run(),
       reportBackup: report => reports.report(report),
