@@ -52,6 +52,8 @@ services:
     environment:
       <<: *variables
       CLUSTER_PEERNAME: peer0
+      # With an empty volume, it asks the others before it creates a cluster, because they may have one.
+      CLUSTER_PEERADDRESSES: /dns4/peer1/tcp/9096,/dns4/peer2/tcp/9096
       CLUSTER_ANNOUNCEMULTIADDRESS: /dns4/peer0/tcp/9096
       CLUSTER_IPFSHTTP_NODEMULTIADDRESS: /dns4/kubo0/tcp/5001
       CLUSTER_GATEWAY_NODEMULTIADDRESS: /dns4/kubo0/tcp/8080

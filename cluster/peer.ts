@@ -105,7 +105,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
       offer: core.content.kubos.offeredBytes,
       bitswap: await core.ipfs.kubo.bitswap.receivedBytes()
     }),
-    canTakePins: () => readiness.canTakePins(),
+    canTakePins: async () => !core.health.areChangesStalled() && readiness.canTakePins(),
     observeConsensus: core.agreed.observe,
     peerId: self,
     clusterId: consensus.status().clusterId,

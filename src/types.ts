@@ -491,6 +491,7 @@ export interface StopPlan {
   readonly takesChanges: boolean
   /** Both are 0 with etcd. */
   readonly voters: number
+  /** The most voters that would store changes and still reach each other. */
   readonly votersLeft: number
   /** Pins that could no longer be read. Those that have no copy anyway are left out. */
   readonly unreadable: number

@@ -54,6 +54,15 @@ test('each Kubo gets its settings from a script in the folder that its image run
   }
 })
 
+test('each peer knows both others, so none creates a second cluster on an empty volume', () => {
+  const names = ['peer0', 'peer1', 'peer2']
+  for (const name of names) {
+    const { command, environment } = file.services[name] ?? assert.fail()
+    const others = names.filter(other => other !== name).map(other => `/dns4/${other}/tcp/9096`)
+    assert.equal(environment?.CLUSTER_PEERADDRESSES ?? command?.at(-1), others.join())
+  }
+})
+
 test('every volume is named, and none is shared', () => {
   const used = services.flatMap(([, { volumes }]) => volumes.filter(volume => !isBindMount(volume)).map(volume => volume.split(':')[0]))
   assert.deepEqual(used.toSorted(), Object.keys(file.volumes).toSorted())
@@ -64,7 +73,7 @@ test('every variable is a row of the configuration, and every address one that t
   for (const [name, { environment = {} }] of services) {
     for (const [variable, value] of Object.entries(environment)) {
       assert.ok(known.has(variable), `${name}: ${variable} is no variable of ours`)
-      if (value.startsWith('/')) socketAddressOf(value)
+      if (value.startsWith('/')) for (const address of value.split(',')) socketAddressOf(address)
     }
   }
 })

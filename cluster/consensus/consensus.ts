@@ -31,6 +31,8 @@ export interface Outage {
   readonly isTransient: boolean
   /** Members that have to be reached for it to end. */
   readonly missing: readonly PeerId[]
+  /** With Raft: the voters by the newest list that this peer or a connected one has. */
+  readonly voters?: readonly PeerId[]
 }
 
 /** Why a member cannot be removed now, as a sentence without a capital. */
@@ -49,6 +51,13 @@ export interface EtcdMember {
   readonly fault?: 'learner' | 'no-leader' | 'unusable'
   /** With `unusable`: the error, without a full stop. */
   readonly reason?: string
+}
+
+/** The first entry of this peer's log that is not known to be committed. */
+export interface Uncommitted {
+  readonly index: number
+  /** On the leader only: the voters that have not stored it. */
+  readonly lacking?: readonly PeerId[]
 }
 
 export interface ConsensusStatus {
@@ -122,6 +131,10 @@ export interface Consensus extends AsyncDisposable {
   /** Returns once this peer has applied what was agreed when it started, as far as it can know, or after `withinMs`. */
   caughtUp(options: { readonly withinMs: number } & Abortable): Promise<void>
   status(): ConsensusStatus
+  /** Only with Raft. `undefined` if the whole log is committed. */
+  uncommitted?(): Uncommitted | undefined
+  /** Only with etcd: has it agree on a write that changes nothing. @throws Error with the reason why changes fail */
+  probeEtcd?(options: Abortable): Promise<void>
   /** Only if the peers agree by etcd. */
   etcdMembers?(): readonly EtcdMember[]
   /** This and the next fields are cheap parts of the status, because every pin needs them several times. */

@@ -4,8 +4,9 @@ import { ClusterError, cannotStart, invalid, isFault, messageOf } from '../../sr
 import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import { Listeners } from '../../src/runtime/listeners.ts'
 import type { PeerId } from '../../src/types.ts'
+import { majority } from '../raft/quorum.ts'
 import { operationBytesMax } from '../state/state-machine.ts'
-import type { Consensus, ConsensusStatus, Objection, Outage, Proposed } from './consensus.ts'
+import type { Consensus, ConsensusStatus, Objection, Outage, Proposed, Uncommitted } from './consensus.ts'
 import { Driver, type DriverStatus } from './driver.ts'
 import { clusterIdOf } from './folder-identity.ts'
 import { LogStorage } from './log/storage.ts'
@@ -143,6 +144,19 @@ export class RaftConsensus implements Consensus {
 
   outage(): Outage {
     return this.#driver.members.reach.outage()
+  }
+
+  uncommitted(): Uncommitted | undefined {
+    const { id: self, role, commit, lastIndex, followers } = this.#driver.core
+    if (lastIndex <= commit) return undefined
+    const index = commit + 1
+    if (role !== 'leader') return { index }
+    const voters = this.timeSources
+    const hasStored = (voter: PeerId): boolean => voter === self || followers.some(({ id, match }) => id === voter && match >= index)
+    const lacking = voters.filter(voter => !hasStored(voter))
+    if (voters.length - lacking.length < majority(voters.length)) return { index, lacking }
+    // Enough followers have it. So the leader's own write is missing, or the entry is of an earlier term and waits for a later one.
+    return { index, lacking: voters.filter(voter => !followers.some(({ id, match }) => id === voter && match === lastIndex)) }
   }
 
   status(): RaftConsensusStatus {

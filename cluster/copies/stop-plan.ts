@@ -4,6 +4,7 @@ import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerId, StopPlan } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
+import type { Majority } from '../health/majority.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { PinTally } from './cid-pages.ts'
@@ -17,7 +18,7 @@ export interface StopPlanParts extends CopyCountParts {
   readonly pinset: Pick<Pinset, 'get' | 'list' | 'index'>
   readonly view: Pick<CopiesView, 'snapshot' | 'recorded'>
   readonly members: () => readonly CopyHolder[]
-  readonly isAlive: (peer: PeerId) => boolean
+  readonly majority: () => Pick<Majority, 'without'>
 }
 
 /** The search ends after this many unreadable pins, because the answer is clear, and a script asks again and again. */
@@ -25,20 +26,17 @@ const unreadableMax = 10_000
 
 /** @throws ClusterError `invalid` if no peer is given, or one that is not a member */
 export async function planStop(stopped: readonly PeerId[], parts: StopPlanParts, options: Abortable): Promise<StopPlan> {
-  const { consensus, members, isAlive } = parts
+  const { members, majority } = parts
   if (stopped.length === 0) throw invalid('name at least one peer to stop')
   const unknown = stopped.find(peer => !members().some(({ id }) => id === peer))
   if (unknown !== undefined) throw invalid(`${unknown} is not a member of this cluster: "flotilla peers ls" lists the members`)
 
   const isCurrent = await catchUp(parts, options)
   const { count, named } = await findUnreadable(stopped, parts, options)
-  const { voters } = consensus.status()
-  const running = members().filter(({ id, isStalled }) => isAlive(id) && !isStalled && !stopped.includes(id))
-  const votersLeft = running.filter(({ id }) => voters.includes(id)).length
-  // With etcd no peer votes, and one is enough.
-  const takesChanges = isCurrent && (voters.length === 0 ? running.length > 0 : votersLeft > voters.length / 2)
+  const { takesChanges: hasMajority, voters, votersLeft } = majority().without(stopped)
+  const takesChanges = isCurrent && hasMajority
   const pins = { unreadable: count, isCountExact: count < unreadableMax, named }
-  return { isSafe: takesChanges && count === 0, takesChanges, voters: voters.length, votersLeft, ...pins }
+  return { isSafe: takesChanges && count === 0, takesChanges, voters, votersLeft, ...pins }
 }
 
 /** @returns whether this peer has all agreed changes now. Without a leader that is unknown */

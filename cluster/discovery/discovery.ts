@@ -1,6 +1,7 @@
 /**
- * Discovery for a peer that belongs to a cluster. It dials missing members at the addresses that they announce, and reports other clusters
+ * Discovery for a peer that belongs to a cluster. It dials missing members at the addresses that they announce, and probes for other clusters
  * with the same secret: operators take such peers for one cluster, but neither cluster copies the pins of the other.
+ * The network remembers each refused probe for a while (`net/other-clusters.ts`).
  */
 
 import { isFault, messageOf } from '../../src/errors.ts'
@@ -22,19 +23,12 @@ export interface DiscoveryParts {
   readonly log: Log
 }
 
-/** The last probe of a target where another cluster may be. */
-interface Probe {
-  readonly address: Multiaddr
-  readonly isOther: boolean
-  readonly nextProbeMs: number
-}
-
 type ProbeResult = keyof typeof nextProbeMs
 
 const intervalMs = 2_000
 const probeMs = 5_000
 /** When a target is probed again, by the result: another cluster, nothing to report, or no answer. */
-const nextProbeMs = { other: 60_000, nothing: 600_000, silent: 20_000 } as const
+const nextProbeMs = { other: 20_000, nothing: 600_000, silent: 20_000 } as const
 /** Addresses of one target that are tried until one answers. */
 const triesMax = 4
 /** Dials in one interval. */
@@ -44,17 +38,13 @@ export class Discovery {
   readonly worker: Worker = { name: 'discovery', intervalMs, isDelayed: true, work: signal => this.#search(signal) }
   readonly #parts: DiscoveryParts
   readonly #names: readonly Multiaddr[]
-  #probes: ReadonlyMap<string, Probe> = new Map()
+  /** When each target is probed again, on the monotonic clock. */
+  #dueMs: ReadonlyMap<string, number> = new Map()
 
   /** @param names addresses of other peers without `/p2p/<id>`, behind which another cluster may be */
   constructor(parts: DiscoveryParts, names: readonly Multiaddr[]) {
     this.#parts = parts
     this.#names = names
-  }
-
-  /** An address of each other cluster with the secret of this one. */
-  get otherClusters(): readonly Multiaddr[] {
-    return [...this.#probes.values()].flatMap(({ address, isOther }) => (isOther ? [address] : []))
   }
 
   async #search(signal: AbortSignal): Promise<void> {
@@ -73,20 +63,13 @@ export class Discovery {
   }
 
   async #findClusters(signal: AbortSignal): Promise<void> {
-    const { clock, log } = this.#parts
     const targets = await this.#targets(signal)
-    const nowMs = clock.monotonicMs()
-    const due = [...targets].filter(([target]) => (this.#probes.get(target)?.nextProbeMs ?? 0) <= nowMs).slice(0, dialsMax)
+    const nowMs = this.#parts.clock.monotonicMs()
+    const due = [...targets].filter(([target]) => (this.#dueMs.get(target) ?? 0) <= nowMs).slice(0, dialsMax)
     const probed = await Promise.all(
-      due.map(async ([target, addresses]): Promise<[string, Probe]> => {
-        const { result, address } = await this.#probeAny(addresses, signal)
-        const isOther = result === 'other'
-        if (isOther && !this.#probes.get(target)?.isOther)
-          log.warn({ address }, 'another cluster with the same secret is on the network: neither copies the pins of the other')
-        return [target, { address, isOther, nextProbeMs: nowMs + nextProbeMs[result] }]
-      })
+      due.map(async ([target, addresses]) => [target, nowMs + nextProbeMs[await this.#probeAny(addresses, signal)]] as const)
     )
-    this.#probes = new Map([...this.#probes, ...probed].filter(([target]) => targets.has(target)))
+    this.#dueMs = new Map([...this.#dueMs, ...probed].filter(([target]) => targets.has(target)))
   }
 
   /** The targets to probe: each other cluster that was announced, with its addresses, and each address that a DNS name resolves to. */
@@ -102,16 +85,12 @@ export class Discovery {
     return targets
   }
 
-  async #probeAny(
-    addresses: readonly Multiaddr[],
-    signal: AbortSignal
-  ): Promise<{ readonly result: ProbeResult; readonly address: Multiaddr }> {
-    const tried = addresses.slice(0, triesMax)
-    for (const address of tried) {
+  async #probeAny(addresses: readonly Multiaddr[], signal: AbortSignal): Promise<ProbeResult> {
+    for (const address of addresses.slice(0, triesMax)) {
       const result = await this.#probe(address, { signal })
-      if (result !== 'silent') return { result, address }
+      if (result !== 'silent') return result
     }
-    return { result: 'silent', address: tried[0] as Multiaddr } // a target has at least one address
+    return 'silent'
   }
 
   async #probe(address: Multiaddr, { signal }: Abortable): Promise<ProbeResult> {

@@ -9,6 +9,7 @@ const missedMs = 10_000
 
 const adviceForKubos = 'one must reach the swarm port of the other (4001 unless Addresses.Swarm says otherwise)'
 const adviceForPeers = 'let one of them accept connections from the other (cluster.listen_multiaddress, port 9096 by default)'
+const adviceForNat = 'If that port is published by a container or a router, set cluster.announce_multiaddress to the address outside'
 
 export function connectivityProblems(peers: readonly PeerHealth[], reportOf: ReportOf): DetectedProblem[] {
   // A peer that this one cannot reach is a separate problem, and its last report may be stale.
@@ -28,8 +29,8 @@ export function connectivityProblems(peers: readonly PeerHealth[], reportOf: Rep
   const causes = (ids: readonly PeerId[]) => settingsAtFault(ids, present, reportOf)
   return [
     ...keylessKubos(peers, reportOf),
-    ...missed.problems('peers-not-connected', { urgency: 'act', remedy: adviceForPeers }, noRoute),
-    ...relayed.problems('peers-relayed', { urgency: 'later', remedy: adviceForPeers }, viaRelay),
+    ...missed.problems('peers-not-connected', { urgency: 'act', remedy: adviceForPeers, causes: () => [adviceForNat] }, noRoute),
+    ...relayed.problems('peers-relayed', { urgency: 'later', remedy: adviceForPeers, causes: () => [adviceForNat] }, viaRelay),
     ...kubos.problems('kubos-relayed', { urgency: 'later', remedy: adviceForKubos, causes }, viaPeers)
   ]
 }

@@ -10,6 +10,8 @@ type Measure = () => Promise<{ readonly freeBytes: number; readonly bytes: numbe
  */
 const lowBytes = 1 << 30
 const lowShare = 0.1
+/** Other programs may take this much before the next measurement. */
+const fullBytes = 256 << 20
 
 export class DiskSpace {
   readonly worker: Worker
@@ -21,6 +23,11 @@ export class DiskSpace {
       this.#scarceBytes = freeBytes < Math.min(lowBytes, bytes * lowShare) ? freeBytes : null
     }
     this.worker = { name: 'disk space', intervalMs: 10_000, work }
+  }
+
+  /** Whether the next write may fail. */
+  get isFull(): boolean {
+    return this.#scarceBytes !== null && this.#scarceBytes < fullBytes
   }
 
   /** Free bytes if the disk is nearly full, otherwise `null`. */

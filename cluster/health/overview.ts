@@ -6,12 +6,14 @@ import { etcdNotes } from './etcd-problems.ts'
 import type { HealthView } from './feature-health.ts'
 import { findabilityNotes } from './findability-problems.ts'
 import { kuboNotes } from './kubo-advice.ts'
+import { Majority } from './majority.ts'
 import { neverArrivedNotes } from './pin-problems.ts'
 import type { DetectedProblem } from './problem.ts'
 import { type Observed, problemsOf } from './problems.ts'
 import type { Report } from './report.ts'
 import { spreadNotes } from './spread-problems.ts'
 import { learnerNotes, spareVoters } from './vote-problems.ts'
+import { busyDiskNotes } from './write-problems.ts'
 
 /** @param dated adds the id and the start time to a problem */
 export function overview(observed: Observed, dated?: (problem: DetectedProblem) => Problem): Overview {
@@ -22,12 +24,14 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
   const notes = [
     ...neverArrivedNotes(view),
     ...learnerNotes(view),
+    ...busyDiskNotes(view),
     ...spreadNotes(view),
     ...etcdNotes(answering, reportOf),
     ...findabilityNotes(answering, reportOf),
     ...kuboNotes(view),
     ...features.flatMap(feature => feature.notes?.(view) ?? [])
   ]
+  const { voters = consensus.voters } = consensus.isAvailable ? consensus : observed.outage()
   const spare = spareVoters(view, observed)
   const ofLeader = currentLeaderReport(observed, consensus)
   const moves = ofLeader?.restoring?.moves
@@ -37,8 +41,8 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
     answeredBy: self,
     leader: consensus.leader,
     term: consensus.leaderTerm,
-    voters: consensus.voters.length,
-    votersReached: consensus.voters.filter(id => id === self || isConnected(id)).length,
+    voters: voters.length,
+    votersReached: voters.filter(id => id === self || isConnected(id)).length,
     ...(spare !== undefined && { spareVoters: spare }),
     peers,
     pins: pins(),
@@ -55,6 +59,10 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
 /** The problems of the overview as data. */
 export function problems(observed: Observed): readonly DetectedProblem[] {
   return problemsOf(observed, viewOf(observed))
+}
+
+export function majorityOf(observed: Observed): Majority {
+  return new Majority(viewOf(observed), observed.isStalled)
 }
 
 function viewOf(observed: Observed): HealthView {

@@ -14,12 +14,14 @@ import type { FeatureHealth, HealthView } from './feature-health.ts'
 import { unfindableKubo } from './findability-problems.ts'
 import { blockedKubo, failingKubo, isReported, refusedScrub, unconnectedKubos, unfitKubo, unreadablePins } from './kubo-problems.ts'
 import type { LastReport } from './monitor.ts'
-import { namedPeersMax, namesOf, removedPins } from './name-lists.ts'
+import { namesOf, removedPins } from './name-lists.ts'
+import { isDisplaced, otherClusters } from './other-cluster-problems.ts'
 import { failedPins, lostEverywhere, unreachablePins } from './pin-problems.ts'
 import { type DetectedProblem, detected, detectedIn, lowerFirst, ofPeer, type PeerCheck, type ReportOf, upperFirst } from './problem.ts'
 import type { Report } from './report.ts'
 import { unspreadPins } from './spread-problems.ts'
 import { replacedPeer, voteAdvice } from './vote-problems.ts'
+import { blockingVoters, hungOrSlowDisk, stalledChanges } from './write-problems.ts'
 
 /** What this peer knows of the cluster. */
 export interface Observed {
@@ -40,8 +42,6 @@ export interface Observed {
   readonly isOpen: boolean
   /** This peer accepts two secrets, because a rotation is in progress. */
   readonly isReplacing: boolean
-  /** An address of each other cluster with the same secret. */
-  readonly otherClusters: readonly string[]
   /** How long the peer has been unreachable for all other members. 0 if it is present. */
   readonly awayMs: (peer: PeerId) => number
   readonly dutyOf: (peer: PeerId) => MachineDuty
@@ -72,6 +72,8 @@ function coreProblems(observed: Observed, view: HealthView): readonly DetectedPr
     ...lostEverywhere(view),
     ...unreachablePins(view),
     ...unavailable(consensus, observed),
+    ...stalledChanges(view),
+    ...checkEach(answering, hungOrSlowDisk),
     ...(consensus.problems ?? []).map(text => detectedIn('log-entry-skipped', { about: text, urgency: 'act' }, text)),
     ...(consensus.limitation === undefined ? [] : [detectedIn('etcd-full', { urgency: 'act' }, consensus.limitation)]),
     ...etcdProblems(answering, reportOf),
@@ -82,7 +84,8 @@ function coreProblems(observed: Observed, view: HealthView): readonly DetectedPr
     ...checkEach(answering, unreadablePins),
     ...failedPins(view),
     ...checkEach(answering, (peer, report) => (isReported(reasons.full, report) ? fullKubo(peer, report) : [])),
-    ...observed.lagging,
+    // Without a leader no member can catch up, whatever its disk does.
+    ...(consensus.voters.length > 0 && consensus.leader === null ? [] : observed.lagging),
     ...connectivityProblems(peers, reportOf),
     ...checkEach(answering, lostPins),
     ...checkEach(answering, refusedScrub),
@@ -95,6 +98,7 @@ function coreProblems(observed: Observed, view: HealthView): readonly DetectedPr
     ...(wayToPins !== null && pins() === 0 ? [detectedIn('pins-not-imported', { urgency: 'later' }, wayToPins)] : []),
     ...wrongClocks(peers, observed.known),
     ...secrets(observed),
+    ...otherClusters(view),
     ...sharedKubos(peers, reportOf),
     ...shortPins(leader?.short),
     ...stuckPins(leader?.restoring?.stuck),
@@ -137,10 +141,10 @@ function differingStates(peers: Peers, { self, differs }: Observed): DetectedPro
 }
 
 /** Why this peer, or the whole cluster, does not work. */
-function unavailable({ isReady, isAvailable, voters }: ConsensusStatus, { self, whyNotReady, outage }: Observed): DetectedProblem[] {
+function unavailable({ isReady, isAvailable }: ConsensusStatus, { self, whyNotReady, outage }: Observed): DetectedProblem[] {
   if (!isReady) return [detectedIn('not-ready', ofPeer(self, isAvailable ? 'mending' : 'act'), `${upperFirst(whyNotReady())}.`)]
   if (isAvailable) return []
-  const { what, why, isTransient, missing } = outage()
+  const { what, why, isTransient, missing, voters = [] } = outage()
   const figures = { voters: voters.length, voters_reached: voters.length - missing.length }
   const text = `${what}, so pins cannot be changed: ${why}. Reads still work, but may be out of date.`
   return [detectedIn('no-leader', { urgency: isTransient ? 'mending' : 'act', peers: missing, figures }, text)]
@@ -149,6 +153,7 @@ function unavailable({ isReady, isAvailable, voters }: ConsensusStatus, { self, 
 function unreachablePeers(view: HealthView, observed: Observed): DetectedProblem[] {
   const { peers, leaderReport } = view
   const own = peers.find(({ id }) => id === observed.self)?.name ?? 'this peer'
+  const areChangesStalled = blockingVoters(view).length > 0
   return peers.flatMap(peer => {
     const { id, name, role, silentMs } = peer
     if (role !== 'unreachable') return []
@@ -158,7 +163,8 @@ function unreachablePeers(view: HealthView, observed: Observed): DetectedProblem
     const end = observed.known(id)?.report.end
     const reason = end ? `, because it had to stop: ${end}` : ''
     const { urgency, figures, advice } = repinningOf(id, observed, leaderReport?.restoring)
-    const attributes = ofPeer(id, end ? 'act' : urgency, {
+    const outlook = isDisplaced(peer, view) ? 'A peer of another cluster answers in its place' : 'It catches up when it is back'
+    const attributes = ofPeer(id, end || (areChangesStalled && peer.isVoter) ? 'act' : urgency, {
       silent_seconds: Math.round(silentMs / 1_000),
       ...(end && { has_stopped: 1 }),
       ...figures
@@ -169,9 +175,9 @@ function unreachablePeers(view: HealthView, observed: Observed): DetectedProblem
         attributes,
         `${name} does not answer: ${own} ${silence}${reason}`,
         // The reason for a stop has its own remedy, and a damaged peer never comes back.
-        ...(end ? [] : ['It catches up when it is back']),
+        ...(end ? [] : [outlook]),
         ...advice,
-        ...voteAdvice(peer, view, observed)
+        ...(areChangesStalled ? [] : voteAdvice(peer, view, observed))
       )
     ]
   })
@@ -300,8 +306,8 @@ const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, { maxBytes, held }) 
   )
 }
 
-/** The cluster has no secret, accepts two, or shares its secret with another cluster. */
-function secrets({ isOpen, isReplacing, otherClusters }: Observed): DetectedProblem[] {
+/** The cluster has no secret, or accepts two. */
+function secrets({ isOpen, isReplacing }: Observed): DetectedProblem[] {
   const problems: DetectedProblem[] = []
   if (isOpen) {
     const what = 'cluster.secret is empty, so anyone who can reach a peer can become a member'
@@ -311,14 +317,6 @@ function secrets({ isOpen, isReplacing, otherClusters }: Observed): DetectedProb
   if (isReplacing) {
     const advice = ['"flotilla secret end-old" ends the old one', '"flotilla secret status" shows which peer knows which']
     problems.push(detected('two-secrets', { urgency: 'later' }, 'Two secrets of the network are valid', ...advice))
-  }
-  if (otherClusters.length > 0) {
-    const what = `Another cluster with the same secret is at ${otherClusters.slice(0, namedPeersMax).join(' and ')}, and neither copies the pins of the other`
-    const advice = [
-      'To merge them: "flotilla state export" on one of them, stop all its peers, move their "data" folders aside, start them, and import',
-      'To keep both: "flotilla secret replace" on one'
-    ]
-    problems.push(detected('other-cluster', { urgency: 'act', figures: { clusters: otherClusters.length } }, what, ...advice))
   }
   return problems
 }

@@ -27,6 +27,19 @@ const somePins = z.object({ count: z.number(), named: z.array(z.string()) })
 const spread = z.object({ moving: z.number(), staying: z.number(), blocked: somePins })
 export type SpreadReport = z.infer<typeof spread>
 
+/** See `write-watch.ts`. */
+const writes = z.object({
+  /** Its store does not finish a write. */
+  isDiskHung: z.boolean().optional(),
+  /** The shortest of its store's latest writes, if all were slow. */
+  slowDiskMs: z.number().optional(),
+  /** Why its writes to etcd keep failing. */
+  etcdError: z.string().optional(),
+  /** From the leader only: an entry that stays uncommitted, and the voters that lack it. */
+  stuckEntry: z.object({ index: z.number(), lacking: z.array(z.string()) }).optional()
+})
+export type WritesReport = z.infer<typeof writes>
+
 const shape = z.object({
   name: z.string(),
   version: z.string(),
@@ -44,6 +57,7 @@ const shape = z.object({
   end: z.string().optional(),
   /** Free bytes on the disk of its data folder, if the disk is nearly full. */
   scarceBytes: z.number().optional(),
+  writes: writes.optional(),
   /** Free bytes on its Kubo's disk, if that is less than `Datastore.StorageMax` allows. */
   kuboDiskBytes: z.number().optional(),
   /** Bytes that its Kubo may store in all (`Datastore.StorageMax`). */
@@ -144,6 +158,8 @@ const shape = z.object({
   away: z.array(z.tuple([z.string(), z.number(), z.boolean()])).optional(),
   /** Members that it reaches only through a relay, each with that relay. */
   relayed: z.array(z.tuple([z.string(), z.string()])).optional(),
+  /** See `Network.foreignPeers`. */
+  foreignPeers: z.array(z.object({ clusterId: z.string(), address: z.string(), member: z.string().optional() })).optional(),
   /** From the leader only: the progress of repinning from absent members. */
   restoring: z
     .object({

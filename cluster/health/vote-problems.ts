@@ -4,6 +4,7 @@ import type { PeerHealth, PeerId } from '../../src/types.ts'
 import { votersMin } from '../consensus/members/changes.ts'
 import { majority } from '../raft/quorum.ts'
 import type { HealthView } from './feature-health.ts'
+import { Majority } from './majority.ts'
 import { namesOf } from './name-lists.ts'
 import { type DetectedProblem, detected, ofPeer } from './problem.ts'
 
@@ -12,12 +13,12 @@ interface VoteFacts {
   readonly isStalled: (peer: PeerId) => boolean
 }
 
-/** See `Overview.spareVoters`. A voter that applies no changes may have a hung disk, so the majority must not depend on it. */
-export function spareVoters({ consensus, answering }: HealthView, { isStalled }: VoteFacts): number | undefined {
-  const { voters, leader } = consensus
-  const reached = answering.filter(({ isVoter }) => isVoter)
+/** See `Overview.spareVoters`. */
+export function spareVoters(view: HealthView, { isStalled }: VoteFacts): number | undefined {
+  const { voters, leader } = view.consensus
+  const reached = view.answering.filter(({ isVoter }) => isVoter)
   if (voters.length === 0 || leader === null || reached.length < majority(voters.length)) return undefined
-  return Math.max(0, reached.filter(({ id }) => !isStalled(id)).length - majority(voters.length))
+  return new Majority(view, isStalled).spare
 }
 
 /** What the silence of `peer` means for the majority, as sentences of its problem. */

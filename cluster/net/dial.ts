@@ -5,7 +5,7 @@ import type { Connection, Libp2p } from '@libp2p/interface'
 import { type Multiaddr as Libp2pMultiaddr, multiaddr } from '@multiformats/multiaddr'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { type Abortable, aborted, deadline } from '../../src/runtime/lifetime.ts'
-import { tryPeerId } from '../../src/text/codec.ts'
+import { parsePeerId, tryPeerId } from '../../src/text/codec.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
 import { unreachablePeer } from './link.ts'
 import { Connected, wrongSecret } from './protector.ts'
@@ -22,6 +22,8 @@ export interface DialOptions {
   readonly expected?: PeerId | undefined
   /** Timeout of the TCP connect. Default: `dialMs`. */
   readonly connectMs?: number
+  /** Called if another peer than the expected one answers. Its connection stays open. */
+  readonly onOtherPeer?: (peer: PeerId) => void
 }
 
 /**
@@ -72,12 +74,12 @@ export async function dialPeer(
   host: Libp2p,
   peer: PeerId,
   addresses: readonly Multiaddr[],
-  { signal, connectMs }: Pick<DialOptions, 'signal' | 'connectMs'>
+  { signal, ...options }: Omit<DialOptions, 'expected'>
 ): Promise<Connection> {
   if (addresses.length === 0) throw unreachablePeer(peer, 'no address of it is known')
   const attempts = addresses
     .slice(0, addressesMax)
-    .map(address => (stop: AbortSignal) => dial(host, address, { signal: stop, expected: peer, ...(connectMs && { connectMs }) }))
+    .map(address => (stop: AbortSignal) => dial(host, address, { ...options, signal: stop, expected: peer }))
   const outcome = await firstOf(attempts, signal)
   signal.throwIfAborted()
   if ('won' in outcome) return outcome.won
@@ -125,7 +127,7 @@ export async function firstOf<T>(attempts: readonly ((stop: AbortSignal) => Prom
 async function connect(
   host: Libp2p,
   target: Libp2pMultiaddr,
-  { signal, expected, connectMs = dialMs, makeError }: DialOptions & { makeError: MakeError }
+  { signal, expected, connectMs = dialMs, onOtherPeer, makeError }: DialOptions & { makeError: MakeError }
 ): Promise<Connection> {
   let stage: Stage = 'connecting'
   /** During a secret rotation a peer has two secrets. The first is the one that the others most probably know. */
@@ -161,6 +163,7 @@ async function connect(
   }
   const answering = connection.remotePeer.toString()
   if (expected === undefined || answering === expected) return connection
+  onOtherPeer?.(parsePeerId(answering))
   // The connection stays open: it may serve that other peer. libp2p keeps one connection for an address, so they do not add up.
   throw makeError(`another peer answers there, ${answering}: its identity is not the expected one`, { isFinal: true })
 }

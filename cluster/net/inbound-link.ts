@@ -48,22 +48,26 @@ export interface InboundLinkParts {
   readonly log: Log
   /** Called when the peer sends something. */
   readonly onActivity: () => void
+  /** Called whenever the peer's hello is checked, also if the link is refused. */
+  readonly onHello: (hello: Hello) => void
 }
 
 export class InboundLink {
   readonly peer: PeerId
   readonly #services: Services
   readonly #log: Log
+  readonly #onHello: (hello: Hello) => void
   readonly #frames: Frames
   readonly #running = new Map<number, Running>()
   #runningBytes = 0
   #hello: Hello | undefined
   #ticks = 0
 
-  constructor({ peer, stream, services, log, onActivity }: InboundLinkParts) {
+  constructor({ peer, stream, services, log, onActivity, onHello }: InboundLinkParts) {
     this.peer = peer
     this.#services = services
     this.#log = log
+    this.#onHello = onHello
     this.#frames = new Frames(
       stream,
       { onFrame: frame => this.#receive(frame), onClose: (reason, isClean) => this.#closed(reason, isClean), onActivity },
@@ -123,6 +127,7 @@ export class InboundLink {
   }
 
   #admit(hello: Hello): void {
+    this.#onHello(hello)
     const fault = mismatch(this.peer, hello, this.#services.hello().clusterId)
     if (fault === undefined) return
     this.#services.refused(this.peer, fault.message)

@@ -64,6 +64,9 @@ export interface LinkKeeperParts {
   /** How many members have no link, if the cluster is large; otherwise 0. */
   readonly missingMembers: () => number
   readonly onChange: (isUp: boolean) => void
+  readonly onHello: (hello: Hello, connection: Connection) => void
+  /** Called whenever another identity answers at an address of the peer. */
+  readonly onOtherPeer: (other: PeerId) => void
 }
 
 export class LinkKeeper {
@@ -87,6 +90,7 @@ export class LinkKeeper {
   #attempt: Promise<OutboundLink> | undefined
   #failure: { readonly error: unknown; readonly atMs: number } | undefined
   #loggedReason = ''
+  #otherPeer: PeerId | undefined
   #retryNow = new AbortController()
 
   constructor(parts: LinkKeeperParts) {
@@ -106,6 +110,11 @@ export class LinkKeeper {
   /** The connection that carries the link. `undefined` if the link is down. */
   get connection(): Connection | undefined {
     return this.#link && this.#connection
+  }
+
+  /** The last other identity that has answered at an address of the peer. */
+  get otherPeer(): PeerId | undefined {
+    return this.#otherPeer
   }
 
   /** Returns the link, and opens it if there is none. @throws ClusterError with the reason why it cannot be opened; `signal.reason` */
@@ -298,8 +307,12 @@ export class LinkKeeper {
   /** @throws ClusterError with the reason why the peer cannot be reached directly, if it cannot be reached through others either */
   async #connect(signal: AbortSignal): Promise<Connection> {
     const { peer, node, addresses, dialThroughRelay } = this.#parts
+    const onOtherPeer = (other: PeerId): void => {
+      this.#otherPeer = other
+      this.#parts.onOtherPeer(other)
+    }
     try {
-      return await dialPeer(node, peer, addresses(), { signal, connectMs })
+      return await dialPeer(node, peer, addresses(), { signal, connectMs, onOtherPeer })
     } catch (error) {
       this.#stop.signal.throwIfAborted()
       return await dialThroughRelay(peer, deadline(relayMs, this.#stop.signal)).catch(() => {
@@ -313,7 +326,8 @@ export class LinkKeeper {
     try {
       const [calls, messages] = await Promise.all(opening)
       if (calls === undefined || messages === undefined) throw new Error('two protocols, two streams')
-      return await OutboundLink.open({ peer: this.#parts.peer, calls, messages }, hello, signal)
+      const onHello = (theirs: Hello): void => this.#parts.onHello(theirs, connection)
+      return await OutboundLink.open({ peer: this.#parts.peer, calls, messages, onHello }, hello, signal)
     } catch (error) {
       for (const one of await Promise.allSettled(opening)) if (one.status === 'fulfilled') one.value.abort(new Error('no link'))
       throw error

@@ -23,6 +23,7 @@ import { type Host, type HostSettings, hasId, openHost } from './host.ts'
 import { InboundLink, type Services } from './inbound-link.ts'
 import { type Hello, isEndpointName, protocolVersion, unreachablePeer } from './link.ts'
 import { LinkKeeper, protocols } from './link-keeper.ts'
+import { type ForeignPeer, OtherClusters } from './other-clusters.ts'
 import { bestConnection, Relay } from './relay.ts'
 import type { CallHandler, MessageHandler, Rpc } from './rpc.ts'
 import { type Signatures, signaturesOf } from './signatures.ts'
@@ -74,6 +75,7 @@ export class Network implements Rpc, AsyncDisposable {
   readonly #inbound = new Map<PeerId, Set<InboundLink>>()
   /** The last reason for which each peer was refused. */
   readonly #refusals = new Map<PeerId, string>()
+  readonly #otherClusters: OtherClusters
   readonly #services: Services
   #members: ReadonlyMap<PeerId, Member> = new Map()
   /** Hosts of the members, in the form of `addressOf`. */
@@ -89,6 +91,7 @@ export class Network implements Rpc, AsyncDisposable {
     this.signatures = signaturesOf(settings.identity)
     this.#tasks = new Tasks(logFailures(log))
     this.carrier = this.#resources.use(new Carrier({ rpc: this, clock, addressesOf: peer => this.#directAddressesOf(peer) }))
+    this.#otherClusters = new OtherClusters({ clock, log })
     this.#services = {
       hello: () => this.#hello(),
       isMember: peer => this.#members.has(peer),
@@ -221,6 +224,14 @@ export class Network implements Rpc, AsyncDisposable {
     return this.#keepers.get(peer)?.link?.hello?.clusterId
   }
 
+  /** The peers of other clusters that have refused a link of this one lately, or were refused. */
+  get foreignPeers(): readonly ForeignPeer[] {
+    return this.#otherClusters.peers.map(foreign => {
+      const member = this.#members.keys().find(id => id === foreign.peer || this.#keepers.get(id)?.otherPeer === foreign.peer)
+      return { ...foreign, ...(member && { member }) }
+    })
+  }
+
   // ---- Rpc ----
 
   async call(to: PeerId, method: string, payload: Uint8Array, { signal }: Abortable = {}): Promise<Uint8Array> {
@@ -336,8 +347,20 @@ export class Network implements Rpc, AsyncDisposable {
       },
       missingMembers: () =>
         this.#members.size > smallClusterMax ? [...this.#members.keys()].filter(peer => !this.isConnected(peer)).length : 0,
-      onChange: isUp => this.#announce(peer, isUp)
+      onChange: isUp => this.#announce(peer, isUp),
+      onHello: (hello, connection) => this.#noteHello(peer, hello, connection),
+      onOtherPeer: other => this.#exchangeHellos(other)
     })
+  }
+
+  /** Only its hello shows whether the peer at a member's address is a replacement, a newcomer, or part of another cluster. */
+  #exchangeHellos(peer: PeerId): void {
+    if (!this.#keepers.has(peer) && !this.#tasks.signal.aborted) this.#linkToNonMember(peer)
+  }
+
+  #noteHello(peer: PeerId, { clusterId }: Hello, { remoteAddr, direction }: Connection): void {
+    if (clusterId === null || this.#clusterId === null || clusterId === this.#clusterId) this.#otherClusters.forget(peer)
+    else this.#otherClusters.note({ peer, clusterId, address: String(remoteAddr) }, { isInbound: direction === 'inbound' })
   }
 
   #addressesOf(peer: PeerId): readonly Multiaddr[] {
@@ -411,7 +434,8 @@ export class Network implements Rpc, AsyncDisposable {
     const links = this.#inbound.get(peer) ?? new Set()
     this.#inbound.set(peer, links)
     const onActivity = () => this.#keepers.get(peer)?.noteActivity(connection)
-    links.add(new InboundLink({ peer, stream, services: this.#services, log: this.#log, onActivity }))
+    const onHello = (hello: Hello): void => this.#noteHello(peer, hello, connection)
+    links.add(new InboundLink({ peer, stream, services: this.#services, log: this.#log, onActivity, onHello }))
   }
 
   /** Logs a refusal once for each reason, because a refused peer retries every two seconds. */

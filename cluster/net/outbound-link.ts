@@ -37,6 +37,8 @@ export interface OutboundLinkParts {
   readonly peer: PeerId
   readonly calls: Stream
   readonly messages: Stream
+  /** Called with the peer's hello, also if the link is refused. */
+  readonly onHello: (hello: Hello) => void
 }
 
 export class OutboundLink {
@@ -70,7 +72,10 @@ export class OutboundLink {
     const late = () => link.close('it accepts the streams, but sends no hello in time')
     if (signal.aborted) late()
     signal.addEventListener('abort', late, { once: true })
-    await link.#handshakeDone.promise.finally(() => signal.removeEventListener('abort', late))
+    await link.#handshakeDone.promise.finally(() => {
+      signal.removeEventListener('abort', late)
+      if (link.#hello !== undefined) parts.onHello(link.#hello)
+    })
     return link
   }
 

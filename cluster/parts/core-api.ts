@@ -49,7 +49,7 @@ export function coreApi(core: Core): CoreApi & StopPlanApi {
     },
     async planStop(stopped, options = {}) {
       requireState()
-      return planStop(stopped, { ...health.holders, consensus, pinset, view, isAlive: peer => roster.isAlive(peer) }, options)
+      return planStop(stopped, { ...health.holders, consensus, pinset, view, majority: health.majority }, options)
     },
     setDuty: (peer, duty, options) => duties.set(peer, duty, options),
     leave: options => removal.leave(options),

@@ -70,7 +70,7 @@ export async function buildCore(basis: Basis, { io, onFatal, onLeft, onWait, str
   const content = buildContent(lower, peers, admission)
   const pipelines = buildPipelines(lower, { peers, pins, content, admission })
   const upkeep = buildUpkeep(lower, { peers, pins, relocator, copies })
-  const health = buildHealth(lower, { entrance, neighbours, swarmGuard, peers, copies, upkeep, strayError, notify })
+  const health = buildHealth(lower, { neighbours, swarmGuard, peers, copies, upkeep, strayError, notify })
   const hasSwarmKey = () => swarmGuard.kind === 'private'
   const networkCheck = new NetworkCheck({ rpc: network, kubo, members: () => peers.roster.peers, hasSwarmKey })
   networkCheck.start()

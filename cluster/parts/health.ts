@@ -12,25 +12,26 @@ import { unavailabilityOf } from '../health/availability.ts'
 import { DiskSpace } from '../health/disk-space.ts'
 import { Episodes, emitAlerts, type Membership } from '../health/episodes.ts'
 import { Notices } from '../health/notices.ts'
-import { overview, problems } from '../health/overview.ts'
+import { majorityOf, overview, problems } from '../health/overview.ts'
 import type { Observed } from '../health/problems.ts'
 import { type Report, withSections } from '../health/report.ts'
 import { ReportSender } from '../health/report-sender.ts'
 import { SentNotifications } from '../health/sent-notifications.ts'
+import { blockingVoters, cannotWrite } from '../health/write-problems.ts'
+import { WriteWatch } from '../health/write-watch.ts'
 import type { Candidate } from '../placement/allocator.ts'
 import type { LowerLayers } from './lower-layers.ts'
-import type { Entrance } from './network.ts'
 import { ownReport, type ReportSources } from './own-report.ts'
 
 type CopiesReport = Pick<Report, 'kuboError' | 'recordsAgeMs' | 'counts' | 'lost' | 'applied'>
 
-export function buildHealth(lower: LowerLayers, sources: ReportSources & { entrance: Entrance; notify: NoticeReceiver | undefined }) {
+export function buildHealth(lower: LowerLayers, sources: ReportSources & { notify: NoticeReceiver | undefined }) {
   const { self, clock, log, settings, opened, network, pinset, monitor, emit, features } = lower
   const { consensus, members, whyNot, isLeader } = lower.agreed
   const { tracker, informer, missing } = lower.ipfs
   const { roster, absences, lag, duties, secrets, votes } = sources.peers
   const { lost, view } = sources.copies
-  const { upkeep, entrance, notify } = sources
+  const { upkeep, notify } = sources
   const status = () => consensus.status()
   const agreement = new Agreement({ applied: () => status().applied, hashAt: index => pinset.hashAt(index), log })
   const disk = new DiskSpace(async () => {
@@ -45,6 +46,14 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
         .map(({ id, name }) => ({ id, name: name || id, isConnected: network.isConnected(id), report: monitor.of(id)?.report }))
   }
   const scheduleReport = () => reporter.schedule()
+  const writeWatch: WriteWatch = new WriteWatch({
+    store: lower.store,
+    consensus,
+    isDiskFull: () => disk.isFull,
+    onChange: () => reporter.sendNow(),
+    clock,
+    log
+  })
   const arrivals = new Arrivals({
     rpc: network,
     pinset,
@@ -109,7 +118,9 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
     })
   const sections = () => features.parts.sections
   const report = (): Report =>
-    withSections(ownReport(lower, sources, { disk, episodes, notices, arrivals, shortPins }), sections(), section => section.read())
+    withSections(ownReport(lower, sources, { disk, writeWatch, episodes, notices, arrivals, shortPins }), sections(), section =>
+      section.read()
+    )
   const onReport = (peer: PeerId, received: Report) => {
     monitor.receive(peer, received)
     agreement.compare(peer, received)
@@ -132,7 +143,6 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
       differs: peer => agreement.differs(peer),
       isOpen: settings.secrets.present === null,
       isReplacing: secrets.isReplacing,
-      otherClusters: entrance.discovery.otherClusters,
       awayMs: peer => absences.of(peer),
       dutyOf: peer => duties.of(peer),
       voteObstacle: votes.obstacle,
@@ -143,6 +153,15 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { entra
   }
   return {
     disk,
+    writeWatch,
+    /** Whether changes through this peer are known to stall. It builds no report, because anybody may probe readiness. */
+    areChangesStalled(): boolean {
+      const own = { writes: writeWatch.reportSection }
+      const answering = consensus.members.filter(({ id }) => roster.isAlive(id))
+      const reportOf = (peer: PeerId) => (peer === self ? own : monitor.of(peer)?.report)
+      return cannotWrite(own.writes) || blockingVoters({ consensus: status(), answering, reportOf }).length > 0
+    },
+    majority: () => majorityOf(observed()),
     holders,
     arrivals,
     giveUpCopiesOf: (peer: PeerId, options: Abortable) =>

@@ -7,6 +7,7 @@ import type { DiskSpace } from '../health/disk-space.ts'
 import type { Episodes } from '../health/episodes.ts'
 import type { Notices } from '../health/notices.ts'
 import type { Report } from '../health/report.ts'
+import type { WriteWatch } from '../health/write-watch.ts'
 import type { Neighbours } from '../kubo/neighbours.ts'
 import type { CopiesParts } from './copies.ts'
 import type { LowerLayers } from './lower-layers.ts'
@@ -25,6 +26,7 @@ export interface ReportSources {
 
 interface HealthSources {
   readonly disk: DiskSpace
+  readonly writeWatch: WriteWatch
   readonly episodes: Episodes
   readonly notices: Notices | undefined
   readonly arrivals: Arrivals
@@ -41,11 +43,13 @@ export function ownReport(
     upkeep: { repinner },
     strayError
   }: ReportSources,
-  { disk, episodes, notices, arrivals, shortPins }: HealthSources
+  { disk, writeWatch, episodes, notices, arrivals, shortPins }: HealthSources
 ): Report {
   const { tracker, informer, kuboSetup, findability, proxyKubo, missing } = ipfs
   const etcdMembers = agreed.consensus.etcdMembers?.()
   const problems = episodes.reportSection
+  const writes = writeWatch.reportSection
+  const foreignPeers = network.foreignPeers.map(({ peer: _, ...foreign }) => foreign)
   const stray = strayError()
   const { fetching, kuboFailure, isKuboDiskHung } = tracker
   const longFetches = tracker.partial.reportSection
@@ -64,12 +68,14 @@ export function ownReport(
     ...(hasPipelines && agreed.consensus.isReady && { takesOffers: true }),
     away: absences.own,
     ...(network.relayed.length > 0 && { relayed: network.relayed.map(([peer, relay]) => [peer, relay]) }),
+    ...(foreignPeers.length > 0 && { foreignPeers }),
     ...(restoring && { restoring: { ...restoring, isAnyRepinnable: shortPins.isAnyRepinnable } }),
     ...(stray !== null && { strayError: stray }),
     ...(kuboSetup.reportSection && { kuboSetup: kuboSetup.reportSection }),
     ...(findability.reportSection && { findability: findability.reportSection }),
     ...(proxyKubo?.error && { doorError: proxyKubo.error }),
     ...(disk.scarceBytes !== null && { scarceBytes: disk.scarceBytes }),
+    ...(writes && { writes }),
     ...(informer.scarceDiskBytes !== null && { kuboDiskBytes: informer.scarceDiskBytes }),
     ...(informer.maxBytes !== null && { maxBytes: informer.maxBytes }),
     ...(problems.length > 0 && { problems }),

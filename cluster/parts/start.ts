@@ -67,7 +67,7 @@ export function startWorkers(core: Core, features: readonly Feature[]): void {
   tasks.spawn(clock, health.arrivals.copyWorker, health.arrivals.storeWorker)
   tasks.spawn(clock, core.peers.storedTags.worker, upkeep.repinner.worker, upkeep.expiry, copies.failover.worker)
   tasks.spawn(clock, core.peers.votes.worker, core.peers.replacement.worker)
-  tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.episodes.worker, changes.worker)
+  tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.writeWatch.worker, health.episodes.worker, changes.worker)
   if (health.notices) tasks.spawn(clock, health.notices.worker)
   tasks.spawn(clock, ...features.flatMap(feature => feature.workers ?? []))
 }

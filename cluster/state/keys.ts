@@ -36,6 +36,7 @@
  * | `j/s/` cid bytes, mode | the size that this peer's Kubo has measured | copies/sizes.ts |
  * | `j/m/`, `j/u/` prefix, 0xfe, cid bytes | what a pin counts for a prefix: measured, or not yet | features/customers/usage-rows.ts |
  * | `j/t/` prefix, `j/stamp` | their totals, and the state of the pinset that they are of | features/customers/usage-rows.ts |
+ * | `~probe` | never exists: deleting it tests the disk | health/write-watch.ts |
  * | `~closes` | how often the store was closed | state/close-count.ts |
  * | `0/` or `1/`, then a key of those below | the state | state/spaces.ts |
  * | `p/applied`, `p/configuration` | the last applied entry, and the members as of it | consensus/log/marker.ts |

@@ -24,6 +24,8 @@ function copiesLike({ code, peers: [peer] }: Problem, all: readonly Problem[], p
 }
 
 function explains(cause: Problem, effect: Problem, copies: number): boolean {
+  // An election cannot end while the voters store nothing.
+  if (cause.code === 'changes-stalled') return effect.code === 'no-leader' && !needsAction(effect)
   if (effect.peers.length === 0 || !effect.peers.every(peer => cause.peers.includes(peer))) return false
   switch (cause.code) {
     case 'pins-lost-everywhere':
@@ -31,6 +33,8 @@ function explains(cause: Problem, effect: Problem, copies: number): boolean {
     case 'no-leader':
       // It names the missing peers, but not why one of them had to stop.
       return needsAction(cause) && effect.code === 'peer-unreachable' && effect.figures.has_stopped === undefined
+    case 'disk-hung':
+      return effect.code === 'peer-lagging'
     case 'pins-unreadable':
       return effect.code === 'pins-failed' && copies <= (cause.figures.pins ?? 0)
     case 'peer-unreachable':

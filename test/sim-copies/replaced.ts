@@ -37,12 +37,18 @@ export async function openFolder(folder: string): Promise<Store> {
 /** For `cluster/parts/network.ts`. The members are known from the start, so nobody is looked for. */
 export async function openNetwork({ settings }: Basis) {
   const { openRpc, access, carrier } = hostOf(settings.dataFolder)
-  const network = Object.assign(openRpc(), { addresses: [], relayed: [], carrier, serveSockets: async () => new DisposableStack() })
+  const network = Object.assign(openRpc(), {
+    addresses: [],
+    relayed: [],
+    foreignPeers: [],
+    carrier,
+    serveSockets: async () => new DisposableStack()
+  })
   accessByRpc.set(network, access)
   return {
     network,
     nearby: { start() {} },
-    discovery: { worker: { name: 'discovery', intervalMs: 3_600_000, work() {} }, otherClusters: [] },
+    discovery: { worker: { name: 'discovery', intervalMs: 3_600_000, work() {} } },
     enter: ({ consensus }: { readonly consensus: ModelConsensus }) => consensus.start()
   }
 }

@@ -38,6 +38,7 @@ export class MemoryIo implements PeerIo {
       addresses: listen.map(address => parseMultiaddr(`${address}/p2p/${id}`)),
       listened: listen,
       relayed: [],
+      foreignPeers: [],
       start: async () => {},
       setClusterId: (clusterId: string) => void this.#clusterIds.set(id, clusterId),
       clusterOf: (peer: PeerId) => this.#clusterIds.get(peer) ?? null,

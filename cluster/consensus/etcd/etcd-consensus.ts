@@ -65,6 +65,7 @@ export class EtcdConsensus implements Consensus {
   readonly #mirror: Mirror
   readonly #reads: EtcdReads
   readonly #lease: Lease
+  readonly #slots: TransactionSlots
   readonly #changes: Changes
   readonly #leadership: Leadership
   readonly #membership: EtcdMembership
@@ -108,10 +109,10 @@ export class EtcdConsensus implements Consensus {
       onElection: () => this.#etcd.retire()
     })
     this.#lease = new Lease(shared, { seconds: Math.ceil(settings.etcd.leaseMs / 1_000) })
-    const slots = new TransactionSlots({ ...shared, lease: this.#lease })
+    this.#slots = new TransactionSlots({ ...shared, lease: this.#lease })
     const mirrored = { ...shared, mirror: this.#mirror, reads: this.#reads }
     const unavailable = () => this.#connectivity.unavailable()
-    this.#changes = new Changes({ ...mirrored, slots, lease: this.#lease, unavailable, onFull }, settings.proposals)
+    this.#changes = new Changes({ ...mirrored, slots: this.#slots, lease: this.#lease, unavailable, onFull }, settings.proposals)
     this.#leadership = new Leadership({ ...mirrored, self: rpc.self, lease: this.#lease, isEligible: () => this.isReady, onChange })
     this.#membership = new EtcdMembership(mirrored, settings.self)
   }
@@ -234,6 +235,12 @@ export class EtcdConsensus implements Consensus {
       limitation: this.#isFull ? full : undefined,
       isReady: this.isReady
     }
+  }
+
+  async probeEtcd(options: Abortable): Promise<void> {
+    await this.#slots.probe(options)
+    // A full etcd gives no lease, which is a problem of its own.
+    if (this.#lease.id === null && !this.#isFull) throw this.#lease.failure ?? new Error('this peer has no lease')
   }
 
   etcdMembers(): readonly EtcdMember[] {

@@ -87,8 +87,13 @@ export class TransactionSlots {
   }
 
   /** Makes every transaction of the slot fail from now on. Unlike a fence, it also works while etcd is full. @throws EtcdError */
-  async remove({ key }: Slot, options: Abortable): Promise<void> {
+  async remove({ key }: Pick<Slot, 'key'>, options: Abortable): Promise<void> {
     await transact(this.#parts.etcd, { when: [], steps: [{ type: 'delete', key }] }, options)
+  }
+
+  /** Deletes a slot that is never made. That goes through the log of etcd, but makes no revision. @throws EtcdError */
+  async probe(options: Abortable): Promise<void> {
+    await this.remove({ key: this.#parts.keys.slot(this.#origin, 0) }, options)
   }
 
   /** Increments the counter, so that a transaction still in transit fails. @returns false if the slot has changed, or is gone */

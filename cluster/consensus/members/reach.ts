@@ -16,11 +16,18 @@ const cutOffMs = 1_500
 export class Reach {
   readonly #rpc: Pick<Rpc, 'self' | 'isConnected'>
   readonly #members: () => readonly RaftMember[]
+  readonly #newerMembers: () => readonly RaftMember[] | undefined
   #cutOffSinceMs: number | null = null
 
-  constructor(rpc: Pick<Rpc, 'self' | 'isConnected'>, members: () => readonly RaftMember[]) {
+  /** @param newerMembers a later list that a connected peer has. It is not proven, so it only explains, and decides nothing */
+  constructor(
+    rpc: Pick<Rpc, 'self' | 'isConnected'>,
+    members: () => readonly RaftMember[],
+    newerMembers: () => readonly RaftMember[] | undefined = () => undefined
+  ) {
     this.#rpc = rpc
     this.#members = members
+    this.#newerMembers = newerMembers
   }
 
   /** How long a proposal may wait. If another peer leads, that one may reach a majority even if this peer does not. */
@@ -38,25 +45,25 @@ export class Reach {
   }
 
   noLeader(): ClusterError {
-    const { voters, reached } = this.#count()
+    const { voters, reached } = this.#count(this.#newerMembers())
     return new ClusterError({ code: 'no_leader', voters, reached }, `no leader: ${this.outage().why}`)
   }
 
   /** Why nothing can be agreed, for operators. */
   outage(): Outage {
-    const { voters, reached, needed, missing } = this.#count()
+    const { voters, reached, needed, missing, ids } = this.#count(this.#newerMembers())
     const names = missing.length === 0 ? '' : `, not reached: ${missing.map(({ name, id }) => name || id).join(', ')}`
     const counts = `${reached} of ${voters} voters are reached`
     const isTransient = reached >= needed
     const why = isTransient
       ? `${counts}${names}. An election is under way`
-      : `${counts}, ${needed} are needed${names}. Start them, or repair the network. Only if they are lost for good: "flotilla recover" continues without them`
-    return { what: 'There is no leader', until: 'there is a leader', why, isTransient, missing: missing.map(({ id }) => id) }
+      : `${counts}, ${needed} are needed${names}. Start them, or repair the network. If their addresses have changed, put the new ones in cluster.peer_addresses, and restart this peer. Only if they are lost for good: "flotilla recover" continues without them`
+    return { what: 'There is no leader', until: 'there is a leader', why, isTransient, missing: missing.map(({ id }) => id), voters: ids }
   }
 
   /** A majority of the remaining voters must be connected. Otherwise nothing could be agreed any more, not even adding the peer back. */
   objectionToRemoval(peer: PeerId): Objection | null {
-    const { voters, reached, needed } = this.#count({ without: peer })
+    const { voters, reached, needed } = this.#count(this.#members().filter(({ id }) => id !== peer))
     if (voters === 0) {
       const reason = 'this is the last peer with a vote: it cannot be removed. Add another one first (flotilla peers add), or stop it'
       return { reason, isForceable: false }
@@ -71,9 +78,10 @@ export class Reach {
     return reached >= needed
   }
 
-  #count({ without }: { readonly without?: PeerId } = {}) {
-    const voters = this.#members().filter(({ id, isVoter }) => isVoter && id !== without)
+  #count(members: readonly RaftMember[] = this.#members()) {
+    const voters = members.filter(({ isVoter }) => isVoter)
     const missing = voters.filter(({ id }) => id !== this.#rpc.self && !this.#rpc.isConnected(id))
-    return { voters: voters.length, reached: voters.length - missing.length, needed: majority(voters.length), missing }
+    const ids = voters.map(({ id }) => id)
+    return { ids, voters: voters.length, reached: voters.length - missing.length, needed: majority(voters.length), missing }
   }
 }

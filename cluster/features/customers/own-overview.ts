@@ -71,6 +71,7 @@ function problemsOf({ peers, problemDetails = [] }: Overview, { count, nameProbl
   const add = (since: number, ...problem: Parameters<typeof detected>) => problems.push({ ...detected(...problem), since })
   for (const { code, urgency, since } of problemDetails) {
     if (code === 'no-leader' || code === 'not-ready') add(since, code, { urgency }, 'Pins cannot be changed at the moment')
+    if (code === 'changes-stalled') add(since, code, { urgency }, 'Changes of pins may fail at the moment')
     if (code === 'etcd-full') add(since, code, { urgency }, 'Pins cannot be added at the moment')
   }
   const down = peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '')

@@ -71,6 +71,7 @@ function titleOf(members: readonly Member[]): string {
 function faultTolerance(members: readonly Member[]): string {
   const { voters = 0, votersReached = 0, spareVoters } = live.overview ?? {}
   const spare = spareVoters ?? votersReached - Math.floor(voters / 2) - 1
+  if (voters > 0 && live.overview?.problemDetails?.some(({ code }) => code === 'changes-stalled')) return 'Pins cannot be changed now.'
   if (members.length === 1) return 'With three, any one of them may fail.'
   if (members.some(member => !isUnreachable(member) && isDown(member))) return 'The copies in an unreachable Kubo cannot be read.'
   if (live.overview?.leader === null && voters === 0) return 'Pins cannot be changed now.'

@@ -17,7 +17,7 @@ const heard = (number: number, clusterId: string | null): Neighbour => ({
 /** Looks around `rounds` times. Peers 1 to 3 are members, 4 and 5 are another cluster with the same secret, 6 and 7 know another secret. */
 async function look(rounds: number, hears: (round: number) => readonly Neighbour[], names: readonly Multiaddr[] = []) {
   const dialled: string[] = []
-  const warnings: object[] = []
+  const called: string[] = []
   const stop = new AbortController()
   let round = 0
   const parts: DiscoveryParts = {
@@ -31,7 +31,10 @@ async function look(rounds: number, hears: (round: number) => readonly Neighbour
         if (host >= 6) throw new ClusterError({ code: 'refused' }, 'another secret')
         return `p${host}` as PeerId
       },
-      call: () => Promise.reject(new ClusterError({ code: 'wrong_cluster' }, 'another cluster'))
+      call: async peer => {
+        called.push(peer)
+        throw new ClusterError({ code: 'wrong_cluster' }, 'another cluster')
+      }
     },
     nearby: {
       get neighbours() {
@@ -46,27 +49,26 @@ async function look(rounds: number, hears: (round: number) => readonly Neighbour
         if (round++ === rounds) throw stop.signal.reason
       }
     } as Partial<Clock> as Clock,
-    log: { debug() {}, warn: (fields: object) => void warnings.push(fields) } as unknown as DiscoveryParts['log']
+    log: { debug() {} } as unknown as DiscoveryParts['log']
   }
   const discovery = new Discovery(parts, names)
   stop.abort(new Error('enough'))
   await assert.rejects(runWorker(discovery.worker, { clock: parts.clock, signal: new AbortController().signal }), /enough/)
-  return { dialled, warnings, others: discovery.otherClusters }
+  return { dialled, called }
 }
 
-test('another cluster with the secret is named once, by one of its peers; other peers are probed once, and members only if they are missing', async () => {
+test('another cluster with the secret is called once, at one of its peers; other peers are probed once, and members only if they are missing', async () => {
   const all = [heard(2, 'own'), heard(4, 'other'), heard(5, 'other'), heard(6, 'strange'), heard(7, 'strange'), heard(8, null)]
-  const { dialled, warnings, others } = await look(10, () => all)
+  const { dialled, called } = await look(10, () => all)
   assert.deepEqual(dialled, ['p4', 'p6'])
-  assert.equal(warnings.length, 1)
-  assert.deepEqual(others, [at(4)])
+  assert.deepEqual(called, ['p4'])
 })
 
 test('a missing member is dialled where it is heard', async () => {
   assert.deepEqual((await look(1, () => [heard(3, 'own')])).dialled, ['p3'])
 })
 
-test('another cluster is found behind a name, too, and forgotten when it is gone', async () => {
-  assert.deepEqual((await look(2, () => [], ['/dns4/peers/tcp/9096' as Multiaddr])).others, [at(5)])
-  assert.deepEqual((await look(9, round => (round < 5 ? [heard(4, 'other')] : []))).others, [])
+test('another cluster is found behind a name, too, and called again until it is gone', async () => {
+  assert.deepEqual((await look(2, () => [], ['/dns4/peers/tcp/9096' as Multiaddr])).called, ['p5'])
+  assert.deepEqual((await look(40, round => (round < 15 ? [heard(4, 'other')] : []))).called, ['p4', 'p4'])
 })

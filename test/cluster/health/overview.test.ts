@@ -82,7 +82,6 @@ function observed({
     isReplacing,
     awayMs: id => (connected.includes(id) ? 0 : awayMs),
     dutyOf: () => 'full',
-    otherClusters: [],
     voteObstacle: undefined,
     isStalled: () => false,
     lagging: [],

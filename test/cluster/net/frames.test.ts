@@ -162,6 +162,7 @@ test('a serving end survives any bytes: it serves, or breaks the stream off', { 
       const [raw, stream] = await streamPair()
       let isClosed = false
       const link = new InboundLink({
+        onHello() {},
         peer,
         stream,
         log: silent,
@@ -195,7 +196,7 @@ test('a calling end survives any bytes: every call is answered or fails', { time
   await fc.assert(
     fc.asyncProperty(fc.array(wireFrame, { maxLength: 12 }), pieces, async (frames, sizes) => {
       const [[calls, far], [messages, farMessages]] = await Promise.all([streamPair(), streamPair()])
-      const opening = OutboundLink.open({ peer, calls, messages }, hello, AbortSignal.timeout(5_000))
+      const opening = OutboundLink.open({ peer, calls, messages, onHello() {} }, hello, AbortSignal.timeout(5_000))
       for (const stream of [far, farMessages]) stream.send(framed(helloFrame(hello)))
       const link = await opening
       const answers = [1, 2, 3].map(() => link.call('echo', Buffer.from('x'), undefined))
@@ -260,14 +261,14 @@ test('a stream that does not greet is closed', async () => {
 // Evidence for: RS12; RS60
 test('another version of the protocol is refused with a sentence', async () => {
   const [[calls, far], [messages]] = await Promise.all([streamPair(), streamPair()])
-  const opening = OutboundLink.open({ peer, calls, messages }, hello, AbortSignal.timeout(5_000))
+  const opening = OutboundLink.open({ peer, calls, messages, onHello() {} }, hello, AbortSignal.timeout(5_000))
   far.send(framed(helloFrame({ ...hello, version: 9 })))
   await assert.rejects(opening, /speaks version 9 of the peer protocol, this peer version 1/)
 })
 
 async function openLink() {
   const [[calls, far], [messages, farMessages]] = await Promise.all([streamPair(), streamPair()])
-  const opening = OutboundLink.open({ peer, calls, messages }, hello, AbortSignal.timeout(5_000))
+  const opening = OutboundLink.open({ peer, calls, messages, onHello() {} }, hello, AbortSignal.timeout(5_000))
   for (const stream of [far, farMessages]) stream.send(framed(helloFrame(hello)))
   return { link: await opening, far, farMessages }
 }
