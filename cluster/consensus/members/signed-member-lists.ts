@@ -123,6 +123,11 @@ export class SignedMemberLists {
     this.#sent.set(peer, this.#withName(indexed))
   }
 
+  /** The last list that `peer` has called committed. */
+  committedBy(peer: NodeId): IndexedConfiguration | undefined {
+    return this.#sent.get(peer)
+  }
+
   /** Whether the signature of `peer` for this list is missing here. */
   lacks(peer: NodeId, indexed: IndexedConfiguration): boolean {
     return this.#stored.get(this.#withName(indexed).name)?.signatures.has(peer) !== true

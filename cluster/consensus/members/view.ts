@@ -52,7 +52,11 @@ export class MembersView {
   constructor(parts: MembersViewParts) {
     this.#parts = parts
     this.#signedLists = new SignedMemberLists(parts.rpc)
-    this.reach = new Reach(parts.rpc, () => this.#members)
+    this.reach = new Reach(
+      parts.rpc,
+      () => this.#members,
+      () => this.#newerMembers()
+    )
     this.#removal = new Removal(parts.rpc.self)
   }
 
@@ -165,6 +169,14 @@ export class MembersView {
   get trusted(): readonly RaftMember[] {
     const members = this.#lists().flatMap(({ configuration }) => fromConfiguration(configuration))
     return [...new Map(members.filter(({ id }) => id !== this.#parts.rpc.self).map(member => [member.id, member])).values()]
+  }
+
+  /** The newest list that a connected peer calls committed, if the log has not reached it. */
+  #newerMembers(): readonly RaftMember[] | undefined {
+    if (this.#members.length === 0) return undefined
+    const connected = this.trusted.filter(({ id }) => this.#parts.rpc.isConnected(id))
+    const [newest] = connected.flatMap(({ id }) => this.#signedLists.committedBy(id) ?? []).toSorted((a, b) => b.index - a.index)
+    return newest === undefined || this.#hasReached(newest) ? undefined : fromConfiguration(newest.configuration)
   }
 
   /** Looks for a proven list that the log has not reached, also among `more`. */
