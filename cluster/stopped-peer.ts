@@ -8,6 +8,7 @@ import { systemClock } from '../src/runtime/clock.ts'
 import type { PeerId, Pin } from '../src/types.ts'
 import { type ClusterMetadata, readMetadata } from './consensus/etcd/cluster-metadata.ts'
 import { folderIdentityOf } from './consensus/folder-identity.ts'
+import { readAppendTime } from './consensus/log/append-time.ts'
 import { type LogPosition, StoppedLog } from './consensus/log/stopped-log.ts'
 import type { RaftMember } from './consensus/members/member-codec.ts'
 import { tables } from './features/features.ts'
@@ -39,6 +40,8 @@ export interface StoppedPeerSettings {
 export interface FolderContents {
   readonly clusterId: string
   readonly log: LogPosition
+  /** When the last entry was stored, in Unix milliseconds, if that is known. */
+  readonly lastEntryAt: number | undefined
   readonly members: readonly RaftMember[]
   readonly pins: number
   readonly stateHash: string
@@ -99,7 +102,8 @@ export class StoppedPeer implements AsyncDisposable {
     const { count, hash, skipped } = this.#pinset
     const notes: Note[] = []
     for await (const { note } of noteRows(this.#state)) if (removedBy(note) === undefined) notes.push(note)
-    return { clusterId, log, members, pins: count, stateHash: hash, notes, skipped }
+    const lastEntryAt = await readAppendTime(this.#store, log.lastIndex)
+    return { clusterId, log, lastEntryAt, members, pins: count, stateHash: hash, notes, skipped }
   }
 
   /**

@@ -67,7 +67,9 @@ This would make this peer the only member of a new cluster. Do it only if a majo
 be started again with its old data:
 - Changes that the other peers made without this one are lost. Run this command in the folder of every surviving peer, and continue with the
   one that has the highest term, and among those the highest index.
-- The new cluster refuses peers with their old data. A majority of such peers would continue as the old cluster, beside the new one.
+- The voters above are those of the last entry. Silent members lose their votes, so as few as two old members may have gone on since then.
+  Make sure that the members that you cannot reach are down, and not only cut off.
+- The new cluster refuses peers with their old data. Two such peers may continue as the old cluster, beside the new one.
 - Make a copy of the folder first.
 Nothing has been changed yet. To continue, run this as the same user, and with the same FLOTILLA_PATH:
 `

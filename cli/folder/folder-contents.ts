@@ -1,13 +1,14 @@
 /** Prints the content of the folder of a stopped peer, as text or JSON. */
 import type { FolderContents } from '../../cluster/stopped-peer.ts'
 import type { Json } from '../../src/api/json/fields.ts'
-import { formatUtc } from '../output.ts'
+import { ago, formatUtc } from '../output.ts'
 
-export function contentsToJson({ clusterId, log, members, pins, stateHash, notes, skipped }: FolderContents): Json {
+export function contentsToJson({ clusterId, log, lastEntryAt, members, pins, stateHash, notes, skipped }: FolderContents): Json {
   return {
     cluster_id: clusterId,
     last_term: log.lastTerm,
     last_index: log.lastIndex,
+    ...(lastEntryAt !== undefined && { last_entry_at: new Date(lastEntryAt).toISOString() }),
     commit_index: log.commit,
     applied_index: log.applied,
     members: members.map(({ id, name, isVoter }) => ({ id, name, is_voter: isVoter })),
@@ -18,13 +19,23 @@ export function contentsToJson({ clusterId, log, members, pins, stateHash, notes
   }
 }
 
-export function describeContents({ clusterId, log, members, pins, stateHash, notes, skipped }: FolderContents): readonly string[] {
+export function describeContents({
+  clusterId,
+  log,
+  lastEntryAt,
+  members,
+  pins,
+  stateHash,
+  notes,
+  skipped
+}: FolderContents): readonly string[] {
   // A mirror of etcd has no log, and its members have no votes.
   const isCopy = log.lastTerm === 0 && members.every(({ isVoter }) => !isVoter)
   const position: readonly (readonly [string, string])[] = isCopy
     ? [['copy', `of etcd, up to revision ${log.applied}`]]
     : [
         ['last entry', `term ${log.lastTerm}, index ${log.lastIndex}`],
+        ['stored', lastEntryAt === undefined ? 'at an unknown time' : `${formatUtc(lastEntryAt)}, ${ago(lastEntryAt)}`],
         ['committed', `index ${log.commit}, as far as this peer knows`]
       ]
   const fields: readonly (readonly [string, string])[] = [

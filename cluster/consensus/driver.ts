@@ -14,6 +14,7 @@ import { folderIdentity } from './folder-identity.ts'
 import { IdleHeartbeat } from './idle-heartbeat.ts'
 import { IndexWaiters } from './index-waiters.ts'
 import { DiskStallDetector, transferLeadership } from './leadership.ts'
+import { appendTimeWrite } from './log/append-time.ts'
 import { Applier, CatchUp, type Step } from './log/apply.ts'
 import { DeferredWrites } from './log/deferred-writes.ts'
 import { orCannotStart } from './log/storage.ts'
@@ -324,6 +325,8 @@ export class Driver implements AsyncDisposable {
     for (const fetch of ready.fetches) void this.#fetch(fetch)
     if (ready.entries.length <= fewEntries) this.#expect(ready.entries)
     const logWrites = this.#parts.storage.writesFor(ready)
+    const last = ready.entries.at(-1)
+    if (last !== undefined) logWrites.push(appendTimeWrite({ index: last.index, wallMs: this.#parts.clock.wallMs() }))
     // A commit index alone needs no sync: nothing that this peer says relies on it. It is written with the rows of the state.
     if (ready.mustSync) await Promise.all([this.#parts.store.write(logWrites, { sync: true }), this.#apply(ready.commit)])
     else await this.#apply(ready.commit, logWrites, notices)

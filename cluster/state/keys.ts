@@ -24,6 +24,7 @@
  * | `p/denied/` multihash, cid bytes | the same bytes: a block below a denied one, or a fragment, which Kubo still has to remove | features/takedown/leftovers.ts |
  * | `p/unshared/` multihash, cid bytes | the same, until every member has taken the list | features/takedown/list-sharing.ts |
  * | `p/fragments/` pipeline, row | blocks that a pipeline has brought, and the roots that they are for | admission/fragments.ts |
+ * | `p/appended` | when the last log entry was stored, and its index | consensus/log/append-time.ts |
  * | `p/removal` | when this peer was removed, in Unix milliseconds | peers/removal-time.ts |
  * | `p/newcomer` | this peer has come with an empty folder, and may still have to replace its former self | peers/replacement.ts |
  * | `p/swarm` | whether this peer's Kubo is in a private swarm, and with which others | admission/swarm-guard.ts |
