@@ -95,6 +95,8 @@ test('members of a cluster that was recovered from are not mixed into the new on
   for (const host of [a, b, c]) await host.kill()
   const { out: asked } = await a.run('flotilla recover')
   assert.match(asked, /^Nothing has been changed yet\./m)
+  assert.match(asked, /^stored {6}\d{4}-.* UTC, \d+[sm] ago$/m)
+  assert.match(asked, /as few as two old members may have gone on/)
   const [, place = ''] = /--accept-data-loss (\S+)/.exec(asked) ?? []
   const recovered = await a.run(`flotilla recover --accept-data-loss ${place}`)
   assert.equal(recovered.code, 0, recovered.err)

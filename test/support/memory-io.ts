@@ -3,6 +3,7 @@ import type { Duplex } from 'node:stream'
 import type { NetworkSettings, PeerNetwork } from '../../cluster/net/network.ts'
 import { signaturesOf } from '../../cluster/net/signatures.ts'
 import type { PeerIo } from '../../cluster/parts/settings.ts'
+import type { Store } from '../../cluster/state/store.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { parseMultiaddr, parsePeerId } from '../../src/text/codec.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
@@ -17,7 +18,14 @@ export class MemoryIo implements PeerIo {
   readonly #carriers = new Map<PeerId, { readonly carrier: ModelCarrier; readonly lost: AbortSignal }>()
   readonly #clusterIds = new Map<PeerId, string>()
 
-  readonly openStore: PeerIo['openStore'] = async () => new MemoryDisk().open({ isOver: false })
+  /** In the order in which they were opened. */
+  readonly stores: Store[] = []
+
+  readonly openStore: PeerIo['openStore'] = async () => {
+    const store = new MemoryDisk().open({ isOver: false })
+    this.stores.push(store)
+    return store
+  }
 
   /** Tells each peer that its links have come up. */
   announceLinks(): void {

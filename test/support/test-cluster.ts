@@ -12,6 +12,7 @@ import { peerSettings } from '../../cli/daemon/peer-settings.ts'
 import { Timing } from '../../cli/daemon/timing.ts'
 import type { PeerParts, PeerSettings } from '../../cluster/parts/settings.ts'
 import { type Peer, startPeer } from '../../cluster/peer.ts'
+import type { Store } from '../../cluster/state/store.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
@@ -40,6 +41,7 @@ export type TestCluster = Peer & Controls
 interface Member {
   readonly peer: Peer
   readonly kubo: FakeKubo
+  readonly store: Store
   /** Stops the peer, which stays a member. */
   stop(): Promise<void>
 }
@@ -97,7 +99,7 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
     const clock: Clock = Object.assign(Object.create(parts.clock), number > 0 && { wallMs: () => wallMs(number) })
     const peer = opened.use(await startPeer({ ...parts, clock }, settings))
     const dispose = peer[Symbol.asyncDispose]
-    members.push({ peer, kubo, stop: async () => dispose() })
+    members.push({ peer, kubo, store: io.stores[number] ?? assert.fail(), stop: async () => dispose() })
   }
   const { peer: first } = members[0] ?? assert.fail()
   await until('the peers know each other', () => {

@@ -75,7 +75,7 @@ test('recovery takes two calls: the first shows what can be lost, the second con
   await folder.run('state', 'import', '--offline', '--file', goExport)
   const asked = await folder.run('recover')
   assert.equal(asked.code, 0)
-  assert.match(asked.out, /^cluster {5}[0-9a-f]{32}\nlast entry {2}term 1, index 1\n/)
+  assert.match(asked.out, /^cluster {5}[0-9a-f]{32}\nlast entry {2}term 1, index 1\nstored {6}at an unknown time\n/)
   assert.match(asked.out, /highest index\.[\s\S]*\n\n {2}flotilla recover --accept-data-loss 1\/1\n$/)
   const wrong = await folder.run('recover', '--accept-data-loss', '2/7')
   assert.deepEqual(

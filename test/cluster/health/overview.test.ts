@@ -404,3 +404,38 @@ test('the problems of features are listed among those of the core, the worst fir
     ['peer-unreachable', 'gateway-broken', 'no-secret']
   )
 })
+
+test('a slow disk is a problem, and only a note while Kubo keeps it busy', () => {
+  const writes = { slowDiskMs: 1_500 }
+  const { problems, notes = [] } = overviewOf({
+    reports: { [b]: report({ writes }), [c]: report({ writes, fetching: { pins: 9, bytes: 9 } }) }
+  })
+  assert.equal(problems.length, 1)
+  assert.match(problems.join(), /^peer-b: the disk of its data folder takes 1\.5 s/)
+  assert.match(notes.join(), /peer-c: the disk of its data folder takes 1\.5 s/)
+})
+
+test('an entry that was committed since the report of the leader is no stall', () => {
+  const stuckAt = (index: number) =>
+    overviewOf({ reports: { [a]: report({ writes: { stuckEntry: { index, lacking: [b, c] } } }) } }).problems
+  assert.match(stuckAt(13).join(), /^Pins cannot be changed: 2 of 3 voters must store each change, and peer-b, peer-c store none/)
+  assert.deepEqual(stuckAt(12), [])
+})
+
+test('a peer whose writes etcd refuses is named, with the reason', () => {
+  const { problems } = overviewOf({ status: { voters: [] }, reports: { [b]: report({ writes: { etcdError: 'permission denied' } }) } })
+  assert.match(problems.join(), /^Pins cannot be changed through peer-b, because etcd .*\(permission denied\)/)
+})
+
+test('a cluster that another member has met is reported, and the member in whose place it answers is not expected back', () => {
+  const foreignPeers = [{ clusterId: 'y', address: '/ip4/10.0.0.3/tcp/9096', member: c }]
+  const [silent = '', other = ''] = overviewOf({ connected: [b], reports: { [b]: report({ foreignPeers }) } }).problems
+  assert.match(silent, /cannot reach it\. A peer of another cluster answers in its place/)
+  assert.match(other, /^Another cluster with the same secret is at \/ip4\/10\.0\.0\.3\/tcp\/9096, in the place of peer-c/)
+})
+
+test('none may fail while two voters depend on a relay, and the advice names the announced address', () => {
+  const { spareVoters, problems } = overviewOf({ reports: { [b]: report({ relayed: [[c, a]] }), [c]: report({ relayed: [[b, a]] }) } })
+  assert.equal(spareVoters, 0)
+  assert.match(problems.join(), /cluster\.announce_multiaddress/)
+})

@@ -45,6 +45,11 @@ test('a wrong password, no user and a missing right are distinguished; the passw
   await until('it says so', () => !peer.consensus.status().isAvailable && /may not change/.test(peer.consensus.outage().why))
   await servers.ctl(...root, 'role', 'grant-permission', 'pins', 'readwrite', '--prefix=true', 'flotilla/')
   await until('it goes on', () => peer.consensus.status().isAvailable)
+  // Only a write shows that the user may just read.
+  await peer.consensus.probeEtcd({})
+  await servers.ctl(...root, 'role', 'grant-permission', 'pins', 'read', '--prefix=true', 'flotilla/')
+  await peer.consensus.readBarrier()
+  await assert.rejects(peer.consensus.probeEtcd({}), /permission denied/)
 })
 
 /** An authority, and certificates that it has signed. */

@@ -213,6 +213,7 @@ test('while etcd is full, pins are removed but not made, all peers see it, and n
   )
   assert.match(first.consensus.status().limitation ?? '', /etcdctl compact.*defrag.*alarm disarm/)
   await until('one that changes nothing knows it, too', () => second.consensus.status().limitation)
+  await assert.doesNotReject(second.consensus.probeEtcd({}), 'removals work, so changes do not count as stalled')
   const names = [...made.keys()]
   for (const name of names.splice(0, 5)) {
     const { result } = await propose(second, { type: 'unpin', cid: inline(name), basedOn: made.get(name) ?? 0 })

@@ -10,9 +10,9 @@ const configuration = (...numbers: number[]) => ({ members: numbers.map(number =
 
 /** What this peer sees of a log, which a test may replace. */
 function startWith(log: KnownLog, { wasMember }: { readonly wasMember: boolean }) {
-  const world = { log, changes: 0 }
+  const world = { log, changes: 0, down: [] as string[] }
   const members = new MembersView({
-    rpc: { self: peerId(1), signatures: signaturesFor(peerId(1)), isConnected: () => true, setMembers: () => {} },
+    rpc: { self: peerId(1), signatures: signaturesFor(peerId(1)), isConnected: peer => !world.down.includes(peer), setMembers: () => {} },
     log: () => world.log,
     writeLater: () => {},
     isStopped: () => false,
@@ -88,4 +88,14 @@ test('a voter that was removed before it knew of a commit is still asked for its
   members.addSignedLists(peerId(2), removed.answer(members.signatureRequestFor(peerId(2))))
   const stored = members.answer({ beyond: -1, known: new Map() }).map(({ index, signatures }) => [index, ...signatures.keys()])
   assert.deepEqual([stored, isAsked()], [[[3, peerId(1), peerId(2)]], false])
+})
+
+test('a peer that has missed the loss of its vote explains an outage by the list of a connected peer', () => {
+  const { world, members } = startWith(logOf(5, 1, 2, 3, 4, 5), { wasMember: true })
+  world.down = [4, 5].map(peerId)
+  assert.match(members.reach.outage().why, /^3 of 5 voters.*An election is under way/)
+  const demoted = { members: [toMember(newcomer(1), false), ...configuration(2, 3, 4, 5).members] }
+  members.introduced(peerId(2), { index: 9, configuration: demoted })
+  assert.match(members.reach.outage().why, /^2 of 4 voters are reached, 3 are needed.*cluster\.peer_addresses/)
+  assert.equal(members.reach.outage().isTransient, false)
 })
