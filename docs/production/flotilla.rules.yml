@@ -33,6 +33,16 @@ groups:
         annotations:
           summary: 'There is no leader, so pins cannot be changed{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaChangesStalled
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="changes-stalled"}) > 120
+        annotations:
+          summary: 'Changes are not stored, so pins cannot be changed{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaDiskHung
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="disk-hung"}) > 120
+        annotations:
+          summary: 'The disk of a peer hangs{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaLogEntrySkipped
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="log-entry-skipped"}) > 120
         annotations:
@@ -112,6 +122,11 @@ groups:
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peer-lagging"}) > 120
         annotations:
           summary: 'A peer stays behind the agreed changes{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaDiskSlow
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="disk-slow"}) > 120
+        annotations:
+          summary: 'The disk of a peer is slow{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaPeersNotConnected
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peers-not-connected"}) > 120
@@ -309,7 +324,7 @@ groups:
           summary: 'A Kubo cannot be dialled from the internet{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaProblem
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|state-differs|pins-lost-everywhere|mass-removal|not-ready|no-leader|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|holders-unreachable|peer-unreachable|kubo-unreachable|kubo-lacks-swarm-key|kubo-cannot-pin|kubo-blocked|pins-unreadable|denied-content-kept|takedown-pending|pins-failed|kubo-full|peer-lagging|peers-not-connected|peers-relayed|kubos-relayed|clock-wrong|name-expiring|name-taken-over|name-unresolved|name-without-content|name-behind-source|pins-lost|pin-checks-refused|kubo-outdated|kubo-serves-no-blocks|ipfs-proxy-broken|gateway-broken|block-index-stuck|backups-stopped|backup-failed|backup-damaged|backup-incomplete|notices-undelivered|unexpected-error|disk-nearly-full|kubo-nearly-full|pins-not-imported|no-secret|two-secrets|other-cluster|tokens-unknown|config-ignored|kubo-shared|too-few-members|too-few-peers-for-pins|pins-cannot-move|pins-not-spread|kubos-not-connected|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable"}) > 120
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|state-differs|pins-lost-everywhere|mass-removal|not-ready|no-leader|changes-stalled|disk-hung|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|holders-unreachable|peer-unreachable|kubo-unreachable|kubo-lacks-swarm-key|kubo-cannot-pin|kubo-blocked|pins-unreadable|denied-content-kept|takedown-pending|pins-failed|kubo-full|peer-lagging|disk-slow|peers-not-connected|peers-relayed|kubos-relayed|clock-wrong|name-expiring|name-taken-over|name-unresolved|name-without-content|name-behind-source|pins-lost|pin-checks-refused|kubo-outdated|kubo-serves-no-blocks|ipfs-proxy-broken|gateway-broken|block-index-stuck|backups-stopped|backup-failed|backup-damaged|backup-incomplete|notices-undelivered|unexpected-error|disk-nearly-full|kubo-nearly-full|pins-not-imported|no-secret|two-secrets|other-cluster|tokens-unknown|config-ignored|kubo-shared|too-few-members|too-few-peers-for-pins|pins-cannot-move|pins-not-spread|kubos-not-connected|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable"}) > 120
         annotations:
           summary: 'There is a problem: {{ $labels.code }}{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
