@@ -14,7 +14,7 @@ import { folderIdentity } from './folder-identity.ts'
 import { IdleHeartbeat } from './idle-heartbeat.ts'
 import { IndexWaiters } from './index-waiters.ts'
 import { DiskStallDetector, transferLeadership } from './leadership.ts'
-import { appendTimeWrite } from './log/append-time.ts'
+import { AppendTime } from './log/append-time.ts'
 import { Applier, CatchUp, type Step } from './log/apply.ts'
 import { DeferredWrites } from './log/deferred-writes.ts'
 import { orCannotStart } from './log/storage.ts'
@@ -50,6 +50,7 @@ export class Driver implements AsyncDisposable {
   readonly #reads: Reads
   readonly #transport: RaftTransport
   readonly #sessions = new Sessions()
+  readonly #appendTime = new AppendTime()
   readonly #subscriptions = new DisposableStack()
   readonly #stopping = new AbortController()
   /** Membership changes that wait for their entry to be committed. */
@@ -326,7 +327,7 @@ export class Driver implements AsyncDisposable {
     if (ready.entries.length <= fewEntries) this.#expect(ready.entries)
     const logWrites = this.#parts.storage.writesFor(ready)
     const last = ready.entries.at(-1)
-    if (last !== undefined) logWrites.push(appendTimeWrite({ index: last.index, wallMs: this.#parts.clock.wallMs() }))
+    if (last !== undefined) logWrites.push(...this.#appendTime.writesFor({ index: last.index, wallMs: this.#parts.clock.wallMs() }))
     // A commit index alone needs no sync: nothing that this peer says relies on it. It is written with the rows of the state.
     if (ready.mustSync) await Promise.all([this.#parts.store.write(logWrites, { sync: true }), this.#apply(ready.commit)])
     else await this.#apply(ready.commit, logWrites, notices)
