@@ -358,9 +358,14 @@ export class Network implements Rpc, AsyncDisposable {
     if (!this.#keepers.has(peer) && !this.#tasks.signal.aborted) this.#linkToNonMember(peer)
   }
 
-  #noteHello(peer: PeerId, { clusterId }: Hello, { remoteAddr, direction }: Connection): void {
-    if (clusterId === null || this.#clusterId === null || clusterId === this.#clusterId) this.#otherClusters.forget(peer)
-    else this.#otherClusters.note({ peer, clusterId, address: String(remoteAddr) }, { isInbound: direction === 'inbound' })
+  #noteHello(peer: PeerId, { clusterId }: Hello, connection: Connection): void {
+    if (clusterId === null || this.#clusterId === null || clusterId === this.#clusterId) {
+      this.#otherClusters.forget(peer)
+      return
+    }
+    // Only a connection that this peer has dialled shows the port at which the other listens.
+    const dialled = this.#host?.node.getConnections(connection.remotePeer).find(({ direction }) => direction === 'outbound')
+    this.#otherClusters.note({ peer, clusterId, address: String((dialled ?? connection).remoteAddr) }, { isInbound: dialled === undefined })
   }
 
   #addressesOf(peer: PeerId): readonly Multiaddr[] {

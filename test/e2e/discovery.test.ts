@@ -104,9 +104,10 @@ describe('discovery', { concurrency: 2 }, () => {
       [b, '10.5.0.1']
     ] as const) {
       await using client = machine.client()
+      // The side that is dialled first knows only the host, until it has dialled too.
       const said = await until(
-        'it names the other one',
-        async () => (await client.overview()).problems.find(problem => problem.startsWith('Another cluster')),
+        'it names the other one with its port',
+        async () => (await client.overview()).problems.find(problem => /^Another cluster.*\/tcp\//.test(problem)),
         60_000
       )
       assert.match(said, new RegExp(`same secret is at /ip4/${other}/tcp/9096/.*flotilla state export.*secret replace`))
