@@ -24,6 +24,7 @@
  * | `p/denied/` multihash, cid bytes | the same bytes: a block below a denied one, or a fragment, which Kubo still has to remove | features/takedown/leftovers.ts |
  * | `p/unshared/` multihash, cid bytes | the same, until every member has taken the list | features/takedown/list-sharing.ts |
  * | `p/fragments/` pipeline, row | blocks that a pipeline has brought, and the roots that they are for | admission/fragments.ts |
+ * | `p/appended` | when the last log entry was stored, and its index | consensus/log/append-time.ts |
  * | `p/removal` | when this peer was removed, in Unix milliseconds | peers/removal-time.ts |
  * | `p/newcomer` | this peer has come with an empty folder, and may still have to replace its former self | peers/replacement.ts |
  * | `p/refill` | this peer may still have to get copies back, and is not ready until then | copies/refill.ts |
@@ -38,6 +39,7 @@
  * | `j/s/` cid bytes, mode | the size that this peer's Kubo has measured | copies/sizes.ts |
  * | `j/m/`, `j/u/` prefix, 0xfe, cid bytes | what a pin counts for a prefix: measured, or not yet | features/customers/usage-rows.ts |
  * | `j/t/` prefix, `j/stamp` | their totals, and the state of the pinset that they are of | features/customers/usage-rows.ts |
+ * | `~probe` | never exists: deleting it tests the disk | health/write-watch.ts |
  * | `~closes` | how often the store was closed | state/close-count.ts |
  * | `0/` or `1/`, then a key of those below | the state | state/spaces.ts |
  * | `p/applied`, `p/configuration` | the last applied entry, and the members as of it | consensus/log/marker.ts |
