@@ -456,7 +456,8 @@ export class Pins {
   }
 
   #compose(cid: Cid, call: PinCall, { edit, before, source }: { edit: PinEdit; before: Pin | undefined; source: Pin | undefined }): Pin {
-    const pinUpdate = edit.mayPlace ? (call.replaces ?? call.pinUpdate ?? null) : null
+    // The link keeps the copies of the old version, so it is set whoever else has pinned the CID, and outlasts a repeated pin.
+    const pinUpdate = call.replaces ?? call.pinUpdate ?? before?.pinUpdate ?? null
     const userAllocations = edit.mayPlace ? (call.userAllocations ?? []) : []
     const isPlaced = userAllocations.length > 0 && call.isPlacedByHand !== false
     const chosenBefore = chosenPeersOf(before ?? source ?? newPin)

@@ -6,9 +6,8 @@ import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
 import { chosenPeersOf, isServiceRequestOf, type PinRequest, type Requested, requestId, requestsOf } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { tryCid } from '../../src/text/codec.ts'
-import type { Cid, Pin } from '../../src/types.ts'
+import type { Cid } from '../../src/types.ts'
 import type { WantedPin } from './client-input.ts'
-import { stateOf } from './state.ts'
 
 export interface RequestOwner {
   /** Name of the user; empty if no password is needed. */
@@ -76,7 +75,7 @@ export class Ledger {
     const holders = { userAllocations: allocations, isPlacedByHand: false, chosenPeers: chosenPeersOf(old.pin) }
     const like = { replicationMin, replicationMax, ...holders }
     if (cid === wantedPin.cid) return this.#add(wantedPin, owner, { like, replaces: { cid, key } })
-    const replaces = (await this.#isPinned(old.pin)) ? cid : (pinUpdate ?? cid)
+    const replaces = pinUpdate !== null && (await this.#isOnNoHolder(cid)) ? pinUpdate : cid
     const added = await this.#add(wantedPin, owner, { like: { ...like, replaces }, replaces: { cid, key } })
     await this.#api.unpin(cid, { request: requestId(old.request) }).catch(ignoreNotPinned)
     return added
@@ -109,8 +108,10 @@ export class Ledger {
     return { pin, request: requestsOf(pin).find(request => request.key === key) as PinRequest } // just added
   }
 
-  async #isPinned(pin: Pin): Promise<boolean> {
-    for await (const status of this.#api.statuses({ cids: [pin.cid], isRecorded: true })) return stateOf(pin, status).state === 'pinned'
+  /** A holder that does not answer may have the pin, and may have removed the version before it. */
+  async #isOnNoHolder(cid: Cid): Promise<boolean> {
+    for await (const { peers } of this.#api.statuses({ cids: [cid], isRecorded: true }))
+      return peers.values().every(({ status }) => status !== 'pinned' && status !== 'cluster_error')
     return false
   }
 }
