@@ -226,6 +226,13 @@ export const listManual = endpoint('copies/manual', {
   timeoutMs: 5_000
 })
 
+/** Those of the pins for which the peer keeps an old version whose pin was removed. 0.6.0 does not serve it. */
+export const listKeptFor = endpoint('copies/old-versions', {
+  request: z.array(binaryCid).max(queryPinsMax),
+  response: z.array(binaryCid).max(queryPinsMax),
+  timeoutMs: 30_000
+})
+
 /** Unlike {@link listManual}, it asks Kubo, because the records of manual pins are as old as the last sweep. 0.5.0 does not serve it. */
 export const confirmManual = endpoint('copies/confirm-manual', { request: binaryCid, response: z.boolean(), timeoutMs: 2_000 })
 

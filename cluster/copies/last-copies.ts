@@ -1,6 +1,6 @@
 /**
  * Finds the pins that depend on one peer: its Kubo has them, and the Kubos of too few other holders do. A pin that no Kubo has cannot be
- * lost, and is not counted.
+ * lost, and is not counted, unless only this peer keeps its old version.
  *
  * The Kubos are asked about every pin that the peer may have, whatever the records of the other holders say. Those are the pins of which it
  * is a holder, and its other copies, such as those that have just moved away. If it does not answer, its other copies are unknown, so the
@@ -26,7 +26,7 @@ import type { CopiesView, Snapshot } from './view.ts'
 export interface LastCopiesParts {
   readonly pinset: Pick<Pinset, 'list' | 'get' | 'trash' | 'index' | 'onChange'>
   readonly view: Pick<CopiesView, 'snapshot' | 'copiesAt'>
-  readonly verifier: Pick<CopyVerifier, 'find'>
+  readonly verifier: Pick<CopyVerifier, 'find' | 'keptFor'>
   readonly arrivals: Pick<Arrivals, 'of'>
   /** The members that stay. */
   readonly others: () => readonly PeerId[]
@@ -76,10 +76,26 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
     isKnown &&= findings !== undefined
     // The peer need not be a holder: it may still have a copy that the new holders have not fetched yet.
     const last = atRisk.filter((pin, at) => (findings ? findings[at] !== 'no' : parts.mayHave(peer, pin) || mayHaveReceived(pin)))
+    const lacked = atRisk.filter((_, at) => findings?.[at] === 'no')
+    if (!options.isHeld) last.push(...(await withLastOldVersion(peer, lacked, parts, options)))
     count += last.length
     named.push(...last.slice(0, (options.namedMax ?? namedMax) - named.length).map(({ cid }) => cid))
   }
   return { count, named, isKnown }
+}
+
+/** The new versions among `pins` whose old version only `peer` keeps. */
+async function withLastOldVersion(
+  peer: PeerId,
+  pins: readonly Pin[],
+  { verifier, others }: LastCopiesParts,
+  options: Abortable
+): Promise<readonly Pin[]> {
+  const updates = pins.flatMap(({ cid, pinUpdate }) => (pinUpdate ? [cid] : []))
+  const keptHere = await verifier.keptFor(peer, updates, options)
+  const keptElsewhere = await Promise.all(others().map(other => verifier.keptFor(other, keptHere, options)))
+  const onlyHere = new Set(keptHere).difference(new Set(keptElsewhere.flat()))
+  return pins.filter(({ cid }) => onlyHere.has(cid))
 }
 
 /** The pins that may depend on `peer`. One that moves meanwhile may come twice. */

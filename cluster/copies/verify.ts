@@ -8,13 +8,15 @@ import { covers, type Kubo } from '../kubo/kubo.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { OldVersions } from '../tracker/old-versions.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
-import { confirmCopy, type Finding, findCopies } from './endpoints.ts'
+import { confirmCopy, type Finding, findCopies, listKeptFor } from './endpoints.ts'
 
 export interface CopyVerifierParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly pinset: Pick<Pinset, 'get'>
   readonly tracker: Pick<Tracker, 'hasPin' | 'verify' | 'isUnchecked'>
+  readonly oldVersions: Pick<OldVersions, 'keptFor'>
   readonly kubo: Pick<Kubo, 'hasPin'>
   /** The peer id of this peer's Kubo. `null` until it is known. */
   readonly kuboId: () => string | null
@@ -38,7 +40,8 @@ export class CopyVerifier {
   }
 
   start(): void {
-    const { rpc, pinset, tracker, kuboId } = this.#parts
+    const { rpc, pinset, tracker, oldVersions, kuboId } = this.#parts
+    listKeptFor.serve(rpc, async (cids, options) => [...(await oldVersions.keptFor(cids, options))])
     findCopies.serve(rpc, ({ pins, readMs }, { signal }) => this.#findAll(pins, readMs, deadline(lookupsMs, signal)))
     confirmCopy.serve(rpc, async ({ cid, version, readsBlocks }, { signal }) => {
       const pin = await pinset.get(cid)
@@ -54,6 +57,11 @@ export class CopyVerifier {
   /** See {@link confirmCopy}. `null` also if the peer does not answer. */
   confirm(peer: PeerId, { cid, version }: Pin, { readsBlocks, signal }: { readsBlocks: boolean } & Abortable): Promise<string | null> {
     return confirmCopy.callOr(this.#parts.rpc, peer, { cid, version, readsBlocks }, { signal, fallback: () => null })
+  }
+
+  /** See {@link listKeptFor}. None if the peer does not answer. */
+  async keptFor(peer: PeerId, cids: readonly Cid[], { signal }: Abortable): Promise<readonly Cid[]> {
+    return cids.length === 0 ? [] : listKeptFor.callOr(this.#parts.rpc, peer, [...cids], { signal, fallback: () => [] })
   }
 
   /** See {@link findCopies}. @returns one finding for each pin, in the same order; `undefined` if the peer does not answer */

@@ -1,11 +1,12 @@
 /** Builds what this peer does with its Kubo: the pins that it should hold, its free space, and connections to other Kubos. */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { kuboHostAndPort } from '../../src/text/address.ts'
-import type { Cid, PeerId } from '../../src/types.ts'
+import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { SwarmGuard } from '../admission/swarm-guard.ts'
 import { MissingPins } from '../copies/missing-pins.ts'
 import { Sizes } from '../copies/sizes.ts'
 import { CopyVerifier } from '../copies/verify.ts'
+import { CopiesView } from '../copies/view.ts'
 import { Findability } from '../health/findability.ts'
 import { Informer, reserveOf } from '../health/informer.ts'
 import { KuboSetup } from '../health/kubo-setup.ts'
@@ -18,21 +19,41 @@ import { swarmKindOf } from '../kubo/swarm-kind.ts'
 import { SwarmTunnels, swarmProtocol } from '../kubo/swarm-tunnels.ts'
 import { holds } from '../placement/allocator.ts'
 import { DesiredPins } from '../tracker/desired.ts'
+import { OldVersions } from '../tracker/old-versions.ts'
 import { isLostCopy, Records } from '../tracker/records.ts'
+import { type HolderCopy, StalledVersions, stalledDaysMax } from '../tracker/stalled-versions.ts'
 import { KuboTracker } from '../tracker/tracker.ts'
+import { VersionLinks } from '../tracker/version-links.ts'
 import type { Foundation } from './foundation.ts'
 
 export type IpfsParts = ReturnType<typeof buildTracker>
 
-export function buildTracker(
-  { self, clock, log, settings, opened, store, storeCheck, network, pinset, monitor, tasks, emit, later, features }: Foundation,
-  kubo: Kubo
-) {
+export function buildTracker(foundation: Foundation, kubo: Kubo) {
+  const { self, clock, log, settings, opened, store, storeCheck, network, pinset, monitor, tasks, emit, later, features } = foundation
   const onChange = () => later.parts.reporter.schedule()
   const readBarrier = (options: Abortable) => later.parts.consensus.readBarrier(options)
   const isDenied = (cid: Cid) => later.parts.admission.gate.isDenied(cid)
   const graceMsMax = () => settings.restoring.delayMs ?? Number.POSITIVE_INFINITY
-  const desired = new DesiredPins({
+  const records = new Records(store)
+  const isRecorded = async (cid: Cid) => (await records.get(cid))?.isPinned ?? false
+  const links = new VersionLinks({ store, pinset, isRecorded, signal: tasks.signal })
+  const stalled = new StalledVersions({ store, pinset, copiesOf: (pin, options) => copiesAtHolders(foundation, pin, options), clock })
+  const oldVersions: OldVersions = new OldVersions({
+    links,
+    stalled,
+    pinset,
+    records,
+    kubo,
+    isCompleteElsewhere: (pin, options) => desired.isCompleteElsewhere(pin, options),
+    review: cid => tracker.review(cid),
+    onAbandoned({ old, successor }) {
+      const reason = `its new version ${successor} has made no progress for ${stalledDaysMax} days`
+      emit('old versions dropped', `${settings.name} no longer keeps ${old}, because ${reason}`)
+    }
+  })
+  const desired: DesiredPins = new DesiredPins({
+    links,
+    oldVersions,
     isHolder: pin => holds(self, pin),
     ownerOf: pin => later.parts.owners.latestPrefixOf(pin),
     hasArrived: pin => later.parts.arrivals.of(pin) === 'arrived',
@@ -66,6 +87,7 @@ export function buildTracker(
         scrubIntervalMs: () => settings.scrubIntervalMs,
         sizeOf: (pin, options): Promise<number> => sizes.ofRemoved(pin, options),
         isSpare,
+        awaitedVersionOf: cid => oldVersions.waiting.get(cid),
         graceMsMax,
         originPeerings,
         space: () => informer.watchSpace(),
@@ -104,6 +126,9 @@ export function buildTracker(
     )
   )
   const subscriptions = opened.use(new DisposableStack())
+  subscriptions.use(links.start())
+  subscriptions.use(pinset.onChange(changes => oldVersions.onPins(changes)))
+  subscriptions.use(tracker.onRecords(changes => oldVersions.onRecords(changes)))
   subscriptions.use(desired.start(tracker))
   subscriptions.use(pinset.onChange(onChange))
   subscriptions.use(
@@ -129,9 +154,15 @@ export function buildTracker(
       log,
       onChange
     })
-  const records = new Records(store)
-  const isRecorded = async (cid: Cid) => (await records.get(cid))?.isPinned ?? false
-  const verifier: CopyVerifier = new CopyVerifier({ rpc: network, pinset, tracker, kubo, kuboId: () => informer.identity.id, isRecorded })
+  const verifier: CopyVerifier = new CopyVerifier({
+    rpc: network,
+    pinset,
+    tracker,
+    kubo,
+    kuboId: () => informer.identity.id,
+    isRecorded,
+    oldVersions
+  })
   const sizes = new Sizes({ kubo, store, isRecorded, tasks })
   return {
     kubo,
@@ -139,6 +170,7 @@ export function buildTracker(
     graceMsMax,
     records,
     desired,
+    oldVersions,
     tracker,
     /** Listeners of this peer, which end before the tracker does. */
     subscriptions,
@@ -154,8 +186,17 @@ export function buildTracker(
       const record = await records.get(cid)
       return record !== undefined && isLostCopy(record)
     },
-    workers: [informer, kuboSetup, findability, proxyKubo, sizes, originPeerings].flatMap(part => part?.worker ?? [])
+    workers: [informer, kuboSetup, findability, proxyKubo, sizes, originPeerings, links, stalled].flatMap(part => part?.worker ?? [])
   }
+}
+
+async function copiesAtHolders({ network, clock, later }: Foundation, pin: Pin, options: Abortable): Promise<readonly HolderCopy[]> {
+  const view = new CopiesView({ rpc: network, clock })
+  const { peers, candidates } = later.parts.roster
+  const lost = new Set(candidates.flatMap(({ id, isLost }) => (isLost ? [id] : [])))
+  const holders = peers.filter(({ id }) => holds(id, pin) && !lost.has(id))
+  const answers = await Promise.all(holders.map(holder => view.readQuickly(holder, { pins: [pin] }, options)))
+  return answers.map(copies => ({ peer: copies.peer, ...copies.statusOf(pin) }))
 }
 
 /** Connects this Kubo with those of the other members: directly, or through the links of the peers. */

@@ -1,7 +1,7 @@
 /**
  * Decides which pins this peer should hold, and which copies its Kubo may remove. A copy is removed only if its pin no longer exists,
  * or if its holders have had their Kubos read all its blocks: all that are not lost, and at least the minimum. No copy is removed while the
- * trash holds its CID, or before the store has been checked.
+ * trash holds its CID, while a new version needs it (`old-versions.ts`), or before the store has been checked.
  */
 
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
@@ -13,7 +13,9 @@ import type { PinGroups } from '../state/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { StoreCheck } from '../state/store-check.ts'
 import { cidOfRow, type TrashRows } from '../state/trash.ts'
+import type { OldVersions } from './old-versions.ts'
 import { repairOwner, type Tracker, type Wanted, type WantedVersion } from './tracker-api.ts'
+import type { VersionLinks } from './version-links.ts'
 
 export interface DesiredPinsParts {
   /** Whether this peer is a holder of the pin. */
@@ -28,6 +30,8 @@ export interface DesiredPinsParts {
     readonly groups: Pick<PinGroups, 'select'>
     readonly trash: Pick<TrashRows, 'held' | 'heldCids'>
   }
+  readonly links: Pick<VersionLinks, 'untilComplete'>
+  readonly oldVersions: Pick<OldVersions, 'successorsOf' | 'isNeeded'>
   readonly storeCheck: Pick<StoreCheck, 'hasPassed' | 'passedRecently'>
   readonly clock: Pick<Clock, 'sleep'>
   /** Resolves once this peer has applied everything that was committed before the call, and none of its failed proposals can follow. */
@@ -40,10 +44,8 @@ export interface DesiredPinsParts {
   readonly isLost: (peer: PeerId) => boolean
 }
 
-type DrivenTracker = Pick<Tracker, 'start' | 'want' | 'lookUpEarly' | 'release' | 'review' | 'recover' | 'hasPin'> & AsyncDisposable
+type DrivenTracker = Pick<Tracker, 'start' | 'want' | 'lookUpEarly' | 'release' | 'review' | 'recover'> & AsyncDisposable
 
-/** Number of recent updates (`pin/update`) that are remembered. */
-const successorsMax = 1_000
 /** If the pin changes during this many read barriers in a row, the removal of its copy is deferred. */
 const readsMax = 3
 /** Number of recent removals that are remembered. */
@@ -53,8 +55,6 @@ const checkWaitMs = 500
 
 export class DesiredPins {
   readonly #parts: DesiredPinsParts
-  /** For each CID that an update replaced, the new CID. */
-  readonly #successors = new Recent<Cid, Cid>(successorsMax)
   /** CIDs whose removal this process has applied, and that the trash does not hold. */
   #removed = new Recent<Cid, true>(removalsMax)
   #tracker: DrivenTracker | undefined
@@ -93,8 +93,6 @@ export class DesiredPins {
     const subscriptions = new DisposableStack()
     subscriptions.use(
       pinset.onChange(changes => {
-        for (const { cid, before, after } of changes)
-          if (after?.pinUpdate && before === undefined) this.#successors.set(after.pinUpdate, cid)
         if (!this.#isStarted) return
         for (const { cid, before, after, index } of changes) {
           if (after === undefined) this.#removed.set(cid, true)
@@ -134,25 +132,19 @@ export class DesiredPins {
     }
   }
 
-  /** The copy of `cid` no longer waits for the pin that has replaced it. */
-  forgetSuccessor(cid: Cid): void {
-    this.#successors.delete(cid)
-  }
-
   /** Whether Kubo may remove its copy of `cid` now. `false` if that cannot be found out. */
   async isSpare(cid: Cid, { signal }: Abortable): Promise<boolean> {
     const { pinset } = this.#parts
     try {
       if (!(await this.#isStoreTrusted(cid, { signal }))) return false
+      // This may read all pins, so it comes before the read barrier, whose evidence must be recent.
+      await this.#parts.links.untilComplete({ signal })
       const agreed = await this.#agreed(cid, { signal })
       if (agreed === undefined || agreed.isHeld) return false
       const { pin } = agreed
-      if (pin === undefined) return !(await this.#awaitsSuccessor(cid, { signal }))
+      if (pin === undefined) return await this.#isSpareWithoutPin(cid, { signal })
       if (pin.type === 'meta-pin') return true
-      if (this.#parts.isHolder(pin)) return false
-      // This is repeated until the slowest holder has fetched the pin. The others must not read all its blocks each time.
-      if (pin.allocations.length > 1 && !(await this.#areEnough(pin, { readsBlocks: false, signal }))) return false
-      if (!(await this.#areEnough(pin, { readsBlocks: true, signal }))) return false
+      if (!(await this.isCompleteElsewhere(pin, { signal }))) return false
       // The pin may have come back to this peer while the others were reading, and this peer may have fallen behind meanwhile.
       await this.#parts.readBarrier({ signal })
       // A new hold also changes the version.
@@ -161,6 +153,24 @@ export class DesiredPins {
       signal?.throwIfAborted()
       return false
     }
+  }
+
+  /** Whether this peer is no holder of the pin, and enough holders have had their Kubos read all its blocks. */
+  async isCompleteElsewhere(pin: Pin, { signal }: Abortable): Promise<boolean> {
+    if (this.#parts.isHolder(pin)) return false
+    // This is repeated until the slowest holder has fetched the pin. The others must not read all its blocks each time.
+    if (pin.allocations.length > 1 && !(await this.#areEnough(pin, { readsBlocks: false, signal }))) return false
+    return this.#areEnough(pin, { readsBlocks: true, signal })
+  }
+
+  async #isSpareWithoutPin(cid: Cid, options: Abortable): Promise<boolean> {
+    const { oldVersions } = this.#parts
+    const successors = await oldVersions.successorsOf(cid, options)
+    if (await oldVersions.isNeeded(cid, successors, options)) return false
+    if (successors.length === 0) return true
+    // The old version may have been pinned again while the holders of the new ones were reading.
+    const latest = await this.#agreed(cid, options)
+    return latest !== undefined && latest.pin === undefined && !latest.isHeld
   }
 
   /** A pin that no member has had yet stays with its owner when it moves, or an import would fill the share of the repairs. */
@@ -223,17 +233,5 @@ export class DesiredPins {
     const isAwaited = pin.allocations.some((peer, at) => kubos[at] === null && !this.#parts.isLost(peer))
     const copies = new Set(kubos.filter(id => id !== null)).size
     return !isAwaited && copies >= Math.max(1, pin.replicationMin)
-  }
-
-  /**
-   * Whether an unwanted pin is still needed because another pin has replaced it, and this Kubo has not fetched that one yet. The blocks
-   * that both share may exist only here. A failed fetch does not end the wait, because it is retried. A restart does.
-   */
-  async #awaitsSuccessor(cid: Cid, { signal }: Abortable): Promise<boolean> {
-    const successor = this.#successors.get(cid)
-    const pin = successor && (await this.#parts.pinset.get(successor))
-    if (pin && this.#parts.isHolder(pin) && !(await this.#tracker?.hasPin(pin, { signal }))) return true
-    this.#successors.delete(cid)
-    return false
   }
 }

@@ -59,6 +59,8 @@ export interface TrackerParts
     held(options: { after?: Cid | undefined }): AsyncIterable<Cid>
     isHeld(cid: Cid): Promise<boolean>
   }
+  /** The new version for which the copy of a removed pin stays. Absent in a follower. */
+  readonly awaitedVersionOf?: (cid: Cid) => Cid | undefined
   readonly sizeOf: ExecutorParts['sizeOf']
   readonly scrubIntervalMs: ScrubberParts['scrubIntervalMs']
   readonly prefetchSources: PrefetchSources
@@ -497,9 +499,13 @@ export class KuboTracker implements Tracker {
     // An operation may have started while the record was read.
     const operation = this.#scheduler.operations.get(cid)
     const { kuboError } = this
-    if (operation) return statusFromOperation(operation, clock.monotonicMs(), kuboError, this.#scheduler.rates.get(cid))
-    const isBehind = this.isPartial || (wanted === null && this.#scheduler.deferred.has(cid))
-    return statusFromRecord(record, wanted, { isBehind, wallMs: clock.wallMs(), fetched: this.progressOf(cid), kuboError })
+    const successor = wanted === null ? this.#parts.awaitedVersionOf?.(cid) : undefined
+    const isBehind = this.isPartial || successor !== undefined || (wanted === null && this.#scheduler.deferred.has(cid))
+    const status = operation
+      ? statusFromOperation(operation, clock.monotonicMs(), kuboError, this.#scheduler.rates.get(cid))
+      : statusFromRecord(record, wanted, { isBehind, wallMs: clock.wallMs(), fetched: this.progressOf(cid), kuboError })
+    if (successor === undefined || status.status !== 'unpin_queued') return status
+    return { ...status, error: status.error || `it is kept until its new version ${successor} has its copies` }
   }
 
   async confirmed(pin: Pick<Wanted, 'cid' | 'mode' | 'version'>, { signal }: Abortable = {}): Promise<LocalStatus> {

@@ -20,6 +20,7 @@ import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { type TestPeer, TestPeers } from './consensus.ts'
+import { noOldVersions } from './old-versions.ts'
 import { idleTracker, withoutFeatures } from './pin-hooks.ts'
 import { timeOf, uploads } from './pin-parts.ts'
 import { until } from './until.ts'
@@ -92,6 +93,7 @@ export class Members implements AsyncDisposable {
     const kubo = new Set<Cid>()
     const hasPin = async ({ cid }: { cid: Cid }) => kubo.has(cid)
     const verifier = new CopyVerifier({
+      ...noOldVersions,
       rpc,
       tracker: { hasPin, verify: hasPin, isUnchecked: (): boolean => false },
       pinset,

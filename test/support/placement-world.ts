@@ -45,6 +45,7 @@ import { SimulatedServer } from './kubo-model/simulated-server.ts'
 import { swarmOf } from './kubo-model/swarm.ts'
 import { MemoryNetwork } from './memory-rpc.ts'
 import { MemoryDisk } from './memory-store.ts'
+import { noOldVersions } from './old-versions.ts'
 import { withoutFeatures } from './pin-hooks.ts'
 import { timeOf, uploads } from './pin-parts.ts'
 import { examplePin } from './pins.ts'
@@ -286,6 +287,7 @@ export class PlacementWorld implements Disposable {
     )
     const candidates = (): readonly Candidate[] => roster.candidates
     const desired = new DesiredPins({
+      ...noOldVersions,
       ownerOf: () => undefined,
       hasArrived: () => true,
       storeCheck: { hasPassed: true, passedRecently: async () => {} },
@@ -314,7 +316,15 @@ export class PlacementWorld implements Disposable {
     desired.start(tracker)
     const holdings = new Records(store)
     const isRecorded = async (cid: Cid) => (await holdings.get(cid))?.isPinned ?? false
-    const verifier: CopyVerifier = new CopyVerifier({ rpc, pinset, tracker, kubo: client, kuboId: () => kubo.id, isRecorded })
+    const verifier: CopyVerifier = new CopyVerifier({
+      ...noOldVersions,
+      rpc,
+      pinset,
+      tracker,
+      kubo: client,
+      kuboId: () => kubo.id,
+      isRecorded
+    })
     const view = new CopiesView({ rpc, clock })
     const sizes = { of: async () => [], measured: async () => [], stated: async () => [] }
     serveLocalCopies({

@@ -30,7 +30,7 @@ interface Needs {
 export function buildTakedown(core: Core, { blockIndex: { index, search }, trash: { trash, delayMs } }: Needs): TakedownFeature {
   const { self, clock, settings, store, pinset, network: rpc, pins, changes, owners, copies, health, emit, tasks, log } = core
   const { consensus, requireState } = core.agreed
-  const { kubo, records, tracker, desired, isRecorded } = core.ipfs
+  const { kubo, records, tracker, oldVersions, isRecorded } = core.ipfs
   const { capabilities, nowMs, roster } = core.peers
   const remainders = new Remainders({
     self,
@@ -78,7 +78,7 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
     saved: new SavedBlock(kubo.blocks, join(settings.dataFolder, 'removed-block')),
     readBarrier: (options: Abortable) => consensus.readBarrier(options),
     keepAwaited: options => copies.collection.keepAwaited(options),
-    onFound: root => desired.forgetSuccessor(root),
+    onFound: root => oldVersions.markDenied(root),
     onChange: () => health.reporter.schedule()
   })
   const { purger, leftovers } = takedown

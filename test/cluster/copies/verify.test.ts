@@ -5,6 +5,7 @@ import { ClusterError } from '../../../src/errors.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { MemoryNetwork } from '../../support/memory-rpc.ts'
+import { noOldVersions } from '../../support/old-versions.ts'
 
 const [a, b, c] = ['peer-a', 'peer-b', 'peer-c'] as [PeerId, PeerId, PeerId]
 const [held, busy, lacking] = ['held', 'busy', 'lacking'].map(inline) as [Cid, Cid, Cid]
@@ -31,8 +32,8 @@ test('a peer queries its Kubo, and falls back on its records if Kubo does not an
     kuboId: () => null,
     isRecorded: async (cid: Cid) => cid === lacking
   }
-  new CopyVerifier({ ...parts, rpc: second }).start()
-  const verifier = new CopyVerifier({ ...parts, rpc: first })
+  new CopyVerifier({ ...noOldVersions, ...parts, rpc: second }).start()
+  const verifier = new CopyVerifier({ ...noOldVersions, ...parts, rpc: first })
   verifier.start()
   for (const peer of [a, b]) {
     isThere = true

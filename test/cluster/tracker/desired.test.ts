@@ -9,6 +9,7 @@ import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 import { MemoryNetwork } from '../../support/memory-rpc.ts'
+import { noOldVersions } from '../../support/old-versions.ts'
 import { examplePin } from '../../support/pins.ts'
 
 const [a, b, c] = ['peer-a', 'peer-b', 'peer-c'] as [PeerId, PeerId, PeerId]
@@ -17,8 +18,6 @@ const { cid } = examplePin
 /** A member: what it knows of the pin, and what its Kubo has. */
 class Member {
   pin: Pin | undefined
-  /** The only other pin. */
-  successor: Pin | undefined
   hasPin = false
   isReadable = true
   /** Called while its Kubo reads the blocks. */
@@ -40,7 +39,7 @@ class Member {
     const rpc = network.open(id)
     rpc.setMembers([a, b, c].map(member => ({ id: member })))
     const pinset = {
-      get: async (asked: Cid) => (asked === cid ? this.pin : this.successor),
+      get: async (asked: Cid) => (asked === cid ? this.pin : undefined),
       groups: { select: async function* () {} },
       onChange: (listener: (changes: readonly PinChange[]) => void) => {
         this.#listeners.add(listener)
@@ -54,6 +53,7 @@ class Member {
       onReplaced: () => ({ [Symbol.dispose]: () => {} })
     }
     this.desired = new DesiredPins({
+      ...noOldVersions,
       ownerOf: ({ name }) => name,
       hasArrived: () => this.hasArrived,
       storeCheck: this.storeCheck,
@@ -89,6 +89,7 @@ class Member {
     }
     this.desired.start(tracker)
     const verifier: CopyVerifier = new CopyVerifier({
+      ...noOldVersions,
       rpc,
       pinset,
       tracker,
@@ -97,13 +98,6 @@ class Member {
       isRecorded: async () => false
     })
     verifier.start()
-  }
-
-  replace(after: Pin): void {
-    this.successor = after
-    for (const listener of this.#listeners)
-      listener([{ cid: after.cid, cidBytes: new Uint8Array(), before: undefined, after, record: undefined, index: 1 }])
-    this.pin = undefined
   }
 
   apply(after: Pin | undefined, index: number): void {
@@ -211,20 +205,6 @@ test('a peer that was removed while it was away touches nothing: its tracker sta
   first.apply(on([a]), 4)
   first.desired.onStatus({ isAvailable: true, removedAt: null })
   assert.deepEqual(first.trackerCalls, ['start', 'want 2', 'stop'])
-})
-
-test('a pin that was replaced stays in Kubo until its successor is there, or is not wanted here', async () => {
-  const [first, second] = three()
-  const successor = { ...on([a]), cid: inline('successor'), pinUpdate: cid }
-  first.replace(successor)
-  second.replace(successor)
-  assert.deepEqual([await isSpare(first), await isSpare(second)], [false, true])
-  first.hasPin = true
-  assert.equal(await isSpare(first), true)
-  const [third] = three()
-  third.replace(successor)
-  third.successor = undefined
-  assert.equal(await isSpare(third), true)
 })
 
 test('a holder whose Kubo lists the pin but cannot read it does not count', async () => {
