@@ -24,9 +24,10 @@ export async function pinRemove(context: CommandContext): Promise<void> {
       await waitUntilRemoved(context, cid)
     } catch (error) {
       if (!isFault(error, 'not_pinned')) throw error
-      // Kubo's pin of a held CID is all that keeps its content.
-      const { heldUntil } = await api.status(cid, { local: true, signal })
-      if (heldUntil !== undefined) throw kuboError('not pinned or pinned indirectly')
+      // Kubo's pin of a held CID is all that keeps its content. A queued unpin may wait for a new version that needs the blocks.
+      const { heldUntil, peers } = await api.status(cid, { local: true, signal })
+      const isQueued = peers.values().some(({ status }) => status === 'unpin_queued')
+      if (heldUntil !== undefined || isQueued) throw kuboError('not pinned or pinned indirectly')
       // Not a pin of the cluster. It may be a pin of this Kubo alone, and no other command through the proxy could remove it.
       await kubo.json('pin/rm', { arg: cid, recursive: String(isRecursive) }, signal)
     }
