@@ -16,6 +16,8 @@ export interface CopyHolder {
   readonly kubo: string
   /** It or its Kubo does not answer, or its records have not been reconciled with that Kubo. */
   readonly isSilent: boolean
+  /** It is silent only because its records have not been reconciled yet. */
+  readonly isReconciling?: boolean
   /** By its last report, it has pins that are queued, running, failed or lost. */
   readonly isBusy: boolean
   /** It gets no new copies, for example because it is full. */

@@ -185,7 +185,7 @@ export class ShortageCounter {
 
   async #countIfDue(rest: Rest, stop: AbortSignal): Promise<void> {
     const { pinset, clock, ofLeader, observer } = this.#parts
-    if (ofLeader() !== undefined || !pinset.groups.isReady) {
+    if (ofLeader() !== undefined || !pinset.groups.isReady || this.#awaitsSurvivors()) {
       this.#last = null
       return
     }
@@ -209,6 +209,12 @@ export class ShortageCounter {
     rest.unfinished = Math.max(unfinished, this.#parts.unfinished())
     rest.endMs = clock.monotonicMs()
     rest.tookMs = rest.endMs - startMs
+  }
+
+  /** Without a leader no repair needs the count, and the copies of a member that has just started would seem to be unreachable. */
+  #awaitsSurvivors(): boolean {
+    const { leader, members } = this.#parts
+    return leader() === null && members().some(({ isReconciling }) => isReconciling)
   }
 
   #costlyRestMs({ lossesKey, haveAllAnswered, haveAllListed }: Count, { tookMs, unfinished }: Rest): number {

@@ -186,7 +186,9 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
       const record = await records.get(cid)
       return record !== undefined && isLostCopy(record)
     },
-    workers: [informer, kuboSetup, findability, proxyKubo, sizes, originPeerings, links, stalled].flatMap(part => part?.worker ?? [])
+    workers: [informer, kuboSetup, findability, proxyKubo, sizes, originPeerings, links, stalled, desired].flatMap(
+      part => part?.worker ?? []
+    )
   }
 }
 

@@ -7,6 +7,7 @@
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
+import type { Pause, Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { Allocation } from '../state/group-rows.ts'
 import type { PinGroups } from '../state/pin-groups.ts'
@@ -44,7 +45,7 @@ export interface DesiredPinsParts {
   readonly isLost: (peer: PeerId) => boolean
 }
 
-type DrivenTracker = Pick<Tracker, 'start' | 'want' | 'lookUpEarly' | 'release' | 'review' | 'recover'> & AsyncDisposable
+type DrivenTracker = Pick<Tracker, 'start' | 'startSuspended' | 'want' | 'lookUpEarly' | 'release' | 'review' | 'recover'> & AsyncDisposable
 
 /** If the pin changes during this many read barriers in a row, the removal of its copy is deferred. */
 const readsMax = 3
@@ -52,13 +53,23 @@ const readsMax = 3
 const removalsMax = 20_000
 /** An unpin waits this long for a check of the store. Then it is deferred, because new pins may need its slot. */
 const checkWaitMs = 500
+/** After an ordinary restart a peer has contact sooner, so its first sweep need not work from an old state. */
+const contactWaitMs = 3_000
 
 export class DesiredPins {
+  readonly worker: Worker = {
+    name: 'start without contact',
+    intervalMs: contactWaitMs,
+    isDelayed: true,
+    work: async () => this.#startSuspended()
+  }
   readonly #parts: DesiredPinsParts
   /** CIDs whose removal this process has applied, and that the trash does not hold. */
   #removed = new Recent<Cid, true>(removalsMax)
   #tracker: DrivenTracker | undefined
   #isStarted = false
+  #hasContact = false
+  #hasState = false
 
   constructor(parts: DesiredPinsParts) {
     this.#parts = parts
@@ -86,7 +97,7 @@ export class DesiredPins {
     return pinset.trashCounts.held > 0 && (await pinset.trash.held(cid)).length > 0
   }
 
-  /** Once {@link onStatus} has started `tracker`, passes every change of the pinset to it. */
+  /** Once `tracker` has been started, passes every change of the pinset to it. */
   start(tracker: DrivenTracker): Disposable {
     const { pinset } = this.#parts
     this.#tracker = tracker
@@ -116,17 +127,27 @@ export class DesiredPins {
   }
 
   /**
-   * Call it with each status of consensus. The tracker starts once this peer is in contact with the cluster, and stops for good if the peer
-   * is removed. It must not start earlier: a peer that was removed while it was down is still a member in its own stored state. The first
-   * sweep finds what has changed until then.
+   * Call it with each status of consensus. The tracker pins and unpins once this peer is in contact with the cluster, and stops for good if
+   * the peer is removed. It must not do so earlier: a peer that was removed while it was down is still a member in its own stored state. The
+   * first sweep finds what has changed until the tracker starts.
    */
-  onStatus({ isAvailable, removedAt }: { readonly isAvailable: boolean; readonly removedAt: number | null }): void {
+  onStatus({
+    isAvailable,
+    isReady,
+    removedAt
+  }: {
+    readonly isAvailable: boolean
+    readonly isReady: boolean
+    readonly removedAt: number | null
+  }): void {
+    this.#hasState = isReady
     if (removedAt !== null) {
       const tracker = this.#tracker
       this.#isStarted = false
       this.#tracker = undefined
       void tracker?.[Symbol.asyncDispose]()
-    } else if (isAvailable && !this.#isStarted && this.#tracker) {
+    } else if (isAvailable && !this.#hasContact && this.#tracker) {
+      this.#hasContact = true
       this.#isStarted = true
       this.#tracker.start()
     }
@@ -161,6 +182,15 @@ export class DesiredPins {
     // This is repeated until the slowest holder has fetched the pin. The others must not read all its blocks each time.
     if (pin.allocations.length > 1 && !(await this.#areEnough(pin, { readsBlocks: false, signal }))) return false
     return this.#areEnough(pin, { readsBlocks: true, signal })
+  }
+
+  /** A peer without contact may be the last one, so it has to find out which copies it has. */
+  #startSuspended(): Pause | undefined {
+    if (this.#isStarted || this.#tracker === undefined) return 'done'
+    if (!this.#hasState) return undefined
+    this.#isStarted = true
+    this.#tracker.startSuspended()
+    return 'done'
   }
 
   async #isSpareWithoutPin(cid: Cid, options: Abortable): Promise<boolean> {

@@ -5,12 +5,12 @@ import { type Operation, stalledFetchMs, statusOf } from './operation.ts'
 import { type CopyRecord, isHeldCopy } from './records.ts'
 import type { LocalStatus, Wanted } from './tracker-api.ts'
 
-/** @param nowMs on the monotonic clock @param kuboError why a queued operation waits, if Kubo does not answer */
-export function statusFromOperation(operation: Operation, nowMs: number, kuboError = '', rate?: Rate): LocalStatus {
+/** @param nowMs on the monotonic clock @param whyQueued why no operation starts, if that is known */
+export function statusFromOperation(operation: Operation, nowMs: number, whyQueued = '', rate?: Rate): LocalStatus {
   const { attempts, isPriority, timestamp, nextAttempt } = operation
   const status = statusOf(operation)
   const failures = [operation.damage, operation.error].filter(text => text !== '').join('; ')
-  const error = failures || (status === 'pin_queued' || status === 'unpin_queued' ? kuboError : stallReason(operation, nowMs))
+  const error = failures || (status === 'pin_queued' || status === 'unpin_queued' ? whyQueued : stallReason(operation, nowMs))
   const shown = {
     status,
     error,

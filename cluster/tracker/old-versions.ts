@@ -44,6 +44,11 @@ export class OldVersions {
     return this.#waiting
   }
 
+  get reportSection(): { count: number; awaited: Cid } | undefined {
+    const [awaited] = this.#waiting.values()
+    return awaited && { count: this.#waiting.size, awaited }
+  }
+
   /** Call it with each batch of changes of the pinset. */
   onPins(changes: readonly PinChange[]): void {
     const removed = new Set<Cid>()

@@ -16,7 +16,8 @@
  *
  * **States.** A job is *waiting* from `add` until it gets a slot, and then *running* until its `run` resolves. Moving a running job changes
  * only the lane that it counts in; Kubo's fetch goes on. The queue retries nothing: the scheduler adds a new job for that. No job starts
- * while the queue is paused (Kubo is down), suspended (a takedown or a collection needs Kubo's pin lock) or stopped.
+ * while the queue is paused (Kubo is down), suspended (a takedown or a collection needs Kubo's pin lock, or the peer has had no contact
+ * since its start) or stopped.
  *
  * **Invariants.**
  *

@@ -76,6 +76,8 @@ export interface TrackerCounts {
 export interface Tracker extends AsyncDisposable {
   /** Starts the background loops, which wait for a Kubo that does not answer. Returns at once. */
   start(): void
+  /** Like {@link start}, but only finds out what Kubo has. Operations stay queued until {@link start} is called. */
+  startSuspended(): void
   /** Has Kubo hold `pin` from now on. For each newer version, Kubo is asked again whether it has the pin. Returns at once. */
   want(pin: Wanted): void
   /** Removes a pin from Kubo as soon as no needed copy is lost by that. Manual pins stay. Returns at once. */

@@ -107,6 +107,8 @@ export class KuboTracker implements Tracker {
   readonly #failures: KuboFailures
   #arrived = 0
   #isStarted = false
+  /** The suspension of {@link startSuspended}. */
+  #untilContact: Disposable | undefined
   /** When Kubo last came back from an outage, on the monotonic clock. It may have lost pins meanwhile. */
   #kuboBackMs = Number.NEGATIVE_INFINITY
 
@@ -334,6 +336,17 @@ export class KuboTracker implements Tracker {
   }
 
   start(): void {
+    if (!this.#isStarted) this.#startWorkers()
+    this.#untilContact?.[Symbol.dispose]()
+    this.#untilContact = undefined
+  }
+
+  startSuspended(): void {
+    this.#untilContact = this.#queue.suspend()
+    this.#startWorkers()
+  }
+
+  #startWorkers(): void {
     this.#isStarted = true
     this.#parts.kubo.onDisconnect(() => this.#scrubber.startCheck.request())
     const { clock } = this.#parts
@@ -502,7 +515,7 @@ export class KuboTracker implements Tracker {
     const successor = wanted === null ? this.#parts.awaitedVersionOf?.(cid) : undefined
     const isBehind = this.isPartial || successor !== undefined || (wanted === null && this.#scheduler.deferred.has(cid))
     const status = operation
-      ? statusFromOperation(operation, clock.monotonicMs(), kuboError, this.#scheduler.rates.get(cid))
+      ? statusFromOperation(operation, clock.monotonicMs(), kuboError || this.#whySuspended, this.#scheduler.rates.get(cid))
       : statusFromRecord(record, wanted, { isBehind, wallMs: clock.wallMs(), fetched: this.progressOf(cid), kuboError })
     if (successor === undefined || status.status !== 'unpin_queued') return status
     return { ...status, error: status.error || `it is kept until its new version ${successor} has its copies` }
@@ -536,7 +549,7 @@ export class KuboTracker implements Tracker {
   *operations(): Iterable<readonly [Cid, LocalStatus]> {
     const nowMs = this.#parts.clock.monotonicMs()
     for (const [cid, operation] of this.#scheduler.operations)
-      yield [cid, statusFromOperation(operation, nowMs, '', this.#scheduler.rates.get(cid))]
+      yield [cid, statusFromOperation(operation, nowMs, this.#whySuspended, this.#scheduler.rates.get(cid))]
   }
 
   failures(): AsyncIterable<readonly [Cid, CopyRecord]> {
@@ -585,6 +598,10 @@ export class KuboTracker implements Tracker {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([this.#tasks[Symbol.asyncDispose](), this.#scheduler.stop()])
+  }
+
+  get #whySuspended(): string {
+    return this.#untilContact ? 'its peer changes no pin until it has contact with the cluster' : ''
   }
 
   async #isUnfinished(cid: Cid): Promise<boolean> {

@@ -561,7 +561,7 @@ export class PlacementWorld implements Disposable {
 
   async #lead(member: Member, { desired, clock }: { desired: DesiredPins; clock: Clock }): Promise<void> {
     while (!this.#reachesMajority(member)) await clock.sleep(500)
-    desired.onStatus({ isAvailable: this.leader !== undefined, removedAt: null })
+    desired.onStatus({ isAvailable: this.leader !== undefined, isReady: true, removedAt: null })
   }
 
   /** Checks the number of simultaneous fetches for new holders. Fetches without progress do not count. */

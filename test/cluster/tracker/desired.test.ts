@@ -70,6 +70,7 @@ class Member {
       isUnchecked: (): boolean => false,
       start: () => void this.trackerCalls.push('start'),
       [Symbol.asyncDispose]: async () => void this.trackerCalls.push('stop'),
+      startSuspended: () => void this.trackerCalls.push('start suspended'),
       lookUpEarly: () => {},
       review: () => void this.trackerCalls.push('review'),
       want: ({ version, owner }: Wanted) => {
@@ -184,7 +185,7 @@ test('a peer that cannot find out what is agreed now removes nothing', async () 
 
 test('the tracker is notified of what this peer is to hold, and of the rest only what it held', async () => {
   const [first] = three()
-  first.desired.onStatus({ isAvailable: true, removedAt: null })
+  first.desired.onStatus({ isAvailable: true, isReady: true, removedAt: null })
   first.apply(on([b]), 1)
   first.apply(on([a, b]), 2)
   first.apply(on([c]), 3)
@@ -194,17 +195,32 @@ test('the tracker is notified of what this peer is to hold, and of the rest only
 
 test('a peer that was removed while it was away touches nothing: its tracker starts when it hears what is agreed, and stops when it is removed', async () => {
   const [first] = three()
-  first.desired.onStatus({ isAvailable: false, removedAt: null })
+  first.desired.onStatus({ isAvailable: false, isReady: true, removedAt: null })
   first.apply(on([a]), 1)
   assert.deepEqual(first.trackerCalls, [])
-  first.desired.onStatus({ isAvailable: true, removedAt: null })
-  first.desired.onStatus({ isAvailable: false, removedAt: null })
+  first.desired.onStatus({ isAvailable: true, isReady: true, removedAt: null })
+  first.desired.onStatus({ isAvailable: false, isReady: true, removedAt: null })
   first.apply(on([a]), 2)
   assert.deepEqual(first.trackerCalls, ['start', 'want 2'], 'one that has begun goes on')
-  first.desired.onStatus({ isAvailable: false, removedAt: 3 })
+  first.desired.onStatus({ isAvailable: false, isReady: true, removedAt: 3 })
   first.apply(on([a]), 4)
-  first.desired.onStatus({ isAvailable: true, removedAt: null })
+  first.desired.onStatus({ isAvailable: true, isReady: true, removedAt: null })
   assert.deepEqual(first.trackerCalls, ['start', 'want 2', 'stop'])
+})
+
+test('without contact, a peer that has a state starts its tracker suspended, unless it was removed', async () => {
+  const [{ desired, trackerCalls }, removed] = three()
+  const { signal } = new AbortController()
+  for (const isReady of [false, true]) {
+    assert.equal(trackerCalls.length, 0)
+    desired.onStatus({ isAvailable: false, isReady, removedAt: null })
+    await desired.worker.work(signal)
+  }
+  desired.onStatus({ isAvailable: true, isReady: true, removedAt: null })
+  assert.deepEqual(trackerCalls, ['start suspended', 'start'])
+  removed.desired.onStatus({ isAvailable: false, isReady: true, removedAt: 3 })
+  await removed.desired.worker.work(signal)
+  assert.deepEqual(removed.trackerCalls, ['stop'])
 })
 
 test('a holder whose Kubo lists the pin but cannot read it does not count', async () => {
@@ -273,7 +289,7 @@ test('an unpin is deferred during the first check of the store, and resumes afte
   const member = new Member(a, new MemoryNetwork())
   const check = Promise.withResolvers<void>()
   Object.assign(member.storeCheck, { hasPassed: false, passedRecently: () => check.promise })
-  member.desired.onStatus({ isAvailable: true, removedAt: null })
+  member.desired.onStatus({ isAvailable: true, isReady: true, removedAt: null })
   member.apply(undefined, 1)
   assert.equal(await member.clock.settle(member.desired.isSpare(cid, {})), false)
 
@@ -288,7 +304,7 @@ test('an unpin is deferred during the first check of the store, and resumes afte
 
 test('a move is work of the repair, unless no member has had the content; a pin and an unpin are work of their owner', () => {
   const [first] = three()
-  first.desired.onStatus({ isAvailable: true, removedAt: null })
+  first.desired.onStatus({ isAvailable: true, isReady: true, removedAt: null })
   const of = (allocations: readonly PeerId[]) => ({ ...on(allocations), name: 'acme/' })
   first.apply(of([a]), 1)
   first.apply(of([b]), 2)
