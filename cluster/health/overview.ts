@@ -6,7 +6,7 @@ import { etcdNotes } from './etcd-problems.ts'
 import type { HealthView } from './feature-health.ts'
 import { findabilityNotes } from './findability-problems.ts'
 import { kuboNotes } from './kubo-advice.ts'
-import { neverArrivedNotes } from './pin-problems.ts'
+import { neverArrivedNotes, oldVersionNotes } from './pin-problems.ts'
 import type { DetectedProblem } from './problem.ts'
 import { type Observed, problemsOf } from './problems.ts'
 import type { Report } from './report.ts'
@@ -21,6 +21,7 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
   const problems = problemsOf(observed, view)
   const notes = [
     ...neverArrivedNotes(view),
+    ...oldVersionNotes(view),
     ...learnerNotes(view),
     ...spreadNotes(view),
     ...etcdNotes(answering, reportOf),

@@ -76,6 +76,17 @@ export function neverArrivedNotes(view: HealthView): readonly string[] {
   ]
 }
 
+/** These copies take space that no pin explains, and that no garbage collection frees. */
+export function oldVersionNotes({ answering, reportOf }: HealthView): readonly string[] {
+  return answering.flatMap(({ id, name }) => {
+    const kept = reportOf(id)?.oldVersions
+    if (kept === undefined) return []
+    const until =
+      kept.count === 1 ? 'its new version has its copies, or is removed' : 'their new versions have their copies, or are removed'
+    return `${name} keeps the content of ${counted(kept.count, 'removed pin')} until ${until}: see "flotilla status ${kept.awaited}".`
+  })
+}
+
 function silentPeers({ peers }: HealthView): HealthView['peers'] {
   return peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '')
 }

@@ -104,6 +104,8 @@ const shape = z.object({
   longFetches: z.array(z.tuple([z.string(), z.number()])).optional(),
   /** The copies that its Kubo keeps only for the trash, their size, and how many have no known size. */
   held: z.object({ copies: z.number(), bytes: z.number(), unsized: z.number() }).optional(),
+  /** The copies of removed pins that its Kubo keeps for new versions: their number, and one of the new versions. */
+  oldVersions: z.object({ count: z.number(), awaited: z.string() }).optional(),
   /** Whether its Kubo had a `swarm.key` when it last answered. */
   kuboSwarm: swarmKind.optional(),
   /** See `SwarmGuard.isOutside`. */

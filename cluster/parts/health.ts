@@ -181,6 +181,7 @@ function copyHolder(member: Candidate, report: CopiesReport | undefined): CopyHo
     location,
     // Records that were never reconciled with Kubo prove nothing. Older versions do not report whether they were.
     isSilent: !isAlive || report === undefined || report.kuboError !== '' || report.recordsAgeMs === null,
+    isReconciling: isAlive && report?.kuboError === '' && report.recordsAgeMs === null,
     isUnavailable: unavailabilityOf(member) !== undefined,
     isBusy: queued + pinning + failed > 0 || report?.lost !== undefined
   }

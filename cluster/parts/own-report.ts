@@ -84,6 +84,7 @@ export function ownReport(
     ...(kuboFailure && { kuboFailure: { code: kuboFailure.code, text: kuboFailure.text } }),
     ...(isKuboDiskHung && { isKuboDiskHung }),
     ...(held && { held }),
+    ...(ipfs.oldVersions.reportSection && { oldVersions: ipfs.oldVersions.reportSection }),
     ...(lost.reportSection && { lost: lost.reportSection }),
     ...(tracker.inspectionError && { inspectionError: tracker.inspectionError }),
     inspectionAgeMs: tracker.inspectionAgeMs,
