@@ -47,7 +47,18 @@ export const rottingFile: Block = file(
   [0, 1].map(part => file(`rotting-${part}`, [raw(`rotting-${part}-a`), raw(`rotting-${part}-b`)]))
 )
 
-export const contents: readonly Block[] = [...files, ...smallFiles, ...lateFiles, rottingFile, ...Object.values(prefetched).flat()]
+const unchangedLeaf = raw('unchanged-leaf')
+/** Three versions of a file, which share one leaf. */
+export const versions = [version(1), version(2), version(3)] as const
+
+export const contents: readonly Block[] = [
+  ...files,
+  ...smallFiles,
+  ...lateFiles,
+  rottingFile,
+  ...versions,
+  ...Object.values(prefetched).flat()
+]
 export const blocksByCid: ReadonlyMap<string, Block> = new Map(contents.flatMap(blocksOf).map(block => [block.cid, block]))
 /** By {@link keyOf}. */
 const blocksByKey: ReadonlyMap<string, Block> = new Map(blocksByCid.values().map(block => [keyOf(block.cid), block]))
@@ -61,6 +72,10 @@ export const simulatedContent: Pick<ModelKuboParts, 'blockOf' | 'repoBytes'> = {
 /** Replaces the CIDs in `text` by the names of their blocks. */
 export function withNames(text: string): string {
   return text.replace(/baf[a-z2-7]{56}/g, cid => blocksByCid.get(cid)?.name ?? cid)
+}
+
+function version(number: number): Block {
+  return file(`version-${number}`, [unchangedLeaf, raw(`changed-leaf-${number}`)])
 }
 
 function raw(name: string, bytes = 1_000): Block {

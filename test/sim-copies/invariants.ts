@@ -22,6 +22,8 @@ export type Invariant =
   | 'garbage collection takes nothing that a pin waits for'
   | 'a removed peer takes no last copy along'
   | 'a removed peer leaves its Kubo alone'
+  | 'an old version stays until the new one has its copies'
+  | 'an old version does not stay for ever'
   | 'manual pins survive'
   | 'a pin ends only if it is unpinned or has expired'
   | 'pinned is true'
@@ -99,6 +101,8 @@ class Copy {
 export class Invariants {
   /** Set while only a balance and repairs change the holders of pins. */
   balancingSinceMs: number | null = null
+  /** Set once the new versions have made no progress for so long that their old ones may go. */
+  areUpdatesAbandoned = false
   readonly #world: World
   readonly #copies = new Map<string, Copy>()
   /** All versions of each pin, the oldest first. `undefined` stands for none. */
@@ -215,6 +219,7 @@ export class Invariants {
         if (wasListed !== isListed) this.#checkMember(byPeer, cid)
         if (wasGood && !isListed) this.#checkHold(kubo, cid, byPeer)
         if (wasGood && !isListed) this.#checkRemoval(kubo, cid, mode, byPeer)
+        if (wasGood && !isListed && mode === 'recursive') this.#checkOldVersion(kubo, cid, byPeer)
         if (wasPresent && !isPresent) this.#checkCollection(kubo, cid, mode, byPeer)
       }
     }
@@ -232,6 +237,27 @@ export class Invariants {
     const what = `${command} of ${peer} has removed ${cid} from ${kubo.id}`
     if (others === 0) this.#world.fail('the last good copy is never removed', what)
     else if (others < minimum) this.#world.fail('no copy is removed below the minimum', `${what}, which leaves ${others} of ${minimum}`)
+  }
+
+  /** Each later version that is agreed must have its minimum of copies, unless this Kubo has that version or one on the way to it. */
+  #checkOldVersion(kubo: ModelKubo, old: Cid, { peer, command, receivedMs }: Call): void {
+    const { log, kubos } = this.#world
+    const sinceMs = receivedMs - this.#evidenceMs
+    if (this.areUpdatesAbandoned || log.pins.has(old)) return
+    const has = (one: ModelKubo, cid: Cid): boolean => this.#copy(one, cid).good.recursive.seemsTrueSince(sinceMs)
+    const chain = new Set([old])
+    for (const from of chain)
+      for (const [cid, history] of this.#history) {
+        if (!history.some(({ pin }) => pin?.pinUpdate === from) || has(kubo, cid)) continue
+        const pin = log.pins.get(cid)
+        const copies = kubos.filter(one => has(one, cid)).length
+        if (pin === undefined) chain.add(cid)
+        else if (copies < Math.max(1, pin.replicationMin))
+          this.#world.fail(
+            'an old version stays until the new one has its copies',
+            `${command} of ${peer} has removed ${old} from ${kubo.id}, while ${cid} has ${copies} copies`
+          )
+      }
   }
 
   /** The holders that remain have the minimum of copies, or as many as there were. The old holder may remove its copy much later. */

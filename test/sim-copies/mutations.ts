@@ -204,6 +204,42 @@ export const mutations: readonly Mutation[] = [
   },
   // ---- others ----
   {
+    name: 'waits-only-for-a-new-version-that-it-holds',
+    file: 'tracker/desired',
+    line: 'await oldVersions.successorsOf(cid, options)',
+    wrong: '(await oldVersions.successorsOf(cid, options)).filter(this.#parts.isHolder)'
+  },
+  {
+    name: 'loses-a-chain-of-versions-at-a-removed-one',
+    file: 'tracker/version-links',
+    line: '(await accepts(version))',
+    wrong: '((await accepts(version)) || true)'
+  },
+  {
+    name: 'misses-the-updates-in-a-snapshot',
+    file: 'tracker/version-links',
+    line: 'pins.flatMap(linksOf)',
+    wrong: '[]'
+  },
+  {
+    name: 'misses-the-removed-versions-in-a-snapshot',
+    file: 'tracker/version-links',
+    line: 'pinset.trash.list()',
+    wrong: '[]'
+  },
+  {
+    name: 'abandons-a-new-version-after-a-day',
+    file: 'tracker/stalled-versions',
+    line: 'stalledDaysMax * dayMs',
+    wrong: 'dayMs'
+  },
+  {
+    name: 'keeps-an-old-version-for-ever',
+    file: 'tracker/old-versions',
+    line: 'await stalled.isAbandoned(pin, options)',
+    wrong: 'false'
+  },
+  {
     name: 'takes-one-copy-for-the-minimum',
     file: 'tracker/desired',
     line: '!isAwaited && copies >= Math.max(1, pin.replicationMin)',

@@ -28,6 +28,8 @@ test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every k
     'pinned by kubo',
     'pinned by blocks',
     'ended holds',
+    'new versions that arrive',
+    'new versions that are abandoned',
     'rolled-back machines',
     'broken disk',
     'broken pinner',
