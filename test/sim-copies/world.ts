@@ -30,6 +30,7 @@ import { runRegions } from './regions.ts'
 import { hostOf, hosts } from './replaced.ts'
 import { holdScripts, runScript } from './scripts.ts'
 import { runSickMembers } from './sick-members.ts'
+import { runUpdates } from './updates.ts'
 
 export interface Outcome extends Run {
   readonly failure: { readonly invariant: Invariant; readonly message: string } | null
@@ -270,6 +271,7 @@ export class World {
     if (plan.ending === 'corruption') await runCorruption(this, steps.fork(), run)
     if (plan.ending === 'broken disk' || plan.ending === 'broken pinner') await runBrokenMember(this, steps.fork(), plan.ending, run)
     if (plan.unpinDelayMs > 0) await this.#endHolds(steps.fork(), clients, faults)
+    if ([undefined, 'prefetches', 'corruption'].includes(plan.ending)) await runUpdates(this, steps.fork(), run)
     await this.#requireConnectedKubos()
   }
 
