@@ -7,7 +7,7 @@ import type { HealthView } from './feature-health.ts'
 import { findabilityNotes } from './findability-problems.ts'
 import { kuboNotes } from './kubo-advice.ts'
 import { Majority } from './majority.ts'
-import { neverArrivedNotes } from './pin-problems.ts'
+import { neverArrivedNotes, oldVersionNotes } from './pin-problems.ts'
 import type { DetectedProblem } from './problem.ts'
 import { type Observed, problemsOf } from './problems.ts'
 import type { Report } from './report.ts'
@@ -23,6 +23,7 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
   const problems = problemsOf(observed, view)
   const notes = [
     ...neverArrivedNotes(view),
+    ...oldVersionNotes(view),
     ...learnerNotes(view),
     ...busyDiskNotes(view),
     ...spreadNotes(view),

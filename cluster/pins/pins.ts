@@ -481,7 +481,8 @@ export class Pins {
   }
 
   #compose(cid: Cid, call: PinCall & OfOwner, { edit, before, source, inherited }: Composition): Pin {
-    const pinUpdate = edit.mayPlace ? (call.replaces ?? call.pinUpdate ?? null) : null
+    // The link keeps the copies of the old version, so it is set whoever else has pinned the CID, and outlasts a repeated pin.
+    const pinUpdate = call.replaces ?? call.pinUpdate ?? before?.pinUpdate ?? null
     const given = call.userAllocations ?? []
     // Each choice is a group in the index, so only members count, in one order.
     const named = given.length > 0 && call.isPlacedByHand !== false ? this.#membersAmong(given) : undefined
