@@ -363,7 +363,7 @@ export const rows = {
       'demote_silent_voters',
       flag,
       true,
-      'Whether a voter that has been unreachable for a minute, or for flotilla.repin_delay if that is shorter, stops counting for the majority until it is back. Three voters always remain.',
+      'Whether a voter that has been unreachable for a minute, or for flotilla.repin_delay if that is shorter, loses its vote until it is back, if that lowers the majority and the voter is not in maintenance. Three voters always remain.',
       rare
     ),
     spreadOlderPins: row(

@@ -1,7 +1,7 @@
 /** Says who has no vote and why, and how many more voters may fail. */
 import { counted } from '../../src/text/counted.ts'
 import type { PeerHealth, PeerId } from '../../src/types.ts'
-import { votersMin } from '../consensus/members/vote-changes.ts'
+import { lowersMajority, votersMin } from '../consensus/members/vote-changes.ts'
 import { majority } from '../raft/quorum.ts'
 import type { HealthView } from './feature-health.ts'
 import { Majority } from './majority.ts'
@@ -22,25 +22,30 @@ export function spareVoters(view: HealthView, { isStalled }: VoteFacts): number 
 }
 
 /** What the silence of `peer` means for the majority, as sentences of its problem. */
-export function voteAdvice({ isVoter }: PeerHealth, view: HealthView, facts: VoteFacts): readonly string[] {
+export function voteAdvice(peer: PeerHealth, view: HealthView, facts: VoteFacts): readonly string[] {
   const spare = spareVoters(view, facts)
   if (spare === undefined) return []
-  if (!isVoter) return ['Until then it has no vote, and does not count against the majority']
+  if (!peer.isVoter) return ['Until then it has no vote, and does not count against the majority']
   const risk = spare === 0 ? ['If one more peer fails, pins cannot be changed'] : []
   if (view.consensus.voters.length <= votersMin) return risk
-  const { voteObstacle } = facts
-  return [
-    voteObstacle ? `It counts against the majority ${voteObstacle}` : 'Within a minute it stops counting against the majority',
-    ...risk
-  ]
+  return [outlookOfVote(peer, view, facts), ...risk]
 }
 
-/** The problem of a silent member whose machine has returned with an empty folder. */
+function outlookOfVote({ duty }: PeerHealth, { consensus, peers }: HealthView, { voteObstacle }: VoteFacts): string {
+  if (voteObstacle) return `It counts against the majority ${voteObstacle}`
+  if (duty === 'maintenance') return 'It keeps its vote during the maintenance'
+  const demotable = peers.filter(one => one.isVoter && one.role === 'unreachable' && one.duty !== 'maintenance').length
+  return lowersMajority({ voters: consensus.voters.length, demotable })
+    ? 'Within a minute the majority is counted among fewer voters'
+    : 'It keeps its vote, because the majority would be the same without it'
+}
+
+/** The problem of a silent member whose machine has returned with another folder. */
 export function replacedPeer({ id, name }: PeerHealth, { answering, reportOf }: HealthView): DetectedProblem | undefined {
   const replacement = answering.flatMap(({ id: other }) => reportOf(other)?.replacing ?? []).find(({ peer }) => peer === id)
   if (replacement === undefined) return undefined
   const { count, named } = replacement.lastCopies
-  const what = `${name} has returned with an empty folder`
+  const what = `${name} has returned with another folder`
   if (count === 0) return detected('peer-unreachable', ofPeer(id, 'mending'), `${what}, and is taking over the pins of its former self`)
   return detected(
     'peer-unreachable',

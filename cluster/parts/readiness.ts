@@ -2,6 +2,7 @@
 import { Refill } from '../copies/refill.ts'
 import { ReadinessProbe } from '../health/readiness-probe.ts'
 import { refillSection } from '../health/refill-health.ts'
+import { cannotWrite } from '../health/write-problems.ts'
 import { HolderRules } from '../upkeep/holder-rules.ts'
 import type { CopiesParts } from './copies.ts'
 import type { LowerLayers } from './lower-layers.ts'
@@ -33,7 +34,9 @@ export function buildReadiness(
   const probe = new ReadinessProbe({
     self,
     consensus,
-    members: candidates,
+    // A member with a hung disk is not ready, although it falls behind only with the next change.
+    members: () =>
+      candidates().map(member => (cannotWrite(monitor.of(member.id)?.report.writes) ? { ...member, isStalled: true } : member)),
     isReplacing: () => replacement.isPending,
     lossCheck: tracker.lossCheck,
     isRefilling: peer => (peer === self ? refill.isActive : monitor.of(peer) && refillSection.of(monitor.of(peer)?.report) === true),

@@ -85,7 +85,8 @@ function notesOf({ answering, reportOf }: HealthView): readonly string[] {
   // An import would bring back the uploads that such a program has deleted.
   if (total('pins') > 0)
     sentences.push(
-      'If a program adds content at Kubo before it pins it in the cluster, manual pins may be content that it has unpinned: remove those from Kubo instead, and set flotilla.take_over_pins.'
+      'If a program adds content at Kubo before it pins it in the cluster, manual pins may be content that it has unpinned: remove those from Kubo instead, and set flotilla.take_over_pins.',
+      'They may also be unpinned content if a peer has started with an empty folder beside its old Kubo: remove those too.'
     )
   return sentences.length === 0
     ? []
