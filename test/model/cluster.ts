@@ -36,7 +36,7 @@ export class ModelCluster implements AsyncDisposable {
   /** Errors that have stopped a peer. */
   readonly fatal: unknown[] = []
   /** For the reference model of each sequence. */
-  readonly predecessors = new Set<File>()
+  readonly successors = new Map<File, Set<File>>()
   readonly clock: Clock
   hasUnpinDelay = false
   readonly #opened = new AsyncDisposableStack()

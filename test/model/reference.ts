@@ -105,11 +105,11 @@ export class Reference {
   /** Rows whose hold a takedown has ended, or prevented. */
   readonly released = new Set<Trashed>()
   #serial = 0
-  readonly #predecessors: Set<File>
+  readonly #successors: Map<File, Set<File>>
 
-  /** @param predecessors files that were updated to the broken one, also in earlier sequences: a running peer remembers that */
-  constructor(predecessors: Set<File>) {
-    this.#predecessors = predecessors
+  /** @param successors the files that each file was updated to, also in earlier sequences, because the peers store that */
+  constructor(successors: Map<File, Set<File>>) {
+    this.#successors = successors
   }
 
   /** The requests that a party sees, the oldest first. */
@@ -162,7 +162,7 @@ export class Reference {
     if (!this.#hasRoom(who, request, from)) return 'refused'
     if (replaced?.file === file) this.requests = this.requests.filter(one => one !== replaced)
     this.#put(request)
-    if (file === broken && from !== undefined) this.#predecessors.add(from)
+    if (from !== undefined && from !== file) this.#link(from, file)
     return 'ok'
   }
 
@@ -262,9 +262,16 @@ export class Reference {
     )
   }
 
-  /** A Kubo keeps the old content of an update until it has the new one. */
+  /** A Kubo keeps the old content of an update until the later versions have their copies. */
   isAwaitingSuccessor(file: File): boolean {
-    return this.#predecessors.has(file) && this.seenBy(operator, broken).length > 0
+    const later = new Set(this.#successors.get(file))
+    for (const version of later) for (const next of this.#successors.get(version) ?? []) later.add(next)
+    return later.has(broken) && this.seenBy(operator, broken).length > 0
+  }
+
+  /** An earlier replacement of the same file may also wait for the new one (`tracker/version-links.ts`). */
+  #link(from: File, to: File): void {
+    for (const old of [from, ...(this.#successors.get(from) ?? [])]) this.#successors.set(old, new Set(this.#successors.get(old)).add(to))
   }
 
   hasExpired({ expires }: Options): boolean {

@@ -42,7 +42,6 @@ export async function runModel(engine: Engine, seed: number): Promise<void> {
     if (number === Math.ceil(count / 2)) {
       await cluster.setUnpinDelay()
       for (const peer of peerNumbers) await cluster.restart(peer)
-      cluster.predecessors.clear()
     }
     const opening = openings[number % sequences] ?? []
     const draws = Array.from({ length: drawsInSequence }, (_, at) => ({

@@ -50,7 +50,7 @@ export class World implements AsyncDisposable {
 
   private constructor(cluster: ModelCluster) {
     this.cluster = cluster
-    this.model = new Reference(cluster.predecessors)
+    this.model = new Reference(cluster.successors)
     this.startMs = cluster.clock.wallMs()
   }
 
