@@ -35,8 +35,8 @@ test('a version that is replaced while it moves stays on its former holder', asy
   const { requestid } = (await service.replace(v1, { cid: v2 })).body
   await cluster.settled()
   for (const cid of [v2, v3]) cluster.hold(cid)
-  await cluster.setDuty(peerIds[0], 'drained')
-  await until('the pin has moved', async () => !(await cluster.allocation(v2)).allocations.includes(peerIds[0]))
+  await cluster.pin(v2, { request: requestid.replace(`-${v2}`, ''), userAllocations: [peerIds[1]] })
+  assert.deepEqual((await cluster.allocation(v2)).allocations, [peerIds[1]])
   await service.replace(requestid, { cid: v3 })
   assert.deepEqual(
     Array.from((await cluster.pinset()).values(), pin => [pin.cid, pin.pinUpdate]),
