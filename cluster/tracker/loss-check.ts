@@ -27,7 +27,7 @@ export interface LossCheckParts {
   readonly isUnpinning: (cid: Cid) => boolean
   /** Has the records compared with the pins of Kubo again. */
   readonly onPinsLost: () => void
-  readonly scrubber: { requestPass(): void; readonly hasRequestedPass: boolean }
+  readonly scrubber: { requestPass(): void; readonly mayFindMore: boolean }
   /** Called when {@link LossCheck.vouchesSince} may have changed. */
   readonly onKuboChange: () => void
   readonly tasks: Pick<Tasks, 'signal'>
@@ -96,7 +96,7 @@ export class LossCheck {
   async #work(): Promise<Pause | undefined> {
     const { scrubber, store, onKuboChange } = this.#parts
     const isChecked = await this.ensureChecked()
-    if (this.#awaitsScrub && !scrubber.hasRequestedPass) {
+    if (this.#awaitsScrub && !scrubber.mayFindMore) {
       this.#awaitsScrub = false
       await store.write([{ type: 'delete', key: unscrubbedKey }], { sync: false })
       onKuboChange()
