@@ -2,7 +2,7 @@
  * Decides for which pins a refill waits:
  *
  * - those that this peer should hold and lacks, while another member has a copy;
- * - those with a single copy, while another holder is fetching them. They may have moved there while this machine was away.
+ * - those that at most one holder has, while another is fetching them. They may have moved there while this machine was away.
  */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
@@ -50,10 +50,13 @@ export class AwaitedPins {
     const answers = pins.length === 0 ? [] : await Promise.all(sources.map(member => this.#ask(member, pins, options)))
     const own = answers.find(({ member }) => member.id === self)
     if (own?.recorded === undefined) return { awaited: pins.map(({ cid }) => cid), hasUnsourced: false }
-    const copiesOf = (pin: Pin): number => answers.filter(({ recorded }) => recorded?.has(pin.cid) ?? true).length
+    const copiesOf = (pin: Pin): number => answers.filter(answer => answer !== own && mayGive(answer, pin)).length
     const isAwaited = (pin: Pin): boolean => {
       if (lacks(own, pin)) return isObtainable(own.copies.statusOf(pin), copiesOf(pin))
-      return copiesOf(pin) === 1 && answers.some(answer => isFetching(answer, pin))
+      // No scrub reads the copy of a former holder, so its blocks may be gone.
+      const givers = answers.filter(answer => mayGive(answer, pin))
+      const atHolders = givers.filter(({ member }) => holds(member.id, pin))
+      return givers.length > 0 && atHolders.length <= 1 && answers.some(answer => isFetching(answer, pin))
     }
     const awaited = pins.filter(isAwaited)
     const failing = awaited.filter(pin => lacks(own, pin) && own.copies.statusOf(pin).status === 'pin_error')
@@ -80,8 +83,14 @@ export class AwaitedPins {
   }
 }
 
-function lacks({ member, recorded }: Answer, pin: Pin): boolean {
-  return holds(member.id, pin) && recorded?.has(pin.cid) === false
+/** A record is not corrected while its CID has an operation, so the status must agree with it. */
+function lacks({ member, copies, recorded }: Answer, pin: Pin): boolean {
+  return holds(member.id, pin) && recorded !== undefined && (!recorded.has(pin.cid) || copies.statusOf(pin).status !== 'pinned')
+}
+
+function mayGive({ member, copies, recorded }: Answer, pin: Pin): boolean {
+  if (recorded === undefined) return true
+  return recorded.has(pin.cid) && !(holds(member.id, pin) && copies.statusOf(pin).status === 'pin_error')
 }
 
 function isFetching(answer: Answer, pin: Pin): boolean {

@@ -25,9 +25,11 @@ export interface LossCheckParts {
   readonly store: Pick<Store, 'get' | 'write'>
   readonly isKuboUp: () => boolean
   readonly isUnpinning: (cid: Cid) => boolean
+  /** Whether the operation of a CID has failed. It may then stay for good, and its status shows that the copy is missing. */
+  readonly hasFailed: (cid: Cid) => boolean
   /** Has the records compared with the pins of Kubo again. */
   readonly onPinsLost: () => void
-  readonly scrubber: { requestPass(): void; readonly mayFindMore: boolean }
+  readonly scrubber: { requestPass(): void; readonly hasRequestedPass: boolean; readonly unrecorded: readonly Cid[] }
   /** Called when {@link LossCheck.vouchesSince} may have changed. */
   readonly onKuboChange: () => void
   readonly tasks: Pick<Tasks, 'signal'>
@@ -94,9 +96,9 @@ export class LossCheck {
   }
 
   async #work(): Promise<Pause | undefined> {
-    const { scrubber, store, onKuboChange } = this.#parts
+    const { scrubber, hasFailed, store, onKuboChange } = this.#parts
     const isChecked = await this.ensureChecked()
-    if (this.#awaitsScrub && !scrubber.mayFindMore) {
+    if (this.#awaitsScrub && !scrubber.hasRequestedPass && scrubber.unrecorded.every(hasFailed)) {
       this.#awaitsScrub = false
       await store.write([{ type: 'delete', key: unscrubbedKey }], { sync: false })
       onKuboChange()

@@ -138,9 +138,14 @@ export class Scrubber {
     return this.#refusal !== '' || this.#hasOverflowed || this.#postponed.size >= postponedMax || this.#postponed.has(cid)
   }
 
-  /** Whether the pass of {@link requestPass} has yet to end, or damage is not recorded yet because an operation was in the way. */
-  get mayFindMore(): boolean {
-    return this.#passes.isRequested || (this.#refusal === '' && this.#postponed.values().some(error => error === ''))
+  /** Whether the pass of {@link requestPass} has yet to end. */
+  get hasRequestedPass(): boolean {
+    return this.#passes.isRequested
+  }
+
+  /** The copies whose damage is not recorded yet, because an operation was in the way. */
+  get unrecorded(): readonly Cid[] {
+    return this.#refusal === '' ? [...this.#postponed].flatMap(([cid, error]) => (error === '' ? [cid] : [])) : []
   }
 
   /** Starts a pass at once that runs without rests. */

@@ -179,6 +179,7 @@ export class KuboTracker implements Tracker {
       scrubber: this.#scrubber,
       isKuboUp: () => this.kuboError === '',
       isUnpinning,
+      hasFailed: cid => Boolean(this.#scheduler.operations.get(cid)?.error),
       onPinsLost: () => reconciler.distrustRecords()
     })
 

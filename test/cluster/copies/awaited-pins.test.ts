@@ -6,22 +6,24 @@ import { testCid } from '../../support/cids.ts'
 
 const cid = testCid('awaited')
 
-/** One state for each member, beginning with the one that refills: `pinned`, `pinning`, `remote`, `silent`, or the code of an error. */
+/** One state for each member, beginning with the one that refills: `pinned`, `pinning`, `remote`, `former` (with a copy), `silent`, or the code of an error. */
 async function judge(line: string) {
   const states = line.split(' ')
   const ids = states.map((_, at) => String(at) as PeerId)
   const stateOf = (id: PeerId) => states[Number(id)]
-  const statusOf = (id: PeerId) => (stateOf(id) === 'pinning' ? { status: 'pinning' } : { status: 'pin_error', errorCode: stateOf(id) })
+  const statusOf = (id: PeerId) =>
+    stateOf(id)?.startsWith('pinn') ? { status: stateOf(id) } : { status: 'pin_error', errorCode: stateOf(id) }
   const verified: PeerId[] = []
   const pins = new AwaitedPins({
     self: '0' as PeerId,
     view: {
       read: async id => ({ statusOf: () => statusOf(id) }) as never,
-      recorded: async id => (stateOf(id) === 'silent' ? undefined : new Set(stateOf(id) === 'pinned' ? [cid] : []))
+      recorded: async id =>
+        stateOf(id) === 'silent' ? undefined : new Set(stateOf(id) === 'pinned' || stateOf(id) === 'former' ? [cid] : [])
     },
     verifier: { find: async id => void verified.push(id) }
   })
-  const pin = { cid, type: 'pin', allocations: ids.filter(id => stateOf(id) !== 'remote') } as unknown as Pin
+  const pin = { cid, type: 'pin', allocations: ids.filter(id => stateOf(id) !== 'remote' && stateOf(id) !== 'former') } as unknown as Pin
   const sources = ids.map(id => ({ id, name: id, isAlive: true, freeBytes: 1 }))
   await pins.among([pin], sources, {})
   const { awaited } = await pins.among([pin], sources, {})
@@ -29,7 +31,14 @@ async function judge(line: string) {
 }
 
 test('a refill waits for what it can get, and for a last copy that is being copied', async () => {
-  for (const line of ['pinning pinned pinned', 'pinning silent', 'other pinned', 'disk_full pinned', 'remote pinned pinning'])
+  for (const line of [
+    'pinning pinned pinned',
+    'pinning silent',
+    'other pinned',
+    'disk_full pinned',
+    'remote pinned pinning',
+    'former pinned pinning'
+  ])
     assert.equal((await judge(line)).isAwaited, true, line)
   const unobtainable = ['pinning pinning', 'cancelled pinned', 'oversized_block pinned', 'disk_full pinned pinned']
   for (const line of [...unobtainable, 'pinned pinned pinning', 'remote pinned other'])
