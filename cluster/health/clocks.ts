@@ -2,40 +2,15 @@
 import { formatDuration } from '../../src/text/codec.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { PeerHealth, PeerId } from '../../src/types.ts'
+import { boundsOf, clockOf } from './cluster-time.ts'
 import type { LastReport } from './monitor.ts'
 import { peerNames } from './name-lists.ts'
 import { type DetectedProblem, detected, ofPeer } from './problem.ts'
-
-export interface ClockReading {
-  /** What the clock shows now, in Unix milliseconds. */
-  readonly ms: number
-  /** Whether its member answers. The clock of an absent one may have been set since its last report. */
-  readonly isLive: boolean
-}
-
-/** Unix milliseconds between which the true time lies, if at most one of several clocks is wrong. */
-export interface TimeBounds {
-  readonly earliestMs: number
-  readonly latestMs: number
-}
 
 /** A report that is delayed makes its clock seem behind, but not by this much. */
 const toleranceMs = 60_000
 const dayMs = 86_400_000
 const advice = 'Set the time, and keep it right with NTP ("timedatectl set-ntp true")'
-
-/** What the clock of a member shows now. Old versions do not report it. */
-export function clockOf(last: LastReport | undefined): number | undefined {
-  return last?.report.wallMs === undefined ? undefined : last.report.wallMs + last.ageMs
-}
-
-/** The lower and the upper median. Absent members count only if the others are too few to outvote one clock. @param readings at least one */
-export function boundsOf(readings: readonly ClockReading[]): TimeBounds {
-  const live = readings.filter(({ isLive }) => isLive)
-  const times = (live.length >= 3 ? live : readings).map(({ ms }) => Math.round(ms)).sort((one, other) => one - other)
-  const middle = (times.length - 1) / 2
-  return { earliestMs: times[Math.floor(middle)] ?? 0, latestMs: times[Math.ceil(middle)] ?? 0 }
-}
 
 /** Names each member whose clock differs from the median, or all of them if no majority shows which are right. */
 export function wrongClocks(peers: readonly PeerHealth[], known: (peer: PeerId) => LastReport | undefined): readonly DetectedProblem[] {

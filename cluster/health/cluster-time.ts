@@ -6,8 +6,7 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
-import { boundsOf, type ClockReading, clockOf } from './clocks.ts'
-import type { Monitor } from './monitor.ts'
+import type { LastReport, Monitor } from './monitor.ts'
 
 export interface ClusterTimeParts {
   readonly self: PeerId
@@ -15,6 +14,19 @@ export interface ClusterTimeParts {
   readonly isConnected: (peer: PeerId) => boolean
   readonly monitor: Pick<Monitor, 'of'>
   readonly clock: Clock
+}
+
+export interface ClockReading {
+  /** What the clock shows now, in Unix milliseconds. */
+  readonly ms: number
+  /** Whether its member answers. The clock of an absent one may have been set since its last report. */
+  readonly isLive: boolean
+}
+
+/** Unix milliseconds between which the true time lies, if at most one of several clocks is wrong. */
+export interface TimeBounds {
+  readonly earliestMs: number
+  readonly latestMs: number
 }
 
 /** What a part needs that sets and judges deadlines. */
@@ -101,4 +113,17 @@ export class ClusterTime {
 export function timeOfMajority(clocks: readonly (number | null)[]): number | null {
   const known = clocks.filter(time => time !== null).sort((a, b) => b - a)
   return known[Math.floor(clocks.length / 2)] ?? null
+}
+
+/** What the clock of a member shows now. Old versions do not report it. */
+export function clockOf(last: LastReport | undefined): number | undefined {
+  return last?.report.wallMs === undefined ? undefined : last.report.wallMs + last.ageMs
+}
+
+/** The lower and the upper median. Absent members count only if the others are too few to outvote one clock. @param readings at least one */
+export function boundsOf(readings: readonly ClockReading[]): TimeBounds {
+  const live = readings.filter(({ isLive }) => isLive)
+  const times = (live.length >= 3 ? live : readings).map(({ ms }) => Math.round(ms)).sort((one, other) => one - other)
+  const middle = (times.length - 1) / 2
+  return { earliestMs: times[Math.floor(middle)] ?? 0, latestMs: times[Math.ceil(middle)] ?? 0 }
 }

@@ -9,7 +9,10 @@ import type { PeerId } from '../../src/types.ts'
 import { swarmKind } from '../kubo/swarm-kind.ts'
 import type { MemberState } from './availability.ts'
 import type { SectionSource } from './report-section.ts'
-import { sentRows } from './sent-notifications.ts'
+
+/** For each problem: its id, when it was last notified, when it began, whether it is over, and how often it has begun. */
+export const sentRows = z.array(z.tuple([z.string(), z.number(), z.number(), z.boolean(), z.number()]))
+export type SentRows = z.infer<typeof sentRows>
 
 /** See `Transfer`. */
 const transfer = z.object({

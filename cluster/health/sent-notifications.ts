@@ -4,10 +4,10 @@
  */
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { z } from 'zod'
 import { messageOf } from '../../src/errors.ts'
 import { writeStateFile } from '../../src/runtime/files.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { type SentRows, sentRows } from './report.ts'
 
 /** The latest notification about a problem. */
 export interface SentNotification {
@@ -19,9 +19,6 @@ export interface SentNotification {
   /** How often the problem has begun without a long quiet period in between. */
   readonly times: number
 }
-
-export const sentRows = z.array(z.tuple([z.string(), z.number(), z.number(), z.boolean(), z.number()]))
-export type SentRows = z.infer<typeof sentRows>
 
 /** Bounds the size of reports, which contain all entries. */
 const entriesMax = 100

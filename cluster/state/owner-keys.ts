@@ -4,14 +4,17 @@
  */
 import { hasRequests, requestsOf } from '../../src/pin-requests.ts'
 import type { Pin } from '../../src/types.ts'
+import type { PinChange } from './draft.ts'
 import { cidTextsOf, keysUnder, type NameKey, suffixOf } from './index-scan.ts'
 import { nameBytes, nameBytesMax } from './pin-rows.ts'
-import type { Pinset } from './pinset.ts'
 import type { Rows } from './store.ts'
 
 export interface OwnerKeysParts {
   readonly state: Pick<Rows, 'pages'>
-  readonly pinset: Pick<Pinset, 'onChange' | 'onReplaced'>
+  readonly pinset: {
+    onChange(listener: (changes: readonly PinChange[]) => void): Disposable
+    onReplaced(listener: () => void): Disposable
+  }
 }
 
 /** About 15 MiB with short names. */

@@ -8,7 +8,6 @@ import type { Pause, Worker } from '../../src/runtime/worker.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import { prefixRange } from './keys.ts'
 import { pins } from './pin-rows.ts'
-import type { Pinset } from './pinset.ts'
 import { decodePin } from './record.ts'
 import { requestWrites } from './request-rows.ts'
 import type { Spaces } from './spaces.ts'
@@ -17,7 +16,7 @@ import type { Store, WriteOp } from './store.ts'
 export interface BackfillParts {
   readonly store: Pick<Store, 'write'>
   readonly state: Pick<Spaces, 'current'>
-  readonly pinset: Pick<Pinset, 'lacksRequestRows' | 'addedRequestRows'>
+  readonly pinset: { readonly lacksRequestRows: boolean; addedRequestRows(): void }
 }
 
 /** Occurs in the record of each pin that has a request. Other pins need not be decoded, which saves most of the time. */
