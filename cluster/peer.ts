@@ -13,12 +13,12 @@ import type { PeerId, PeerServices } from '../src/types.ts'
 import { buildFeatures, tables } from './features/features.ts'
 import type { PinRequests } from './kubo/kubo.ts'
 import { Network } from './net/network.ts'
-import { buildCore } from './parts/core.ts'
-import { coreApi } from './parts/core-api.ts'
-import { apiOf } from './parts/feature.ts'
-import { openFolder } from './parts/open-folder.ts'
-import type { PeerIo, PeerParts, PeerSettings } from './parts/settings.ts'
-import { attachFeatures, catchUp, catchUpMs, enterCluster, serveMembers, startWorkers } from './parts/start.ts'
+import { buildCore } from './wiring/core.ts'
+import { coreApi } from './wiring/core-api.ts'
+import { apiOf } from './wiring/feature.ts'
+import { openFolder } from './wiring/open-folder.ts'
+import type { PeerIo, PeerParts, PeerSettings } from './wiring/settings.ts'
+import { attachFeatures, catchUp, catchUpMs, enterCluster, serveMembers, startWorkers } from './wiring/start.ts'
 
 export interface Peer extends ClusterApi, AsyncDisposable {
   readonly peerId: PeerId

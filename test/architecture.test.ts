@@ -93,7 +93,7 @@ test('every function of a peer that has Kubo store blocks asks for admission fir
   assert.deepEqual(unasked.sort(), Object.keys(withoutAdmission).sort())
   // The second is the separate Kubo of an IPFS proxy, which the peer only probes.
   const withOpenGate = modules.filter(({ text }) => /import .*\bopenGate\b/.test(text)).map(({ path }) => path)
-  assert.deepEqual(withOpenGate.sort(), ['cluster/features/followers/volunteer/follower.ts', 'cluster/parts/tracker.ts'])
+  assert.deepEqual(withOpenGate.sort(), ['cluster/features/followers/volunteer/follower.ts', 'cluster/wiring/tracker.ts'])
 })
 
 const impure = /\b(Date|Math\.random|setTimeout|setInterval|setImmediate|queueMicrotask|process|async|await|Promise|performance|console)\b/

@@ -7,7 +7,7 @@
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Admitted, BlockGate, GateOptions, OfferedBlock, Purpose } from '../kubo/block-gate.ts'
-import type { FreeSpace, Share } from './free-space.ts'
+import type { FreeSpace, Share } from '../space/free-space.ts'
 import type { SwarmGuard } from './swarm-guard.ts'
 
 export interface AdmissionParts {

@@ -13,12 +13,12 @@ import { ClusterError, messageOf, refused, tryParse } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import type { PeerId } from '../../src/types.ts'
-import type { Report } from '../health/report.ts'
 import { type SwarmKind, swarmKind } from '../kubo/swarm-kind.ts'
 import { empty, endpoint, typed } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
-import { key } from '../state/keys.ts'
-import type { Store } from '../state/store.ts'
+import type { Report } from '../reports/report.ts'
+import { key } from '../state/store/keys.ts'
+import type { Store } from '../state/store/store.ts'
 
 export type SwarmReport = Pick<Report, 'name' | 'ipfsId' | 'kuboSetup' | 'kuboSwarm'>
 

@@ -8,9 +8,9 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { formatSize } from '../../src/text/size.ts'
 import { type Candidate, canTake } from '../placement/allocator.ts'
+import type { FreeSpace } from '../space/free-space.ts'
 import type { KuboTracker } from '../tracker/tracker.ts'
 import { type Admission, rules } from './admission.ts'
-import type { FreeSpace } from './free-space.ts'
 import type { SwarmGuard } from './swarm-guard.ts'
 
 export interface UploadPermitsParts {

@@ -2,10 +2,10 @@
 import { z } from 'zod'
 import { type ClusterError, cannotStart, messageOf } from '../../src/errors.ts'
 import type { PeerId } from '../../src/types.ts'
-import { damageAdvice } from '../state/damage.ts'
-import { key } from '../state/keys.ts'
-import { seal, unseal } from '../state/seal.ts'
-import type { Store, WriteOp } from '../state/store.ts'
+import { damageAdvice } from '../state/store/damage.ts'
+import { key } from '../state/store/keys.ts'
+import { seal, unseal } from '../state/store/seal.ts'
+import type { Store, WriteOp } from '../state/store/store.ts'
 
 /** Written once. */
 export interface Identity {
@@ -21,7 +21,7 @@ export interface FolderIdentity extends Identity {
   readonly engine: EngineName
 }
 
-/** Format of all rows of a folder. A newer one is refused. An older one is upgraded before anything else reads it (`cluster/parts/open-folder.ts`). */
+/** Format of all rows of a folder. A newer one is refused. An older one is upgraded before anything else reads it (`cluster/wiring/open-folder.ts`). */
 export const formatVersion = 3
 /** Formats of etcd mirrors count from here, so that versions which know only Raft refuse such a folder instead of seeing it as empty. */
 const mirrorFormat = 1_001

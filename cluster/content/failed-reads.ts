@@ -14,7 +14,7 @@ import type { CopyChecker } from '../kubo/copy-checker.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import { endpoint } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
-import { restMsAfter } from '../tracker/scrub-passes.ts'
+import { restMsAfter } from '../tracker/scrub/scrub-passes.ts'
 import type { DamageReportsParts } from './damage-reports.ts'
 
 export interface FailedReadsParts extends Pick<DamageReportsParts, 'seemsWhole' | 'isIntact'> {

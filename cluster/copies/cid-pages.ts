@@ -1,8 +1,8 @@
 /** Reads long lists of pins in batches, and serves lists of CIDs page by page, in the order of CID bytes. */
 import { batches, slices } from '../../src/runtime/batches.ts'
 import { cidBytes } from '../../src/text/codec.ts'
+import { namedMax } from '../../src/text/name-lists.ts'
 import type { Cid, Pin } from '../../src/types.ts'
-import { namedMax } from '../health/name-lists.ts'
 import type { Pinset } from '../state/pinset.ts'
 
 /** A page may be empty and still not be the last one. */

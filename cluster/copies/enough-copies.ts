@@ -2,9 +2,9 @@
 import type { CopyLevel } from '../../src/api/copy-levels.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { CopyProgress, PeerId, Pin, PinProgress } from '../../src/types.ts'
-import { reasons, type Unavailability } from '../health/availability.ts'
 import { isFaultOfKubo } from '../kubo/copy-errors.ts'
 import { holds } from '../placement/allocator.ts'
+import { reasons, type Unavailability } from '../reports/availability.ts'
 import type { Copy } from './copy.ts'
 
 /** A member, with what is known of it. */

@@ -3,10 +3,10 @@
  * before the previous one is refilled. Only pins that this peer's Kubo once had are checked, so new pins that are being fetched do not count.
  */
 import type { Worker } from '../../src/runtime/worker.ts'
+import { namedMax } from '../../src/text/name-lists.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import { namedMax } from '../health/name-lists.ts'
-import type { Report } from '../health/report.ts'
 import { holds } from '../placement/allocator.ts'
+import type { Report } from '../reports/report.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 import { queryPinsMax } from './endpoints.ts'

@@ -5,9 +5,9 @@
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import type { Monitor } from '../health/monitor.ts'
-import type { Report } from '../health/report.ts'
 import type { Candidate } from '../placement/allocator.ts'
+import type { Monitor } from '../reports/monitor.ts'
+import type { Report } from '../reports/report.ts'
 import type { PinChange } from '../state/draft.ts'
 import type { Pinset } from '../state/pinset.ts'
 

@@ -1,6 +1,6 @@
 /** What one count of copies has found. */
 import type { PeerId, Shortage, ShortageKind } from '../../src/types.ts'
-import type { Report } from '../health/report.ts'
+import type { Report } from '../reports/report.ts'
 import { PinTally } from './cid-pages.ts'
 import { type CopyCount, isLostEverywhere, kindOf } from './copy-counts.ts'
 import { PendingPinsBuilder } from './pending-pins.ts'

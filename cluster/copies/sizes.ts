@@ -13,8 +13,8 @@ import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
-import { key, numberKey, numberOf, prefixRange } from '../state/keys.ts'
-import type { Store, WriteOp } from '../state/store.ts'
+import { key, numberKey, numberOf, prefixRange } from '../state/store/keys.ts'
+import type { Store, WriteOp } from '../state/store/store.ts'
 
 export interface SizesParts {
   readonly kubo: Pick<Kubo, 'sizeOf' | 'measure' | 'complete'>

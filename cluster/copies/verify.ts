@@ -8,8 +8,8 @@ import { covers, type Kubo } from '../kubo/kubo.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { OldVersions } from '../tracker/old-versions.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
+import type { OldVersions } from '../tracker/versions/old-versions.ts'
 import { confirmCopy, type Finding, findCopies, listKeptFor } from './endpoints.ts'
 
 export interface CopyVerifierParts {

@@ -27,9 +27,9 @@ export interface WaitParts {
   readonly requireState: () => void
   /** Resolves when this peer has applied all that any peer has acknowledged. */
   readonly readBarrier: (options: Abortable) => Promise<void>
-  /** See `upkeep/holder-grace.ts`. */
+  /** See `repair/holder-grace.ts`. */
   readonly grace: { applies(peer: PeerId, cid: Cid, seenMs: number): boolean }
-  /** See `upkeep/failover.ts`. */
+  /** See `repair/failover.ts`. */
   readonly failover: {
     hasJustChanged(cid: Cid): boolean
     replace(pin: Pin, faults: ReadonlyMap<PeerId, string>, options: Abortable & { readonly kept: readonly PeerId[] }): Promise<boolean>

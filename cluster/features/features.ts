@@ -1,7 +1,8 @@
 /** The one list of features. Every peer runs all of them, because every peer must apply every change of the agreed state. */
-import type { Core } from '../parts/core.ts'
-import type { Hooks } from '../parts/hooks.ts'
-import type { Table } from '../state/table.ts'
+
+import type { Table } from '../state/tables/table.ts'
+import type { Core } from '../wiring/core.ts'
+import type { Hooks } from '../wiring/hooks.ts'
 import { buildAdvice } from './advice/advice-feature.ts'
 import { buildBackup } from './backup/backup-feature.ts'
 import { backupTable } from './backup/backup-table.ts'

@@ -1,13 +1,13 @@
 /**
  * The one list of ongoing problems, each with the time at which it began. Every peer keeps it. The leader's start times win, and travel in
- * the reports, so a new leader continues with them. There are two subscribers: `emitAlerts` below, and `notices.ts`.
+ * the reports, so a new leader continues with them. There are two subscribers: `emitAlerts` below, and `notifications/notices.ts`.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import type { PeerId, Problem, ProblemCode } from '../../src/types.ts'
-import type { EmitEvent } from './events.ts'
+import type { EmitEvent } from '../events/events.ts'
+import type { Report } from '../reports/report.ts'
 import { type DetectedProblem, isImmediate, problemIdOf } from './problem.ts'
-import type { Report } from './report.ts'
 
 /** This peer's view of the other members. */
 export interface Membership {

@@ -1,9 +1,9 @@
 /** What a feature adds to the health of the cluster. These functions run every few seconds, so they must neither wait nor throw. */
 import type { Overview, PeerHealth, PeerId } from '../../src/types.ts'
 import type { ConsensusStatus } from '../consensus/consensus.ts'
+import type { Report } from '../reports/report.ts'
+import type { SectionSource } from '../reports/report-section.ts'
 import type { DetectedProblem, PeerCheck, ReportOf } from './problem.ts'
-import type { Report } from './report.ts'
-import type { SectionSource } from './report-section.ts'
 
 export interface FeatureHealth {
   /** What this peer tells the other members. A problem that follows from the agreed state alone needs no section. */

@@ -6,7 +6,7 @@ import type { Cid, HolderReach, PeerId, PinPlacement } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import { binaryCid, type Decoded, endpoint, tuple } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
-import type { Unavailability } from './availability.ts'
+import type { Unavailability } from '../reports/availability.ts'
 
 interface Member {
   readonly id: PeerId

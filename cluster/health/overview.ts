@@ -2,18 +2,18 @@
 
 import type { Overview, PeerHealth, PeerId, Problem, Role, Status, Transfer } from '../../src/types.ts'
 import type { ClusterMember, ConsensusStatus } from '../consensus/consensus.ts'
-import { etcdNotes } from './etcd-problems.ts'
+import type { Report } from '../reports/report.ts'
 import type { HealthView } from './feature-health.ts'
-import { findabilityNotes } from './findability-problems.ts'
-import { kuboNotes } from './kubo-advice.ts'
-import { Majority } from './majority.ts'
-import { neverArrivedNotes, oldVersionNotes } from './pin-problems.ts'
 import type { DetectedProblem } from './problem.ts'
-import { type Observed, problemsOf } from './problems.ts'
-import type { Report } from './report.ts'
-import { spreadNotes } from './spread-problems.ts'
-import { learnerNotes, spareVoters } from './vote-problems.ts'
-import { busyDiskNotes } from './write-problems.ts'
+import { etcdNotes } from './problems/etcd-problems.ts'
+import { findabilityNotes } from './problems/findability-problems.ts'
+import { kuboNotes } from './problems/kubo-advice.ts'
+import { Majority } from './problems/majority.ts'
+import { neverArrivedNotes, oldVersionNotes } from './problems/pin-problems.ts'
+import { type Observed, problemsOf } from './problems/problems.ts'
+import { spreadNotes } from './problems/spread-problems.ts'
+import { learnerNotes, spareVoters } from './problems/vote-problems.ts'
+import { busyDiskNotes } from './problems/write-problems.ts'
 
 /** @param dated adds the id and the start time to a problem */
 export function overview(observed: Observed, dated?: (problem: DetectedProblem) => Problem): Overview {

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { problemCodes } from '../../src/problem-codes.ts'
 import type { Help, PeerHealth, PeerId, Problem, ProblemCode, Urgency } from '../../src/types.ts'
-import type { Report } from './report.ts'
+import type { Report } from '../reports/report.ts'
 
 export interface DetectedProblem extends Omit<Problem, 'id' | 'since'> {
   /** The peer or other subject of the problem; empty for the whole cluster. Code and subject together identify the problem. */

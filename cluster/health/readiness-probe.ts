@@ -4,7 +4,7 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import { unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
-import { type MemberState, reasons, unavailabilityOf } from './availability.ts'
+import { type MemberState, reasons, unavailabilityOf } from '../reports/availability.ts'
 
 export interface ReadinessProbeParts {
   readonly self: PeerId

@@ -6,9 +6,9 @@
 import { ClusterError } from '../../src/errors.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { ClusterMember } from '../consensus/consensus.ts'
-import type { Report } from '../health/report.ts'
+import type { Report } from '../reports/report.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { Table } from '../state/table.ts'
+import type { Table } from '../state/tables/table.ts'
 
 /** Add a name only once this version applies all operations of the capability. It stays while a supported release asks for it. */
 const coreCapabilities = [

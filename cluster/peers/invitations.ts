@@ -11,10 +11,17 @@ import { formatTime } from '../../src/text/time.ts'
 import type { ListedInvitation, MadeInvitation, PeerId } from '../../src/types.ts'
 import type { ClusterMember, Consensus, RejoinOutcome } from '../consensus/consensus.ts'
 import type { Admissions } from '../consensus/members/changes.ts'
-import type { DeadlineTime } from '../health/cluster-time.ts'
-import { type AdmissionChange, type AgreedInvitation, type Denial, removalNote, replacementNote, returnNote } from '../state/admission.ts'
+import type { DeadlineTime } from '../reports/cluster-time.ts'
 import { decodeResult, encodeOperation, type PinOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
+import {
+  type AdmissionChange,
+  type AgreedInvitation,
+  type Denial,
+  removalNote,
+  replacementNote,
+  returnNote
+} from '../state/tables/invitations.ts'
 import type { Capabilities } from './capabilities.ts'
 import { formerSelvesOf } from './former-selves.ts'
 

@@ -12,9 +12,9 @@ import type { PeerId } from '../../src/types.ts'
 import type { ConsensusStatus } from '../consensus/consensus.ts'
 import { empty, endpoint } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
-import { key, numberKey, numberOf } from '../state/keys.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { Store } from '../state/store.ts'
+import { key, numberKey, numberOf } from '../state/store/keys.ts'
+import type { Store } from '../state/store/store.ts'
 
 export interface RemovalTimeParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>

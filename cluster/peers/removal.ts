@@ -4,7 +4,7 @@
  *
  * First the peer is marked as leaving, so that it gets no new pins. Then its pins are reallocated, and the new holders fetch what only it
  * has. Once it holds no pins, it loses its membership. If a peer that has not seen the mark allocates a pin to it at the last moment, the
- * leader repairs that pin (`upkeep/repinning.ts`).
+ * leader repairs that pin (`repair/repinning.ts`).
  */
 
 import type { Signed } from '../../src/api/call-options.ts'
@@ -13,14 +13,14 @@ import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
 import { counted } from '../../src/text/counted.ts'
+import { nameOf, namesOf } from '../../src/text/name-lists.ts'
 import type { PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { LastCopies, LastCopiesOptions } from '../copies/last-copies.ts'
-import type { EmitEvent } from '../health/events.ts'
-import { nameOf, namesOf } from '../health/name-lists.ts'
+import type { EmitEvent } from '../events/events.ts'
 import type { Relocator } from '../pins/relocator.ts'
-import type { Allocation } from '../state/group-rows.ts'
-import type { PinGroups } from '../state/pin-groups.ts'
+import type { Allocation } from '../state/indexes/group-rows.ts'
+import type { PinGroups } from '../state/indexes/pin-groups.ts'
 import type { StoreCheck } from '../state/store-check.ts'
 
 export interface PeerRemovalParts {

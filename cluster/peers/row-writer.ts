@@ -2,9 +2,9 @@
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../src/runtime/mutexes.ts'
 import type { Consensus } from '../consensus/consensus.ts'
-import type { GenericTable } from '../state/generic-table.ts'
 import { encodeOperation, tableOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { GenericTable } from '../state/tables/generic-table.ts'
 import type { Capabilities } from './capabilities.ts'
 import { compareAndSwap } from './compare-and-swap.ts'
 

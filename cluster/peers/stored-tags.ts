@@ -6,10 +6,10 @@ import { isDeepStrictEqual } from 'node:util'
 import { tryParse } from '../../src/errors.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import type { PeerId } from '../../src/types.ts'
-import type { Monitor } from '../health/monitor.ts'
-import { key } from '../state/keys.ts'
-import { seal, unseal } from '../state/seal.ts'
-import type { Store } from '../state/store.ts'
+import type { Monitor } from '../reports/monitor.ts'
+import { key } from '../state/store/keys.ts'
+import { seal, unseal } from '../state/store/seal.ts'
+import type { Store } from '../state/store/store.ts'
 
 export interface StoredTagsParts {
   readonly store: Pick<Store, 'get' | 'write'>

@@ -9,10 +9,10 @@
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import type { Pause, Worker } from '../../src/runtime/worker.ts'
+import { nameOf } from '../../src/text/name-lists.ts'
 import type { MachineDuty, PeerId } from '../../src/types.ts'
 import type { ClusterMember, Consensus } from '../consensus/consensus.ts'
-import type { EmitEvent } from '../health/events.ts'
-import { nameOf } from '../health/name-lists.ts'
+import type { EmitEvent } from '../events/events.ts'
 import type { Candidate } from '../placement/allocator.ts'
 import { formerSelvesOf } from './former-selves.ts'
 

@@ -3,8 +3,8 @@ import type { OfOwner, TokenScope } from '../../src/api/call-options.ts'
 import { refused } from '../../src/errors.ts'
 import { hasRequests, type PinRequest, requestId, requestsOf } from '../../src/pin-requests.ts'
 import type { Cid, OwnedRequest, Pin } from '../../src/types.ts'
-import type { OwnerView } from '../state/pin-match.ts'
-import type { Tokens } from '../state/tokens.ts'
+import type { OwnerView } from '../state/indexes/pin-match.ts'
+import type { Tokens } from '../state/tables/tokens.ts'
 import { type IsUnder, shareOf } from './request-edits.ts'
 
 interface PrefixIndex {

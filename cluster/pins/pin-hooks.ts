@@ -7,8 +7,8 @@ import type { RemovalReason } from '../../src/api/trash.ts'
 import type { ClusterError } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Author, Cid, Pin } from '../../src/types.ts'
-import type { Quota } from '../state/tokens.ts'
-import type { Removal } from '../state/trash.ts'
+import type { Quota } from '../state/tables/tokens.ts'
+import type { Removal } from '../state/tables/trash.ts'
 import type { Edit } from './request-edits.ts'
 
 export interface PinHooks {

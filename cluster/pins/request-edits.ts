@@ -25,8 +25,8 @@ import {
 } from '../../src/pin-requests.ts'
 import { lastMs } from '../../src/text/time.ts'
 import type { Cid, Pin, PinMode } from '../../src/types.ts'
-import type { DeadlineTime } from '../health/cluster-time.ts'
 import { type Factors, factorsOf } from '../placement/replication.ts'
+import type { DeadlineTime } from '../reports/cluster-time.ts'
 
 export interface Edit {
   /** All requests afterwards. None: the pin is removed. */

@@ -6,9 +6,9 @@ import { type Abortable, AbortScope, type Tasks } from '../../src/runtime/lifeti
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
-import { unavailabilityOf } from '../health/availability.ts'
 import type { Caller } from '../net/endpoint.ts'
 import type { Candidate } from '../placement/allocator.ts'
+import { unavailabilityOf } from '../reports/availability.ts'
 import { type Copied, copyBatch, rootsMax } from './endpoints.ts'
 import { type Hop, hopsMax, Schedule } from './schedule.ts'
 

@@ -17,7 +17,7 @@ import { hash } from 'node:crypto'
 import { ClusterError } from '../../src/errors.ts'
 import { chosenPeersOf } from '../../src/pin-requests.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import { type MemberState, unavailabilityOf } from '../health/availability.ts'
+import { type MemberState, unavailabilityOf } from '../reports/availability.ts'
 import { isBetterHolder, isLower, type Location, neighboursOf, sharesDomain } from './locations.ts'
 
 export interface Candidate extends MemberState {
@@ -234,7 +234,7 @@ function remainingById(candidates: readonly Candidate[]): ReadonlyMap<PeerId, Ca
   return new Map(candidates.filter(({ isLeaving }) => !isLeaving).map(candidate => [candidate.id, candidate]))
 }
 
-/** Treats a lost or drained member as cordoned, so it keeps its pins. `upkeep/repinning.ts` gives those to other peers. */
+/** Treats a lost or drained member as cordoned, so it keeps its pins. `repair/repinning.ts` gives those to other peers. */
 export function asPresent(candidate: Candidate): Candidate {
   const { isLost, isDraining } = candidate
   return isLost || isDraining ? { ...candidate, isLost: false, isDraining: false, isCordoned: true } : candidate

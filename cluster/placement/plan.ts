@@ -1,13 +1,13 @@
 /**
- * Counts how many pins each peer would gain and lose if nothing changed from now on. This is what `upkeep/repinning.ts` will do next, or would do
+ * Counts how many pins each peer would gain and lose if nothing changed from now on. This is what `repair/repinning.ts` will do next, or would do
  * if a peer were drained. For a drained peer it also counts the pins that stay there.
  */
 
 import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { namedMax } from '../../src/text/name-lists.ts'
 import type { Cid, PeerId, PlannedPeer } from '../../src/types.ts'
-import { namedMax } from '../health/name-lists.ts'
-import type { Allocation } from '../state/group-rows.ts'
-import type { PinGroups } from '../state/pin-groups.ts'
+import type { Allocation } from '../state/indexes/group-rows.ts'
+import type { PinGroups } from '../state/indexes/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { type Candidate, placementOf, relocate, wouldMove } from './allocator.ts'
 import { predatesMarks, SpreadRules } from './spread-rules.ts'

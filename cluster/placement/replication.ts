@@ -1,7 +1,7 @@
 /** Decides how many copies a pin gets: its own replication factors, or else those of the configuration. */
 import { invalid } from '../../src/errors.ts'
 import type { Cid } from '../../src/types.ts'
-import { unavailabilityOf } from '../health/availability.ts'
+import { unavailabilityOf } from '../reports/availability.ts'
 import { allocate, type Candidate } from './allocator.ts'
 
 export interface Factors {

@@ -7,8 +7,8 @@
  */
 import { chosenPeersOf, isPlacedByHand, requestsOf } from '../../src/pin-requests.ts'
 import type { PeerId, Pin } from '../../src/types.ts'
-import { reasons, unavailabilityOf } from '../health/availability.ts'
-import type { Allocation } from '../state/group-rows.ts'
+import { reasons, unavailabilityOf } from '../reports/availability.ts'
+import type { Allocation } from '../state/indexes/group-rows.ts'
 import { type Candidate, canTake, ranking } from './allocator.ts'
 import { isBetterHolder, isLower, knownDepth, leastUseful, neighboursOf } from './locations.ts'
 

@@ -7,19 +7,19 @@ import { type PinRequest, requestsOf, withRequests } from '../../src/pin-request
 import { batches } from '../../src/runtime/batches.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
-import { usedKey } from './calls.ts'
 import type { PinChange } from './draft.ts'
-import { isSameBytes, keyText, prefixRange } from './keys.ts'
 import { pins } from './pin-rows.ts'
 import { decodePin, endsInVersion, recordOf, withVersion } from './record.ts'
 import type { AgreedRow, MissingRow } from './state-machine.ts'
-import type { Range, Row, Rows, WriteOp } from './store.ts'
-import type { Table } from './table.ts'
-import { tableOfRow } from './table-list.ts'
-import { agreedRowOf, decodeRow, TableViews, type WrittenRow } from './table-rows.ts'
-import { agreedValue, rowOfValue, type TrashChange, type TrashRow, TrashRows, trashKey, trashPrefix } from './trash.ts'
+import { isSameBytes, keyText, prefixRange } from './store/keys.ts'
+import type { Range, Row, Rows, WriteOp } from './store/store.ts'
+import { usedKey } from './tables/calls.ts'
+import type { Table } from './tables/table.ts'
+import { tableOfRow } from './tables/table-list.ts'
+import { agreedRowOf, decodeRow, TableViews, type WrittenRow } from './tables/table-rows.ts'
+import { agreedValue, rowOfValue, type TrashChange, type TrashRow, TrashRows, trashKey, trashPrefix } from './tables/trash.ts'
 
-/** Key prefixes of the core's agreed rows other than pins, see `keys.ts`. */
+/** Key prefixes of the core's agreed rows other than pins, see `store/keys.ts`. */
 const callLetter = 'y'
 const registryLetters = 'afiobez'
 

@@ -7,11 +7,11 @@
  */
 import { crc32 } from 'node:zlib'
 import { tryParse } from '../../src/errors.ts'
-import { StoreDamage } from './damage.ts'
-import { key, keyText } from './keys.ts'
 import { pins } from './pin-rows.ts'
-import { seal, unseal } from './seal.ts'
-import type { Row, Rows, WriteOp } from './store.ts'
+import { StoreDamage } from './store/damage.ts'
+import { key, keyText } from './store/keys.ts'
+import { seal, unseal } from './store/seal.ts'
+import type { Row, Rows, WriteOp } from './store/store.ts'
 import { countKey, decodeSummary, hashKey, requestRowsVersion, type Summary, SummaryTally } from './summary.ts'
 
 interface Checksum {

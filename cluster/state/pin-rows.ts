@@ -5,8 +5,8 @@
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import type { PinChange } from './draft.ts'
-import { key, numberKey, numberOf, prefixRange } from './keys.ts'
-import type { Range, WriteOp } from './store.ts'
+import { key, numberKey, numberOf, prefixRange } from './store/keys.ts'
+import type { Range, WriteOp } from './store/store.ts'
 
 /** Prefix of the records, by CID bytes. */
 export const pins = 's/'

@@ -4,19 +4,19 @@
  */
 
 import type { Cid, Pin } from '../../src/types.ts'
-import { stampKey, writeStamp } from './admission.ts'
-import { type CallRecord, callKey, recordRow, usedKey } from './calls.ts'
 import type { Draft, Registry } from './draft.ts'
-import { isSameBytes, keyText } from './keys.ts'
-import { writeNote } from './notes.ts'
 import type { PinOperation } from './operations.ts'
 import { pinKey } from './pin-rows.ts'
 import { recordOf } from './record.ts'
 import type { Guard } from './state-machine.ts'
-import type { WriteOp } from './store.ts'
-import { agreedTableWrite, type TableViews } from './table-rows.ts'
-import { lastPinRow, nameIn, tokenRow } from './tokens.ts'
-import { agreedValue, trashKey } from './trash.ts'
+import { isSameBytes, keyText } from './store/keys.ts'
+import type { WriteOp } from './store/store.ts'
+import { type CallRecord, callKey, recordRow, usedKey } from './tables/calls.ts'
+import { stampKey, writeStamp } from './tables/invitations.ts'
+import { writeNote } from './tables/notes.ts'
+import { agreedTableWrite, type TableViews } from './tables/table-rows.ts'
+import { lastPinRow, nameIn, tokenRow } from './tables/tokens.ts'
+import { agreedValue, trashKey } from './tables/trash.ts'
 
 /** The state that the draft was made from. */
 export interface Basis {

@@ -2,12 +2,12 @@
 import { tryParse } from '../../src/errors.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Pin } from '../../src/types.ts'
-import { damageOf } from './damage.ts'
-import { prefixRange } from './keys.ts'
 import { pins } from './pin-rows.ts'
 import { decodePin } from './record.ts'
 import { requireRoundTrip } from './round-trip.ts'
-import type { Row, Rows } from './store.ts'
+import { damageOf } from './store/damage.ts'
+import { prefixRange } from './store/keys.ts'
+import type { Row, Rows } from './store/store.ts'
 
 export async function* salvagePins(state: Rows): AsyncIterable<Pin> {
   const range = prefixRange(pins)

@@ -2,8 +2,8 @@
  * The interfaces between consensus and the state. Raft agrees on a log: it passes committed operations to a `StateMachine`, and gets rows
  * to store. etcd agrees on rows: a `RowMachine` plans which rows an operation changes, and applies the rows that were committed.
  */
-import type { Space } from './spaces.ts'
-import type { Row, Rows, WriteOp } from './store.ts'
+import type { Space } from './store/spaces.ts'
+import type { Row, Rows, WriteOp } from './store/store.ts'
 
 /** Size limit of one operation. It must fit into a message between peers, with a margin. */
 export const operationBytesMax = 4 << 20

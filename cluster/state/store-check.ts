@@ -5,10 +5,10 @@ import { unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import { StateTally } from './checksum.ts'
-import { damageOf, recordDamage, StoreDamage } from './damage.ts'
 import type { Pinset } from './pinset.ts'
-import type { Spaces } from './spaces.ts'
-import type { Store } from './store.ts'
+import { damageOf, recordDamage, StoreDamage } from './store/damage.ts'
+import type { Spaces } from './store/spaces.ts'
+import type { Store } from './store/store.ts'
 import { hashKey } from './summary.ts'
 
 export interface StoreCheckParts {

@@ -4,9 +4,9 @@
  */
 import { hash } from 'node:crypto'
 import type { PinChange } from './draft.ts'
-import { key, numberKey, numberOf } from './keys.ts'
 import { encodePin } from './record.ts'
-import type { Rows, WriteOp } from './store.ts'
+import { key, numberKey, numberOf } from './store/keys.ts'
+import type { Rows, WriteOp } from './store/store.ts'
 
 export interface Summary {
   readonly count: number

@@ -21,10 +21,10 @@ import { decode } from 'cborg'
 import { messageOf } from '../../src/errors.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
-import { genericOperationType } from './generic-table.ts'
 import { layout, recordFlawOf } from './record.ts'
-import type { Table } from './table.ts'
-import { tableOfOperation } from './table-list.ts'
+import { genericOperationType } from './tables/generic-table.ts'
+import type { Table } from './tables/table.ts'
+import { tableOfOperation } from './tables/table-list.ts'
 
 /** An operation that is skipped. */
 export interface Unreadable {

@@ -1,10 +1,10 @@
 /** Migrates folders of older formats, one format at a time. Each migration can be interrupted and restarted. */
 import { cidFromBytes } from '../../src/text/codec.ts'
-import { key, prefixRange } from './keys.ts'
 import { nothing, pins, secondaryKeys } from './pin-rows.ts'
 import { decodePin } from './record.ts'
-import type { Space } from './spaces.ts'
-import type { Range, Store, WriteOp } from './store.ts'
+import { key, prefixRange } from './store/keys.ts'
+import type { Space } from './store/spaces.ts'
+import type { Range, Store, WriteOp } from './store/store.ts'
 import { countKey, emptySummary, hashKey, hashOf, type Summary, writeSummary } from './summary.ts'
 
 const batchMax = 2_000

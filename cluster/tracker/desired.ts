@@ -1,7 +1,7 @@
 /**
  * Decides which pins this peer should hold, and which copies its Kubo may remove. A copy is removed only if its pin no longer exists,
  * or if its holders have had their Kubos read all its blocks: all that are not lost, and at least the minimum. No copy is removed while the
- * trash holds its CID, while a new version needs it (`old-versions.ts`), or before the store has been checked.
+ * trash holds its CID, while a new version needs it (`versions/old-versions.ts`), or before the store has been checked.
  */
 
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
@@ -9,14 +9,14 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Pause, Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import type { Allocation } from '../state/group-rows.ts'
-import type { PinGroups } from '../state/pin-groups.ts'
+import type { Allocation } from '../state/indexes/group-rows.ts'
+import type { PinGroups } from '../state/indexes/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { StoreCheck } from '../state/store-check.ts'
-import { cidOfRow, type TrashRows } from '../state/trash.ts'
-import type { OldVersions } from './old-versions.ts'
+import { cidOfRow, type TrashRows } from '../state/tables/trash.ts'
 import { repairOwner, type Tracker, type Wanted, type WantedVersion } from './tracker-api.ts'
-import type { VersionLinks } from './version-links.ts'
+import type { OldVersions } from './versions/old-versions.ts'
+import type { VersionLinks } from './versions/version-links.ts'
 
 export interface DesiredPinsParts {
   /** Whether this peer is a holder of the pin. */

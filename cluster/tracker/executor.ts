@@ -23,9 +23,9 @@ import { abortGraceMs, PinBatches, type PinBatchesParts } from './pin-batches.ts
 import type { PinUpdates } from './pin-updates.ts'
 import { type FetchOptions, fetchPipelined, type Pipelines } from './pipelined-fetch.ts'
 import type { Prefetcher } from './prefetch/prefetcher.ts'
-import type { Queue } from './queue.ts'
+import type { Queue } from './queue/queue.ts'
 import { type CopyRecord, eitherName, isManualPin, isName, type Records } from './records.ts'
-import { describeStuck, type Repairer, type StuckBlock } from './repairer.ts'
+import { describeStuck, type Repairer, type StuckBlock } from './scrub/repairer.ts'
 import type { Wanted } from './tracker-api.ts'
 
 /** One run of an operation. It changes the operation only by reporting events to the scheduler. */

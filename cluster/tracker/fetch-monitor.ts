@@ -1,4 +1,4 @@
-/** Watches the pins that Kubo is fetching. Moves stalled and long ones to their own lanes (`queue.ts`), and notices garbage collections. */
+/** Watches the pins that Kubo is fetching. Moves stalled and long ones to their own lanes (`queue/queue.ts`), and notices garbage collections. */
 
 import type { Clock } from '../../src/runtime/clock.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
@@ -8,7 +8,7 @@ import type { Attempt } from './executor.ts'
 import { isRunning, type Operation, type Running, stalledFetchMs } from './operation.ts'
 import type { RunningFetch } from './overdue/oversized-blocks.ts'
 import type { PartialCopies } from './partial-copies.ts'
-import type { LaneName, Queue } from './queue.ts'
+import type { LaneName, Queue } from './queue/queue.ts'
 
 export interface FetchMonitorParts {
   readonly kubo: Pick<Kubo, 'providers' | 'isCollecting'>

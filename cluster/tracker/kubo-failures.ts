@@ -13,8 +13,8 @@ import type { Worker } from '../../src/runtime/worker.ts'
 import type { Cid } from '../../src/types.ts'
 import type { BlockBatches } from '../kubo/block-batches.ts'
 import { CopyError, type CopyErrorCode, codeOfError, failsEveryPin } from '../kubo/copy-errors.ts'
-import { key } from '../state/keys.ts'
-import type { Store } from '../state/store.ts'
+import { key } from '../state/store/keys.ts'
+import type { Store } from '../state/store/store.ts'
 import type { KuboFailure } from './tracker-api.ts'
 
 export interface KuboFailuresParts {

@@ -8,8 +8,8 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, FetchProgress } from '../../src/types.ts'
-import { key } from '../state/keys.ts'
-import type { Store } from '../state/store.ts'
+import { key } from '../state/store/keys.ts'
+import type { Store } from '../state/store/store.ts'
 
 export interface PartialCopiesParts {
   readonly store: Pick<Store, 'get' | 'write'>

@@ -12,7 +12,7 @@ import type { PinNames } from '../kubo/pin-names.ts'
 import { abortGraceMs } from './pin-batches.ts'
 import type { FetchOptions } from './pipelined-fetch.ts'
 import type { Records } from './records.ts'
-import type { UpdateCheck } from './scrub-after-update.ts'
+import type { UpdateCheck } from './scrub/scrub-after-update.ts'
 import type { Wanted } from './tracker-api.ts'
 
 export interface PinUpdatesParts {

@@ -13,7 +13,7 @@ import type { Kubo } from '../kubo/kubo.ts'
 import type { Attempt } from './executor.ts'
 import { Preempted } from './fetch-monitor.ts'
 import type { MemberKubos } from './overdue/supplier.ts'
-import type { Queue } from './queue.ts'
+import type { Queue } from './queue/queue.ts'
 
 export interface ProviderLookupsParts {
   readonly kubo: Pick<Kubo, 'config'>

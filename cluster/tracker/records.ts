@@ -6,8 +6,8 @@ import { Listeners } from '../../src/runtime/listeners.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 import { type CopyErrorCode, codeOfLegacyText, copyErrorCodes } from '../kubo/copy-errors.ts'
-import { isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from '../state/keys.ts'
-import type { Store, WriteOp } from '../state/store.ts'
+import { isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from '../state/store/keys.ts'
+import type { Store, WriteOp } from '../state/store/store.ts'
 
 export interface CopyRecord {
   /**

@@ -32,11 +32,11 @@ import {
 } from './operation.ts'
 import type { PartialCopies } from './partial-copies.ts'
 import type { ProviderLookups } from './provider-lookups.ts'
-import type { LaneName, Queue } from './queue.ts'
+import type { LaneName, Queue } from './queue/queue.ts'
+import { type Kind, Window } from './queue/window.ts'
 import type { Reconciler } from './reconciler.ts'
 import type { SpaceGuard } from './space-guard.ts'
 import type { Wanted } from './tracker-api.ts'
-import { type Kind, Window } from './window.ts'
 
 export interface SchedulerParts {
   readonly queue: Queue

@@ -14,26 +14,26 @@ import { covers, type Kubo } from '../kubo/kubo.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
 import { PinNames } from '../kubo/pin-names.ts'
 import { Presence } from '../kubo/presence.ts'
-import type { Store } from '../state/store.ts'
+import type { Store } from '../state/store/store.ts'
 import { Executor, type ExecutorParts, type ExecutorSettings } from './executor.ts'
 import { FetchMonitor, type FetchMonitorParts } from './fetch-monitor.ts'
 import { KuboFailures, type KuboFailuresParts } from './kubo-failures.ts'
 import { statusFromOperation, statusFromRecord } from './local-status.ts'
-import { LossCheck } from './loss-check.ts'
 import { Supplier, type SupplierSources } from './overdue/supplier.ts'
 import { Ownership } from './ownership.ts'
 import { PartialCopies, type PartialCopiesParts } from './partial-copies.ts'
 import { PinUpdates, type PinUpdatesParts } from './pin-updates.ts'
 import { Prefetcher, type PrefetchSources } from './prefetch/prefetcher.ts'
 import { lookupSlots, ProviderLookups } from './provider-lookups.ts'
-import { Queue } from './queue.ts'
+import { Queue } from './queue/queue.ts'
+import { StartGroups } from './queue/start-groups.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
 import { type CopyRecord, isManualPin, meets, type RecordListener, Records } from './records.ts'
-import { Repairer, type RepairerParts } from './repairer.ts'
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
-import { Scrubber, type ScrubberParts } from './scrubber.ts'
+import { LossCheck } from './scrub/loss-check.ts'
+import { Repairer, type RepairerParts } from './scrub/repairer.ts'
+import { Scrubber, type ScrubberParts } from './scrub/scrubber.ts'
 import { SpaceGuard, type SpaceGuardParts } from './space-guard.ts'
-import { StartGroups } from './start-groups.ts'
 import type { KuboFailure, LocalStatus, Tracker, TrackerCounts, Wanted, WantedVersion } from './tracker-api.ts'
 
 export interface TrackerParts
@@ -66,7 +66,7 @@ export interface TrackerParts
   readonly scrubIntervalMs: ScrubberParts['scrubIntervalMs']
   readonly prefetchSources: PrefetchSources
   readonly supplierSources: SupplierSources
-  /** Records an event (`cluster/health/events.ts`). */
+  /** Records an event (`cluster/events/events.ts`). */
   readonly emit: (topic: string, text: string) => void
   /** Called when nothing is left to pin or to unpin. */
   readonly onIdle: () => void

@@ -1,8 +1,8 @@
-/** Bounds on the work for one pin, as in `docs/measurements.md`. `tracker/start-groups.test.ts` has those that depend on the rate of pins. */
+/** Bounds on the work for one pin, as in `docs/measurements.md`. `tracker/queue/start-groups.test.ts` has those that depend on the rate of pins. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { decodeMessage } from '../../cluster/consensus/codec.ts'
-import type { Store } from '../../cluster/state/store.ts'
+import type { Store } from '../../cluster/state/store/store.ts'
 import { KuboTracker } from '../../cluster/tracker/tracker.ts'
 import type { Cid } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'

@@ -269,7 +269,7 @@ export class Reference {
     return later.has(broken) && this.seenBy(operator, broken).length > 0
   }
 
-  /** An earlier replacement of the same file may also wait for the new one (`tracker/version-links.ts`). */
+  /** An earlier replacement of the same file may also wait for the new one (`tracker/versions/version-links.ts`). */
   #link(from: File, to: File): void {
     for (const old of [from, ...(this.#successors.get(from) ?? [])]) this.#successors.set(old, new Set(this.#successors.get(old)).add(to))
   }

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { readable, tokenRefusal } from '../../proxy/kubo/admission/token-rights.ts'
+import { readable, tokenRefusal } from '../../proxy/kubo/access/token-rights.ts'
 import { table } from '../../proxy/kubo/commands/table.ts'
 import type { RestRoute } from '../../proxy/rest/route.ts'
 import { routes } from '../../proxy/rest/routes.ts'

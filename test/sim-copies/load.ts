@@ -10,7 +10,7 @@ import { mutations } from './mutations.ts'
 import type { Outcome } from './world.ts'
 
 const cluster = new URL('../../cluster/', import.meta.url).href
-const replaced = ['parts/open-folder', 'parts/network', 'consensus/raft-consensus'].map(file => `${cluster}${file}.ts`)
+const replaced = ['wiring/open-folder', 'wiring/network', 'consensus/raft-consensus'].map(file => `${cluster}${file}.ts`)
 
 /** The switch. `pass` stands where parentheses would, which could continue the line before. */
 const planted = { names: new Set<string | undefined>(), pass: <T>(value: T) => value }

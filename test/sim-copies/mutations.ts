@@ -84,7 +84,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'collects-what-a-pin-waits-for',
-    file: 'repositories/garbage-collector',
+    file: 'space/garbage-collector',
     line: "[...peers.values()].some(({ status }) => status === 'pinned')",
     wrong: 'true'
   },
@@ -102,7 +102,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'leaves-pins-with-a-removed-peer',
-    file: 'upkeep/repair-queue',
+    file: 'repair/repair-queue',
     line: 'rules.isMisplaced(group)',
     wrong: 'false'
   },
@@ -120,7 +120,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'never-reads-blocks',
-    file: 'tracker/scrubber',
+    file: 'tracker/scrub/scrubber',
     line: 'kubo.checker.verdicts(pins, options)',
     wrong: 'pins.map(pin => ({ pin, damage: null }))'
   },
@@ -198,7 +198,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'counts-the-clock-of-an-absent-peer',
-    file: 'health/cluster-time',
+    file: 'reports/cluster-time',
     line: 'isConnected(peer)',
     wrong: 'true'
   },
@@ -211,31 +211,31 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'loses-a-chain-of-versions-at-a-removed-one',
-    file: 'tracker/version-links',
+    file: 'tracker/versions/version-links',
     line: '(await accepts(version))',
     wrong: '((await accepts(version)) || true)'
   },
   {
     name: 'misses-the-updates-in-a-snapshot',
-    file: 'tracker/version-links',
+    file: 'tracker/versions/version-links',
     line: 'pins.flatMap(linksOf)',
     wrong: '[]'
   },
   {
     name: 'misses-the-removed-versions-in-a-snapshot',
-    file: 'tracker/version-links',
+    file: 'tracker/versions/version-links',
     line: 'pinset.trash.list()',
     wrong: '[]'
   },
   {
     name: 'abandons-a-new-version-after-a-day',
-    file: 'tracker/stalled-versions',
+    file: 'tracker/versions/stalled-versions',
     line: 'stalledDaysMax * dayMs',
     wrong: 'dayMs'
   },
   {
     name: 'keeps-an-old-version-for-ever',
-    file: 'tracker/old-versions',
+    file: 'tracker/versions/old-versions',
     line: 'await stalled.isAbandoned(pin, options)',
     wrong: 'false'
   },
@@ -422,7 +422,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'waits-for-a-member-whose-kubo-is-down',
-    file: 'health/report',
+    file: 'reports/report',
     line: 'report?.kuboGoneMs === undefined',
     wrong: 'true'
   },
@@ -440,19 +440,19 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'leaves-a-new-pin-with-a-sick-holder',
-    file: 'upkeep/failover',
+    file: 'repair/failover',
     line: 'this.#sickBefore.has(id)',
     wrong: 'false'
   },
   {
     name: 'leaves-a-failing-copy-where-it-is',
-    file: 'upkeep/failing-copies',
+    file: 'repair/failing-copies',
     line: 'intact > 0 || isMoving',
     wrong: 'false'
   },
   {
     name: 'moves-dead-content',
-    file: 'upkeep/failing-copies',
+    file: 'repair/failing-copies',
     line: 'intact > 0 || isMoving',
     wrong: 'true'
   },
@@ -476,19 +476,19 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'repairs-from-the-first-member-that-answers',
-    file: 'tracker/repairer',
+    file: 'tracker/scrub/repairer',
     line: 'members.readBlocks(asked, { ahead: 0, first: undefined, isUnverified: false, signal })',
     wrong: 'members.readBlocks(asked, { ahead: 0, first: undefined, isUnverified: true, signal })'
   },
   {
     name: 'never-looks-below-a-replaced-block',
-    file: 'tracker/repairer',
+    file: 'tracker/scrub/repairer',
     line: 'replaced.add(cid)',
     wrong: 'undefined'
   },
   {
     name: 'takes-a-failed-repair-for-done',
-    file: 'tracker/repairer',
+    file: 'tracker/scrub/repairer',
     line: 'stuck[0] !== undefined',
     wrong: "stuck[0]?.fault === 'absent'"
   },
@@ -520,7 +520,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'takes-a-listed-pin-for-its-blocks',
-    file: 'tracker/loss-check',
+    file: 'tracker/scrub/loss-check',
     line: 'size === null',
     wrong: 'false',
     profile: 'replacements'

@@ -3,8 +3,8 @@ import type { Dispatcher } from 'undici'
 import type { ClusterMember } from '../../cluster/consensus/consensus.ts'
 import type { RaftConsensusParts } from '../../cluster/consensus/raft-consensus.ts'
 import type { Rpc } from '../../cluster/net/rpc.ts'
-import type { Basis } from '../../cluster/parts/settings.ts'
-import type { Store } from '../../cluster/state/store.ts'
+import type { Store } from '../../cluster/state/store/store.ts'
+import type { Basis } from '../../cluster/wiring/settings.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import type { ModelCarrier } from './carrier.ts'
 import { type LogAccess, ModelConsensus } from './consensus.ts'
@@ -32,12 +32,12 @@ export function hostOf(name: string): Host {
   return host
 }
 
-/** For `cluster/parts/open-folder.ts`. */
+/** For `cluster/wiring/open-folder.ts`. */
 export async function openFolder(folder: string): Promise<Store> {
   return hostOf(folder).store
 }
 
-/** For `cluster/parts/network.ts`. The members are known from the start, so nobody is looked for. */
+/** For `cluster/wiring/network.ts`. The members are known from the start, so nobody is looked for. */
 export async function openNetwork({ settings }: Basis) {
   const { openRpc, access, carrier, addresses = [] } = hostOf(settings.dataFolder)
   const network = Object.assign(openRpc(), {

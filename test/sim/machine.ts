@@ -5,9 +5,9 @@
  */
 
 import { readMarker } from '../../cluster/consensus/log/marker.ts'
-import { key, prefixRange } from '../../cluster/state/keys.ts'
 import type { Applied, Operation, StateMachine } from '../../cluster/state/state-machine.ts'
-import type { Rows, WriteOp } from '../../cluster/state/store.ts'
+import { key, prefixRange } from '../../cluster/state/store/keys.ts'
+import type { Rows, WriteOp } from '../../cluster/state/store/store.ts'
 import { Violation } from './violation.ts'
 
 interface Written {

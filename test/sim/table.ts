@@ -1,5 +1,5 @@
 /** Rows in the order of their keys, as a store holds them. Keys are strings of one character a byte, which sort as the bytes do. */
-import type { Range, WriteOp } from '../../cluster/state/store.ts'
+import type { Range, WriteOp } from '../../cluster/state/store/store.ts'
 
 export class Table {
   #names: string[] = []

@@ -1,7 +1,7 @@
 /** Pins for `TestPeers`, each with a name from which its CID is calculated. */
 import assert from 'node:assert/strict'
-import { prefixRange } from '../../cluster/state/keys.ts'
 import { decodeResult, encodeOperation } from '../../cluster/state/operations.ts'
+import { prefixRange } from '../../cluster/state/store/keys.ts'
 import type { Pin } from '../../src/types.ts'
 import { testCid } from './cids.ts'
 import type { TestPeer, TestPeers } from './consensus.ts'

@@ -1,6 +1,6 @@
 /** A generic table that only tests know. */
 import { z } from 'zod'
-import { defineTable, type TableDeclaration } from '../../cluster/state/generic-table.ts'
+import { defineTable, type TableDeclaration } from '../../cluster/state/tables/generic-table.ts'
 
 export const counterDeclaration: TableDeclaration<{ count: number }> = {
   name: 'counters',

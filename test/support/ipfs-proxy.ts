@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net'
 import { Writable } from 'node:stream'
 import type { Peer } from '../../cluster/peer.ts'
-import { accessDenied } from '../../proxy/kubo/admission/proxy-secrets.ts'
+import { accessDenied } from '../../proxy/kubo/access/proxy-secrets.ts'
 import { type IpfsProxyMetrics, type IpfsProxySettings, openIpfsProxy } from '../../proxy/kubo/server.ts'
 import type { FailoverApi } from '../../src/api/proxy-failover.ts'
 import { openLog } from '../../src/runtime/log.ts'

@@ -1,5 +1,5 @@
 /** A store in memory that is still there after its process has ended, like a disk. */
-import type { Range, RowsOptions, Store, WriteOp } from '../../cluster/state/store.ts'
+import type { Range, RowsOptions, Store, WriteOp } from '../../cluster/state/store/store.ts'
 import { Table } from '../sim/table.ts'
 
 export class MemoryDisk {

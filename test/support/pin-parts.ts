@@ -1,6 +1,7 @@
 /** Parts for tests that build `Pins` and its neighbours by hand, and are about neither clocks nor uploads. */
-import type { DeadlineTime } from '../../cluster/health/cluster-time.ts'
+
 import type { PinsParts } from '../../cluster/pins/pins.ts'
+import type { DeadlineTime } from '../../cluster/reports/cluster-time.ts'
 
 /** The time of a cluster whose clocks agree. */
 export function timeOf(nowMs: () => number = () => Date.now()): DeadlineTime {

@@ -1,7 +1,7 @@
 /** Pins with several requests, and a plain reference for what a list should show of them. */
 import { shareOf } from '../../cluster/pins/request-edits.ts'
-import type { Criteria, OwnerView } from '../../cluster/state/pin-match.ts'
-import { folded } from '../../cluster/state/search-text.ts'
+import type { Criteria, OwnerView } from '../../cluster/state/indexes/pin-match.ts'
+import { folded } from '../../cluster/state/indexes/search-text.ts'
 import { type PinRequest, requestsOf, withRequests } from '../../src/pin-requests.ts'
 import type { Pin } from '../../src/types.ts'
 import { testCid } from './cids.ts'

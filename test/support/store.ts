@@ -1,5 +1,5 @@
 /** Helpers for tests of the store, with rows as text. */
-import type { Range, RowsOptions, Store, WriteOp, WriteOptions } from '../../cluster/state/store.ts'
+import type { Range, RowsOptions, Store, WriteOp, WriteOptions } from '../../cluster/state/store/store.ts'
 
 export const text = (bytes: Uint8Array | undefined) => bytes && new TextDecoder().decode(bytes)
 export const bytes = (value: string) => new TextEncoder().encode(value)

@@ -1,7 +1,7 @@
 /** The agreed tables without a store, for tests of parts that only read them. */
 import { tables } from '../../cluster/features/features.ts'
-import type { Table } from '../../cluster/state/table.ts'
-import { TablesDraft, TableViews } from '../../cluster/state/table-rows.ts'
+import type { Table } from '../../cluster/state/tables/table.ts'
+import { TablesDraft, TableViews } from '../../cluster/state/tables/table-rows.ts'
 
 export class MemoryTables {
   readonly #views = new TableViews(tables)

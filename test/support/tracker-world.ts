@@ -1,6 +1,6 @@
 /** The tracker of one peer on virtual time, with the real Kubo client, a fake Kubo, and the store and the wanted pins in memory. */
 import type { Kubo, KuboSettings } from '../../cluster/kubo/kubo.ts'
-import type { Store } from '../../cluster/state/store.ts'
+import type { Store } from '../../cluster/state/store/store.ts'
 import { Records } from '../../cluster/tracker/records.ts'
 import { KuboTracker, type TrackerParts, type TrackerSettings } from '../../cluster/tracker/tracker.ts'
 import type { LocalStatus, Wanted } from '../../cluster/tracker/tracker-api.ts'

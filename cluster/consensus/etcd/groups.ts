@@ -1,6 +1,6 @@
 /** Plans of several changes that go into one transaction of etcd, as long as they fit and do not touch the same rows. */
 import type { Guard, Plan } from '../../state/state-machine.ts'
-import type { WriteOp } from '../../state/store.ts'
+import type { WriteOp } from '../../state/store/store.ts'
 import type { Keys } from './keys.ts'
 import type { Comparison, Step } from './messages.ts'
 import type { Change } from './pending-changes.ts'

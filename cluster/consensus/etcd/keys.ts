@@ -7,7 +7,7 @@
  * | `state/head` | random bytes, new with each change of anything here, apart from deletions while etcd is full |
  * | `state/leader` | id of the leader; under its lease |
  * | `state/member/` id | name and addresses of a member; it has no lease, because an offline peer stays a member |
- * | `state/row/` row | a row of the agreed state, with a key of `cluster/state/keys.ts`: one for each pin |
+ * | `state/row/` row | a row of the agreed state, with a key of `cluster/state/store/keys.ts`: one for each pin |
  * | `state/spare/` number | nothing: one is deleted with each change while etcd is full, which stands for a new head |
  * | `slot/` process id, number | a counter of transactions; under the lease of that process |
  */

@@ -1,6 +1,6 @@
 /** When this peer stored its last entry, which shows an operator how stale a stopped peer is. Entries have no time of their own. */
-import { key, numberKey, numberOf } from '../../state/keys.ts'
-import type { Rows, WriteOp } from '../../state/store.ts'
+import { key, numberKey, numberOf } from '../../state/store/keys.ts'
+import type { Rows, WriteOp } from '../../state/store/store.ts'
 
 const row = key('p/appended')
 const numberBytes = 8

@@ -1,9 +1,9 @@
 /** Turns committed entries into changes of the state: in order, each once, in one batch with the index up to which they are applied. */
 import type { Raft } from '../../raft/raft.ts'
 import type { Entry } from '../../raft/types.ts'
-import type { Space } from '../../state/spaces.ts'
 import type { Applied, Operation, StateMachine } from '../../state/state-machine.ts'
-import type { WriteOp } from '../../state/store.ts'
+import type { Space } from '../../state/store/spaces.ts'
+import type { WriteOp } from '../../state/store/store.ts'
 import type { Outcome } from '../proposals/outcomes.ts'
 import { type Sessions, type Stamp, unstamp } from '../proposals/sessions.ts'
 import { markerWrites } from './marker.ts'

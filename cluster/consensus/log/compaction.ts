@@ -5,7 +5,7 @@
  */
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
-import type { Store } from '../../state/store.ts'
+import type { Store } from '../../state/store/store.ts'
 import type { LogStorage } from './storage.ts'
 
 export interface LogLimits {

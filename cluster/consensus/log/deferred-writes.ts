@@ -1,5 +1,5 @@
 /** Writes that no client waits for. They join the next batch of the log, in order, and only a few are pending at a time. */
-import type { Store, WriteOp } from '../../state/store.ts'
+import type { Store, WriteOp } from '../../state/store/store.ts'
 
 const pendingMax = 4
 /** More rows than this, as in an import, are written at once: keeping them readable in memory would cost as much as writing them. */

@@ -1,8 +1,8 @@
 /** Upgrades folders from before format 3. They stored the applied index beside the state, and kept the whole log, which tells the rest. */
 import { uint } from '../../net/endpoint.ts'
-import { key, numberKey, numberOf } from '../../state/keys.ts'
-import { unseal } from '../../state/seal.ts'
-import type { Rows, WriteOp } from '../../state/store.ts'
+import { key, numberKey, numberOf } from '../../state/store/keys.ts'
+import { unseal } from '../../state/store/seal.ts'
+import type { Rows, WriteOp } from '../../state/store/store.ts'
 import { configurationBytes } from '../codec.ts'
 import { appliedWrite, configurationWrite } from './marker.ts'
 import { orCannotStart } from './storage.ts'

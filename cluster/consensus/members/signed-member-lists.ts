@@ -12,9 +12,9 @@ import type { Rpc } from '../../net/rpc.ts'
 import { sorted } from '../../raft/membership.ts'
 import { majority, voters } from '../../raft/quorum.ts'
 import type { IndexedConfiguration, NodeId } from '../../raft/types.ts'
-import { numberKey, prefixRange } from '../../state/keys.ts'
-import { seal, unseal } from '../../state/seal.ts'
-import type { Rows, WriteOp } from '../../state/store.ts'
+import { numberKey, prefixRange } from '../../state/store/keys.ts'
+import { seal, unseal } from '../../state/store/seal.ts'
+import type { Rows, WriteOp } from '../../state/store/store.ts'
 import { configurationBytes, encodeConfiguration } from '../codec.ts'
 
 /** A member list with its log index, and the signatures that confirm both. */

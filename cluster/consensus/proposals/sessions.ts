@@ -3,8 +3,8 @@
  * the id of the process that proposed it, and a sequence number. The sessions are part of the replicated state. They change only by entries,
  * in order, so the result is the same on every peer, and no clock decides what expires.
  */
-import { key, numberKey, numberOf, prefixRange } from '../../state/keys.ts'
-import type { Rows, WriteOp } from '../../state/store.ts'
+import { key, numberKey, numberOf, prefixRange } from '../../state/store/keys.ts'
+import type { Rows, WriteOp } from '../../state/store/store.ts'
 import { allocateBytes, readNumber, writeNumber } from '../bytes.ts'
 import { type Outcome, Outcomes, pageNumberOf } from './outcomes.ts'
 

@@ -5,7 +5,7 @@
 
 import { z } from 'zod'
 import { bytes, type Decoded, endpoint, tuple, uint } from '../../net/endpoint.ts'
-import type { Row } from '../../state/store.ts'
+import type { Row } from '../../state/store/store.ts'
 
 /** An empty `transfer` begins a new transfer. */
 const chunkRequest = tuple({ transfer: z.string().max(64), number: uint })

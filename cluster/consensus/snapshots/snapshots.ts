@@ -6,7 +6,7 @@
 import { logFailures, Tasks } from '../../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Raft } from '../../raft/raft.ts'
-import type { WriteOp } from '../../state/store.ts'
+import type { WriteOp } from '../../state/store/store.ts'
 import { Compaction } from '../log/compaction.ts'
 import type { Sessions } from '../proposals/sessions.ts'
 import type { DriverParts, SnapshotLimits } from '../settings.ts'

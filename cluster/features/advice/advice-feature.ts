@@ -4,11 +4,11 @@
  */
 import { z } from 'zod'
 import { adviceNote } from '../../../src/status/advice.ts'
+import { peerNames } from '../../../src/text/name-lists.ts'
 import type { HealthView } from '../../health/feature-health.ts'
-import { peerNames } from '../../health/name-lists.ts'
-import { reportSection } from '../../health/report-section.ts'
-import type { Core } from '../../parts/core.ts'
-import type { Feature } from '../../parts/feature.ts'
+import { reportSection } from '../../reports/report-section.ts'
+import type { Core } from '../../wiring/core.ts'
+import type { Feature } from '../../wiring/feature.ts'
 
 /** The member's `Exposure`, after `flotilla.require_token` is applied. */
 const exposureSection = reportSection('exposure', z.object({ withoutLogin: z.string(), isGatewayUnrestricted: z.boolean() }))

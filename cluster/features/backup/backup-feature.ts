@@ -1,7 +1,7 @@
 /** Backup: saves and restores the agreed state beside the pins, and notices when backups stop. `cli/backup` copies the content. */
 import type { BackupApi } from '../../../src/api/backup.ts'
-import type { Core } from '../../parts/core.ts'
-import type { Feature } from '../../parts/feature.ts'
+import type { Core } from '../../wiring/core.ts'
+import type { Feature } from '../../wiring/feature.ts'
 import { backupNotes, backupProblems, backupStatus } from './backup-problems.ts'
 import { type AgreedBackups, backupTable } from './backup-table.ts'
 import { BackupLedger } from './ledger.ts'

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import type { SavedKind } from '../../../src/api/backup.ts'
 import type { BackupStatus } from '../../../src/types.ts'
-import { singleRowTable } from '../../state/single-row-table.ts'
+import { singleRowTable } from '../../state/tables/single-row-table.ts'
 
 export interface AgreedBackups {
   /** Counts the changes of the row. A change is applied only if it has the next number. */

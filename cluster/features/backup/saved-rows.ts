@@ -5,9 +5,9 @@ import { invalid, tryParse } from '../../../src/errors.ts'
 import type { Author } from '../../../src/types.ts'
 import type { Capabilities } from '../../peers/capabilities.ts'
 import type { RowWriter } from '../../peers/row-writer.ts'
-import { type GenericTable, isGeneric } from '../../state/generic-table.ts'
 import { encodeOperation, tableOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
+import { type GenericTable, isGeneric } from '../../state/tables/generic-table.ts'
 import { conflict, type Outcome, present, type RestoreCall, restored } from './restore-items.ts'
 
 export interface RowRestoreParts {

@@ -1,7 +1,7 @@
 /** What the cluster knows of each backup target, by its id. Times are Unix milliseconds. */
 import { z } from 'zod'
 import type { BackupReport } from '../../../src/types.ts'
-import { defineTable } from '../../state/generic-table.ts'
+import { defineTable } from '../../state/tables/generic-table.ts'
 
 const whole = z.int().nonnegative()
 

@@ -5,7 +5,7 @@
 import { z } from 'zod'
 import { tryCid } from '../../../src/text/codec.ts'
 import { type BalanceState, balanceStates, type Cid, type PeerId } from '../../../src/types.ts'
-import { singleRowTable } from '../../state/single-row-table.ts'
+import { singleRowTable } from '../../state/tables/single-row-table.ts'
 
 export interface AgreedBalance {
   /** Counts the changes of the row. A change is applied only if it has the next number. */

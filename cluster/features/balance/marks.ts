@@ -8,9 +8,9 @@ import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Pause, Worker } from '../../../src/runtime/worker.ts'
 import type { Capabilities } from '../../peers/capabilities.ts'
 import { predatesMarks } from '../../placement/spread-rules.ts'
-import { key, numberKey, numberOf } from '../../state/keys.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import type { Store } from '../../state/store.ts'
+import { key, numberKey, numberOf } from '../../state/store/keys.ts'
+import type { Store } from '../../state/store/store.ts'
 import { balanceTable } from './balance-table.ts'
 
 export interface MarksParts {

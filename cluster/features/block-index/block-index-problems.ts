@@ -5,7 +5,7 @@ import { counted } from '../../../src/text/counted.ts'
 import type { PeerHealth } from '../../../src/types.ts'
 import type { FeatureHealth } from '../../health/feature-health.ts'
 import { detected, ofPeer, type PeerCheck } from '../../health/problem.ts'
-import { reportSection } from '../../health/report-section.ts'
+import { reportSection } from '../../reports/report-section.ts'
 
 /** See `IndexStatus` in `index-api.ts`. */
 export const indexStatusShape = z.object({

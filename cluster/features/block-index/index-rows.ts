@@ -15,8 +15,8 @@ import { hash } from 'node:crypto'
 import { varint } from 'multiformats'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../../src/types.ts'
-import { isSameBytes, key, keyText, prefixRange } from '../../state/keys.ts'
-import type { Range, Store, WriteOp } from '../../state/store.ts'
+import { isSameBytes, key, keyText, prefixRange } from '../../state/store/keys.ts'
+import type { Range, Store, WriteOp } from '../../state/store/store.ts'
 
 const phases = ['partial', 'indexed', 'failed', 'damaged'] as const
 const labels = ['wanted', 'held', 'mixed'] as const

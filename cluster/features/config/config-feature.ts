@@ -1,11 +1,11 @@
-/** Config: settings that are agreed once for all peers, and win over their files. `parts/live-settings.ts` applies them to the core. */
+/** Config: settings that are agreed once for all peers, and win over their files. `wiring/live-settings.ts` applies them to the core. */
 import type { ConfigApi } from '../../../src/api/config.ts'
 import type { AgreedPolicy } from '../../../src/policy.ts'
 import type { Worker } from '../../../src/runtime/worker.ts'
 import type { Author } from '../../../src/types.ts'
-import type { Core } from '../../parts/core.ts'
-import type { Feature } from '../../parts/feature.ts'
-import type { Table } from '../../state/table.ts'
+import type { Table } from '../../state/tables/table.ts'
+import type { Core } from '../../wiring/core.ts'
+import type { Feature } from '../../wiring/feature.ts'
 import { ConfigCalls } from './config-calls.ts'
 import { ignoredSettings, loginNotes, policyNotes, tooFewMembers } from './config-health.ts'
 import { type ConfigReport, configSection, loginFingerprints, type MemberConfig, ownValues } from './config-report.ts'

@@ -1,6 +1,6 @@
 /** Says where members differ in policy or logins, and detects those that do not apply what is set for the cluster. */
 import type { Policy, PolicySettings } from '../../../src/policy.ts'
-import { namedPeersMax, peerNames } from '../../health/name-lists.ts'
+import { namedPeersMax, peerNames } from '../../../src/text/name-lists.ts'
 import { type DetectedProblem, detected, ofPeer, type PeerCheck } from '../../health/problem.ts'
 import { configSection, type MemberConfig, reportedKeys, valueAt } from './config-report.ts'
 import type { StoredConfig } from './config-table.ts'

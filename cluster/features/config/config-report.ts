@@ -3,7 +3,7 @@ import { scrypt } from 'node:crypto'
 import { promisify } from 'node:util'
 import { z } from 'zod'
 import type { PolicyKey, PolicySettings } from '../../../src/policy.ts'
-import { reportSection } from '../../health/report-section.ts'
+import { reportSection } from '../../reports/report-section.ts'
 
 const shape = z.object({
   /** The values that are not the default, by their paths. */

@@ -1,7 +1,7 @@
 /** The agreed settings, as they are stored. */
 import { z } from 'zod'
 import { areValidFactors, type Policy, type PolicyKey, type PolicyKeys } from '../../../src/policy.ts'
-import { defineTable } from '../../state/generic-table.ts'
+import { defineTable } from '../../state/tables/generic-table.ts'
 
 /** Texts by their paths in `service.json`. The table accepts any, so that later versions can add keys and values. */
 export type StoredConfig = Readonly<Record<string, string>>

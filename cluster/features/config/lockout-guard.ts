@@ -9,7 +9,7 @@ import { formatTime } from '../../../src/text/time.ts'
 import type { Author } from '../../../src/types.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import type { AgreedToken } from '../../state/tokens.ts'
+import type { AgreedToken } from '../../state/tables/tokens.ts'
 import { type MemberConfig, valueAt } from './config-report.ts'
 
 export interface LockoutGuardParts {

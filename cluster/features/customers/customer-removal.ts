@@ -12,10 +12,10 @@ import { batches } from '../../../src/runtime/batches.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { ChangeOutcome, Cid, WishedChange } from '../../../src/types.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
-import type { EmitEvent } from '../../health/events.ts'
+import type { EmitEvent } from '../../events/events.ts'
 import type { Owners } from '../../pins/owners.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import { type AgreedToken, digestOf, removingHash } from '../../state/tokens.ts'
+import { type AgreedToken, digestOf, removingHash } from '../../state/tables/tokens.ts'
 import type { Tokens } from './tokens.ts'
 
 export interface CustomerRemovalParts {

@@ -1,9 +1,9 @@
 /** Customers: tokens, their quotas, and the cluster as each caller may see it. */
 import type { Access, ClusterApi } from '../../../src/api/cluster-api.ts'
 import type { CustomersApi } from '../../../src/api/customers.ts'
-import type { Core } from '../../parts/core.ts'
-import type { Feature } from '../../parts/feature.ts'
 import type { QuotaHook } from '../../pins/pin-hooks.ts'
+import type { Core } from '../../wiring/core.ts'
+import type { Feature } from '../../wiring/feature.ts'
 import type { ConfigFeature } from '../config/config-feature.ts'
 import type { NamesFeature } from '../names/names-feature.ts'
 import { Callers } from './callers.ts'

@@ -3,7 +3,7 @@
  * pins of `anna`. That is allowed, because a reseller may have customers of its own, but it is usually a mistake.
  */
 import type { ListedToken } from '../../../src/api/customers.ts'
-import type { AgreedToken } from '../../state/tokens.ts'
+import type { AgreedToken } from '../../state/tables/tokens.ts'
 
 type Named = Pick<AgreedToken, 'name' | 'prefix'>
 

@@ -1,6 +1,6 @@
 /**
  * Quotas of pins and bytes for tokens. They count the pins that have a request under the prefix of the token, regardless of its author;
- * `usage.ts` has the counts. On this peer, calls under one prefix are serialized. Between peers the log decides, see `state/tokens.ts`.
+ * `usage.ts` has the counts. On this peer, calls under one prefix are serialized. Between peers the log decides, see `state/tables/tokens.ts`.
  */
 
 import type { TokenScope } from '../../../src/api/call-options.ts'
@@ -14,7 +14,7 @@ import type { Cid } from '../../../src/types.ts'
 import type { Sizes } from '../../copies/sizes.ts'
 import { type Addition, hasQuota, type Permit, type QuotaHook } from '../../pins/pin-hooks.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import { lastPinOf } from '../../state/tokens.ts'
+import { lastPinOf } from '../../state/tables/tokens.ts'
 import { UploadLimits } from './upload-limits.ts'
 import type { Usage, Use } from './usage.ts'
 

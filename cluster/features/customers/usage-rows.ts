@@ -2,8 +2,8 @@
 import { decode, encode } from 'cborg'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../../src/types.ts'
-import { key, prefixRange } from '../../state/keys.ts'
-import type { Range, Rows, WriteOp } from '../../state/store.ts'
+import { key, prefixRange } from '../../state/store/keys.ts'
+import type { Range, Rows, WriteOp } from '../../state/store/store.ts'
 
 /** What one pin counts for one prefix. */
 export interface Entry {

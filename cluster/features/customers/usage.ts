@@ -16,10 +16,10 @@ import { Mutexes } from '../../../src/runtime/mutexes.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
 import type { PinChange } from '../../state/draft.ts'
-import { keyText } from '../../state/keys.ts'
+import { requestsBeyond } from '../../state/indexes/request-rows.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import { requestsBeyond } from '../../state/request-rows.ts'
-import type { Store, WriteOp } from '../../state/store.ts'
+import { keyText } from '../../state/store/keys.ts'
+import type { Store, WriteOp } from '../../state/store/store.ts'
 import { type Entry, entryCids, entryWrites, readEntries, stampKey, Totals } from './usage-rows.ts'
 
 export interface UsageParts {

@@ -1,7 +1,7 @@
 /** Collects the events of all peers, in one change log for each peer. */
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { ClusterEvent, PeerId } from '../../../src/types.ts'
-import type { Events } from '../../health/events.ts'
+import type { Events } from '../../events/events.ts'
 import { ChangeLog } from './change-log.ts'
 
 export interface EventLogsParts {

@@ -1,8 +1,8 @@
 /** The feed: streams the changes of pins, copies, peers, problems and events to readers such as the dashboard. */
 
 import type { FeedApi } from '../../../src/api/feed.ts'
-import type { Core } from '../../parts/core.ts'
-import type { Feature } from '../../parts/feature.ts'
+import type { Core } from '../../wiring/core.ts'
+import type { Feature } from '../../wiring/feature.ts'
 import { ChangeRecorder } from './change-recorder.ts'
 import { Feed } from './feed.ts'
 

@@ -7,8 +7,8 @@
 import { z } from 'zod'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
-import { isSameBytes } from '../../state/keys.ts'
-import { encodeRow, mapCache, type RowWrite, type Table } from '../../state/table.ts'
+import { isSameBytes } from '../../state/store/keys.ts'
+import { encodeRow, mapCache, type RowWrite, type Table } from '../../state/tables/table.ts'
 
 export interface AgreedPublication {
   readonly name: string

@@ -2,10 +2,10 @@
 
 import type { ContentApi } from '../../../src/api/gateway.ts'
 import { findGateway } from '../../../src/kubo/gateway.ts'
-import { UpstreamCheck } from '../../health/upstream-check.ts'
-import type { Core } from '../../parts/core.ts'
-import type { Feature } from '../../parts/feature.ts'
 import type { DenialHook } from '../../pins/pin-hooks.ts'
+import { UpstreamCheck } from '../../reports/upstream-check.ts'
+import type { Core } from '../../wiring/core.ts'
+import type { Feature } from '../../wiring/feature.ts'
 import type { BlockIndexFeature } from '../block-index/block-index-feature.ts'
 import type { NamesFeature } from '../names/names-feature.ts'
 import { GatewayConfigCache } from './gateway-config.ts'

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { gatewayAdvice } from '../../../src/kubo/gateway.ts'
 import type { FeatureHealth } from '../../health/feature-health.ts'
 import { detected, lowerFirst, ofPeer, type PeerCheck } from '../../health/problem.ts'
-import { reportSection } from '../../health/report-section.ts'
+import { reportSection } from '../../reports/report-section.ts'
 
 /** Why the gateway of the member's Kubo does not answer. */
 export const gatewayErrorSection = reportSection('gatewayError', z.string())

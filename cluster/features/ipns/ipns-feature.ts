@@ -1,8 +1,8 @@
 /** IPNS: keeps the records of names and of published lists in the network. */
 
 import type { PeerId } from '../../../src/types.ts'
-import type { Core } from '../../parts/core.ts'
-import type { Feature } from '../../parts/feature.ts'
+import type { Core } from '../../wiring/core.ts'
+import type { Feature } from '../../wiring/feature.ts'
 import { RecordKeeper } from './record-keeper.ts'
 import { recordProblems, recordsSection } from './record-problems.ts'
 

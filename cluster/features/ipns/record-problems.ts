@@ -1,10 +1,10 @@
 /** Detects IPNS records of names and published lists that are about to expire, do not resolve, or are replaced by somebody else's. */
 
 import { z } from 'zod'
+import { namesOf } from '../../../src/text/name-lists.ts'
 import type { PeerHealth, PeerId } from '../../../src/types.ts'
-import { namesOf } from '../../health/name-lists.ts'
 import { type DetectedProblem, detected, type ReportOf } from '../../health/problem.ts'
-import { reportSection } from '../../health/report-section.ts'
+import { reportSection } from '../../reports/report-section.ts'
 
 /** How many names have a fault, and the first few of them. */
 const someNames = { count: z.number(), named: z.array(z.string()) }

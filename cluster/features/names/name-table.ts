@@ -15,7 +15,7 @@ import { Secret } from '../../../src/secret.ts'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { IpfsPath } from '../../../src/types.ts'
 import type { Guard, MissingRow } from '../../state/state-machine.ts'
-import { type RowWrite, rowKey, type Table, type TableDraft, type TableRow } from '../../state/table.ts'
+import { type RowWrite, rowKey, type Table, type TableDraft, type TableRow } from '../../state/tables/table.ts'
 
 export interface AgreedName extends Omit<Name, 'versions' | 'validUntil'> {
   /** What `new SigningKey` takes. `null` for a tracked name. */

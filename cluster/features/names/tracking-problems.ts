@@ -1,9 +1,9 @@
 /** Detects tracked names whose sources do not resolve, or whose new versions are too large or cannot be fetched. */
 
 import { z } from 'zod'
-import { namesOf } from '../../health/name-lists.ts'
+import { namesOf } from '../../../src/text/name-lists.ts'
 import { type DetectedProblem, detected } from '../../health/problem.ts'
-import { reportSection } from '../../health/report-section.ts'
+import { reportSection } from '../../reports/report-section.ts'
 
 const behindShape = z.object({ behind: z.number(), examples: z.array(z.object({ label: z.string(), reason: z.string() })) })
 

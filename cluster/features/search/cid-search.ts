@@ -6,7 +6,7 @@ import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { CidPage } from '../../copies/cid-pages.ts'
 import { pinKey, pins } from '../../state/pin-rows.ts'
-import type { Rows } from '../../state/store.ts'
+import type { Rows } from '../../state/store/store.ts'
 
 /** Keys that are read for one page, which takes some milliseconds. */
 const readMax = 2_000

@@ -12,10 +12,18 @@ import { Recent } from '../../../src/runtime/recent.ts'
 import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
-import { firstKeys, isAt, keyOfText, keysUnder, type LargePins, PinReader, sortedCids, sortedKeysMax } from '../../state/index-scan.ts'
-import { keyText } from '../../state/keys.ts'
-import { OwnerKeys, type SortedKeys } from '../../state/owner-keys.ts'
-import { type Criteria, isAboutRequests, isEmpty, selected } from '../../state/pin-match.ts'
+import {
+  firstKeys,
+  isAt,
+  keyOfText,
+  keysUnder,
+  type LargePins,
+  PinReader,
+  sortedCids,
+  sortedKeysMax
+} from '../../state/indexes/index-scan.ts'
+import { OwnerKeys, type SortedKeys } from '../../state/indexes/owner-keys.ts'
+import { type Criteria, isAboutRequests, isEmpty, selected } from '../../state/indexes/pin-match.ts'
 import {
   byNamePrefix,
   byTime,
@@ -30,7 +38,8 @@ import {
   positionOfKey
 } from '../../state/pin-rows.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import type { Range, Rows } from '../../state/store.ts'
+import { keyText } from '../../state/store/keys.ts'
+import type { Range, Rows } from '../../state/store/store.ts'
 import type { SearchIndex } from './search-index.ts'
 import { type Nearest, positionOrder } from './search-run.ts'
 

@@ -4,8 +4,8 @@ import { deflateRaw, inflateRawSync } from 'node:zlib'
 import { hasRequests, primaryOf, requestsOf } from '../../../src/pin-requests.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
 import type { PinChange } from '../../state/draft.ts'
-import { isShownAs, type Searchable, searchable } from '../../state/pin-match.ts'
-import { bytesOf, factsLine, lineStart, nameLine } from '../../state/search-text.ts'
+import { isShownAs, type Searchable, searchable } from '../../state/indexes/pin-match.ts'
+import { bytesOf, factsLine, lineStart, nameLine } from '../../state/indexes/search-text.ts'
 
 const pack = promisify<Uint8Array, Uint8Array>(deflateRaw)
 /** The offset of every so many lines is stored. */

@@ -1,9 +1,9 @@
 /** Search: pages of the pins that match a text or other criteria, with the status of each copy. */
 
 import type { SearchApi } from '../../../src/api/search.ts'
-import type { Core } from '../../parts/core.ts'
-import type { Feature } from '../../parts/feature.ts'
-import { withMatched } from '../../state/pin-match.ts'
+import { withMatched } from '../../state/indexes/pin-match.ts'
+import type { Core } from '../../wiring/core.ts'
+import type { Feature } from '../../wiring/feature.ts'
 import { cidsLike } from './cid-search.ts'
 import { PinFinder } from './pin-finder.ts'
 import { SearchPinTable } from './pin-table.ts'

@@ -8,7 +8,7 @@
  */
 import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import type { PinChange } from '../../state/draft.ts'
-import type { Criteria } from '../../state/pin-match.ts'
+import type { Criteria } from '../../state/indexes/pin-match.ts'
 import type { Position } from '../../state/pin-rows.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { Lines } from './search-blocks.ts'

@@ -1,9 +1,9 @@
 /** One search in the in-memory index: its criteria, and the positions of the matching pins. */
 import type { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import type { PinChange } from '../../state/draft.ts'
-import { type Criteria, isAboutRequests, matchesIn } from '../../state/pin-match.ts'
+import { type Criteria, isAboutRequests, matchesIn } from '../../state/indexes/pin-match.ts'
+import { bytesOf, entryNeedle, folded, holderNeedles, namelessNeedle } from '../../state/indexes/search-text.ts'
 import { nameInKey, type Position } from '../../state/pin-rows.ts'
-import { bytesOf, entryNeedle, folded, holderNeedles, namelessNeedle } from '../../state/search-text.ts'
 import { type Block, countWith, lineKinds, linesAt, linesUnder, linesWith, pinsAmong } from './search-blocks.ts'
 
 export interface Search {

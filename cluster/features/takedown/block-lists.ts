@@ -1,8 +1,8 @@
 /** Lists of blocks in the store. The key of a list is a multihash as text, see `blockKey`, so none begins with another. */
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
-import { key, keyText, prefixRange } from '../../state/keys.ts'
-import type { Range, Store } from '../../state/store.ts'
+import { key, keyText, prefixRange } from '../../state/store/keys.ts'
+import type { Range, Store } from '../../state/store/store.ts'
 
 export type ListStore = Pick<Store, 'rows' | 'write' | 'clear'>
 

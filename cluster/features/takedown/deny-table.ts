@@ -3,9 +3,9 @@ import type { DenyRule } from '../../../src/api/takedown.ts'
 import { tryParse } from '../../../src/errors.ts'
 import { cidBytes, cidFromBytes, multihashOf } from '../../../src/text/codec.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
-import { keyText } from '../../state/keys.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import { mapCache, type Table } from '../../state/table.ts'
+import { keyText } from '../../state/store/keys.ts'
+import { mapCache, type Table } from '../../state/tables/table.ts'
 
 /** The deny rules by {@link blockKey}. */
 export type DenyRules = ReadonlyMap<string, DenyRule>

@@ -1,5 +1,5 @@
 /**
- * Has abandoned fragments (`admission/fragments.ts`) removed while pins need their space. They go block by block, like those below a denied
+ * Has abandoned fragments (`space/fragments.ts`) removed while pins need their space. They go block by block, like those below a denied
  * one, because a garbage collection would also take the unpinned content of others.
  *
  * Kubo walks all its pins for each block, and makes no pin meanwhile. So this is done only while that walk is short. Otherwise an event
@@ -8,9 +8,9 @@
 import { ClusterError } from '../../../src/errors.ts'
 import type { Pause, Worker } from '../../../src/runtime/worker.ts'
 import { formatSize } from '../../../src/text/size.ts'
-import type { Fragments } from '../../admission/fragments.ts'
-import type { EmitEvent } from '../../health/events.ts'
+import type { EmitEvent } from '../../events/events.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
+import type { Fragments } from '../../space/fragments.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
 import { fragmentsList, type Leftovers } from './leftovers.ts'
 

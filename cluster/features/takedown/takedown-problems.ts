@@ -2,9 +2,9 @@
 
 import { z } from 'zod'
 import { keeperKinds } from '../../../src/api/takedown.ts'
-import { namesOf } from '../../health/name-lists.ts'
+import { namesOf } from '../../../src/text/name-lists.ts'
 import { type DetectedProblem, detected, ofPeer, type PeerCheck } from '../../health/problem.ts'
-import { reportSection } from '../../health/report-section.ts'
+import { reportSection } from '../../reports/report-section.ts'
 
 const progressShape = z.object({
   /** The rules whose blocks the member's Kubo may still have. */

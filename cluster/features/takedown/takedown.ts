@@ -1,8 +1,8 @@
 /** Builds the workers that enforce the agreed deny rules on this peer, and tells them what has changed. Without rules they sleep. */
 import type { Worker } from '../../../src/runtime/worker.ts'
 import type { Cid } from '../../../src/types.ts'
-import { keyText } from '../../state/keys.ts'
 import type { Pinset } from '../../state/pinset.ts'
+import { keyText } from '../../state/store/keys.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
 import type { BlockIndex } from '../block-index/index-api.ts'
 import { BlockRemover, type BlockRemoverParts } from './block-remover.ts'

@@ -1,11 +1,11 @@
 /** What the overview says about the content that the Kubos keep for `flotilla.unpin_delay`. */
 
 import { z } from 'zod'
+import { removedPins } from '../../../src/text/name-lists.ts'
 import type { HeldSpace, PeerHealth } from '../../../src/types.ts'
 import type { FeatureHealth } from '../../health/feature-health.ts'
-import { removedPins } from '../../health/name-lists.ts'
 import type { ReportOf } from '../../health/problem.ts'
-import { reportSection } from '../../health/report-section.ts'
+import { reportSection } from '../../reports/report-section.ts'
 
 /** The member's `flotilla.unpin_delay`, unless that is 0. */
 export const unpinDelaySection = reportSection('unpinDelayMs', z.number())

@@ -8,9 +8,9 @@ import { nextBackoff } from '../../../src/runtime/backoff.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { Author } from '../../../src/types.ts'
-import type { EmitEvent } from '../../health/events.ts'
+import type { EmitEvent } from '../../events/events.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import { authorOfRemoval, removedAt } from '../../state/trash.ts'
+import { authorOfRemoval, removedAt } from '../../state/tables/trash.ts'
 import { otherRemovalsText, removalText } from './removal-texts.ts'
 
 export interface RemovalEventsParts {

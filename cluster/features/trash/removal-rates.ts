@@ -8,7 +8,7 @@ import { authorOf, hasRequests, requestIn, requestsOf } from '../../../src/pin-r
 import { Recent } from '../../../src/runtime/recent.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
 import type { PinChange } from '../../state/draft.ts'
-import { cidOfRow, removedAt, type TrashChange } from '../../state/trash.ts'
+import { cidOfRow, removedAt, type TrashChange } from '../../state/tables/trash.ts'
 
 export interface RemovalRatesParts {
   readonly pins: () => number

@@ -6,10 +6,10 @@ import type { Pin } from '../../../src/types.ts'
 import type { Capabilities } from '../../peers/capabilities.ts'
 import type { RemovalCause } from '../../pins/pin-hooks.ts'
 import type { Edit } from '../../pins/request-edits.ts'
-import { numberKey } from '../../state/keys.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { encodePin } from '../../state/record.ts'
-import type { Removal } from '../../state/trash.ts'
+import { numberKey } from '../../state/store/keys.ts'
+import type { Removal } from '../../state/tables/trash.ts'
 
 export interface RemovalsParts {
   readonly pinset: Pick<Pinset, 'trashCounts'>

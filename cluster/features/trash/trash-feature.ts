@@ -2,10 +2,10 @@
 
 import type { TrashApi } from '../../../src/api/trash.ts'
 import type { FeatureHealth } from '../../health/feature-health.ts'
-import type { Core } from '../../parts/core.ts'
-import type { Feature } from '../../parts/feature.ts'
 import { isSmallList } from '../../pins/list-limits.ts'
 import type { TrashHook } from '../../pins/pin-hooks.ts'
+import type { Core } from '../../wiring/core.ts'
+import type { Feature } from '../../wiring/feature.ts'
 import { heldHealth, unpinDelaySection } from './held-space.ts'
 import { MassRemovals, massRemovalsSection } from './mass-removals.ts'
 import { RemovalEvents } from './removal-events.ts'

@@ -1,4 +1,4 @@
-/** Lists, restores and purges the requests in the trash. `removals.ts` puts them there, and `state/trash.ts` has the rows. */
+/** Lists, restores and purges the requests in the trash. `removals.ts` puts them there, and `state/tables/trash.ts` has the rows. */
 import type { OfOwner, Scoped, Signed } from '../../../src/api/call-options.ts'
 import type { ContentState, RestoreOptions, RestoreOutcome, TrashedRequest, TrashFilter, TrashQuery } from '../../../src/api/trash.ts'
 import { ClusterError, invalid } from '../../../src/errors.ts'
@@ -9,16 +9,16 @@ import type { Worker } from '../../../src/runtime/worker.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
-import type { EmitEvent } from '../../health/events.ts'
+import type { EmitEvent } from '../../events/events.ts'
 import type { Capabilities } from '../../peers/capabilities.ts'
 import type { BulkChanges, BulkItem } from '../../pins/bulk-changes.ts'
 import type { Owners } from '../../pins/owners.ts'
 import type { Pins } from '../../pins/pins.ts'
 import { hasExpired } from '../../pins/request-edits.ts'
-import { keyText } from '../../state/keys.ts'
 import { encodeOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import { authorOfRemoval, cidOfRow, pinOfRow, removedAt, stampBytes, type TrashEdit, type TrashRow } from '../../state/trash.ts'
+import { keyText } from '../../state/store/keys.ts'
+import { authorOfRemoval, cidOfRow, pinOfRow, removedAt, stampBytes, type TrashEdit, type TrashRow } from '../../state/tables/trash.ts'
 
 export interface TrashParts {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>

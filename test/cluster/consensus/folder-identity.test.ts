@@ -8,7 +8,7 @@ import {
   identityWrite,
   mirrorIdentityWrite
 } from '../../../cluster/consensus/folder-identity.ts'
-import type { WriteOp } from '../../../cluster/state/store.ts'
+import type { WriteOp } from '../../../cluster/state/store/store.ts'
 import { isFault } from '../../../src/errors.ts'
 import { MemoryDisk } from '../../support/memory-store.ts'
 import { peerId } from '../../support/newcomer.ts'

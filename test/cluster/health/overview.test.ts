@@ -7,8 +7,8 @@ import { tokenHealth } from '../../../cluster/features/customers/token-problems.
 import { gatewayHealth } from '../../../cluster/features/gateway/gateway-problems.ts'
 import { heldHealth } from '../../../cluster/features/trash/held-space.ts'
 import { overview, problems } from '../../../cluster/health/overview.ts'
-import type { Observed } from '../../../cluster/health/problems.ts'
-import type { Report } from '../../../cluster/health/report.ts'
+import type { Observed } from '../../../cluster/health/problems/problems.ts'
+import type { Report } from '../../../cluster/reports/report.ts'
 import type { PeerId } from '../../../src/types.ts'
 
 const [a, b, c] = ['a', 'b', 'c'] as [PeerId, PeerId, PeerId]

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from 'cborg'
-import { decodeReport, type Report } from '../../../cluster/health/report.ts'
 import { Capabilities } from '../../../cluster/peers/capabilities.ts'
+import { decodeReport, type Report } from '../../../cluster/reports/report.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
 import type { PeerId } from '../../../src/types.ts'
 

@@ -1,7 +1,7 @@
 /** The reconciler by itself, on a manual clock. `sweep.test.ts` and `removals.test.ts` run it inside a tracker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { key } from '../../../cluster/state/keys.ts'
+import { key } from '../../../cluster/state/store/keys.ts'
 import { cheapChecks, Reconciler, type ReconcilerParts } from '../../../cluster/tracker/reconciler.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'

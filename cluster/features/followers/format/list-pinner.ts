@@ -12,8 +12,8 @@ import type { Worker } from '../../../../src/runtime/worker.ts'
 import { parseCid } from '../../../../src/text/codec.ts'
 import type { Cid } from '../../../../src/types.ts'
 import type { Kubo } from '../../../kubo/kubo.ts'
-import { key } from '../../../state/keys.ts'
-import type { Store } from '../../../state/store.ts'
+import { key } from '../../../state/store/keys.ts'
+import type { Store } from '../../../state/store/store.ts'
 
 export interface ListPinnerParts {
   readonly store: Pick<Store, 'get' | 'write'>

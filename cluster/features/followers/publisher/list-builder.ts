@@ -11,7 +11,7 @@ import { inParallel } from '../../../../src/runtime/pool.ts'
 import { TimeSlicer } from '../../../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../../../src/text/codec.ts'
 import type { Cid, Pin } from '../../../../src/types.ts'
-import { selected } from '../../../state/pin-match.ts'
+import { selected } from '../../../state/indexes/pin-match.ts'
 import type { Pinset } from '../../../state/pinset.ts'
 import {
   bitsFor,

@@ -1,9 +1,9 @@
 /** Folders in which something is not as it was written: a peer does not start on them, and says why. Nothing is repaired, for a hole may be a pin. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { key, numberKey, prefixRange } from '../../../../cluster/state/keys.ts'
-import { openStore } from '../../../../cluster/state/open-store.ts'
-import type { Store, WriteOp } from '../../../../cluster/state/store.ts'
+import { key, numberKey, prefixRange } from '../../../../cluster/state/store/keys.ts'
+import { openStore } from '../../../../cluster/state/store/open-store.ts'
+import type { Store, WriteOp } from '../../../../cluster/state/store/store.ts'
 import { isFault } from '../../../../src/errors.ts'
 import { TestPeers } from '../../../support/consensus.ts'
 import { pin } from '../../../support/consensus-pins.ts'

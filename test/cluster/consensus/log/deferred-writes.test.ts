@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, mock, test } from 'node:test'
 import { DeferredWrites } from '../../../../cluster/consensus/log/deferred-writes.ts'
-import { type Binding, GroupCommitStore } from '../../../../cluster/state/engine.ts'
-import { openLevelDb } from '../../../../cluster/state/leveldb.ts'
-import type { WriteOp } from '../../../../cluster/state/store.ts'
+import { type Binding, GroupCommitStore } from '../../../../cluster/state/store/engine.ts'
+import { openLevelDb } from '../../../../cluster/state/store/leveldb.ts'
+import type { WriteOp } from '../../../../cluster/state/store/store.ts'
 
 const op: WriteOp = { type: 'delete', key: new Uint8Array(1) }
 

@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import type { Outcome } from '../../../../cluster/consensus/proposals/outcomes.ts'
 import { Sessions, type Stamp, stamp, unstamp } from '../../../../cluster/consensus/proposals/sessions.ts'
-import { prefixRange } from '../../../../cluster/state/keys.ts'
-import { openStore } from '../../../../cluster/state/open-store.ts'
-import type { Store } from '../../../../cluster/state/store.ts'
+import { prefixRange } from '../../../../cluster/state/store/keys.ts'
+import { openStore } from '../../../../cluster/state/store/open-store.ts'
+import type { Store } from '../../../../cluster/state/store/store.ts'
 import fc from '../../../support/fast-check.ts'
 
 const folder = await mkdtemp(join(tmpdir(), 'flotilla-sessions-'))

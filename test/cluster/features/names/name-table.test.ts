@@ -11,7 +11,7 @@ import {
   type SingleChange,
   tableOperation
 } from '../../../../cluster/state/operations.ts'
-import { decodeRow } from '../../../../cluster/state/table-rows.ts'
+import { decodeRow } from '../../../../cluster/state/tables/table-rows.ts'
 import { Secret } from '../../../../src/secret.ts'
 import { AgreedRows } from '../../../support/agreed-rows.ts'
 import { testCid } from '../../../support/cids.ts'

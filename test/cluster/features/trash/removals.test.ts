@@ -9,7 +9,7 @@ import { massRemovalProblem } from '../../../../cluster/features/trash/removal-t
 import { Removals } from '../../../../cluster/features/trash/removals.ts'
 import { problemIdOf } from '../../../../cluster/health/problem.ts'
 import type { PinOperation } from '../../../../cluster/state/operations.ts'
-import { removedAt, type TrashRow } from '../../../../cluster/state/trash.ts'
+import { removedAt, type TrashRow } from '../../../../cluster/state/tables/trash.ts'
 import type { RemovalReason } from '../../../../src/api/trash.ts'
 import { requestsOf, withAuthor } from '../../../../src/pin-requests.ts'
 import { Tasks } from '../../../../src/runtime/lifetime.ts'

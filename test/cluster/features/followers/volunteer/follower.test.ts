@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { startFollower } from '../../../../../cluster/features/followers/volunteer/follower.ts'
-import { openStore } from '../../../../../cluster/state/open-store.ts'
+import { openStore } from '../../../../../cluster/state/store/open-store.ts'
 import { systemClock } from '../../../../../src/runtime/clock.ts'
 import { openLog } from '../../../../../src/runtime/log.ts'
 

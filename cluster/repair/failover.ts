@@ -1,0 +1,213 @@
+/**
+ * Gives the copies of new pins to other members if their holders become sick before they have them. `repin_delay` applies only as far
+ * as a holder has fetched the pin (`holder-grace.ts`). The leader does this for all, and a call that waits for a pin does it too
+ * (`copies/wait.ts`). Every peer remembers the recent pins, because the sick member may be the leader.
+ *
+ * A former holder that has got the copy after all keeps it until the new holders have theirs (`tracker/desired.ts`).
+ */
+
+import { ClusterError, messageOf } from '../../src/errors.ts'
+import { isPlacedByHand } from '../../src/pin-requests.ts'
+import { batches } from '../../src/runtime/batches.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Log } from '../../src/runtime/log.ts'
+import { Recent } from '../../src/runtime/recent.ts'
+import type { Worker } from '../../src/runtime/worker.ts'
+import type { Cid, PeerId, Pin } from '../../src/types.ts'
+import type { Copy } from '../copies/copy.ts'
+import { faultOf, type KnownPeer } from '../copies/enough-copies.ts'
+import { reportedWithinMs } from '../copies/missing-pins.ts'
+import { justChangedMs } from '../copies/renewals.ts'
+import type { CopiesView } from '../copies/view.ts'
+import type { EmitEvent } from '../events/events.ts'
+import { isFaultOfKubo } from '../kubo/copy-errors.ts'
+import type { Pins } from '../pins/pins.ts'
+import { type Candidate, replaceHolders, withSurplus } from '../placement/allocator.ts'
+import { reasons } from '../reports/availability.ts'
+import type { LastReport } from '../reports/monitor.ts'
+import type { PinChange } from '../state/draft.ts'
+import type { Pinset } from '../state/pinset.ts'
+import type { HolderGrace } from './holder-grace.ts'
+
+export interface FailoverParts {
+  readonly pinset: Pick<Pinset, 'onChange'>
+  readonly pins: Pick<Pins, 'setHolders'>
+  readonly view: Pick<CopiesView, 'read'>
+  readonly grace: HolderGrace
+  readonly members: () => readonly KnownPeer[]
+  readonly candidates: () => readonly Candidate[]
+  readonly lastReport: (peer: PeerId) => LastReport | undefined
+  readonly isLeader: () => boolean
+  readonly emit: EmitEvent
+  readonly clock: Clock
+  readonly log: Log
+}
+
+interface RecentPin extends Pick<Pin, 'cid' | 'version' | 'allocations'> {
+  /** When this version was applied, on the monotonic clock. */
+  readonly changedMs: number
+  /** How often it has got other holders since it was last requested. */
+  readonly moves: number
+  /** The holders that got the pin recently, and are not known to have their copies. */
+  pending: readonly Assignment[]
+}
+
+/** With which version of a pin a peer became its holder, and when on the monotonic clock. Later changes of the pin need no new copy. */
+interface Assignment {
+  readonly peer: PeerId
+  readonly version: number
+  readonly atMs: number
+}
+
+/** Older pins are left to `repinning.ts`, as are those that this peer got with a snapshot. */
+const recentPinsMax = 10_000
+/** A pin that crashes each Kubo which fetches it must not go from member to member. */
+const movesMax = 3
+/** Pins that are moved in parallel, so that their entries share writes of the log. */
+const batchMax = 100
+
+export class Failover {
+  readonly worker: Worker
+  readonly #parts: FailoverParts
+  readonly #recent = new Recent<Cid, RecentPin>(recentPinsMax)
+  /** The members that were sick at the last run. One must be sick at two runs in a row, because a broken connection is restored sooner. */
+  #sickBefore: ReadonlySet<PeerId> = new Set()
+  /** For each member, the log index up to which it had applied when it last reported that it had nothing to fetch. */
+  #idleIndexes: ReadonlyMap<PeerId, number> = new Map()
+
+  constructor(parts: FailoverParts) {
+    this.#parts = parts
+    this.worker = { name: 'failover', intervalMs: 1_000, work: signal => this.#work({ signal }) }
+  }
+
+  start(): Disposable {
+    return this.#parts.pinset.onChange(changes => {
+      for (const change of changes) this.#remember(change)
+    })
+  }
+
+  hasJustChanged(cid: Cid): boolean {
+    const pin = this.#recent.get(cid)
+    return pin !== undefined && this.#parts.clock.monotonicMs() - pin.changedMs < justChangedMs
+  }
+
+  /**
+   * Replaces holders of one version of a pin, as far as other members can take it. A pin that was placed by hand waits for its holders.
+   *
+   * @param faults for each member that must not hold the pin, a clause that names it and says why
+   * @param options.kept holders that had the pin before it was pinned again. They stay, and others stand in until they are back
+   * @returns whether the pin has other holders now
+   */
+  async replace(
+    { cid, version }: Pick<Pin, 'cid' | 'version'>,
+    faults: ReadonlyMap<PeerId, string>,
+    { kept = [], signal }: Abortable & { readonly kept?: readonly PeerId[] }
+  ): Promise<boolean> {
+    const { pins, candidates, emit, log } = this.#parts
+    if ((this.#recent.get(cid)?.moves ?? 0) >= movesMax) return false
+    const holdersOf = (pin: Pin): readonly PeerId[] | undefined => {
+      const unfit = [...faults.keys()].filter(peer => !isPlacedByHand(pin) || kept.includes(peer))
+      const holders = pin.version === version ? replaceHolders(pin, unfit, candidates()) : undefined
+      return holders && withSurplus(holders, kept, pin.allocations)
+    }
+    try {
+      const isMoved = await pins.setHolders(cid, holdersOf, { signal })
+      if (isMoved) emit('pins given away', `${cid} goes to another peer, because ${[...faults.values()].join(' and ')}`)
+      return isMoved
+    } catch (error) {
+      signal?.throwIfAborted()
+      if (!(error instanceof ClusterError)) throw error
+      log.debug({ cid, reason: messageOf(error) }, 'sick holder not replaced yet')
+      return false
+    }
+  }
+
+  #remember({ cid, before, after }: PinChange): void {
+    if (after === undefined || after.allocations.length === 0 || isPlacedByHand(after)) return void this.#recent.delete(cid)
+    const { version, allocations } = after
+    const known = this.#recent.get(cid)
+    const added = allocations.filter(peer => !before?.allocations.includes(peer))
+    const changedMs = this.#parts.clock.monotonicMs()
+    // A holder beyond the maximum is part of a move, which the leader watches.
+    const assigned = allocations.length > after.replicationMax ? [] : added.map(peer => ({ peer, version, atMs: changedMs }))
+    const pending = [...(known?.pending.filter(({ peer }) => allocations.includes(peer)) ?? []), ...assigned]
+    const isRequested = after.timestamp !== before?.timestamp
+    const moves = isRequested ? 0 : (known?.moves ?? 0) + Number(added.length > 0)
+    this.#recent.set(cid, { cid, version, allocations, pending, moves, changedMs })
+  }
+
+  async #work(options: Abortable): Promise<void> {
+    const { members, isLeader, grace } = this.#parts
+    this.#idleIndexes = new Map(members().map(({ id }) => [id, this.#idleIndexOf(id)]))
+    const sick = members().filter(mayFailPins)
+    const stillSick = sick.filter(({ id }) => this.#sickBefore.has(id) && !grace.isInMaintenance(id))
+    this.#sickBefore = new Set(sick.map(({ id }) => id))
+    grace.noteSick([...this.#sickBefore])
+    if (isLeader()) await Promise.all(stillSick.map(({ id }) => this.#relieve(id, options)))
+  }
+
+  #idleIndexOf(peer: PeerId): number {
+    const report = this.#parts.lastReport(peer)?.report
+    const isIdle = report !== undefined && report.recordsAgeMs !== null && report.counts.queued + report.counts.pinning === 0
+    return isIdle ? report.applied : (this.#idleIndexes.get(peer) ?? 0)
+  }
+
+  async #relieve(peer: PeerId, options: Abortable): Promise<void> {
+    const { members, isLeader, grace } = this.#parts
+    const available = members().filter(({ unavailable }) => unavailable === undefined)
+    const canMove = ({ cid, pending, moves, allocations }: RecentPin) =>
+      moves < movesMax &&
+      pending.some(one => one.peer === peer) &&
+      available.some(({ id }) => !allocations.includes(id)) &&
+      !grace.applies(peer, cid)
+    for await (const batch of batches([...this.#recent.values()].filter(canMove), batchMax)) {
+      const member = members().find(({ id }) => id === peer)
+      if (!member?.unavailable || !mayFailPins(member) || !isLeader()) return
+      const faults = new Map([[peer, `${member.name || peer} ${member.unavailable.text}`]])
+      const lacking = member.isAlive ? await this.#askLacking(member, batch, options) : this.#lackingByReport(peer, batch)
+      await Promise.all(lacking.map(pin => this.replace(pin, faults, options)))
+    }
+  }
+
+  /** The pins that a running peer neither has nor is receiving. It answers from its records, so its Kubo is not needed. */
+  async #askLacking(member: KnownPeer, pins: readonly RecentPin[], options: Abortable): Promise<readonly RecentPin[]> {
+    const copies = await this.#parts.view.read(member.id, { pins: [...pins], detail: 'lack' }, options)
+    if (!copies.isKnown) return []
+    const lacking: RecentPin[] = []
+    for (const pin of pins) {
+      const exception = copies.exceptions.get(pin.cid)
+      if (pin.pending.some(({ peer, version }) => peer === member.id && !copies.hasApplied(version))) lacking.push(pin)
+      else if (exception?.lack !== 'missing' || hasFailedByItself(exception.status))
+        pin.pending = pin.pending.filter(({ peer }) => peer !== member.id)
+      else if (faultOf(member, exception.status) !== undefined) lacking.push(pin)
+    }
+    return lacking
+  }
+
+  /** The pins that an unreachable peer lacked at its last report, or may have lacked without naming them yet. */
+  #lackingByReport(peer: PeerId, pins: readonly RecentPin[]): readonly RecentPin[] {
+    const last = this.#parts.lastReport(peer)
+    if (last === undefined) return []
+    const { applied, counts, missing = [] } = last.report
+    const reportedMs = this.#parts.clock.monotonicMs() - last.ageMs
+    const wasBusy = counts.queued + counts.pinning > 0
+    const idleIndex = this.#idleIndexes.get(peer) ?? 0
+    const isTooRecent = ({ version, atMs }: Assignment) =>
+      version > applied || (wasBusy && version > idleIndex && reportedMs - atMs < reportedWithinMs)
+    // A sole holder may have the only copy. Without it the pin would look as if it were arriving, and no alert would call it unreachable.
+    const mayLack = ({ allocations, pending }: RecentPin) =>
+      allocations.length > 1 && pending.some(one => one.peer === peer && isTooRecent(one))
+    return pins.filter(pin => missing.includes(pin.cid) || mayLack(pin))
+  }
+}
+
+/** A full member is not among these, because it gives away by itself what does not fit (`tracker/fetch-monitor.ts`). */
+function mayFailPins({ unavailable }: KnownPeer): boolean {
+  return unavailable !== undefined && (unavailable.isSick || unavailable === reasons.kuboFailing)
+}
+
+/** Another member would fail too, and a new version would restart a fetch that a user has cancelled. */
+function hasFailedByItself({ status, errorCode }: Copy): boolean {
+  return status === 'pin_error' && !isFaultOfKubo(errorCode)
+}

@@ -1,0 +1,81 @@
+/** Says which pins need other holders, given the members at one moment. The answers hold for all pins of a group. */
+
+import type { PeerId } from '../../src/types.ts'
+import { asPresent, type Candidate, canTake, isUnderReplicated, wouldMove } from '../placement/allocator.ts'
+import { SpreadRules } from '../placement/spread-rules.ts'
+import { unavailabilityOf } from '../reports/availability.ts'
+import type { Allocation } from '../state/indexes/group-rows.ts'
+
+/**
+ * Why a pin needs a copy on another member, the most urgent first. For the first three a holder is lost or drained, and one, several or
+ * none of the holders run. Pins without a source would delay the others. `filling`: the pin is below its maximum.
+ */
+export const needs = ['last copy', 'short', 'without source', 'filling'] as const
+export type Need = (typeof needs)[number]
+
+export class HolderRules {
+  readonly candidates: readonly Candidate[]
+  readonly byId: ReadonlyMap<PeerId, Candidate>
+  readonly spread: SpreadRules
+  readonly #returning: ReadonlySet<PeerId>
+  readonly #kubos: ReadonlyMap<PeerId, string | null>
+  /** The members as if none were lost, drained or leaving. The peer that removes a member moves its pins itself. */
+  readonly #present: readonly Candidate[]
+
+  /** @param returning see {@link SpreadRules} */
+  constructor(candidates: readonly Candidate[], returning: ReadonlySet<PeerId> = new Set()) {
+    this.spread = new SpreadRules(candidates, returning)
+    this.#returning = returning
+    this.candidates = candidates
+    this.byId = new Map(candidates.map(candidate => [candidate.id, candidate]))
+    this.#kubos = new Map(candidates.map(({ id, kuboId = null }) => [id, kuboId]))
+    this.#present = candidates.map(candidate => asPresent({ ...candidate, isLeaving: false }))
+  }
+
+  get isDegraded(): boolean {
+    return this.candidates.some(({ isLost, isDraining }) => isLost || isDraining)
+  }
+
+  /** A fingerprint of everything that decides which pins the members get. */
+  get statesKey(): string {
+    const states = this.candidates.map(one => {
+      const { id, kuboId, isLost, isDraining, isLeaving, isCordoned, location } = one
+      return [id, kuboId, isLost, isDraining, isLeaving, isCordoned, location, unavailabilityOf(one)?.text, this.#returning.has(id)]
+    })
+    return JSON.stringify(states)
+  }
+
+  /** Whether a pin has holders that are no members, or fewer than its minimum, and can get others. */
+  isMisplaced(pin: Allocation): boolean {
+    const isPlaced = !isUnderReplicated(pin, this.#kubos) && pin.allocations.every(id => this.byId.has(id))
+    return !isPlaced && wouldMove(pin, this.#present)
+  }
+
+  /** Whether a pin has fewer holders than its minimum, and no other member can take it. */
+  isUnplaced(pin: Allocation): boolean {
+    return isUnderReplicated(pin, this.#kubos) && !wouldMove(pin, this.#present)
+  }
+
+  /** Whether a pin should leave a drained or lost member, and no other member can take it. */
+  isStuck(pin: Allocation): boolean {
+    if (pin.allocations.length === 0) return false
+    const holders = pin.allocations.map(id => this.byId.get(id))
+    const eligible = holders.filter(holder => holder && !holder.isLost && !holder.isDraining).length
+    const needsHolders = holders.some(holder => holder?.isDraining) || eligible < Math.max(1, pin.replicationMin)
+    return needsHolders && !wouldMove(pin, this.candidates)
+  }
+
+  /** `null` if the pin needs no other holder, or if no member can take it. */
+  needOf(pin: Allocation, { mayFill }: { readonly mayFill: boolean }): Need | null {
+    const { allocations, replicationMax, type } = pin
+    const holders = allocations.map(id => this.byId.get(id))
+    if (holders.some(holder => holder?.isLost || holder?.isDraining) && wouldMove(pin, this.candidates)) {
+      const sources = holders.filter(holder => holder?.isAlive && !holder.isLost).length
+      if (sources === 0) return 'without source'
+      return sources === 1 ? 'last copy' : 'short'
+    }
+    if (!mayFill || type !== 'pin' || allocations.length >= replicationMax) return null
+    const hasRoom = this.candidates.some(candidate => canTake(candidate) && !allocations.includes(candidate.id))
+    return hasRoom && wouldMove(pin, this.candidates, { isFilling: true }) ? 'filling' : null
+  }
+}

@@ -1,0 +1,179 @@
+/**
+ * Garbage collections of this peer's Kubo that the cluster starts. They take no content for which a pin still waits: its only copy may lie
+ * here without a pin, because the pin belongs to another peer that has not fetched it yet. So before Kubo begins, such content is pinned.
+ * Like every copy that others are to hold, it goes once they have it (`desired.ts`).
+ */
+import { ClusterError, refused } from '../../src/errors.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
+import { counted } from '../../src/text/counted.ts'
+import type { Cid, Collected, Pin, PinStatus } from '../../src/types.ts'
+import type { PinStatuses } from '../copies/status.ts'
+import { covers, type Kubo } from '../kubo/kubo.ts'
+import type { Pinset } from '../state/pinset.ts'
+import type { Tracker } from '../tracker/tracker-api.ts'
+import type { GcAdmission } from './gc-guard.ts'
+
+export interface GarbageCollectorParts {
+  readonly kubo: Pick<Kubo, 'collect' | 'missing' | 'hasPin'>
+  readonly tracker: Pick<Tracker, 'keep' | 'recover' | 'prioritize' | 'hasPin' | 'kuboGoneMs' | 'counts'>
+  readonly admission: Pick<GcAdmission, 'requireNoLongFetch' | 'admit'>
+  readonly clock: Pick<Clock, 'every' | 'sleep'>
+  readonly pinset: Pick<Pinset, 'get' | 'onChange'>
+  readonly statuses: Pick<PinStatuses, 'many'>
+  /** Whether this peer's Kubo once had the pin, and does not have it whole now. */
+  readonly isLostCopy: (cid: Cid) => Promise<boolean>
+  /** See `kubo/decodable.ts`. */
+  readonly isUndecodable: (pin: Pin, options: { readonly damage: string } & Abortable) => Promise<boolean>
+  /** Whether this peer should hold the pin. */
+  readonly isOurs: (pin: Pin) => boolean
+  /** Resolves once this peer has applied everything that was committed before the call. */
+  readonly readBarrier: (options: Abortable) => Promise<void>
+}
+
+/** Pins that are checked in Kubo at the same time. */
+const checksMax = 8
+/** Passes over the pins that have changed since the last one. While pins change all the time there would be no last one. */
+const passesMax = 3
+/** Time limit for a pin whose blocks are all here. Kubo may be busy with others. */
+const pinMs = 60_000
+/** Kubo has asked for its lock within this time. */
+const lockMs = 1_000
+/** A collection has no time limit, but those of other members wait for it. */
+const frozenMs = 60_000
+/** The longest wait for queued unpins. While clients keep unpinning, the queue may never be empty. */
+const unpinsMs = 30_000
+const unpinsPollMs = 100
+
+export class GarbageCollector {
+  readonly #parts: GarbageCollectorParts
+
+  constructor(parts: GarbageCollectorParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * Like `Kubo.collect`, but first keeps what pins wait for. Whatever is agreed before the call is taken into account.
+   * If it has to begin before the queued unpins are done, its last item is an error that counts them.
+   *
+   * @throws ClusterError `refused` if parts of a pin are here that is whole nowhere, or as `GcAdmission` says; `no_leader` and others if
+   * it cannot be found out what is agreed
+   */
+  async *collect({ signal }: Abortable = {}): AsyncIterable<Omit<Collected, 'peer'>> {
+    const { kubo, admission, tracker, clock, readBarrier } = this.#parts
+    using limit = new AbortScope([signal])
+    using _watching = clock.every(lockMs, () => {
+      if ((tracker.kuboGoneMs ?? 0) >= frozenMs) limit.abort(new ClusterError({ code: 'timeout' }, 'its Kubo does not answer'))
+    })
+    await admission.requireNoLongFetch()
+    await readBarrier(limit)
+    const pending = await this.#waitForUnpins(limit)
+    await this.#keepApplied(limit)
+    using held = await admission.admit(limit)
+    // Pins that wait for the lock are what tells the other peers to avoid this one.
+    using _releasing = clock.every(lockMs, () => held[Symbol.dispose]())
+    yield* kubo.collect(limit)
+    if (pending > 0)
+      yield { cid: null, error: `the collection began with ${counted(pending, 'unpin')} still pending: run it again to free the rest` }
+  }
+
+  /** Pins the content here that pins wait for. @throws ClusterError as {@link collect} */
+  async keepAwaited({ signal }: Abortable = {}): Promise<void> {
+    await this.#parts.readBarrier({ signal })
+    await this.#keepApplied({ signal })
+  }
+
+  /** An unpin returns once it is agreed, so Kubo may still have the pins whose space the caller wants. @returns how many are left */
+  async #waitForUnpins({ signal }: Abortable): Promise<number> {
+    const { tracker, clock } = this.#parts
+    for (let waitedMs = 0; ; waitedMs += unpinsPollMs) {
+      const { unpinning } = tracker.counts()
+      // The queue is paused while Kubo is down, so waiting would only delay the error.
+      if (unpinning === 0 || waitedMs >= unpinsMs || tracker.kuboGoneMs !== null) return unpinning
+      await clock.sleep(unpinsPollMs, { signal })
+    }
+  }
+
+  /** As {@link keepAwaited}, for the pins that this peer has applied. */
+  async #keepApplied({ signal }: Abortable): Promise<void> {
+    const { pinset, statuses } = this.#parts
+    // Pins that are added or changed during the walk may be behind it.
+    const changed = new Set<Cid>()
+    using _changes = pinset.onChange(changes => {
+      for (const { cid, after } of changes) if (after) changed.add(cid)
+    })
+    await this.#keepAll(statuses.many({ signal }), signal)
+    // A pin that changes during the last pass is as safe as one that changes while Kubo collects. If it was agreed before the call, the walk
+    // has seen it, and no Kubo removes a copy before the new holders have theirs. If it is new, its content has a pin in Kubo if it was
+    // uploaded. Content that lay here without a pin could be collected at any time until now.
+    for (let pass = 0; pass < passesMax && changed.size > 0; pass++) {
+      const cids = [...changed]
+      changed.clear()
+      // Like the walk, this asks each peer once for many pins. One call for each pin would take about a second if a peer is down.
+      await this.#keepAll(statuses.many({ cids, isRecorded: true, signal }), signal)
+    }
+  }
+
+  async #keepAll(pins: AsyncIterable<PinStatus>, signal: AbortSignal | undefined): Promise<void> {
+    const checks = new Set<Promise<void>>()
+    try {
+      for await (const { cid, peers } of pins) {
+        if ([...peers.values()].some(({ status }) => status === 'pinned')) continue
+        // A failed check stays in the set, so that `race` or `all` throws its error, also if it fails during the wait for the next pin.
+        const check = this.#keep(cid, { signal }).then(() => void checks.delete(check))
+        check.catch(() => {})
+        checks.add(check)
+        if (checks.size >= checksMax) await Promise.race(checks)
+      }
+      await Promise.all(checks)
+    } finally {
+      await Promise.allSettled(checks)
+    }
+  }
+
+  /** Pins the content of a pin that no holder has, if all of it is here. */
+  async #keep(cid: Cid, { signal }: Abortable): Promise<void> {
+    const { kubo, tracker, pinset, isOurs, isLostCopy, isUndecodable } = this.#parts
+    const pin = await pinset.get(cid)
+    if (pin === undefined || pin.type === 'meta-pin' || (await covers(kubo, pin, { signal }))) return
+    const damage = await kubo.missing(pin, { signal })
+    if (damage?.code === 'unreadable') {
+      // Any customer can pin the CID of such a block, which must not stop the collections of all.
+      if (!(await isLostCopy(cid)) && (await isUndecodable(pin, { damage: damage.text, signal }))) return
+      // All of it may be here, and readable again later.
+      throw refused(
+        `nothing was collected: ${cid} is whole on no peer, and may be here (${damage.text}). Once it is whole again, or unpinned, garbage can be collected`
+      )
+    }
+    if (damage !== null) {
+      // Without its root nothing of it is here.
+      if (!(await isLostCopy(cid)) || (await kubo.missing({ cid, mode: 'direct' }, { signal })) !== null) return
+      throw refused(
+        `nothing was collected: ${cid} is whole on no peer, and parts of it are here. Once it is whole again, or unpinned, garbage can be collected`
+      )
+    }
+    const reason = () => new ClusterError({ code: 'timeout' }, `nothing was collected: Kubo has ${cid}, but did not pin it in time`)
+    using limit = new AbortScope([signal], { ms: pinMs, reason })
+    await (isOurs(pin) ? this.#untilPinned(pin, limit) : tracker.keep(pin, limit))
+  }
+
+  /** Waits for the tracker, which prioritises a pin that has a waiter. */
+  async #untilPinned(pin: Pin, { signal }: Abortable): Promise<void> {
+    const { tracker } = this.#parts
+    let changed = Promise.withResolvers<void>()
+    const wake = () => changed.resolve()
+    using _waiting = tracker.prioritize(pin.cid, wake, { wantsProgress: false })
+    signal?.addEventListener('abort', wake)
+    try {
+      // It may have failed or been cancelled before its blocks came.
+      await tracker.recover({ cid: pin.cid })
+      while (!(await tracker.hasPin(pin, { signal }))) {
+        await changed.promise
+        signal?.throwIfAborted()
+        changed = Promise.withResolvers<void>()
+      }
+    } finally {
+      signal?.removeEventListener('abort', wake)
+    }
+  }
+}

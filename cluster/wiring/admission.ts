@@ -1,0 +1,26 @@
+/** Builds what decides whether this peer's Kubo may take content. */
+import type { Cid } from '../../src/types.ts'
+import { Admission } from '../admission/admission.ts'
+import type { SwarmGuard } from '../admission/swarm-guard.ts'
+import { UploadPermits } from '../admission/upload-permits.ts'
+import { Fragments } from '../space/fragments.ts'
+import { FreeSpace } from '../space/free-space.ts'
+import type { LowerLayers } from './lower-layers.ts'
+
+export interface AdmissionParts {
+  readonly gate: Admission
+  readonly swarm: SwarmGuard
+  readonly fragments: Fragments
+  readonly uploads: UploadPermits
+}
+
+export function buildAdmission({ self, store, ipfs, clock, features, later }: LowerLayers, swarm: SwarmGuard): AdmissionParts {
+  const { kubo, tracker, informer, isRecorded } = ipfs
+  const isAwaited = async (root: Cid): Promise<boolean> =>
+    tracker.hasOperation(root) && (await tracker.status(root, null)).errorCode !== 'disk_full'
+  const fragments = new Fragments({ store, blocks: kubo.localBlocks, isRecorded, isAwaited, isFull: () => informer.freeBytes === 0, clock })
+  const space = new FreeSpace({ kubo, polled: () => informer.watchSpace(), fetches: tracker.spaceGuard, fragments, clock })
+  const gate = new Admission({ isDenied: cid => features.parts.hooks.denials.isDenied(cid), swarm, space })
+  const otherMembers = () => later.parts.roster.candidates.filter(({ id }) => id !== self)
+  return { gate, swarm, fragments, uploads: new UploadPermits({ admission: gate, swarm, space, tracker, otherMembers, clock }) }
+}

@@ -1,0 +1,114 @@
+/** Builds what carries content between members: batches of blocks, and the calls that one IPFS proxy hands to another. */
+
+import { recycle } from '../../src/runtime/chunks.ts'
+import type { Cid } from '../../src/types.ts'
+import type { SwarmGuard } from '../admission/swarm-guard.ts'
+import { BlockCache } from '../content/block-cache.ts'
+import { BlockTransfer } from '../content/block-transfer.ts'
+import { DamageReports } from '../content/damage-reports.ts'
+import { FailedReads } from '../content/failed-reads.ts'
+import { KuboBlocks } from '../content/kubo-blocks.ts'
+import { type OtherMember, ProxyService } from '../content/proxy-service.ts'
+import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
+import { Repairer } from '../tracker/scrub/repairer.ts'
+import type { AdmissionParts } from './admission.ts'
+import type { LowerLayers } from './lower-layers.ts'
+import type { PeersParts } from './peers.ts'
+
+export type ContentParts = ReturnType<typeof buildContent>
+
+export function buildContent(lower: LowerLayers, { roster }: PeersParts, { gate, swarm: guard }: AdmissionParts) {
+  const { self, pinset, network, agreed, ipfs, clock, opened, tasks } = lower
+  const { batches, replacer } = ipfs.kubo
+  const { isDenied } = gate
+  const seemsWhole = async (root: Cid): Promise<boolean> => {
+    const record = await ipfs.records.get(root)
+    return record?.isPinned === true && !record.isDamaged && record.version > 0
+  }
+  const reports = new DamageReports({
+    rpc: network,
+    seemsWhole,
+    isIntact: (block, options) => replacer.isIntact(block, options),
+    check: async cid => (await ipfs.tracker.recover({ cid })) > 0 || (await ipfs.records.get(cid))?.isDamaged === true,
+    tasks,
+    clock
+  })
+  reports.start()
+  const cache = opened.use(new BlockCache(clock))
+  const kubos = new KuboBlocks({
+    self,
+    cache,
+    kubo: batches,
+    bitswap: ipfs.kubo.bitswap,
+    requireState: agreed.requireState,
+    replacer,
+    guard,
+    carrier: network.carrier,
+    tasks,
+    clock
+  })
+  opened.use(kubos.start())
+  const blocks = new BlockTransfer({
+    self,
+    kubos,
+    pinset,
+    members: () => roster.peers,
+    requireState: agreed.requireState,
+    isCutOff: agreed.isCutOff,
+    isDenied,
+    reportDamage: (peer, suspected) => reports.send(peer, suspected),
+    clock
+  })
+  const memberBlocks: MemberBlocks = {
+    readBlocks: (wanted, options) => blocks.read(wanted, { ...options, onlyOthers: true }),
+    findBlocks: (cids, options) => blocks.find(cids, options),
+    async writeBlocks(written, options) {
+      const refusals = await blocks.write(written, { ...options, purpose: 'stream' })
+      for (const { bytes } of written) {
+        blocks.fetchedBytes.stream += bytes.length
+        recycle(bytes)
+      }
+      return refusals
+    },
+    farHolder: (block, options) => blocks.farHolder(block, options)
+  }
+  const repairer = new Repairer({ kubo: ipfs.kubo, members: () => memberBlocks, isDenied, clock })
+  const failedReads = new FailedReads({
+    rpc: network,
+    kubo: ipfs.kubo,
+    seemsWhole,
+    isIntact: (block, options) => replacer.isIntact(block, options),
+    reportDamage: block => reports.send(self, [block]),
+    replace: (cid, { signal }) => repairer.replaceStored({ cid, mode: 'direct' }, { signal, onProgress() {} }),
+    tasks,
+    clock
+  })
+  failedReads.start()
+  return { blocks, kubos, cache, memberBlocks, failedReads, failover: buildProxyService(lower, roster, guard) }
+}
+
+function buildProxyService(
+  { self, network, monitor, agreed, ipfs, clock, features }: LowerLayers,
+  roster: PeersParts['roster'],
+  guard: SwarmGuard
+): ProxyService {
+  const others = (): readonly OtherMember[] =>
+    roster.peers.flatMap(({ id, isAlive, unavailable }) => {
+      const report = monitor.of(id)?.report
+      if (id === self || !isAlive) return []
+      return { id, isKuboUp: !report?.kuboError, canTakeCopy: unavailable === undefined, freeBytes: report?.freeBytes ?? 0 }
+    })
+  return new ProxyService({
+    carrier: network.carrier,
+    rpc: network,
+    others,
+    guard,
+    locate: (cid, options) => features.parts.hooks.locate(cid, options),
+    isKuboSuspected: () => (ipfs.proxyKubo?.error ?? ipfs.tracker.kuboError) !== '',
+    isDiskHung: () => ipfs.proxyKubo === undefined && ipfs.tracker.isKuboDiskHung,
+    checkDisk: () => ipfs.tracker.checkDisk(clock.monotonicMs()),
+    checkKubo: () => ipfs.tracker.checkKubo(),
+    readBarrier: options => agreed.consensus.readBarrier(options),
+    clock
+  })
+}

@@ -1,0 +1,89 @@
+/** Builds the view of the copies on all peers, the calls that serve it, and its readers, including garbage collection. */
+
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import type { Cid, Pin } from '../../src/types.ts'
+import { type MeasureOptions, sizesAtHolders } from '../copies/holder-sizes.ts'
+import { serveLocalCopies } from '../copies/local-copies.ts'
+import { LostPins } from '../copies/lost-pins.ts'
+import { Recovery } from '../copies/recovery.ts'
+import { Renewals } from '../copies/renewals.ts'
+import { PinStatuses } from '../copies/status.ts'
+import { CopiesView } from '../copies/view.ts'
+import { type WaitOptions, waitForCopies } from '../copies/wait.ts'
+import { isUndecodable } from '../kubo/decodable.ts'
+import type { Pins } from '../pins/pins.ts'
+import { holds } from '../placement/allocator.ts'
+import { Failover } from '../repair/failover.ts'
+import { HolderGrace } from '../repair/holder-grace.ts'
+import { GarbageCollector } from '../space/garbage-collector.ts'
+import { GcAdmission } from '../space/gc-guard.ts'
+import { GcSessions } from '../space/gc-sessions.ts'
+import { Repositories } from '../space/repositories.ts'
+import type { LowerLayers } from './lower-layers.ts'
+import type { PeersParts } from './peers.ts'
+
+export type CopiesParts = ReturnType<typeof buildCopies>
+
+export function buildCopies(
+  { self, clock, settings, network: rpc, pinset, agreed, ipfs, tasks, later, features, monitor, emit, log }: LowerLayers,
+  { roster, candidates, duties }: PeersParts,
+  pins: Pick<Pins, 'setHolders'>
+) {
+  const { consensus, members, requireState, isLeader } = agreed
+  const { kubo, tracker, records, verifier, isLostCopy } = ipfs
+  const view = new CopiesView({ rpc, clock })
+  const reader = { self, pinset, view, clock, members: () => roster.peers, requireState }
+  const statuses = new PinStatuses(reader)
+  const recovery = new Recovery({ rpc, pinset, tracker, statuses, members })
+  const readBarrier = (options: Abortable) => consensus.readBarrier(options)
+  const grace = new HolderGrace({
+    longFetchesOf: peer => (peer === self ? tracker.partial.reportSection : monitor.of(peer)?.report.longFetches) ?? [],
+    dutyOf: peer => duties.of(peer),
+    graceMsMax: ipfs.graceMsMax,
+    clock
+  })
+  const failover = new Failover({ ...reader, grace, pins, candidates, lastReport: peer => monitor.of(peer), isLeader, emit, log })
+  const takedownOf = (cid: Cid) => features.parts.hooks.denials.takedownOf({ cid, mode: 'recursive' })
+  const renewals = new Renewals({ pinset, monitor, candidates, clock })
+  const waitParts = { ...reader, renewals, readBarrier, failover, grace, takedownOf }
+  // The other values of this setting apply only to the IPFS proxy, and programs that use the REST API rely on that.
+  const withDefaultLevel = (options: WaitOptions = {}): WaitOptions => {
+    const pinWait = features.parts.hooks.policy().pinWait ?? settings.policy.keys.pinWait.own
+    return { ...options, awaitsAvailable: options.awaitsAvailable ?? (options.until === undefined && pinWait === 'available') }
+  }
+  const isReceiving = () => later.parts.pipelines.receiver.isBusy
+  const collection = new GarbageCollector({
+    admission: new GcAdmission({ pinLock: kubo.pinLock, tracker, isReceiving, clock }),
+    clock,
+    kubo,
+    tracker,
+    pinset,
+    statuses,
+    isLostCopy,
+    isUndecodable: (pin, options) => isUndecodable(kubo, pin, options),
+    isOurs: pin => holds(self, pin),
+    readBarrier
+  })
+  const repositories = new Repositories({ rpc, kubo, collection, runs: new GcSessions({ collection, clock, tasks }), members, clock })
+  return {
+    repositories,
+    collection,
+    view,
+    statuses,
+    recovery,
+    failover,
+    grace,
+    wait: (cid: Cid, options?: WaitOptions) => waitForCopies(waitParts, cid, withDefaultLevel(options)),
+    measure: (some: readonly Pin[], options?: MeasureOptions) => sizesAtHolders({ rpc, members: reader.members }, some, options),
+    lost: new LostPins({ ...reader, tracker, isLostCopy, members, onChange: () => later.parts.reporter.schedule() }),
+    /** Begins to answer calls. */
+    start() {
+      serveLocalCopies({ rpc, pinset, tracker, kubo, records, sizes: ipfs.sizes, applied: () => consensus.status().applied, clock })
+      verifier.start()
+      recovery.start()
+      repositories.start()
+      ipfs.subscriptions.use(failover.start())
+      ipfs.subscriptions.use(renewals.start())
+    }
+  }
+}

@@ -1,0 +1,24 @@
+/** What consensus and the tracker are built from. */
+import type { Tasks } from '../../src/runtime/lifetime.ts'
+import type { EmitEvent } from '../events/events.ts'
+import type { PeerNetwork } from '../net/network.ts'
+import type { Monitor } from '../reports/monitor.ts'
+import type { Pinset } from '../state/pinset.ts'
+import type { Spaces } from '../state/store/spaces.ts'
+import type { Store } from '../state/store/store.ts'
+import type { StoreCheck } from '../state/store-check.ts'
+import type { FeatureParts, Later, LaterParts } from './later.ts'
+import type { Basis } from './settings.ts'
+
+export interface Foundation extends Basis {
+  readonly store: Store
+  readonly storeCheck: StoreCheck
+  readonly state: Spaces
+  readonly pinset: Pinset
+  readonly network: PeerNetwork
+  readonly monitor: Monitor
+  readonly tasks: Tasks
+  readonly emit: EmitEvent
+  readonly later: Later<LaterParts>
+  readonly features: Later<FeatureParts>
+}

@@ -1,0 +1,77 @@
+/** Builds what changes the pinset: calls of clients, imports, and what the leader does at intervals. */
+import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { nameOf } from '../../src/text/name-lists.ts'
+import type { Cid, IpfsPath, Pin } from '../../src/types.ts'
+import { requireDecodable } from '../kubo/decodable.ts'
+import { BulkChanges } from '../pins/bulk-changes.ts'
+import { expiryWorker } from '../pins/expiry.ts'
+import { ExportImport } from '../pins/export-import.ts'
+import { Owners } from '../pins/owners.ts'
+import { Pins } from '../pins/pins.ts'
+import { Relocator } from '../pins/relocator.ts'
+import { Repinner } from '../repair/repinning.ts'
+import type { CopiesParts } from './copies.ts'
+import { liveFactors } from './live-settings.ts'
+import type { LowerLayers } from './lower-layers.ts'
+import type { PeersParts } from './peers.ts'
+
+/** Rows that one change may write in etcd: a transaction has 128 operations, of which the peer, a quota and an idempotency key take four. */
+const etcdRowsMax = 124
+
+export function buildPins({ self, clock, settings, pinset, agreed, ipfs, features, later }: LowerLayers, peers: PeersParts) {
+  const { consensus, requireState, isLeader } = agreed
+  const { tracker, verifier } = ipfs
+  const { candidates, agreedTimeMs, time, capabilities } = peers
+  const owners = new Owners(() => pinset.tokens)
+  const hooks = () => features.parts.hooks
+  const prefixOf = (name: string) => owners.prefixOf(name)
+  const shared = { consensus, pinset, hooks, clock, candidates, requireState, agreedTimeMs, time, prefixOf }
+  const resolve = (path: IpfsPath, options: Abortable) => hooks().paths.resolve(path, options)
+  const uploads = {
+    requireDecodable: (cid: Cid, options: Abortable) => requireDecodable(ipfs.kubo, cid, options),
+    noteArrival: (pin: Pin) => later.parts.arrivals.noteUpload(pin),
+    receiversOf: (cid: Cid) => later.parts.pipelines.source.receiversOf(cid),
+    offer: (pin: Pin, before: Pin | undefined) => later.parts.pipelines.smallUploads.offer(pin, before)
+  }
+  const pins = new Pins({ ...shared, self, uploads, resolve, isUnder: owners.isUnder, tracker }, settings.pins)
+  const rowsMax = settings.etcd === null ? Number.POSITIVE_INFINITY : etcdRowsMax
+  const defaults = liveFactors(settings)
+  const canBatch = () => capabilities.has('changes')
+  return {
+    pins,
+    relocator: new Relocator({ ...shared, pins, verifier, canBatch, rowsMax }),
+    owners,
+    changes: new BulkChanges({ ...shared, pins, capabilities, isLeader, rowsMax }),
+    transfer: new ExportImport({ ...shared, canBatch }, defaults)
+  }
+}
+
+export type UpkeepParts = ReturnType<typeof buildUpkeep>
+
+export function buildUpkeep(
+  lower: LowerLayers,
+  { peers, pins, relocator, copies }: { peers: PeersParts; pins: Pins; relocator: Relocator; copies: CopiesParts }
+) {
+  const { clock, log, settings, pinset, agreed, emit, features } = lower
+  const { candidates, roster, absences } = peers
+  const shared = { pinset, pins, candidates, isLeader: agreed.isLeader, emit, clock, log }
+  return {
+    expiry: expiryWorker(shared, { intervalMs: settings.expiryIntervalMs }),
+    repinner: new Repinner(
+      {
+        ...shared,
+        relocator,
+        view: copies.view,
+        measure: copies.measure,
+        rpc: lower.network,
+        dutyOf: peer => peers.duties.of(peer),
+        nameOf: peer => nameOf(roster.peers, peer),
+        awayMs: peer => absences.of(peer),
+        isBalancing: cid => features.parts.hooks.balance.isMoving(cid),
+        marksSince: () => features.parts.hooks.balance.marksSince(),
+        balanceBytes: () => features.parts.hooks.balance.bytesLeft()
+      },
+      settings.restoring
+    )
+  }
+}
