@@ -194,8 +194,8 @@ test('each folder of a feature has one entry, which the list of features imports
   )
 })
 
-test('neither the folders in a top-level folder nor the features form a cycle', () => {
-  for (const parent of [...topFolders, 'cluster/features']) {
+test('the folders of a top-level folder, the features, and the subjects of health, state and tracker form no cycle', () => {
+  for (const parent of [...topFolders, ...['features', 'health', 'state', 'tracker'].map(name => `cluster/${name}`)]) {
     const below = new Map<string, Set<string>>()
     const isInside = (path: string) => path.startsWith(`${parent}/`)
     // A file that lies in the parent itself stands for itself.

@@ -1,5 +1,5 @@
 /**
- * Admission control. An invitation admits one peer, within a limited time. A removed peer stays out until it is invited again. The leader
+ * Decides which peers may join. An invitation admits one peer, within a limited time. A removed peer stays out until it is invited again. The leader
  * checks here whenever a peer wants to join. The log and the state contain only the hash of an invitation's token.
  */
 import { createHash, randomBytes } from 'node:crypto'
@@ -10,14 +10,14 @@ import { Secret } from '../../src/secret.ts'
 import { formatTime } from '../../src/text/time.ts'
 import type { ListedInvitation, MadeInvitation, PeerId } from '../../src/types.ts'
 import type { ClusterMember, Consensus, RejoinOutcome } from '../consensus/consensus.ts'
-import type { Admissions } from '../consensus/members/changes.ts'
+import type { PeerAdmissions } from '../consensus/members/changes.ts'
 import type { DeadlineTime } from '../reports/cluster-time.ts'
 import { decodeResult, encodeOperation, type PinOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import {
-  type AdmissionChange,
   type AgreedInvitation,
   type Denial,
+  type PeerAdmissionChange,
   removalNote,
   replacementNote,
   returnNote
@@ -46,7 +46,7 @@ const tokenBytes = 32
 /** Length of an invitation's id: the first hexadecimal digits of its hash. */
 const idDigits = 12
 
-export class Invitations implements Admissions {
+export class Invitations implements PeerAdmissions {
   readonly #parts: InvitationsParts
 
   constructor(parts: InvitationsParts) {
@@ -161,7 +161,7 @@ export class Invitations implements Admissions {
 
   // ---- changes through the log ----
 
-  async #change(change: AdmissionChange, options: Abortable): Promise<Denial | null> {
+  async #change(change: PeerAdmissionChange, options: Abortable): Promise<Denial | null> {
     const result = await this.#propose({ type: 'admission', change }, options)
     return result.status === 'denied' ? result.denial : null
   }

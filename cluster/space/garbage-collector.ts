@@ -12,12 +12,12 @@ import type { PinStatuses } from '../copies/status.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
-import type { GcAdmission } from './gc-guard.ts'
+import type { GcGuard } from './gc-guard.ts'
 
 export interface GarbageCollectorParts {
   readonly kubo: Pick<Kubo, 'collect' | 'missing' | 'hasPin'>
   readonly tracker: Pick<Tracker, 'keep' | 'recover' | 'prioritize' | 'hasPin' | 'kuboGoneMs' | 'counts'>
-  readonly admission: Pick<GcAdmission, 'requireNoLongFetch' | 'admit'>
+  readonly guard: Pick<GcGuard, 'requireNoLongFetch' | 'admit'>
   readonly clock: Pick<Clock, 'every' | 'sleep'>
   readonly pinset: Pick<Pinset, 'get' | 'onChange'>
   readonly statuses: Pick<PinStatuses, 'many'>
@@ -56,20 +56,20 @@ export class GarbageCollector {
    * Like `Kubo.collect`, but first keeps what pins wait for. Whatever is agreed before the call is taken into account.
    * If it has to begin before the queued unpins are done, its last item is an error that counts them.
    *
-   * @throws ClusterError `refused` if parts of a pin are here that is whole nowhere, or as `GcAdmission` says; `no_leader` and others if
+   * @throws ClusterError `refused` if parts of a pin are here that is whole nowhere, or as `GcGuard` says; `no_leader` and others if
    * it cannot be found out what is agreed
    */
   async *collect({ signal }: Abortable = {}): AsyncIterable<Omit<Collected, 'peer'>> {
-    const { kubo, admission, tracker, clock, readBarrier } = this.#parts
+    const { kubo, guard, tracker, clock, readBarrier } = this.#parts
     using limit = new AbortScope([signal])
     using _watching = clock.every(lockMs, () => {
       if ((tracker.kuboGoneMs ?? 0) >= frozenMs) limit.abort(new ClusterError({ code: 'timeout' }, 'its Kubo does not answer'))
     })
-    await admission.requireNoLongFetch()
+    await guard.requireNoLongFetch()
     await readBarrier(limit)
     const pending = await this.#waitForUnpins(limit)
     await this.#keepApplied(limit)
-    using held = await admission.admit(limit)
+    using held = await guard.admit(limit)
     // Pins that wait for the lock are what tells the other peers to avoid this one.
     using _releasing = clock.every(lockMs, () => held[Symbol.dispose]())
     yield* kubo.collect(limit)

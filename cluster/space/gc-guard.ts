@@ -8,7 +8,7 @@ import { stalledFetchMs } from '../tracker/operation.ts'
 import { longFetchMs, type PartialCopy, sparedUntil } from '../tracker/partial-copies.ts'
 import type { KuboTracker } from '../tracker/tracker.ts'
 
-export interface GcAdmissionParts {
+export interface GcGuardParts {
   readonly pinLock: Pick<PinLock, 'users'>
   readonly tracker: Pick<KuboTracker, 'partial' | 'operations' | 'holdQueue' | 'yieldToCollection'>
   /** Whether blocks are arriving by a pipeline. Those of an upload belong to no pin yet. */
@@ -21,10 +21,10 @@ const drainMs = 3_000
 const pollMs = 100
 
 /** The methods throw ClusterError `refused`, or a fault of Kubo. */
-export class GcAdmission {
-  readonly #parts: GcAdmissionParts
+export class GcGuard {
+  readonly #parts: GcGuardParts
 
-  constructor(parts: GcAdmissionParts) {
+  constructor(parts: GcGuardParts) {
     this.#parts = parts
   }
 

@@ -7,7 +7,7 @@ import { encodePin, type PinRecord, recordOf, withVersion } from './record.ts'
 import { isSameBytes, keyText } from './store/keys.ts'
 import type { WriteOp } from './store/store.ts'
 import { type CallRecord, callKey, isMarkedDone, recorded, writeCall } from './tables/calls.ts'
-import { type Admission, type AdmissionStep, changedAdmission, notedAdmission } from './tables/invitations.ts'
+import { changedPeerAdmission, notedPeerAdmission, type PeerAdmission, type PeerAdmissionStep } from './tables/invitations.ts'
 import { changedMachines, type Machines } from './tables/machines.ts'
 import type { Note } from './tables/notes.ts'
 import type { SkippedEntry } from './tables/skipped.ts'
@@ -31,7 +31,7 @@ export interface PinChange {
 
 /** The core's agreed state besides pins, calls and the trash. It is small, so all of it is cached in memory. */
 export interface Registry {
-  readonly admission: Admission
+  readonly admission: PeerAdmission
   /** Only with etcd: changes with every change of admission. `null` before the first. */
   readonly admissionStamp: number | null
   readonly machines: Machines
@@ -87,9 +87,9 @@ export class Draft {
         return this.#merge(operation, index)
       case 'note':
         this.notes.push({ index, note: operation.note })
-        return this.#admit(notedAdmission(this.registry.admission, operation.note, index))
+        return this.#admit(notedPeerAdmission(this.registry.admission, operation.note, index))
       case 'admission':
-        return this.#admit(changedAdmission(this.registry.admission, operation.change, index))
+        return this.#admit(changedPeerAdmission(this.registry.admission, operation.change, index))
       case 'machine':
         return this.#update(changedMachines(this.registry.machines, operation.change))
       case 'token':
@@ -185,7 +185,7 @@ export class Draft {
     return isDone ? { status: 'done' } : { status: 'conflict', version: 0 }
   }
 
-  #admit({ admission, writes, denial }: AdmissionStep): OperationResult {
+  #admit({ admission, writes, denial }: PeerAdmissionStep): OperationResult {
     this.registry = { ...this.registry, admission }
     this.admissionWrites.push(...writes)
     return denial === null ? { status: 'done' } : { status: 'denied', denial }

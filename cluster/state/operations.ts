@@ -11,7 +11,7 @@ import { decodePin, encodePin, endsInVersion, type PinRecord } from './record.ts
 import { requireRoundTrip, requireWhole } from './round-trip.ts'
 import { operationBytesMax } from './state-machine.ts'
 import { type CallPart, fieldsOfPart, isHash, partOfFields } from './tables/calls.ts'
-import { type AdmissionChange, changeOfFields, type Denial, denials, fieldsOfChange } from './tables/invitations.ts'
+import { changeOfFields, type Denial, denials, fieldsOfChange, type PeerAdmissionChange } from './tables/invitations.ts'
 import { fieldsOfMachine, type MachineChange, machineOfFields } from './tables/machines.ts'
 import type { Note } from './tables/notes.ts'
 import type { Table } from './tables/table.ts'
@@ -44,7 +44,7 @@ export type PinOperation =
   | { readonly type: 'merge'; readonly records: readonly PinRecord[]; readonly existing: Existing }
   | { readonly type: 'note'; readonly note: Note }
   /** May be proposed only if every member has the capability `invitations`. */
-  | { readonly type: 'admission'; readonly change: AdmissionChange }
+  | { readonly type: 'admission'; readonly change: PeerAdmissionChange }
   /** May be proposed only if every member has the capability `machines`. */
   | { readonly type: 'machine'; readonly change: MachineChange }
   /** May be proposed only if every member has the capability `tokens`; a swap needs the capability `trash`. */

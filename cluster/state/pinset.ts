@@ -47,7 +47,7 @@ import {
   writeSummary
 } from './summary.ts'
 import { type CallRecord, callKey, callsBefore, decodeCall, usedKey } from './tables/calls.ts'
-import { type Admission, emptyAdmission, readAdmission } from './tables/invitations.ts'
+import { emptyPeerAdmission, type PeerAdmission, readPeerAdmission } from './tables/invitations.ts'
 import { type Machines, readMachines } from './tables/machines.ts'
 import { writeNote } from './tables/notes.ts'
 import { describeSkipped, readSkipped, type SkippedEntry, skippedAfter, writeSkipped } from './tables/skipped.ts'
@@ -106,7 +106,7 @@ export class Pinset implements StateMachine, RowMachine {
   #views: TableViews
   #skipped: readonly SkippedEntry[] = []
   #registry: Registry = {
-    admission: emptyAdmission,
+    admission: emptyPeerAdmission,
     admissionStamp: null,
     machines: new Map(),
     tokens: noTokens,
@@ -154,7 +154,7 @@ export class Pinset implements StateMachine, RowMachine {
   }
 
   /** The peers that may become members. */
-  get admission(): Admission {
+  get admission(): PeerAdmission {
     return this.#registry.admission
   }
 
@@ -611,7 +611,7 @@ async function readRegistry(state: Pick<Rows, 'rows'>): Promise<Registry> {
   const markers = await Array.fromAsync(state.rows({ gte: trashMarker, lt: Buffer.concat([trashMarker, Buffer.alloc(1)]) }))
   return {
     hasTrash: markers.length > 0,
-    admission: await readAdmission(state),
+    admission: await readPeerAdmission(state),
     admissionStamp,
     machines: await readMachines(state),
     tokens: await readTokens(state)

@@ -16,7 +16,7 @@ import { holds } from '../placement/allocator.ts'
 import { Failover } from '../repair/failover.ts'
 import { HolderGrace } from '../repair/holder-grace.ts'
 import { GarbageCollector } from '../space/garbage-collector.ts'
-import { GcAdmission } from '../space/gc-guard.ts'
+import { GcGuard } from '../space/gc-guard.ts'
 import { GcSessions } from '../space/gc-sessions.ts'
 import { Repositories } from '../space/repositories.ts'
 import type { LowerLayers } from './lower-layers.ts'
@@ -53,7 +53,7 @@ export function buildCopies(
   }
   const isReceiving = () => later.parts.pipelines.receiver.isBusy
   const collection = new GarbageCollector({
-    admission: new GcAdmission({ pinLock: kubo.pinLock, tracker, isReceiving, clock }),
+    guard: new GcGuard({ pinLock: kubo.pinLock, tracker, isReceiving, clock }),
     clock,
     kubo,
     tracker,

@@ -25,7 +25,7 @@ import { Later } from './later.ts'
 import { liveSettings } from './live-settings.ts'
 import { openNetwork } from './network.ts'
 import { buildPeers } from './peers.ts'
-import { buildPins, buildUpkeep } from './pins.ts'
+import { buildPins, buildRepair } from './pins.ts'
 import { buildPipelines } from './pipelines.ts'
 import { buildReadiness } from './readiness.ts'
 import type { Basis, PeerParts } from './settings.ts'
@@ -75,8 +75,8 @@ export async function buildCore(
   const readiness = buildReadiness(lower, peers, copies)
   const content = buildContent(lower, peers, admission)
   const pipelines = buildPipelines(lower, { peers, pins, content, admission })
-  const upkeep = buildUpkeep(lower, { peers, pins, relocator, copies })
-  const health = buildHealth(lower, { neighbours, swarmGuard, peers, copies, upkeep, strayError, notify })
+  const repair = buildRepair(lower, { peers, pins, relocator, copies })
+  const health = buildHealth(lower, { neighbours, swarmGuard, peers, copies, repair, strayError, notify })
   const hasSwarmKey = () => swarmGuard.kind === 'private'
   const networkCheck = new NetworkCheck({ rpc: network, kubo, members: () => peers.roster.peers, hasSwarmKey })
   networkCheck.start()
@@ -118,7 +118,7 @@ export async function buildCore(
     content,
     networkCheck,
     pipelines,
-    upkeep,
+    repair,
     health,
     events,
     activity,

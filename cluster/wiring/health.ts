@@ -31,7 +31,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { notif
   const { tracker, informer, missing } = lower.ipfs
   const { roster, absences, lag, duties, secrets, votes } = sources.peers
   const { lost, view } = sources.copies
-  const { upkeep, notify } = sources
+  const { repair, notify } = sources
   const status = () => consensus.status()
   const agreement = new Agreement({ applied: () => status().applied, hashAt: index => pinset.hashAt(index), log })
   const disk = new DiskSpace(async () => {
@@ -74,7 +74,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { notif
     wasWithout: (peer: PeerId, cid: Cid) => missing.wasWithout(peer, cid),
     areAllPlaced() {
       const { leader } = status()
-      if (leader === self) return pinset.groups.isReady && upkeep.repinner.short.count === 0
+      if (leader === self) return pinset.groups.isReady && repair.repinner.short.count === 0
       const report = leader === null ? undefined : monitor.of(leader)?.report
       return report !== undefined && report.short === undefined
     }
@@ -90,8 +90,8 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { notif
     unfinished: () => roster.peers.reduce((sum, { id }) => sum + unfinishedOf(copiesReportOf(id)), 0),
     lossesKey: () => roster.peers.map(({ id }) => lossesKeyOf(copiesReportOf(id))).join(),
     onChange: scheduleReport,
-    observer: upkeep.repinner,
-    listUnplaced: (kind, after) => (isLeader() ? upkeep.repinner.list(kind, after) : undefined),
+    observer: repair.repinner,
+    listUnplaced: (kind, after) => (isLeader() ? repair.repinner.list(kind, after) : undefined),
     ofLeader() {
       const { leader } = status()
       const last = leader === null || leader === self || !network.isConnected(leader) ? undefined : monitor.of(leader)

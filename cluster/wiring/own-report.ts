@@ -12,7 +12,7 @@ import type { WriteWatch } from '../reports/write-watch.ts'
 import type { CopiesParts } from './copies.ts'
 import type { LowerLayers } from './lower-layers.ts'
 import type { PeersParts } from './peers.ts'
-import type { UpkeepParts } from './pins.ts'
+import type { RepairParts } from './pins.ts'
 
 /** The parts above {@link LowerLayers} that contribute to the report. */
 export interface ReportSources {
@@ -20,7 +20,7 @@ export interface ReportSources {
   readonly swarmGuard: SwarmGuard
   readonly peers: PeersParts
   readonly copies: CopiesParts
-  readonly upkeep: UpkeepParts
+  readonly repair: RepairParts
   readonly strayError: () => string | null
 }
 
@@ -40,7 +40,7 @@ export function ownReport(
     swarmGuard,
     peers: { roster, absences, removal, replacement, capabilities },
     copies: { lost },
-    upkeep: { repinner },
+    repair: { repinner },
     strayError
   }: ReportSources,
   { disk, writeWatch, episodes, notices, arrivals, shortPins }: HealthSources

@@ -46,9 +46,9 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, feature
   }
 }
 
-export type UpkeepParts = ReturnType<typeof buildUpkeep>
+export type RepairParts = ReturnType<typeof buildRepair>
 
-export function buildUpkeep(
+export function buildRepair(
   lower: LowerLayers,
   { peers, pins, relocator, copies }: { peers: PeersParts; pins: Pins; relocator: Relocator; copies: CopiesParts }
 ) {

@@ -63,14 +63,14 @@ export async function catchUp({ kubos, ipfs, peers, agreed: { consensus } }: Cor
 }
 
 export function startWorkers(core: Core, features: readonly Feature[]): void {
-  const { clock, tasks, store, state, pinset, entrance, ipfs, changes, copies, upkeep, health, activity } = core
+  const { clock, tasks, store, state, pinset, entrance, ipfs, changes, copies, repair, health, activity } = core
   const addRequests = () => tasks.spawn(clock, backfillWorker({ store, state, pinset }))
   ipfs.subscriptions.use(pinset.onReplaced(addRequests))
   addRequests()
   tasks.spawn(clock, core.storeCheck.worker, pinset.groups.worker(clock), core.admission.fragments.worker)
   tasks.spawn(clock, ipfs.missing.worker, copies.lost.worker, core.readiness.refill.worker, activity.worker, health.shortPins.worker)
   tasks.spawn(clock, health.arrivals.copyWorker, health.arrivals.storeWorker)
-  tasks.spawn(clock, core.peers.storedTags.worker, upkeep.repinner.worker, upkeep.expiry, copies.failover.worker)
+  tasks.spawn(clock, core.peers.storedTags.worker, repair.repinner.worker, repair.expiry, copies.failover.worker)
   tasks.spawn(clock, core.peers.votes.worker, core.peers.replacement.worker, core.peers.rejoin.worker)
   tasks.spawn(clock, ownAddressesWorker({ ...core.agreed, log: core.log }))
   tasks.spawn(clock, entrance.discovery.worker, health.disk.worker, health.writeWatch.worker, health.episodes.worker, changes.worker)

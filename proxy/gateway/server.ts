@@ -20,7 +20,7 @@ import { nameOfKey } from './roots.ts'
 import { Router, type RouterSettings, routerPath } from './router.ts'
 import { Sites } from './sites.ts'
 import { targetOf } from './target.ts'
-import { type AdmissionParts, type AdmissionSettings, GatewayAdmission } from './throttle.ts'
+import { GatewayThrottle, type ThrottleParts, type ThrottleSettings } from './throttle.ts'
 import { GatewayUpstream } from './upstream.ts'
 
 const otherPorts = 'The APIs have other ports, by default 9094 (REST and dashboard), 9095 (IPFS proxy) and 9097 (pinning service)'
@@ -33,10 +33,10 @@ export interface GatewaySettings extends Pick<ApiServerSettings, 'listen' | 'cer
   /** Memory for cached responses; 0 turns the cache off. */
   readonly cacheBytes: number
   readonly router: Pick<RouterSettings, 'publicUrl' | 'listsKubos'>
-  readonly clients: AdmissionSettings
+  readonly clients: ThrottleSettings
 }
 
-interface GatewayParts extends ApiServerParts, AdmissionParts {
+interface GatewayParts extends ApiServerParts, ThrottleParts {
   readonly api: Pick<ClusterApi, 'answerFollower'>
   readonly access: Access
   readonly content: ContentApi
@@ -68,7 +68,7 @@ export async function openGatewayServer(parts: GatewayParts, settings: GatewaySe
   const cache = new ResponseCache({ upstream, clock: parts.clock ?? systemClock }, settings.cacheBytes)
   parts.gatewayMetrics?.watchCache(cache)
   const gateway = new Gateway(cache, parts, settings)
-  const admission = new GatewayAdmission(parts, settings.clients)
+  const throttle = new GatewayThrottle(parts, settings.clients)
   const serverSettings = {
     ...limits,
     ...settings,
@@ -79,10 +79,10 @@ export async function openGatewayServer(parts: GatewayParts, settings: GatewaySe
   }
   return openApiServer(parts, service, serverSettings, app => {
     app.addHook('onClose', async () => upstream[Symbol.dispose]())
-    app.addHook('onClose', async () => admission[Symbol.dispose]())
+    app.addHook('onClose', async () => throttle[Symbol.dispose]())
     app.addHook('onClose', async () => cache[Symbol.dispose]())
     addFollowers(app, parts)
-    app.all('/*', (_request, reply) => admission.admit(reply, client => gateway.serve(reply, client)))
+    app.all('/*', (_request, reply) => throttle.admit(reply, client => gateway.serve(reply, client)))
   })
 }
 

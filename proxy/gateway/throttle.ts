@@ -12,9 +12,9 @@ import { type Client, type ClientSettings, Clients } from './clients.ts'
 import { endOfTurn } from './end-of-turn.ts'
 import { type Refusal, RequestSlots, requestsMax, type SlotSettings } from './slots.ts'
 
-export type AdmissionSettings = ClientSettings & SlotSettings
+export type ThrottleSettings = ClientSettings & SlotSettings
 
-export interface AdmissionParts {
+export interface ThrottleParts {
   readonly log: Log
   readonly gatewayMetrics?: GatewayMetrics | undefined
   /** Default: the system's. */
@@ -24,15 +24,15 @@ export interface AdmissionParts {
 const refusalLogIntervalMs = 60_000
 const proxyLogIntervalMs = 3_600_000
 
-export class GatewayAdmission implements Disposable {
-  readonly #settings: AdmissionSettings
+export class GatewayThrottle implements Disposable {
+  readonly #settings: ThrottleSettings
   readonly #metrics: GatewayMetrics | undefined
   readonly #clients: Clients
   readonly #slots: RequestSlots
   readonly #refusals: RateLimitedLine
   readonly #undeclaredProxies: RateLimitedLine
 
-  constructor({ log, gatewayMetrics: metrics, clock = systemClock }: AdmissionParts, settings: AdmissionSettings) {
+  constructor({ log, gatewayMetrics: metrics, clock = systemClock }: ThrottleParts, settings: ThrottleSettings) {
     this.#settings = settings
     this.#metrics = metrics
     this.#clients = new Clients(settings)

@@ -37,7 +37,7 @@ export interface Member {
   readonly pins: Pins
   readonly transfer: ExportImport
   readonly removal: PeerRemoval
-  readonly upkeep: Repinner
+  readonly repinner: Repinner
 }
 
 export class Members implements AsyncDisposable {
@@ -56,18 +56,18 @@ export class Members implements AsyncDisposable {
     this.peers = peers
   }
 
-  /** Starts three voters. `hasUpkeep`: whether the leader runs the repinner, with repinning disabled. */
-  static async open({ hasUpkeep = true } = {}): Promise<Members> {
+  /** Starts three voters. `hasRepinner`: whether the leader runs the repinner, with repinning disabled. */
+  static async open({ hasRepinner = true } = {}): Promise<Members> {
     const members = new Members(await TestPeers.open())
     const founders = members.peers.found(1, 2, 3)
-    await Promise.all([1, 2, 3].map(number => members.start(number, founders, { hasUpkeep })))
+    await Promise.all([1, 2, 3].map(number => members.start(number, founders, { hasRepinner })))
     await until('a leader', () => members.peers.leader())
     return members
   }
 
   /** Starts a peer, also in an existing folder. Its Kubo is always new. */
-  async start(number: number, bootstrap: Bootstrap, { hasUpkeep = true } = {}): Promise<void> {
-    this.all[number - 1] = this.#member(await this.peers.start(number, bootstrap), hasUpkeep)
+  async start(number: number, bootstrap: Bootstrap, { hasRepinner = true } = {}): Promise<void> {
+    this.all[number - 1] = this.#member(await this.peers.start(number, bootstrap), hasRepinner)
   }
 
   get(number: number): Member {
@@ -88,7 +88,7 @@ export class Members implements AsyncDisposable {
     await this.peers[Symbol.asyncDispose]()
   }
 
-  #member(peer: TestPeer, hasUpkeep: boolean): Member {
+  #member(peer: TestPeer, hasRepinner: boolean): Member {
     const { id, consensus, pinset, rpc } = peer
     const kubo = new Set<Cid>()
     const hasPin = async ({ cid }: { cid: Cid }) => kubo.has(cid)
@@ -183,7 +183,7 @@ export class Members implements AsyncDisposable {
       // A fast clock, so that waiting for other members to fetch ends within 300 ms.
       clock: { ...clock, monotonicMs: () => 50 * clock.monotonicMs() }
     })
-    const upkeep = new Repinner(
+    const repinner = new Repinner(
       {
         rpc,
         view,
@@ -205,11 +205,11 @@ export class Members implements AsyncDisposable {
       },
       { delayMs: null, pinsAtOnce: 1, bytesPerSecond: 0 }
     )
-    if (hasUpkeep) this.#tasks.spawn(clock, upkeep.worker)
+    if (hasRepinner) this.#tasks.spawn(clock, repinner.worker)
     const transfer = new ExportImport(
       { ...withoutFeatures, time: timeOf(), canBatch: () => false, consensus, pinset, clock, candidates, requireState },
       { min: 1, max: 1 }
     )
-    return { id, peer, kubo, pins, transfer, removal, upkeep }
+    return { id, peer, kubo, pins, transfer, removal, repinner }
   }
 }

@@ -1,7 +1,7 @@
 /**
  * A simulation of where copies are: members and Kubos come and go, and there is one log, to which a majority can add. Raft is left out,
  * because it has its own simulation (`test/sim`). All other code that decides about copies is real: the pinset, the tracker, the holder,
- * placement, upkeep and the return of lost copies.
+ * placement, repair and the return of lost copies.
  */
 
 import type { Dispatcher } from 'undici'

@@ -10,7 +10,7 @@ import type { PeerId } from '../../../src/types.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import type { ClusterMember, Consensus, ConsensusStatus, EtcdMember, Objection, Outage, Proposed, RejoinOutcome } from '../consensus.ts'
 import { clusterIdOf, mirrorIdentityWrite } from '../folder-identity.ts'
-import type { Admissions } from '../members/changes.ts'
+import type { PeerAdmissions } from '../members/changes.ts'
 import { removedError } from '../members/view.ts'
 import { ProposalTimer } from '../proposal-timer.ts'
 import type { ProposalLimits } from '../proposals/proposals.ts'
@@ -34,7 +34,7 @@ export interface EtcdConsensusParts extends Pick<MirrorParts, 'store' | 'state' 
   readonly rpc: Pick<Rpc, 'self' | 'setMembers' | 'isConnected'>
   /** A whole number from 0 to `below` - 1. */
   readonly random: (below: number) => number
-  readonly admissions: Admissions
+  readonly admissions: PeerAdmissions
   /** Called once if the peer cannot go on, because the store failed. */
   readonly onFatal: (error: unknown) => void
 }

@@ -8,7 +8,7 @@ import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { stampKey } from '../../state/tables/invitations.ts'
 import type { ClusterMember, RejoinOutcome } from '../consensus.ts'
-import type { Admissions } from '../members/changes.ts'
+import type { PeerAdmissions } from '../members/changes.ts'
 import { decodeCluster, encodeCluster, encodeMember } from './cluster-metadata.ts'
 import { rangeRequest, readRange, type Step } from './messages.ts'
 import { type MirrorContext, rangeMethod } from './mirror.ts'
@@ -17,7 +17,7 @@ import { newHead, transact } from './transactions.ts'
 
 export interface MembershipParts extends MirrorContext {
   readonly reads: Pick<EtcdReads, 'barrier'>
-  readonly admissions: Admissions
+  readonly admissions: PeerAdmissions
 }
 
 /** For removals while etcd is full. The leader adds more. */

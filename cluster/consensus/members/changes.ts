@@ -20,7 +20,7 @@ import { removedError } from './view.ts'
 import { nextVoteChange } from './vote-changes.ts'
 
 /** Decides which peers may become members, by what the cluster has agreed. */
-export interface Admissions {
+export interface PeerAdmissions {
   /** Redeems the invitation of `peer`. @throws ClusterError `cannot_start` with the reason if it does not admit this peer */
   admit(peer: PeerId, token: Uint8Array, options: Abortable): Promise<void>
   /** The reason why `peer` may not become a member, in a sentence; `undefined` if it may. */
@@ -32,7 +32,7 @@ export interface Admissions {
 export interface MemberChangesParts extends Pick<DriverParts, 'storage' | 'rpc' | 'clock'> {
   readonly driver: Driver
   readonly clusterId: () => string
-  readonly admissions: Admissions
+  readonly admissions: PeerAdmissions
 }
 
 /** A membership request on its way to the leader. */

@@ -22,7 +22,7 @@ export interface Stamp {
  * `new`: apply it, then `record` its outcome. `running`: the same operation came before and has no outcome yet. An outcome: it was
  * applied before. `null`: it was given up or forgotten, so it is not applied.
  */
-export type Admission = 'new' | 'running' | Outcome | null
+export type ProposalState = 'new' | 'running' | Outcome | null
 
 interface Session {
   /** Log index of the latest new operation. */
@@ -85,7 +85,7 @@ export class Sessions {
   }
 
   /** Decides whether an operation is applied. Call it for every entry, in the order of the log. */
-  admit({ origin, sequence, answeredBelow }: Stamp, index: number): Admission {
+  admit({ origin, sequence, answeredBelow }: Stamp, index: number): ProposalState {
     const session = this.#sessions.get(origin) ?? { used: index, answeredBelow: 0, outcomes: new Outcomes() }
     const known = session.outcomes.get(sequence)
     if (known !== undefined) return known

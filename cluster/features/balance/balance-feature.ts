@@ -24,7 +24,7 @@ export interface BalanceFeature extends Feature<BalanceApi> {
 const marksSection = reportSection('marksSince', z.number())
 
 export function buildBalance(core: Core, { policy }: { readonly policy: AgreedPolicy }): BalanceFeature {
-  const { self, clock, log, settings, store, monitor, pinset, pins, ipfs, upkeep, emit } = core
+  const { self, clock, log, settings, store, monitor, pinset, pins, ipfs, repair, emit } = core
   const { consensus, requireState, isLeader } = core.agreed
   const { candidates, roster, capabilities, nowMs } = core.peers
   const { view, repositories, measure, grace } = core.copies
@@ -38,7 +38,7 @@ export function buildBalance(core: Core, { policy }: { readonly policy: AgreedPo
     const report = monitor.of(peer)?.report
     return { kuboDiskBytes: report?.kuboDiskBytes, marksSince: marksSection.of(report) }
   }
-  const balancer = new Balancer({ ...shared, record, sizes, reportOf, repinner: upkeep.repinner, measure, grace }, settings.restoring)
+  const balancer = new Balancer({ ...shared, record, sizes, reportOf, repinner: repair.repinner, measure, grace }, settings.restoring)
   const calls = new BalanceCalls(
     { ...shared, record, sizes, reportOf, requireState },
     {

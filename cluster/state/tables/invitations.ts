@@ -14,7 +14,7 @@ import type { Rows, WriteOp } from '../store/store.ts'
 import { type Note, noteKey, noteRows } from './notes.ts'
 
 /** Times are Unix milliseconds, in cluster time. */
-export type AdmissionChange =
+export type PeerAdmissionChange =
   | {
       readonly verb: 'invite'
       /** SHA-256 of the token, 64 hexadecimal digits. */
@@ -30,7 +30,7 @@ export type AdmissionChange =
   /** `peer` uses the invitation with this hash. */
   | { readonly verb: 'admit'; readonly hash: string; readonly peer: PeerId; readonly at: number }
 
-type ChangeOf<Verb> = Extract<AdmissionChange, { verb: Verb }>
+type ChangeOf<Verb> = Extract<PeerAdmissionChange, { verb: Verb }>
 
 /**
  * Why nothing was changed. `full`: too many invitations are open. The others: why an invitation does not admit a peer, or cannot be
@@ -57,7 +57,7 @@ interface Removal {
   readonly indexes: readonly number[]
 }
 
-export interface Admission {
+export interface PeerAdmission {
   /** Invitations by hash, in the order in which they were made. */
   readonly invitations: ReadonlyMap<string, AgreedInvitation>
   /** Removed peers, in the order of their removal. Each stays out until it is invited again. */
@@ -66,7 +66,7 @@ export interface Admission {
   readonly replaced: ReadonlyMap<PeerId, string>
 }
 
-export const emptyAdmission: Admission = { invitations: new Map(), removed: new Map(), replaced: new Map() }
+export const emptyPeerAdmission: PeerAdmission = { invitations: new Map(), removed: new Map(), replaced: new Map() }
 
 /** Limit on stored invitations. Used and expired ones are evicted for new ones. */
 const invitationsMax = 1_000
@@ -80,13 +80,13 @@ const text = z.string()
 const whole = z.int().nonnegative()
 const rowShape = z.tuple([whole, whole, whole, text, text.nullable(), z.tuple([text, whole, whole]).nullable()])
 
-export interface AdmissionStep {
-  readonly admission: Admission
+export interface PeerAdmissionStep {
+  readonly admission: PeerAdmission
   readonly writes: readonly WriteOp[]
   readonly denial: Denial | null
 }
 
-export function changedAdmission(before: Admission, change: AdmissionChange, index: number): AdmissionStep {
+export function changedPeerAdmission(before: PeerAdmission, change: PeerAdmissionChange, index: number): PeerAdmissionStep {
   switch (change.verb) {
     case 'invite':
       return invited(before, change, index)
@@ -97,7 +97,7 @@ export function changedAdmission(before: Admission, change: AdmissionChange, ind
   }
 }
 
-function invited(before: Admission, { verb: _, ...invitation }: ChangeOf<'invite'>, index: number): AdmissionStep {
+function invited(before: PeerAdmission, { verb: _, ...invitation }: ChangeOf<'invite'>, index: number): PeerAdmissionStep {
   const invitations = new Map(before.invitations)
   const writes: WriteOp[] = []
   for (const { hash, used, expireAt } of before.invitations.values()) {
@@ -112,7 +112,7 @@ function invited(before: Admission, { verb: _, ...invitation }: ChangeOf<'invite
   return { admission: { ...before, invitations }, writes: [...writes, writeOf(created)], denial: null }
 }
 
-function revoked(before: Admission, hash: string): AdmissionStep {
+function revoked(before: PeerAdmission, hash: string): PeerAdmissionStep {
   const invitation = before.invitations.get(hash)
   if (invitation === undefined) return denied(before, 'unknown')
   if (invitation.used !== null) return denied(before, 'used')
@@ -121,7 +121,7 @@ function revoked(before: Admission, hash: string): AdmissionStep {
   return { admission: { ...before, invitations }, writes: [{ type: 'delete', key: rowOf(hash) }], denial: null }
 }
 
-function admitted(before: Admission, change: ChangeOf<'admit'>, index: number): AdmissionStep {
+function admitted(before: PeerAdmission, change: ChangeOf<'admit'>, index: number): PeerAdmissionStep {
   const { hash, peer, at } = change
   const removal = before.removed.get(peer)
   const invitation = before.invitations.get(hash)
@@ -151,7 +151,7 @@ function denialOf(invitation: AgreedInvitation | undefined, removal: Removal | u
   return at >= invitation.expireAt ? 'expired' : null
 }
 
-function denied(admission: Admission, denial: Denial): AdmissionStep {
+function denied(admission: PeerAdmission, denial: Denial): PeerAdmissionStep {
   return { admission, writes: [], denial }
 }
 
@@ -185,7 +185,7 @@ export function isAdmissionNote(note: Note): boolean {
 }
 
 /** Applies a note. @returns `before` itself if the note is about something else */
-export function notedAdmission(before: Admission, note: Note, index: number): AdmissionStep {
+export function notedPeerAdmission(before: PeerAdmission, note: Note, index: number): PeerAdmissionStep {
   if (!isAdmissionNote(note)) return { admission: before, writes: [], denial: null }
   const [removed, replaced] = [new Map(before.removed), new Map(before.replaced)]
   applyReplacement(replaced, note)
@@ -219,7 +219,7 @@ function remove(removed: Map<PeerId, Removal>, note: Note, index: number): Write
 }
 
 /** @throws Error for a damaged row */
-export async function readAdmission(rows: Pick<Rows, 'rows'>): Promise<Admission> {
+export async function readPeerAdmission(rows: Pick<Rows, 'rows'>): Promise<PeerAdmission> {
   const removed = new Map<PeerId, Removal>()
   const replaced = new Map<PeerId, string>()
   for await (const { index, note } of noteRows(rows)) {
@@ -260,7 +260,7 @@ function writeOf({ hash, index, at, expireAt, by, peer, used }: AgreedInvitation
 const verbs = ['invite', 'revoke', 'admit'] as const
 
 /** Encodes a change as the fields that follow the type of an operation. */
-export function fieldsOfChange(change: AdmissionChange): readonly unknown[] {
+export function fieldsOfChange(change: PeerAdmissionChange): readonly unknown[] {
   const head = [verbs.indexOf(change.verb), Buffer.from(change.hash, 'hex')]
   switch (change.verb) {
     case 'invite':
@@ -273,7 +273,7 @@ export function fieldsOfChange(change: AdmissionChange): readonly unknown[] {
 }
 
 /** The inverse of `fieldsOfChange`; `undefined` if the fields are invalid. */
-export function changeOfFields([number, bytes, ...rest]: readonly unknown[]): AdmissionChange | undefined {
+export function changeOfFields([number, bytes, ...rest]: readonly unknown[]): PeerAdmissionChange | undefined {
   const verb = typeof number === 'number' ? verbs[number] : undefined
   if (verb === undefined || !(bytes instanceof Uint8Array) || bytes.length !== 32) return undefined
   const hash = Buffer.from(bytes).toString('hex')

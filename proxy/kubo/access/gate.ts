@@ -15,7 +15,7 @@ import type { Header } from '../http/response-writer.ts'
 import type { KuboCall, KuboResponse, Upstream } from '../http/upstream.ts'
 import { forKubo, type Ports } from './origins.ts'
 
-interface Admission {
+interface Access {
   /** `false`: Kubo does not answer, so only commands that do not need it can run. */
   readonly isKuboUp: boolean
   /** The response for a client that may not call. */
@@ -50,7 +50,7 @@ export class Gate {
   readonly #hasOwnSecrets: boolean
   /** Whether Kubo required no secret when it last answered. While Kubo is down, this decides whether clients without a secret may call. */
   #isOpenToAll = false
-  readonly #cache = new Map<string, { readonly admission: Promise<Admission>; readonly untilMs: number }>()
+  readonly #cache = new Map<string, { readonly access: Promise<Access>; readonly untilMs: number }>()
 
   /** @param hasOwnSecrets the proxy checks clients by its own secrets, and those that pass have this peer's rights in Kubo */
   constructor({ upstream, clock, hasOwnSecrets }: { upstream: Upstream; clock: Clock; hasOwnSecrets: boolean }) {
@@ -99,28 +99,28 @@ export class Gate {
    * Whether a client with these headers may run `command`.
    * @throws ClusterError `kubo_unreachable` if Kubo does not answer and may require a secret
    */
-  check(command: string, headers: readonly string[], ports: Ports): Promise<Admission> {
+  check(command: string, headers: readonly string[], ports: Ports): Promise<Access> {
     const sent = checkedHeaders.flatMap(name =>
       name === 'Authorization' && this.#hasOwnSecrets ? [] : valuesOf(headers, name.toLowerCase()).flatMap(value => [name, value])
     )
     const key = keyOf(JSON.stringify([command, ports.proxy, sent]))
     const cached = this.#cache.get(key)
     const now = this.#clock.monotonicMs()
-    if (cached && cached.untilMs > now) return cached.admission
+    if (cached && cached.untilMs > now) return cached.access
     // Evicts only the oldest entry, so that a client with ever new headers cannot flush the cache for all others.
     for (const oldest of this.#cache.keys()) {
       if (this.#cache.size < entriesMax) break
       this.#cache.delete(oldest)
     }
-    const admission = this.#ask(command, sent, ports)
-    this.#cache.set(key, { admission, untilMs: now + cacheMs })
+    const access = this.#ask(command, sent, ports)
+    this.#cache.set(key, { access, untilMs: now + cacheMs })
     const evict = () => this.#cache.delete(key)
     // If Kubo did not answer, it is asked again by the next call.
-    admission.then(answer => (answer.isKuboUp && lengthOf(answer) <= answerCharactersMax) || evict(), evict)
-    return admission
+    access.then(answer => (answer.isKuboUp && lengthOf(answer) <= answerCharactersMax) || evict(), evict)
+    return access
   }
 
-  async #ask(command: string, sent: readonly string[], ports: Ports): Promise<Admission> {
+  async #ask(command: string, sent: readonly string[], ports: Ports): Promise<Access> {
     try {
       const asKuboSees = sent.map((text, at) => (sent[at - 1] === 'Origin' || sent[at - 1] === 'Referer' ? forKubo(text, ports) : text))
       const signal = AbortSignal.timeout(timeoutMs)
@@ -146,7 +146,7 @@ function keyOf(text: string): string {
   return text.length <= keyCharactersMax ? text : createHash('sha256').update(text).digest('base64')
 }
 
-function lengthOf({ refusal, cors }: Admission): number {
+function lengthOf({ refusal, cors }: Access): number {
   const headers = [...cors, ...(refusal?.headers ?? [])]
   return headers.reduce((sum, [name, value]) => sum + name.length + value.length, refusal?.body.length ?? 0)
 }
@@ -180,7 +180,7 @@ function clientHeaders(raw: readonly string[], origins: readonly string[], ports
     })
 }
 
-const forbidden: Admission['refusal'] = {
+const forbidden: Access['refusal'] = {
   status: 403,
   headers: [
     ['Content-Type', 'text/plain; charset=utf-8'],

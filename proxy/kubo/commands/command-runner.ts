@@ -100,11 +100,11 @@ export class CommandRunner {
     const limits = { ms: call.timeoutMs, reason: () => new Error('context deadline exceeded') }
     using limit = new AbortScope([exchange.signal], limits)
     // The client may leave, or its `timeout` end, before Kubo answers.
-    const admission = await unlessAborted(this.gate.check(call.name, head.headers, ports), limit.signal).catch(error => {
+    const access = await unlessAborted(this.gate.check(call.name, head.headers, ports), limit.signal).catch(error => {
       new CommandAnswer(response, { format: call.format, isStream: false, headers: [] }).fail(error)
     })
-    if (!admission) return
-    const { refusal, cors, isKuboUp } = admission
+    if (!access) return
+    const { refusal, cors, isKuboUp } = access
     if (refusal) return response.send(refusal.status, refusal.headers, refusal.body)
     const waitFor = this.#waitLevelOf(call, head)
     if (waitFor === undefined) return sendText(response, 400, `flotilla-wait must be one of ${waitLevels.join(', ')}\n`, cors)
@@ -133,9 +133,9 @@ export class CommandRunner {
 
   /** Responds to a call that cannot be parsed. As with Kubo, an unauthorized client learns only that it is unauthorized. */
   async refuse({ head, response }: Exchange, { name, reason }: UnreadableCall, ports: Ports): Promise<void> {
-    const admission = await this.gate.check(name, head.headers, ports).catch(error => sendFailure(response, error))
-    if (!admission) return
-    const { refusal, cors, isKuboUp } = admission
+    const access = await this.gate.check(name, head.headers, ports).catch(error => sendFailure(response, error))
+    if (!access) return
+    const { refusal, cors, isKuboUp } = access
     if (refusal) return response.send(refusal.status, refusal.headers, refusal.body)
     const authorization = this.#settings.hasOwnSecrets ? undefined : headerOf(head.headers, 'authorization')
     const kuboHeaders = isKuboUp && reason.startsWith(invalidEncoding) ? await this.#kuboHeaders.get(authorization) : []

@@ -50,7 +50,7 @@ test('pins that another version allocates to non-members soon get members as hol
 })
 
 test('shards of another cluster go to members as they are imported, and stay there when they are imported again', async () => {
-  await using members = await Members.open({ hasUpkeep: false })
+  await using members = await Members.open({ hasRepinner: false })
   const { transfer } = members.get(1)
   const given = [{ ...pinOn('shard', [nonMember]), type: 'shard-pin' as const }, pinOn('pin', [nonMember])]
   const last = async () => (await collect(transfer.import(streamOf(given)))).at(-1)
@@ -90,21 +90,21 @@ test('the leader reports pins that lack holders, and none when there are enough'
   const { peer } = members.get(1)
   const pin = pinOn('four copies', [peerId(1), peerId(2), nonMember], 4)
   await peer.consensus.propose(encodeOperation({ type: 'pin', pin, basedOn: 0 }))
-  const short = () => members.all.map(({ upkeep }) => upkeep.short).find(({ count }) => count > 0)
+  const short = () => members.all.map(({ repinner }) => repinner.short).find(({ count }) => count > 0)
   await belongsTo(members, pin.cid, 3)
   // As after any change of members.
   await peer.consensus.addMember(newcomer(5))
   await until('it is reported', () => short())
   assert.deepEqual(short(), { count: 1, named: [pin.cid] })
-  const leading = members.all.find(({ upkeep }) => upkeep.short.count > 0)
-  assert.deepEqual(await leading?.upkeep.list('unplaced', null), { cids: [pin.cid], next: null, total: 1 })
+  const leading = members.all.find(({ repinner }) => repinner.short.count > 0)
+  assert.deepEqual(await leading?.repinner.list('unplaced', null), { cids: [pin.cid], next: null, total: 1 })
   await members.start(4, members.peers.join(1))
   await belongsTo(members, pin.cid, 4)
   await until('there is nothing to report', () => short() === undefined)
 })
 
 test('two members that allocate one pin at the same time agree where it is, whatever they prefer', async () => {
-  await using members = await Members.open({ hasUpkeep: false })
+  await using members = await Members.open({ hasRepinner: false })
   for (let number = 0; number < 10; number++) {
     const cid = inline(`both ${number}`)
     const answers = await Promise.all([1, 2].map(number => members.get(number).pins.pin(cid, { isUploaded: true })))
@@ -114,7 +114,7 @@ test('two members that allocate one pin at the same time agree where it is, what
 })
 
 test('of two members that name a holder at the same time, the later one is obeyed', async () => {
-  await using members = await Members.open({ hasUpkeep: false })
+  await using members = await Members.open({ hasRepinner: false })
   for (let number = 0; number < 10; number++) {
     const cid = inline(`named ${number}`)
     const answers = await Promise.all([1, 2].map(number => members.get(number).pins.pin(cid, { userAllocations: [peerId(number + 1)] })))

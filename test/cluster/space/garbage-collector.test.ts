@@ -36,7 +36,7 @@ function world({ whole, parts = [], lost = [], refusal, isBusy = false, unpins =
   const statusOf = (cid: Cid) =>
     ({ cid, peers: new Map([['other', { status: cid === there ? 'pinned' : 'pin_queued' }]]) }) as unknown as PinStatus
   const collection = new GarbageCollector({
-    admission: { requireNoLongFetch: async () => {}, admit: async () => new DisposableStack() },
+    guard: { requireNoLongFetch: async () => {}, admit: async () => new DisposableStack() },
     clock: {
       every: () => new DisposableStack(),
       async sleep(ms) {

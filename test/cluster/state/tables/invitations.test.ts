@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { tables } from '../../../../cluster/features/features.ts'
 import { decodeOperation, decodeResult, encodeOperation, type PinOperation } from '../../../../cluster/state/operations.ts'
 import { Pinset } from '../../../../cluster/state/pinset.ts'
-import { type AdmissionChange, removalNote } from '../../../../cluster/state/tables/invitations.ts'
+import { type PeerAdmissionChange, removalNote } from '../../../../cluster/state/tables/invitations.ts'
 import type { PeerId } from '../../../../src/types.ts'
 import { peerId } from '../../../support/newcomer.ts'
 import { PinsetWorld } from '../../../support/pinset-world.ts'
@@ -130,6 +130,6 @@ test('a thousand invitations are stored, and open ones are never evicted', async
 test('changes of who may join come back from their bytes as they went in', () => {
   for (const operation of [invite('a'), invite('a', { peer: one }), admit('a', one), revoke('a')])
     assert.deepEqual(decodeOperation(encodeOperation(operation)), operation)
-  const wrong = { verb: 'invite', hash: 'ab', at: 1, expireAt: 2, by: host, peer: null } as AdmissionChange
+  const wrong = { verb: 'invite', hash: 'ab', at: 1, expireAt: 2, by: host, peer: null } as PeerAdmissionChange
   assert.throws(() => encodeOperation({ type: 'admission', change: wrong }), /needs a hash/)
 })
