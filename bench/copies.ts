@@ -1,10 +1,10 @@
 /**
  * `npm run bench -- copies [CASE…]`: how long content takes from one Kubo into the others, through flotilla, through ipfs-cluster, and by plain
  * `pin add` (ten at a time, as both do). All three use the same Kubos, which are emptied in between. Far means 80 ms between the Kubos,
- * and between the peers. Kubos have their default Bitswap settings, except in the case `tuned-file`.
+ * and between the peers. Kubos have their default Bitswap settings, except in the `tuned-` cases.
  *
  * Environment: KUBO_BIN; ANCHORS, the folder with ipfs-cluster; SCALE of the content (default 1); SYSTEMS, separated by commas, in which
- * the path of another checkout is one too; RECEIVERS of an upload, 1 or 2 (default);
+ * the path of another checkout is one too; RECEIVERS of an upload, 1 or 2 (default); ROUND_TRIP_MS between far machines;
  * LIMIT, the seconds after which the others are ended in a slow case, and their time is projected (default 12).
  */
 import { execFile } from 'node:child_process'
@@ -30,7 +30,7 @@ const limitMs = 1_000 * Number(process.env.LIMIT ?? 12)
 const systems = process.env.SYSTEMS?.split(',') ?? ['pin add', ...(withoutIpfsCluster ? [] : ['ipfs-cluster']), 'flotilla']
 const scaled = (count: number) => Math.ceil(count * scale)
 const uploadReceivers = Number(process.env.RECEIVERS ?? 2)
-const distanceMs = 80
+const distanceMs = Number(process.env.ROUND_TRIP_MS ?? 80)
 
 interface Case {
   readonly content: keyof typeof contents
@@ -56,6 +56,7 @@ const cases: Readonly<Record<string, Case>> = {
   'far-tree': { content: 'tree', isFar: true, goal: 2.5 },
   'far-file': { content: 'file', isFar: true, goal: 2 },
   'tuned-file': { content: 'file', isFar: true, isTuned: true },
+  'tuned-folder': { content: 'folder', isFar: true, isTuned: true },
   chain: { content: 'chain', isFar: false, goal: 10, projected: ['pin add', 'ipfs-cluster'] },
   'near-file': { content: 'file', isFar: false, goal: 0.9 },
   'near-tree': { content: 'tree', isFar: false, goal: 0.9 },
@@ -89,6 +90,10 @@ const contents = {
   file: async (): Promise<Content> => ({
     title: `file of ${scaled(256)} MiB`,
     roots: await add([['file', randomBytes(scaled(256) << 20)]])
+  }),
+  folder: async (): Promise<Content> => ({
+    title: `folder of ${scaled(2_000)} files of 100 KiB`,
+    roots: await treeOf(Array.from({ length: scaled(2_000) }, () => randomBytes(100 << 10)))
   }),
   pins: async (): Promise<Content> => ({
     title: `refill of ${files.length} small pins`,
