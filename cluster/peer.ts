@@ -103,7 +103,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
       offer: core.content.kubos.offeredBytes,
       bitswap: await core.ipfs.kubo.bitswap.receivedBytes()
     }),
-    canTakePins: async options => !core.health.areChangesStalled() && core.readiness.probe.canTakePins(options),
+    canTakePins: options => core.readiness.probe.canTakePins(options),
     observeConsensus: core.agreed.observe,
     peerId: self,
     clusterId: consensus.status().clusterId,

@@ -10,6 +10,7 @@ export interface ReadinessProbeParts {
   readonly self: PeerId
   readonly consensus: Pick<Consensus, 'status' | 'readBarrier'>
   readonly members: () => readonly (MemberState & { readonly id: PeerId })[]
+  readonly areChangesStalled: () => boolean
   /** This peer is replacing its former self. Until that is done, the next machine must not be taken down. */
   readonly isReplacing: () => boolean
   readonly lossCheck: { ensureChecked(): Promise<boolean> }
@@ -34,9 +35,9 @@ export class ReadinessProbe {
   }
 
   async canTakePins({ ignoresRefill = false }: ReadinessOptions = {}): Promise<boolean> {
-    const { self, consensus, isReplacing, isRefilling } = this.#parts
+    const { self, consensus, areChangesStalled, isReplacing, isRefilling } = this.#parts
     const { isReady, isAvailable, limitation } = consensus.status()
-    if (!isReady || !isAvailable || limitation !== undefined || !this.#isKuboFit(self)) return false
+    if (!isReady || !isAvailable || limitation !== undefined || areChangesStalled() || !this.#isKuboFit(self)) return false
     // Only the latest state shows that this peer was replaced, and only the check shows that Kubo has lost its content.
     const [hasMajority, isChecked] = await Promise.all([this.#reachesMajority(), ignoresRefill || this.#isKuboChecked()])
     if (!hasMajority || isReplacing() || this.#isVoteMissing()) return false

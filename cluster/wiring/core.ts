@@ -72,11 +72,11 @@ export async function buildCore(
   const peers = buildPeers(lower, { neighbours, swarmGuard, onLeft, onRejoined, isFolderEmpty: knownCluster === undefined })
   const { pins, relocator, owners, changes, transfer } = buildPins(lower, peers)
   const copies = buildCopies(lower, peers, pins)
-  const readiness = buildReadiness(lower, peers, copies)
   const content = buildContent(lower, peers, admission)
   const pipelines = buildPipelines(lower, { peers, pins, content, admission })
   const repair = buildRepair(lower, { peers, pins, relocator, copies })
   const health = buildHealth(lower, { neighbours, swarmGuard, peers, copies, repair, strayError, notify })
+  const readiness = buildReadiness(lower, peers, copies, health.areChangesStalled)
   const hasSwarmKey = () => swarmGuard.kind === 'private'
   const networkCheck = new NetworkCheck({ rpc: network, kubo, members: () => peers.roster.peers, hasSwarmKey })
   networkCheck.start()

@@ -11,7 +11,8 @@ import type { PeersParts } from './peers.ts'
 export function buildReadiness(
   lower: LowerLayers,
   { candidates, replacement, absences }: PeersParts,
-  { view }: CopiesParts
+  { view }: CopiesParts,
+  areChangesStalled: () => boolean
 ): { readonly refill: Refill; readonly probe: ReadinessProbe } {
   const { self, clock, pinset, monitor, later } = lower
   const { consensus } = lower.agreed
@@ -37,6 +38,7 @@ export function buildReadiness(
     // A member with a hung disk is not ready, although it falls behind only with the next change.
     members: () =>
       candidates().map(member => (cannotWrite(monitor.of(member.id)?.report.writes) ? { ...member, isStalled: true } : member)),
+    areChangesStalled,
     isReplacing: () => replacement.isPending,
     lossCheck: tracker.lossCheck,
     isRefilling: peer => (peer === self ? refill.isActive : monitor.of(peer) && refillSection.of(monitor.of(peer)?.report) === true),

@@ -26,6 +26,7 @@ function probeOf(states: readonly object[], readBarrier = async () => {}, self =
     self: members[self]?.id ?? assert.fail(),
     consensus,
     members: () => members,
+    areChangesStalled: () => false,
     isReplacing: () => false,
     lossCheck: { ensureChecked: async () => members[self]?.isChecked === true },
     isRefilling: peer => members.find(({ id }) => id === peer)?.isRefilling,
