@@ -23,7 +23,6 @@ import type { Cid, PeerId } from '../../src/types.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import type { GateOptions } from '../kubo/block-gate.ts'
 import { holds } from '../placement/allocator.ts'
-import { reasons } from '../reports/availability.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { BlockRequest, KuboBlocks, TransferOptions } from './kubo-blocks.ts'
 
@@ -34,6 +33,7 @@ export interface BlockTransferParts {
   readonly isDenied: (cid: Cid) => boolean
   /** Tells a member of blocks that it has not given intact. It knows best whether it should have them. */
   readonly reportDamage: (peer: PeerId, blocks: readonly WantedBlock[]) => void
+  readonly isKuboUp: (peer: PeerId) => boolean
   readonly members: () => readonly KnownPeer[]
   /** @throws ClusterError `not_ready` while this peer cannot know the deny rules */
   readonly requireState: () => void
@@ -231,11 +231,10 @@ export class BlockTransfer {
 
   /** A frozen Kubo or peer is reported within seconds, long before the time limit of a call. */
   async *#askUnlessDown(peer: PeerId, request: BlockRequest, { isForClient, signal }: TransferOptions): ReturnType<KuboBlocks['ask']> {
-    const { kubos, members, clock } = this.#parts
+    const { kubos, isKuboUp, clock } = this.#parts
     using limit = new AbortScope([signal])
     using watchdog = new Watchdog(clock, downSilenceMs, () => {
-      if (members().some(member => member.id === peer && isDown(member)))
-        limit.abort(new ClusterError({ code: 'peer_unreachable', peer }, 'it or its Kubo does not answer'))
+      if (!isKuboUp(peer)) limit.abort(new ClusterError({ code: 'peer_unreachable', peer }, 'it or its Kubo does not answer'))
     })
     yield* watchdog.watch(kubos.ask(peer, request, { isForClient, signal: limit.signal }))
   }
@@ -259,14 +258,15 @@ export class BlockTransfer {
     roots: ReadonlySet<Cid>,
     { onlyOthers = false, first: preferred }: ReadOrder = {}
   ): Promise<ReadonlyMap<Cid, readonly KnownPeer[]>> {
-    const { self, pinset, members } = this.#parts
+    const { self, pinset, members, isKuboUp } = this.#parts
     const others = members().filter(({ id }) => id !== self)
     const first = this.#turn++ % Math.max(1, others.length)
     const all = [...members().filter(({ id }) => id === self && !onlyOthers), ...others.slice(first), ...others.slice(0, first)]
+    const up = new Set(all.filter(({ id }) => isKuboUp(id)))
     const orderOf = async (root: Cid) => {
       const pin = await pinset.get(root)
       const rankOf = ({ id }: KnownPeer) => (id === preferred ? 2 : Number(pin && holds(id, pin)) || 0)
-      return [root, all.toSorted((a, b) => Number(isDown(a)) - Number(isDown(b)) || rankOf(b) - rankOf(a))] as const
+      return [root, all.toSorted((a, b) => Number(up.has(b)) - Number(up.has(a)) || rankOf(b) - rankOf(a))] as const
     }
     return new Map(await Promise.all([...roots].map(orderOf)))
   }
@@ -298,10 +298,6 @@ export class BlockTransfer {
     this.#running++
     return { [Symbol.dispose]: () => void this.#running-- }
   }
-}
-
-function isDown({ isAlive, unavailable }: KnownPeer): boolean {
-  return !isAlive || unavailable === reasons.kuboDown
 }
 
 /** What `find` or `write` has said about a block, with the name of the member if the cause lies there. */

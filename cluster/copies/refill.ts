@@ -11,6 +11,7 @@
  * | `dormant`: the pass has skipped pins that an absent member may have | until such a member is back | the same |
  * | `idle` | yes | no |
  */
+
 import { ClusterError } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -19,6 +20,7 @@ import type { Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { Candidate } from '../placement/allocator.ts'
+import { isKuboUp } from '../reports/availability.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { key } from '../state/store/keys.ts'
 import type { Store } from '../state/store/store.ts'
@@ -102,9 +104,7 @@ export class Refill {
 
   /** The members that can give copies. One whose Kubo restarts counts too, because it may be ready before this peer hears of that. */
   get #sources(): readonly Candidate[] {
-    return this.#parts
-      .candidates()
-      .filter(one => one.isAlive && !one.isInOtherSwarm && (one.kuboOutage === undefined || one.isExpectedBack))
+    return this.#parts.candidates().filter(one => one.isAlive && !one.isInOtherSwarm && (isKuboUp(one) || one.isExpectedBack))
   }
 
   /** Whether the records of this peer say what its Kubo has, and the pinset what it should have. */

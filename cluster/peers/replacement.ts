@@ -34,6 +34,7 @@ import type { LastCopies, LastCopiesOptions } from '../copies/last-copies.ts'
 import type { EmitEvent } from '../events/events.ts'
 import type { Relocated, Relocator } from '../pins/relocator.ts'
 import { type Candidate, canTake } from '../placement/allocator.ts'
+import { isKuboUp } from '../reports/availability.ts'
 import type { Report } from '../reports/report.ts'
 import type { Allocation } from '../state/indexes/group-rows.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -198,13 +199,13 @@ export class Replacement {
     if (this.#parts.olderMembers().length === 0) await consensus.demoteReplaced?.(id, { signal })
     await duties.inherit(me.id, { from: id, signal })
     // Kubo may be starting too, and it may have the copies of the former member.
-    if (!this.#isKuboUp) return
+    if (!this.#isKuboMeasured) return
     await unlessAborted(storeCheck.passed(), signal)
     await pinset.groups.ready({ signal })
     const last = await lastCopies(id, { successor: me.id, namedMax: lastCopiesMax, signal })
     if (last.count <= lastCopiesMax) await this.#takePins(id, { except: new Set(last.named), signal })
     // Pins that were left because Kubo has stopped meanwhile would lose this holder.
-    if (!this.#isKuboUp) return
+    if (!this.#isKuboMeasured) return
     await consensus.readBarrier({ signal })
     const held = await lastCopies(id, { isHeld: true, signal })
     if (last.count + held.count > 0) {
@@ -234,9 +235,9 @@ export class Replacement {
     }
   }
 
-  get #isKuboUp(): boolean {
+  get #isKuboMeasured(): boolean {
     const own = this.#own
-    return own?.freeBytes != null && own.kuboOutage === undefined
+    return own?.freeBytes != null && isKuboUp(own)
   }
 
   get #own(): Candidate | undefined {

@@ -6,7 +6,7 @@ import type { KnownPeer } from '../copies/enough-copies.ts'
 import type { LagDetector } from '../health/problems/lag.ts'
 import type { Candidate } from '../placement/allocator.ts'
 import type { Absences } from '../reports/absences.ts'
-import { type MemberState, unavailabilityOf } from '../reports/availability.ts'
+import { isKuboUp, type MemberState, unavailabilityOf } from '../reports/availability.ts'
 import type { Informer } from '../reports/informer.ts'
 import type { Monitor } from '../reports/monitor.ts'
 import { kuboStateOf, type Report } from '../reports/report.ts'
@@ -136,6 +136,9 @@ export class Roster {
   isAlive(peer: PeerId): boolean {
     return peer === this.#parts.self || this.#parts.isConnected(peer)
   }
+
+  readonly isKuboUp = (peer: PeerId): boolean =>
+    isKuboUp({ isAlive: this.isAlive(peer), kuboOutage: kuboStateOf(this.#summaryOf(peer)).kuboOutage })
 
   #stateOf(peer: PeerId, summary: Summary | undefined, leaving: ReadonlySet<string>): MemberState {
     const duty = this.#parts.dutyOf(peer)

@@ -1,4 +1,5 @@
 /** The side of a holder: finds the pipeline for a pin, and waits while that brings its blocks. */
+
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
@@ -6,6 +7,7 @@ import type { Cid, FetchProgress, PeerId } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { type Candidate, holds } from '../placement/allocator.ts'
+import { isKuboUp } from '../reports/availability.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { FollowOptions, Pipelines } from '../tracker/pipelined-fetch.ts'
 import { announceRoot, askSupply, followRoot, supplies } from './endpoints.ts'
@@ -58,7 +60,7 @@ export class PipelineHolder implements Pipelines {
     // Only files and folders state a size.
     const size = await kubo.sizeOf(root, { isOffline: true, signal }).catch(() => Number.POSITIVE_INFINITY)
     if (pin === undefined || size - (bytes ?? 0) < restBytesMin) return undefined
-    const running = candidates().filter(({ isAlive, kuboOutage }) => isAlive && kuboOutage === undefined)
+    const running = candidates().filter(isKuboUp)
     const ask = async ({ id }: Candidate) => ({ id, supply: await askSupply.callOr(rpc, id, root, { signal, fallback: () => undefined }) })
     const answers = await Promise.all(running.filter(({ id }) => id !== rpc.self).map(ask))
     const best = supplies.findLast(supply => answers.some(answer => answer.supply === supply))

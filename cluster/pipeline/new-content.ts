@@ -5,9 +5,11 @@
  * The source's own Kubo is storing the upload meanwhile, and may have a block only for that reason. That merely delays the answer: a lookup
  * starts when a block passes, and usually comes before Kubo has written it.
  */
+
 import { AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { LocalBlocks } from '../kubo/local-blocks.ts'
+import { isKuboUp } from '../reports/availability.ts'
 import { askSupply } from './endpoints.ts'
 import type { PipelineParts } from './pipeline.ts'
 
@@ -58,7 +60,7 @@ export class NewContentDetector {
     const { rpc, localBlocks, candidates } = this.#parts
     if (await localBlocks.has(cid, { signal }).catch(() => true)) return true
     if (this.#holder !== undefined && (await this.#isAt(this.#holder, cid, signal))) return true
-    const others = candidates().filter(({ id, isAlive, kuboOutage }) => id !== rpc.self && isAlive && kuboOutage === undefined)
+    const others = candidates().filter(member => member.id !== rpc.self && isKuboUp(member))
     const answers = await Promise.all(others.map(({ id }) => this.#isAt(id, cid, signal)))
     this.#holder = others[answers.indexOf(true)]?.id
     return this.#holder !== undefined

@@ -1,4 +1,4 @@
-/** The one rule for whether a member can take a copy now. Placement, calls that wait for copies, and `health` all use it. */
+/** The rules for whether a member's Kubo answers, and whether the member can take a copy now. Placement, waits and `health` share them. */
 import { isLoginRefusal } from '../kubo/kubo-faults.ts'
 
 /** What the rule needs to know of a member. */
@@ -59,4 +59,12 @@ const orderedReasons: readonly Unavailability[] = Object.values(reasons)
 /** Why a member cannot take a copy now, or `undefined` if it can. */
 export function unavailabilityOf(member: MemberState): Unavailability | undefined {
   return orderedReasons.find(reason => reason.applies(member))
+}
+
+/**
+ * Whether calls reach the Kubo of a member: the member answers, and its Kubo passes the heartbeat. Such a Kubo can give blocks even if it
+ * takes no copy. A member that has not reported yet is worth a call, so this alone is no evidence of a copy.
+ */
+export function isKuboUp({ isAlive, kuboOutage }: Pick<MemberState, 'isAlive' | 'kuboOutage'>): boolean {
+  return isAlive && kuboOutage === undefined
 }

@@ -50,7 +50,7 @@ const shape = z.object({
   ipfsAddresses: z.array(z.string()),
   /** Bytes that its Kubo can still store. `null` while unknown. */
   freeBytes: z.number().nullable(),
-  /** Why its Kubo does not answer. Empty if it does. */
+  /** The error of Kubo's heartbeat, or else of the poll for its identity and space, or empty. `isKuboUp` decides whether Kubo answers. */
   kuboError: z.string(),
   /** Why the Kubo behind its IPFS proxy is unreachable, if that is not the Kubo it pins in. */
   doorError: z.string().optional(),

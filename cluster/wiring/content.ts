@@ -53,6 +53,7 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts, { gate,
     kubos,
     pinset,
     members: () => roster.peers,
+    isKuboUp: roster.isKuboUp,
     requireState: agreed.requireState,
     isCutOff: agreed.isCutOff,
     isDenied,
@@ -96,7 +97,7 @@ function buildProxyService(
     roster.peers.flatMap(({ id, isAlive, unavailable }) => {
       const report = monitor.of(id)?.report
       if (id === self || !isAlive) return []
-      return { id, isKuboUp: !report?.kuboError, canTakeCopy: unavailable === undefined, freeBytes: report?.freeBytes ?? 0 }
+      return { id, isKuboUp: roster.isKuboUp(id), canTakeCopy: unavailable === undefined, freeBytes: report?.freeBytes ?? 0 }
     })
   return new ProxyService({
     carrier: network.carrier,

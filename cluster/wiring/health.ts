@@ -15,7 +15,7 @@ import type { Observed } from '../health/problems/problems.ts'
 import { blockingVoters, cannotWrite } from '../health/problems/write-problems.ts'
 import type { Candidate } from '../placement/allocator.ts'
 import { Agreement } from '../reports/agreement.ts'
-import { unavailabilityOf } from '../reports/availability.ts'
+import { isKuboUp, unavailabilityOf } from '../reports/availability.ts'
 import { DiskSpace } from '../reports/data-disk.ts'
 import { type Report, withSections } from '../reports/report.ts'
 import { ReportSender } from '../reports/report-sender.ts'
@@ -23,12 +23,12 @@ import { WriteWatch } from '../reports/write-watch.ts'
 import type { LowerLayers } from './lower-layers.ts'
 import { ownReport, type ReportSources } from './own-report.ts'
 
-type CopiesReport = Pick<Report, 'kuboError' | 'recordsAgeMs' | 'counts' | 'lost' | 'applied'>
+type CopiesReport = Pick<Report, 'recordsAgeMs' | 'counts' | 'lost' | 'applied'>
 
 export function buildHealth(lower: LowerLayers, sources: ReportSources & { notify: NoticeReceiver | undefined }) {
   const { self, clock, log, settings, opened, network, pinset, monitor, emit, features } = lower
   const { consensus, members, whyNot, isLeader } = lower.agreed
-  const { tracker, informer, missing } = lower.ipfs
+  const { tracker, missing } = lower.ipfs
   const { roster, absences, lag, duties, secrets, votes } = sources.peers
   const { lost, view } = sources.copies
   const { repair, notify } = sources
@@ -65,8 +65,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { notif
   })
   const copiesReportOf = (peer: PeerId): CopiesReport | undefined => {
     if (peer !== self) return monitor.of(peer)?.report
-    const kuboError = tracker.kuboError || informer.identity.error
-    return { kuboError, recordsAgeMs: tracker.recordsAgeMs, counts: tracker.counts(), lost: lost.reportSection, applied: status().applied }
+    return { recordsAgeMs: tracker.recordsAgeMs, counts: tracker.counts(), lost: lost.reportSection, applied: status().applied }
   }
   const holders = {
     arrivals,
@@ -191,7 +190,7 @@ function lossesKeyOf(report: CopiesReport | undefined): string {
 
 /** What is known of the copies of a member. */
 function copyHolder(member: Candidate, report: CopiesReport | undefined): CopyHolder {
-  const { id, kuboId, isAlive, isStalled = false, location = [] } = member
+  const { id, kuboId, isStalled = false, location = [] } = member
   const { queued = 0, pinning = 0, failed = 0 } = report?.counts ?? {}
   return {
     id,
@@ -199,8 +198,8 @@ function copyHolder(member: Candidate, report: CopiesReport | undefined): CopyHo
     isStalled,
     location,
     // Records that were never reconciled with Kubo prove nothing. Older versions do not report whether they were.
-    isSilent: !isAlive || report === undefined || report.kuboError !== '' || report.recordsAgeMs === null,
-    isReconciling: isAlive && report?.kuboError === '' && report.recordsAgeMs === null,
+    isSilent: !isKuboUp(member) || report === undefined || report.recordsAgeMs === null,
+    isReconciling: isKuboUp(member) && report?.recordsAgeMs === null,
     isUnavailable: unavailabilityOf(member) !== undefined,
     isBusy: queued + pinning + failed > 0 || report?.lost !== undefined
   }

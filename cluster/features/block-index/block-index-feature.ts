@@ -35,7 +35,7 @@ export function buildBlockIndex(core: Core): BlockIndexFeature {
   const { kubo, records, tracker } = core.ipfs
   const members = () => roster.peers
   const reportOf = (peer: PeerId) => monitor.of(peer)?.report
-  const isKuboUp = (peer: PeerId) => (peer === self ? tracker.kuboError : (reportOf(peer)?.kuboError ?? '')) === ''
+  const { isKuboUp } = roster
   const index = new LocalBlockIndex(
     {
       records: { get: cid => records.get(cid), all: options => records.all(options), onChange: listener => tracker.onRecords(listener) },

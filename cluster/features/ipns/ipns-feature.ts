@@ -1,6 +1,5 @@
 /** IPNS: keeps the records of names and of published lists in the network. */
 
-import type { PeerId } from '../../../src/types.ts'
 import type { Core } from '../../wiring/core.ts'
 import type { Feature } from '../../wiring/feature.ts'
 import { RecordKeeper } from './record-keeper.ts'
@@ -12,12 +11,8 @@ export interface IpnsFeature extends Feature {
 
 const defaults = { putMs: 4 * 3_600_000 }
 
-export function buildIpns({ self, clock, log, settings, network, monitor, tasks, agreed, ipfs, peers }: Core): IpnsFeature {
-  const { kubo, tracker, informer } = ipfs
-  const hasKubo = (peer: PeerId) => {
-    if (peer === self) return (tracker.kuboError || informer.identity.error) === ''
-    return peers.roster.isAlive(peer) && monitor.of(peer)?.report.kuboError === ''
-  }
+export function buildIpns({ self, clock, log, settings, network, tasks, agreed, ipfs, peers }: Core): IpnsFeature {
+  const { kubo } = ipfs
   const records = new RecordKeeper(
     {
       rpc: network,
@@ -28,7 +23,7 @@ export function buildIpns({ self, clock, log, settings, network, monitor, tasks,
       tasks,
       clock,
       log,
-      peers: () => agreed.members().filter(hasKubo),
+      peers: () => agreed.members().filter(peers.roster.isKuboUp),
       isCurrent: () => agreed.consensus.status().isAvailable
     },
     { ...defaults, ...settings.publishing }

@@ -7,7 +7,6 @@ import { KuboBlocks } from '../../../cluster/content/kubo-blocks.ts'
 import type { BlockFault } from '../../../cluster/kubo/block-faults.ts'
 import type { Accept } from '../../../cluster/net/carrier.ts'
 import type { CarrierStream } from '../../../cluster/net/carrier-stream.ts'
-import { reasons } from '../../../cluster/reports/availability.ts'
 import { ClusterSink, clusterSource } from '../../../src/blocks/cluster-ends.ts'
 import type { Block } from '../../../src/blocks/types.ts'
 import { walk } from '../../../src/blocks/walk.ts'
@@ -98,9 +97,9 @@ function open(holders: readonly PeerId[]) {
         name: id,
         ipfsId: null,
         ipfsAddresses: [],
-        isAlive: !state.down.has(id),
-        unavailable: state.withoutKubo.has(id) ? reasons.kuboDown : undefined
+        isAlive: !state.down.has(id)
       })),
+    isKuboUp: id => !state.down.has(id) && !state.withoutKubo.has(id),
     reportDamage: (peer, blocks) => state.reported.push(...blocks.map(({ cid }) => `${peer} ${cid}`)),
     requireState() {},
     clock
