@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Roster } from '../../../cluster/peers/roster.ts'
+import type { PeerId } from '../../../src/types.ts'
 
 /** Whether the Kubo counts as up, as its own peer and as another member see it. */
 function verdicts({ heartbeatError = '', pollError = '', isConnected = true }) {
@@ -10,9 +11,9 @@ function verdicts({ heartbeatError = '', pollError = '', isConnected = true }) {
     informer: { identity: { id: null, addresses: [], error: pollError }, freeBytes: null },
     tracker: { kuboError: heartbeatError, kuboGoneMs: heartbeatError === '' ? null : 0 }
   }
-  const own = new Roster({ ...parts, self: 'a' }, {})
-  const other = new Roster({ ...parts, self: 'b', monitor: { of: () => ({ report: own.ownSummary }) } }, {})
-  return [own.isKuboUp('a'), other.isKuboUp('a')]
+  const own = new Roster({ ...parts, self: 'a' } as never, {} as never)
+  const other = new Roster({ ...parts, self: 'b', monitor: { of: () => ({ report: own.ownSummary }) } } as never, {} as never)
+  return [own.isKuboUp('a' as PeerId), other.isKuboUp('a' as PeerId)]
 }
 
 test('all members judge a Kubo by its heartbeat, and not by the poll for its free space', () => {
