@@ -6,7 +6,6 @@ import { SwarmGuard } from '../admission/swarm-guard.ts'
 import { MissingPins } from '../copies/missing-pins.ts'
 import { Sizes } from '../copies/sizes.ts'
 import { CopyVerifier } from '../copies/verify.ts'
-import { CopiesView } from '../copies/view.ts'
 import { openGate } from '../kubo/block-gate.ts'
 import { Kubo } from '../kubo/kubo.ts'
 import { Neighbours } from '../kubo/neighbours.ts'
@@ -192,9 +191,9 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
   }
 }
 
-async function copiesAtHolders({ network, clock, later }: Foundation, pin: Pin, options: Abortable): Promise<readonly HolderCopy[]> {
-  const view = new CopiesView({ rpc: network, clock })
-  const { peers, candidates } = later.parts.roster
+async function copiesAtHolders({ later }: Foundation, pin: Pin, options: Abortable): Promise<readonly HolderCopy[]> {
+  const { view, roster } = later.parts
+  const { peers, candidates } = roster
   const lost = new Set(candidates.flatMap(({ id, isLost }) => (isLost ? [id] : [])))
   const holders = peers.filter(({ id }) => holds(id, pin) && !lost.has(id))
   const answers = await Promise.all(holders.map(holder => view.readQuickly(holder, { pins: [pin] }, options)))
