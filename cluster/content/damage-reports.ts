@@ -11,6 +11,7 @@ import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { binaryCid, endpoint, tuple } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
+import type { CheckQueue } from '../tracker/scrub/check-queue.ts'
 
 export interface DamageReportsParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -19,11 +20,12 @@ export interface DamageReportsParts {
   readonly isIntact: (block: Cid, options: Abortable) => Promise<boolean>
   /** Reads all blocks of a copy, and begins its repair if it is damaged. @returns whether it was */
   readonly check: (root: Cid) => Promise<boolean>
+  readonly checks: Pick<CheckQueue, 'add'>
   readonly tasks: Pick<Tasks, 'run'>
   readonly clock: Pick<Clock, 'monotonicMs'>
 }
 
-/** Pins in one report, and pins that wait for their checks. */
+/** Pins in one report. */
 const pinsMax = 1_000
 /** The sender may only guess the pin of a block. A copy that was suspected in vain is not read again for that block within this time. */
 const quietMs = 3_600_000
@@ -36,20 +38,19 @@ const reportDamage = endpoint('content/damage', {
 
 export class DamageReports {
   readonly #parts: DamageReportsParts
-  /** One suspected block for each pin. The first entry is being checked. */
-  readonly #waiting = new Map<Cid, Cid>()
   readonly #quietUntilMs = new Recent<string, number>(2 * pinsMax)
-  #isChecking = false
 
   constructor(parts: DamageReportsParts) {
     this.#parts = parts
   }
 
   start(): void {
-    const { rpc, seemsWhole, tasks } = this.#parts
+    const { rpc, seemsWhole, checks } = this.#parts
     reportDamage.serve(rpc, async blocks => {
-      for (const { cid, root } of blocks) if ((await seemsWhole(root)) && this.#waiting.size < pinsMax) this.#waiting.set(root, cid)
-      if (!this.#isChecking) tasks.run('reported damage', signal => this.#checkWaiting(signal))
+      for (const block of blocks) {
+        if (!(await seemsWhole(block.root))) continue
+        checks.add({ cause: 'reported damage', key: block.root, run: ({ signal }) => this.#check(block, signal) })
+      }
       return null
     })
   }
@@ -60,15 +61,6 @@ export class DamageReports {
     const onePerPin = [...new Map(blocks.map(block => [block.root, block])).values().take(pinsMax)]
     if (onePerPin.length === 0) return
     tasks.run('damage report', async signal => void (await reportDamage.callOr(rpc, peer, onePerPin, { signal, fallback: () => null })))
-  }
-
-  async #checkWaiting(signal: AbortSignal): Promise<void> {
-    this.#isChecking = true
-    try {
-      for (const [root, cid] of this.#waiting) await this.#check({ cid, root }, signal).finally(() => this.#waiting.delete(root))
-    } finally {
-      this.#isChecking = false
-    }
   }
 
   async #check({ cid, root }: WantedBlock, signal: AbortSignal): Promise<void> {

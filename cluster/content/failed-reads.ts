@@ -1,6 +1,6 @@
 /**
  * Looks for a bad block after a client's read has failed or stalled. Kubo does not name the block, so the member whose Kubo was read hashes
- * what is below the path. Anyone can make a read fail, so these checks run one at a time, and work a tenth of the time.
+ * what is below the path. Anyone can make a read fail, so each check is bounded, and all its work is charged to the budget of checks.
  */
 import { z } from 'zod'
 import type { WantedBlock } from '../../src/blocks/types.ts'
@@ -14,7 +14,7 @@ import type { CopyChecker } from '../kubo/copy-checker.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import { endpoint } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
-import { restMsAfter } from '../tracker/scrub/scrub-passes.ts'
+import type { CheckContext, CheckQueue } from '../tracker/scrub/check-queue.ts'
 import type { DamageReportsParts } from './damage-reports.ts'
 
 export interface FailedReadsParts extends Pick<DamageReportsParts, 'seemsWhole' | 'isIntact'> {
@@ -24,6 +24,7 @@ export interface FailedReadsParts extends Pick<DamageReportsParts, 'seemsWhole' 
   readonly reportDamage: (block: WantedBlock) => void
   /** Tries to overwrite one bad block with that of another member. */
   readonly replace: (block: Cid, options: { readonly signal: AbortSignal }) => Promise<void>
+  readonly checks: Pick<CheckQueue, 'add' | 'count'>
   readonly tasks: Pick<Tasks, 'run'>
   readonly clock: Clock
 }
@@ -34,10 +35,16 @@ interface Target {
   readonly isResolved: boolean
 }
 
+interface Throttle {
+  /** Rests for the work since the last rest. */
+  readonly endRound: () => Promise<void>
+  readonly signal: AbortSignal
+}
+
+const cause = 'failed reads'
 const pathLengthMax = 2_048
-/** Reports that this peer sends at a time, and paths that wait for their checks. Others are dropped: the next read reports them again. */
+/** Reports that this peer sends at a time. Others are dropped, as in a full queue: the next read reports them again. */
 const sendingMax = 16
-const waitingMax = 100
 /** Rounds of 256 blocks in one check: for the shards of a folder, while other paths wait, and otherwise. The rest is left to the scrub. */
 const roundsMax = { folder: 4, contended: 16, alone: 512 } as const
 /** A target is not read again within this time after its check. */
@@ -51,21 +58,16 @@ const reportFailedRead = endpoint('content/failed-read', { request: z.string().m
 export class FailedReads {
   readonly #parts: FailedReadsParts
   readonly #sending = new Set<string>()
-  /** The first path is being checked. */
-  readonly #waiting = new Set<string>()
   readonly #quietUntilMs = new Recent<string, number>(2_000)
-  #isChecking = false
-  #workingSinceMs = 0
 
   constructor(parts: FailedReadsParts) {
     this.#parts = parts
   }
 
   start(): void {
-    const { rpc, tasks } = this.#parts
+    const { rpc, checks } = this.#parts
     reportFailedRead.serve(rpc, async path => {
-      if (this.#waiting.size < waitingMax) this.#waiting.add(path)
-      if (!this.#isChecking) tasks.run('failed reads', signal => this.#checkWaiting(signal))
+      checks.add({ cause, key: path, run: context => this.#run(path, context) })
       return null
     })
   }
@@ -86,21 +88,20 @@ export class FailedReads {
     })
   }
 
-  async #checkWaiting(signal: AbortSignal): Promise<void> {
-    this.#isChecking = true
-    this.#workingSinceMs = this.#parts.clock.monotonicMs()
-    try {
-      for (const path of this.#waiting) {
-        await this.#check(path, signal).finally(() => this.#waiting.delete(path))
-        await this.#rest(signal)
-      }
-    } finally {
-      this.#isChecking = false
+  async #run(path: string, { rest, signal }: CheckContext): Promise<void> {
+    const { clock } = this.#parts
+    let roundStartMs = clock.monotonicMs()
+    const endRound = async (): Promise<void> => {
+      await rest(clock.monotonicMs() - roundStartMs, signal)
+      roundStartMs = clock.monotonicMs()
     }
+    await this.#check(path, { endRound, signal })
+    await endRound()
   }
 
-  async #check(path: string, signal: AbortSignal): Promise<void> {
+  async #check(path: string, throttle: Throttle): Promise<void> {
     const { clock } = this.#parts
+    const { signal } = throttle
     const [first = '', ...names] = path.replace(/^(\/ip(fs|ld)\/|ipfs:\/*)/, '').split('/')
     const root = tryCid(first)
     if (root === undefined) return
@@ -108,7 +109,7 @@ export class FailedReads {
       const target = await this.#resolve(root, names.filter(Boolean), signal)
       const id = `${target.cid} ${target.isResolved}`
       if (clock.monotonicMs() < (this.#quietUntilMs.get(id) ?? Number.NEGATIVE_INFINITY)) return
-      await this.#repairBelow(root, target, signal).finally(() => this.#quietUntilMs.set(id, clock.monotonicMs() + quietMs))
+      await this.#repairBelow(root, target, throttle).finally(() => this.#quietUntilMs.set(id, clock.monotonicMs() + quietMs))
     } catch (error) {
       // A Kubo that fails as a whole is reported by its failure detector.
       if (error !== budgetSpent && (signal.aborted || !(error instanceof ClusterError))) throw error
@@ -133,12 +134,12 @@ export class FailedReads {
     return { cid, isResolved: true }
   }
 
-  async #repairBelow(root: Cid, target: Target, signal: AbortSignal): Promise<void> {
+  async #repairBelow(root: Cid, target: Target, { endRound, signal }: Throttle): Promise<void> {
     const { kubo, reportDamage, replace, isIntact } = this.#parts
     const pin = await this.#pinOf(root)
     let rounds = 0
     const onProgress = async (): Promise<void> => {
-      await this.#rest(signal)
+      await endRound()
       if (++rounds >= this.#roundsFor(target)) throw budgetSpent
     }
     for await (const { cid, fault } of kubo.checker.badBlocks({ cid: target.cid, mode: 'recursive' }, { onProgress, signal })) {
@@ -152,17 +153,11 @@ export class FailedReads {
 
   #roundsFor({ isResolved }: Target): number {
     if (!isResolved) return roundsMax.folder
-    return this.#waiting.size > 1 ? roundsMax.contended : roundsMax.alone
+    return this.#parts.checks.count(cause) > 1 ? roundsMax.contended : roundsMax.alone
   }
 
   async #pinOf(root: Cid): Promise<Cid | undefined> {
     for (const cid of versionsOf(root)) if (await this.#parts.seemsWhole(cid)) return cid
     return undefined
-  }
-
-  async #rest(signal: AbortSignal): Promise<void> {
-    const { clock } = this.#parts
-    await clock.sleep(restMsAfter(clock.monotonicMs() - this.#workingSinceMs), { signal })
-    this.#workingSinceMs = clock.monotonicMs()
   }
 }

@@ -30,6 +30,7 @@ import { StartGroups } from './queue/start-groups.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
 import { type CopyRecord, isManualPin, meets, type RecordListener, Records } from './records.ts'
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
+import { CheckQueue } from './scrub/check-queue.ts'
 import { LossCheck } from './scrub/loss-check.ts'
 import { Repairer, type RepairerParts } from './scrub/repairer.ts'
 import { Scrubber, type ScrubberParts } from './scrub/scrubber.ts'
@@ -91,6 +92,7 @@ const graceMs = 1_000
 export class KuboTracker implements Tracker {
   readonly partial: PartialCopies
   readonly spaceGuard: SpaceGuard
+  readonly checks: CheckQueue
   readonly lossCheck: LossCheck
   readonly #parts: TrackerParts
   readonly #tasks: Tasks
@@ -171,7 +173,8 @@ export class KuboTracker implements Tracker {
       settings
     )
     this.#reconciler = reconciler
-    this.#scrubber = new Scrubber({ ...detector, onDamaged: (cid, damage) => this.#repair(cid, damage) }, settings)
+    this.checks = new CheckQueue(detector)
+    this.#scrubber = new Scrubber({ ...detector, checks: this.checks, onDamaged: (cid, damage) => this.#repair(cid, damage) }, settings)
     const isUnpinning = (cid: Cid): boolean => this.#scheduler.operations.get(cid)?.pin === null
     this.lossCheck = new LossCheck({
       ...detector,
@@ -373,11 +376,9 @@ export class KuboTracker implements Tracker {
       this.#reconciler.reviewWorker,
       this.#scheduler.worker,
       this.#failures.worker,
-      this.#scrubber.worker,
-      this.#scrubber.startCheck.worker,
-      this.#scrubber.updateCheck.worker,
-      this.#scrubber.retryWorker
+      this.checks.worker
     )
+    this.#scrubber.start()
   }
 
   /** See {@link Presence.suspect}. */

@@ -30,6 +30,7 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts, { gate,
     seemsWhole,
     isIntact: (block, options) => replacer.isIntact(block, options),
     check: async cid => (await ipfs.tracker.recover({ cid })) > 0 || (await ipfs.records.get(cid))?.isDamaged === true,
+    checks: ipfs.tracker.checks,
     tasks,
     clock
   })
@@ -80,6 +81,7 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts, { gate,
     isIntact: (block, options) => replacer.isIntact(block, options),
     reportDamage: block => reports.send(self, [block]),
     replace: (cid, { signal }) => repairer.replaceStored({ cid, mode: 'direct' }, { signal, onProgress() {} }),
+    checks: ipfs.tracker.checks,
     tasks,
     clock
   })

@@ -6,11 +6,11 @@ import { crc32 } from 'node:zlib'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Log } from '../../../src/runtime/log.ts'
-import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import { cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { Records } from '../records.ts'
-import { restMsAfter, type ScrubOptions } from './scrub-passes.ts'
+import { type Check, type CheckContext, type CheckQueue, duePollMs } from './check-queue.ts'
+import type { ScrubOptions } from './scrub-passes.ts'
 
 export interface StartCheckParts {
   readonly records: Pick<Records, 'all' | 'areNew'>
@@ -18,6 +18,7 @@ export interface StartCheckParts {
   /** Reads a copy, and records its damage. @throws ClusterError without a verdict */
   readonly check: (cid: Cid, options: ScrubOptions) => Promise<void>
   readonly requestPass: () => void
+  readonly checks: Pick<CheckQueue, 'add'>
   readonly clock: Clock
   readonly log: Log
 }
@@ -27,7 +28,6 @@ const sampleCopies = { latest: 64, sinceStart: 16, any: 16 } as const
 const copyBudget = { bytes: 32 << 20, rounds: 8 } as const
 /** Time for the failure detector to notice a Kubo that has stopped, and for the tracker to rewrite records that a power cut has lost. */
 const settleMs = 6_000
-const readyPollMs = 1_000
 /** Some datastores end Kubo when it reads a bad block, and each restart asks for a new check. So these pause after a few failures in a row. */
 const failuresMax = 2
 const failurePauseMs = 86_400_000
@@ -35,9 +35,10 @@ const budgetSpent = new Error('the check has read enough')
 
 export class StartCheck {
   readonly #parts: StartCheckParts
-  readonly #wakeup = new Wakeup()
   /** The earliest start that has had no check, in Unix milliseconds. */
   #startMs: number | undefined
+  /** The check does not begin before this time, on the monotonic clock. */
+  #dueMs = 0
   #failures = 0
   #starts = 0
 
@@ -52,24 +53,37 @@ export class StartCheck {
 
   /** Call it when Kubo may have stopped or started. */
   request(): void {
+    const { checks, clock } = this.#parts
     this.#starts++
-    this.#startMs ??= this.#parts.clock.wallMs()
-    this.#wakeup.wake()
+    if (this.#startMs !== undefined) return
+    this.#startMs = clock.wallMs()
+    this.#delay(settleMs)
+    checks.add(this.#check)
   }
 
-  readonly worker: Worker = {
-    name: 'check after a start',
-    intervalMs: failurePauseMs,
-    wakeup: this.#wakeup,
-    setUp: () => this.request(),
-    work: signal => this.#run(signal)
+  readonly #check: Check = {
+    cause: 'check after a start',
+    dueInMs: () => this.#dueInMs(),
+    run: context => this.#run(context),
+    isRepeated: () => this.#startMs !== undefined
   }
 
-  async #run(signal: AbortSignal): Promise<void> {
+  #dueInMs(): number {
+    const { isReady, clock } = this.#parts
+    if (isReady()) return this.#dueMs - clock.monotonicMs()
+    // The time to settle counts from the moment at which Kubo is ready.
+    this.#delay(duePollMs + settleMs)
+    return duePollMs
+  }
+
+  #delay(ms: number): void {
+    this.#dueMs = Math.max(this.#dueMs, this.#parts.clock.monotonicMs() + ms)
+  }
+
+  async #run(context: CheckContext): Promise<void> {
     const { clock, log } = this.#parts
-    const startMs = this.#startMs
-    if (startMs === undefined) return
-    await this.#untilSettled(signal)
+    const { rest, signal } = context
+    const startMs = this.#startMs ?? clock.wallMs()
     this.#startMs = undefined
     try {
       const scanStartMs = clock.monotonicMs()
@@ -77,26 +91,17 @@ export class StartCheck {
       const isFirstStart = this.#parts.records.areNew && this.#starts === 1
       const cids = isFirstStart ? new Set<Cid>() : await this.#choose(startMs, signal)
       const scanMs = clock.monotonicMs() - scanStartMs
-      await this.#checkAll(cids, signal)
+      await this.#checkAll(cids, context)
       log.info({ copies: cids.size }, 'copies were checked after a start')
       this.#failures = 0
       // A reverse proxy that keeps closing connections looks like a Kubo that keeps starting.
-      await clock.sleep(restMsAfter(scanMs), { signal })
+      await rest(scanMs, signal)
     } catch (error) {
+      this.#startMs = startMs
       if (signal.aborted || !(error instanceof ClusterError)) throw error
       log.warn({ reason: error.message }, 'check after a start failed')
-      this.#startMs = startMs
-      this.#wakeup.wake()
-      if (++this.#failures >= failuresMax) await clock.sleep(failurePauseMs, { signal })
+      this.#delay(++this.#failures >= failuresMax ? failurePauseMs : settleMs)
     }
-  }
-
-  async #untilSettled(signal: AbortSignal): Promise<void> {
-    const { clock, isReady } = this.#parts
-    do {
-      while (!isReady()) await clock.sleep(readyPollMs, { signal })
-      await clock.sleep(settleMs, { signal })
-    } while (!isReady())
   }
 
   /** One scan of the records, in constant memory. Those written since the start have their own share, or they would displace the latest. */
@@ -116,22 +121,22 @@ export class StartCheck {
   }
 
   /** Goes on after a damaged copy, because a pass may take days to reach the other latest ones. */
-  async #checkAll(cids: ReadonlySet<Cid>, signal: AbortSignal): Promise<void> {
+  async #checkAll(cids: ReadonlySet<Cid>, context: CheckContext): Promise<void> {
     let isPassRequested = false
     for (const cid of cids) {
-      if (!(await this.#findsDamage(cid, signal)) || isPassRequested) continue
+      if (!(await this.#findsDamage(cid, context)) || isPassRequested) continue
       this.#parts.log.warn({ cid }, 'a copy is damaged after a start, so all are scrubbed')
       this.#parts.requestPass()
       isPassRequested = true
     }
   }
 
-  async #findsDamage(cid: Cid, signal: AbortSignal): Promise<boolean> {
-    const { check, clock } = this.#parts
+  async #findsDamage(cid: Cid, { rest, signal }: CheckContext): Promise<boolean> {
+    const { check } = this.#parts
     const spent = { bytes: 0, rounds: 0 }
     let isDamaged = false
     const afterRound: ScrubOptions['afterRound'] = async ({ bytes, workedMs }) => {
-      await clock.sleep(restMsAfter(workedMs), { signal })
+      await rest(workedMs, signal)
       spent.bytes += bytes
       if (++spent.rounds >= copyBudget.rounds || spent.bytes >= copyBudget.bytes) throw budgetSpent
     }

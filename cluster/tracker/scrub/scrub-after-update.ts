@@ -3,74 +3,78 @@
  * (boxo, `DiffEnumerate`). If one was lost unnoticed, the best time to find out is while the publisher is still online.
  *
  * Kubo has no cheaper check. `block/stat`, `dag/stat` and `refs` read each block. The commands that only look one up also announce it, and
- * answer from the key cache, which does not know that a file is gone. So the update does not wait, and the check rests like a pass.
+ * answer from the key cache, which does not know that a file is gone. So the update does not wait, and the check is throttled.
  */
-import { AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
-import { Mutexes } from '../../../src/runtime/mutexes.ts'
-import { type Pause, Wakeup, type Worker } from '../../../src/runtime/worker.ts'
+import { AbortScope } from '../../../src/runtime/lifetime.ts'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { key, prefixRange } from '../../state/store/keys.ts'
 import type { ReconcilerParts } from '../reconciler.ts'
-import { restMsAfter, type ScrubOptions, type ScrubPassesParts } from './scrub-passes.ts'
+import { type CheckContext, duePollMs } from './check-queue.ts'
+import type { ScrubOptions, ScrubPassesParts } from './scrub-passes.ts'
 
-interface UpdateCheckParts extends Pick<ScrubPassesParts, 'store' | 'scrub' | 'clock'>, Pick<ReconcilerParts, 'wantedPin' | 'isOwned'> {
-  readonly tasks: Pick<Tasks, 'run'>
-}
+type UpdateCheckParts = Pick<ScrubPassesParts, 'store' | 'scrub' | 'checks' | 'tasks'> & Pick<ReconcilerParts, 'wantedPin' | 'isOwned'>
 
+const cause = 'check after an update'
 const prefix = 'p/updated/'
-/** Several checks run side by side, so that a small site does not wait days for an archive. */
-const checksMax = 4
-const pollMs = 2_000
-const idleMs = 86_400_000
 const unwanted = new Error('the pin was removed')
 
 export class UpdateCheck {
-  readonly #wakeup = new Wakeup()
-  readonly worker: Worker = { name: 'check after an update', intervalMs: idleMs, wakeup: this.#wakeup, work: () => this.#startChecks() }
   readonly #parts: UpdateCheckParts
-  readonly #running = new Set<Cid>()
-  /** The checks rest one after another, so that together they take the share of the disk's time that a pass takes. */
-  readonly #rests = new Mutexes<'rest'>()
+  /** Whether some stored requests did not fit into the queue. */
+  #hasOverflowed = false
 
   constructor(parts: UpdateCheckParts) {
     this.#parts = parts
   }
 
+  /** Queues the requests from before the start of this peer. */
+  start(): void {
+    this.#parts.tasks.run(cause, () => this.#enqueueStored())
+  }
+
   /** Call it before Kubo makes the pin. The request survives a restart, and waits for the end of the pin's operation. */
   async request(cid: Cid): Promise<void> {
-    await this.#parts.store.write([{ type: 'put', key: key(prefix, cidBytes(cid)), value: cidBytes(cid) }], { sync: false })
-    this.#wakeup.wake()
+    await this.#parts.store.write([{ type: 'put', key: keyOf(cid), value: cidBytes(cid) }], { sync: false })
+    this.#enqueue(cid)
   }
 
-  async #startChecks(): Promise<Pause> {
-    const { store, isOwned, tasks } = this.#parts
-    let pauseMs = idleMs
-    for await (const [, value] of store.rows(prefixRange(prefix))) {
-      pauseMs = pollMs
-      if (this.#running.size >= checksMax) break
-      const cid = cidFromBytes(value)
-      if (this.#running.has(cid) || isOwned(cid)) continue
-      this.#running.add(cid)
-      tasks.run('check after an update', stop => this.#check(cid, stop).finally(() => this.#running.delete(cid)))
-    }
-    return pauseMs
+  async #enqueueStored(): Promise<void> {
+    this.#hasOverflowed = false
+    for await (const [, value] of this.#parts.store.rows(prefixRange(prefix))) if (!this.#enqueue(cidFromBytes(value))) return
   }
 
-  async #check(cid: Cid, stop: AbortSignal): Promise<void> {
-    const { store, scrub, wantedPin, clock } = this.#parts
+  #enqueue(cid: Cid): boolean {
+    const { checks, isOwned } = this.#parts
+    const isQueued = checks.add({ cause, key: cid, dueInMs: () => (isOwned(cid) ? duePollMs : 0), run: context => this.#run(cid, context) })
+    this.#hasOverflowed ||= !isQueued
+    return isQueued
+  }
+
+  async #run(cid: Cid, context: CheckContext): Promise<void> {
+    const { store, wantedPin } = this.#parts
+    // A scan of the stored requests may queue one whose check has ended since the scan began.
+    if ((await store.get(keyOf(cid))) && (await wantedPin(cid))) await this.#scrubWhileWanted(cid, context)
+    await store.write([{ type: 'delete', key: keyOf(cid) }], { sync: false })
+    if (this.#hasOverflowed) await this.#enqueueStored()
+  }
+
+  async #scrubWhileWanted(cid: Cid, { rest, signal: stop }: CheckContext): Promise<void> {
+    const { scrub, wantedPin } = this.#parts
     using limit = new AbortScope([stop])
     const { signal } = limit
     const afterRound: ScrubOptions['afterRound'] = async ({ workedMs }) => {
-      using _turn = await this.#rests.lock('rest', { signal })
-      await clock.sleep(restMsAfter(workedMs), { signal })
+      await rest(workedMs, signal)
       if ((await wantedPin(cid)) === undefined) limit.abort(unwanted)
     }
     try {
-      if (await wantedPin(cid)) await scrub(new Set([cid]), { afterRound, signal })
+      await scrub(new Set([cid]), { afterRound, signal })
     } catch (error) {
       if (error !== unwanted) throw error
     }
-    await store.write([{ type: 'delete', key: key(prefix, cidBytes(cid)) }], { sync: false })
   }
+}
+
+function keyOf(cid: Cid): Uint8Array {
+  return key(prefix, cidBytes(cid))
 }

@@ -1,16 +1,16 @@
 /**
- * Decides when the scrub reads which pins. A pass takes them in groups, in the order of CID bytes, and rests much longer than it works.
+ * Decides when the scrub reads which pins. A pass takes them in groups, in the order of CID bytes. Each group is one run in the queue.
  * Its cursor and its marks are stored, so a restart continues there.
  */
 import { z } from 'zod'
-import { type Clock, sleepUnlessWoken } from '../../../src/runtime/clock.ts'
-import { AbortScope } from '../../../src/runtime/lifetime.ts'
-import { type Pause, Wakeup, type Worker } from '../../../src/runtime/worker.ts'
+import type { Clock } from '../../../src/runtime/clock.ts'
+import { AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
 import { cidBytes, parseCid } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { key } from '../../state/store/keys.ts'
 import type { Store } from '../../state/store/store.ts'
 import type { ReconcilerParts } from '../reconciler.ts'
+import type { CheckContext, CheckQueue } from './check-queue.ts'
 import { deleteMarksBefore, ScrubMarks } from './scrub-marks.ts'
 
 export interface ScrubPassesParts extends Pick<ReconcilerParts, 'wanted'> {
@@ -20,6 +20,8 @@ export interface ScrubPassesParts extends Pick<ReconcilerParts, 'wanted'> {
   /** Checks copies, and deletes each CID from `open` when it is done with it. */
   readonly scrub: (open: Set<Cid>, options: ScrubOptions) => Promise<void>
   readonly onStart: () => void
+  readonly checks: Pick<CheckQueue, 'add' | 'wake' | 'count'>
+  readonly tasks: Pick<Tasks, 'run'>
   readonly clock: Clock
 }
 
@@ -50,20 +52,17 @@ type Progress = Readonly<z.infer<typeof progressSchema>>
 
 const progressKey = key('p/scrub')
 const nothingRead = { cursor: null, pins: 0, bytes: 0, marks: 0 } as const
-/** After each round, Kubo rests this many times as long as it worked. */
-const restFactor = 9
-/** A round in which Kubo was frozen must not stop the scrub for hours. */
-const restMsMax = 600_000
 const groupPins = { usual: 128, max: 256 } as const
 /** A changed interval applies within this time. */
 const intervalPollMs = 60_000
 
 export class ScrubPasses {
   readonly #parts: ScrubPassesParts
-  readonly #wakeup = new Wakeup()
   #progress: Progress = { ...nothingRead, pass: 0, isRunning: false, startMs: 0, last: null }
   /** The group that is being checked. */
-  #group: { readonly size: number; readonly open: ReadonlySet<Cid>; readonly limit: AbortScope } | undefined
+  #group: { readonly size: number; readonly open: ReadonlySet<Cid> } | undefined
+  /** A request aborts the running step. */
+  #stepLimit: AbortScope | undefined
   #mayHaveOldMarks = true
   #isRequested = false
   /** Whether this pass was requested, and so runs without rests. */
@@ -90,44 +89,48 @@ export class ScrubPasses {
 
   /** Starts a pass at once that runs without rests, unless such a pass is running. It trusts nothing that was read before. */
   request(): void {
-    if (this.#isUnthrottled) return
+    if (this.isRequested) return
     this.#isRequested = true
-    this.#group?.limit.abort(new Error('a new scrub was requested'))
-    this.#wakeup.wake()
+    this.#stepLimit?.abort(new Error('a new scrub was requested'))
+    this.#parts.checks.wake()
   }
 
-  readonly worker: Worker = {
-    name: 'scrubber',
-    intervalMs: 0,
-    wakeup: this.#wakeup,
-    setUp: async () => {
-      const stored = await this.#parts.store.get(progressKey)
+  /** Reads the stored progress, and then keeps the next step in the queue for good. */
+  start(): void {
+    const { store, checks, tasks } = this.#parts
+    tasks.run('scrubber', async () => {
+      const stored = await store.get(progressKey)
       if (stored !== undefined) this.#progress = progressSchema.parse(JSON.parse(Buffer.from(stored).toString()))
-    },
-    work: signal => this.#step(signal)
+      checks.add({ cause: 'scrubber', dueInMs: () => this.#dueInMs(), run: context => this.#run(context), isRepeated: () => true })
+    })
   }
 
-  async #step(signal: AbortSignal): Promise<Pause> {
-    if (this.#mayHaveOldMarks) await this.#deleteOldMarks(signal)
-    if (this.#progress.isRunning && !this.#isRequested) {
-      const cids = await this.#nextGroup()
-      await (cids.length > 0 ? this.#scrubGroup(cids, signal) : this.#end())
-      return 'none'
-    }
-    const waitMs = this.#msUntilDue()
-    if (waitMs > 0) return Math.min(waitMs, intervalPollMs)
-    await this.#start()
-    return 'none'
-  }
-
-  #msUntilDue(): number {
+  #dueInMs(): number {
     const { clock, scrubIntervalMs } = this.#parts
-    const { last } = this.#progress
+    const { isRunning, last } = this.#progress
+    if (isRunning || last === null || this.#isRequested || this.#mayHaveOldMarks) return 0
     // A start far in the future comes from a clock that was wrong, and must not hold off the next pass.
-    return this.#isRequested || last === null ? 0 : scrubIntervalMs() - Math.abs(clock.wallMs() - last.startMs)
+    return Math.min(intervalPollMs, scrubIntervalMs() - Math.abs(clock.wallMs() - last.startMs))
   }
 
-  async #start(): Promise<void> {
+  async #run({ rest, signal: stop }: CheckContext): Promise<void> {
+    using limit = new AbortScope([stop])
+    this.#stepLimit = limit
+    try {
+      await this.#step({ rest: this.isRequested ? skipRest : rest, signal: limit.signal })
+    } catch (error) {
+      if (!limit.signal.aborted) throw error
+    }
+  }
+
+  async #step(context: CheckContext): Promise<void> {
+    if (this.#mayHaveOldMarks) return this.#deleteOldMarks(context)
+    if (this.#isRequested || !this.#progress.isRunning) return this.#beginPass()
+    const cids = await this.#nextGroup()
+    return cids.length > 0 ? this.#scrubGroup(cids, context) : this.#endPass()
+  }
+
+  async #beginPass(): Promise<void> {
     this.#isUnthrottled = this.#isRequested
     this.#isRequested = false
     this.#mayHaveOldMarks = this.#progress.isRunning
@@ -135,7 +138,7 @@ export class ScrubPasses {
     await this.#save({ ...nothingRead, pass: this.#progress.pass + 1, isRunning: true, startMs: this.#parts.clock.wallMs() })
   }
 
-  async #end(): Promise<void> {
+  async #endPass(): Promise<void> {
     this.#isUnthrottled = false
     this.#mayHaveOldMarks = true
     await this.#save({ isRunning: false, last: { startMs: this.#progress.startMs, endMs: this.#parts.clock.wallMs() } })
@@ -152,43 +155,32 @@ export class ScrubPasses {
     return cids
   }
 
-  async #scrubGroup(cids: readonly Cid[], stop: AbortSignal): Promise<void> {
-    if (this.#isRequested) return
-    using limit = new AbortScope([stop])
-    const { signal } = limit
+  async #scrubGroup(cids: readonly Cid[], { rest, signal }: CheckContext): Promise<void> {
+    signal.throwIfAborted()
     const marks = new ScrubMarks(this.#parts.store, { pass: this.#progress.pass, count: this.#progress.marks })
     const open = new Set(cids)
     const afterRound: ScrubOptions['afterRound'] = async ({ bytes, workedMs }) => {
       await this.#save({ bytes: this.#progress.bytes + bytes, marks: marks.count })
-      await this.#rest(workedMs, signal)
+      await rest(workedMs, signal)
     }
-    this.#group = { size: cids.length, open, limit }
+    this.#group = { size: cids.length, open }
     try {
       await this.#parts.scrub(open, { marks, afterRound, signal })
-    } catch (error) {
-      if (this.#isRequested) return
-      throw error
     } finally {
       this.#group = undefined
     }
     await this.#save({ cursor: cids.at(-1) ?? null, pins: this.#progress.pins + cids.length })
   }
 
-  async #deleteOldMarks(signal: AbortSignal): Promise<void> {
+  async #deleteOldMarks({ rest, signal }: CheckContext): Promise<void> {
     const { store, clock } = this.#parts
     const { pass, isRunning } = this.#progress
     let startMs = clock.monotonicMs()
     await deleteMarksBefore(store, isRunning ? pass : pass + 1, async () => {
-      await this.#rest(clock.monotonicMs() - startMs, signal)
+      await rest(clock.monotonicMs() - startMs, signal)
       startMs = clock.monotonicMs()
     })
     this.#mayHaveOldMarks = false
-  }
-
-  async #rest(workedMs: number, signal: AbortSignal): Promise<void> {
-    signal.throwIfAborted()
-    if (this.#isRequested || this.#isUnthrottled || workedMs === 0) return
-    await sleepUnlessWoken(this.#parts.clock, restMsAfter(workedMs), { woken: this.#wakeup.reset(), signal })
   }
 
   async #save(change: Partial<Progress>): Promise<void> {
@@ -198,6 +190,6 @@ export class ScrubPasses {
   }
 }
 
-export function restMsAfter(workedMs: number): number {
-  return Math.min(restMsMax, workedMs * restFactor)
+async function skipRest(_workedMs: number, signal: AbortSignal): Promise<void> {
+  signal.throwIfAborted()
 }

@@ -2,9 +2,8 @@
  * Finds damaged copies by hashing all their blocks, and records the damage. That Kubo lists a pin proves nothing: a disk may have lost or
  * changed blocks, and a file that was added with `--nocopy` may have been moved.
  *
- * All copies are checked in passes (`scrub-passes.ts`), a few after a start (`scrub-after-start.ts`), and each new version soon after it
- * was made (`scrub-after-update.ts`). A single copy is also checked on request, and verified before another peer removes its own. Such a
- * check reads every block, whatever a pass has found.
+ * Background checks run in the queue (`check-queue.ts`). Outside it, a single copy is checked on request, and verified before another peer
+ * removes its own. Such a check reads every block, whatever a pass has found.
  *
  * A verification counts only for the version of the pin at which its read began. Each move changes the version, so the evidence for one
  * removal never justifies the next.
@@ -16,16 +15,16 @@ import { type Abortable, AbortScope, type Tasks, unlessAborted } from '../../../
 import type { Log } from '../../../src/runtime/log.ts'
 import { Mutexes } from '../../../src/runtime/mutexes.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
-import type { Pause, Worker } from '../../../src/runtime/worker.ts'
 import type { Cid, PinMode, Transfer } from '../../../src/types.ts'
 import type { CheckOptions, CopyChecker } from '../../kubo/copy-checker.ts'
 import type { Kubo } from '../../kubo/kubo.ts'
 import type { KuboPin } from '../../kubo/kubo-pin.ts'
 import type { ReconcilerParts } from '../reconciler.ts'
 import type { CopyRecord } from '../records.ts'
+import { type CheckContext, duePollMs } from './check-queue.ts'
 import { StartCheck } from './scrub-after-start.ts'
 import { UpdateCheck } from './scrub-after-update.ts'
-import { restMsAfter, type ScrubOptions, ScrubPasses, type ScrubPassesParts } from './scrub-passes.ts'
+import { type ScrubOptions, ScrubPasses, type ScrubPassesParts } from './scrub-passes.ts'
 
 export interface ScrubberParts
   extends Pick<ReconcilerParts, 'records' | 'wantedPin' | 'isOwned' | 'isReady' | 'onUnreachable' | 'emit'>,
@@ -55,8 +54,6 @@ interface LateSuccess {
   readonly starts: number
 }
 
-/** Time between two polls whether Kubo is ready. */
-const readyPollMs = 1_000
 /** A pin is postponed after this many checks in a row that got no further, because Kubo became unreachable. */
 const attemptsMax = 2
 /** Postponed checks that are remembered, and the backoff with which they are retried. */
@@ -74,12 +71,12 @@ const validityFactor = 3
 const large = { bytes: 64 << 20, max: verificationsMax / 2, validityFactor: 100, validityMsMax: 7 * 86_400_000 } as const
 
 export class Scrubber {
+  readonly passes: ScrubPasses
   readonly startCheck: StartCheck
   readonly updateCheck: UpdateCheck
   readonly #parts: ScrubberParts
   readonly #validityMs: number
-  readonly #passes: ScrubPasses
-  readonly #checks = new Map<Cid, Promise<PinMode | null>>()
+  readonly #requestedChecks = new Map<Cid, Promise<PinMode | null>>()
   readonly #verifications = new Map<string, Verification>()
   readonly #disk = new Mutexes<'large'>()
   #largeVerifications = 0
@@ -98,7 +95,7 @@ export class Scrubber {
     const onStart = () => {
       this.#hasOverflowed = false
     }
-    this.#passes = new ScrubPasses({ ...parts, onStart, scrub: (open, options) => this.#scrub(open, options) })
+    this.passes = new ScrubPasses({ ...parts, onStart, scrub: (open, options) => this.#scrub(open, options) })
     this.updateCheck = new UpdateCheck({ ...parts, scrub: (open, options) => this.#scrub(open, options) })
     this.startCheck = new StartCheck({
       ...parts,
@@ -106,6 +103,13 @@ export class Scrubber {
       // A postponed copy may be the one at which Kubo crashes, and has its own retries.
       check: async (cid, options) => (this.#postponed.has(cid) ? undefined : this.#checkInRounds(new Set([cid]), options))
     })
+  }
+
+  /** Queues the checks that the start of a peer asks for. */
+  start(): void {
+    this.passes.start()
+    this.startCheck.request()
+    this.updateCheck.start()
   }
 
   /** Why some or all copies cannot be checked. Empty if they can. */
@@ -118,7 +122,7 @@ export class Scrubber {
 
   /** Within this time every pin was checked or fetched. `null` before the end of the first pass, and while some could not be checked. */
   get ageMs(): number | null {
-    const { last } = this.#passes
+    const { last } = this.passes
     const isComplete = last !== null && this.#postponed.size === 0 && !this.#hasOverflowed
     return isComplete ? Math.max(0, this.#parts.clock.wallMs() - last.startMs) : null
   }
@@ -126,7 +130,7 @@ export class Scrubber {
   /** The progress of the running pass, and the time since the last one ended, as in the peers' reports. */
   get status(): { readonly scrubbing?: Transfer; readonly scrubEndAgeMs?: number } {
     const { records, clock } = this.#parts
-    const { running, last } = this.#passes
+    const { running, last } = this.passes
     return {
       ...(running && { scrubbing: { ...running, pinsLeft: Math.max(0, records.pinned - running.pins) } }),
       ...(last && { scrubEndAgeMs: Math.max(0, clock.wallMs() - last.endMs) })
@@ -140,7 +144,7 @@ export class Scrubber {
 
   /** Whether the pass of {@link requestPass} has yet to end. */
   get hasRequestedPass(): boolean {
-    return this.#passes.isRequested
+    return this.passes.isRequested
   }
 
   /** The copies whose damage is not recorded yet, because an operation was in the way. */
@@ -150,7 +154,7 @@ export class Scrubber {
 
   /** Starts a pass at once that runs without rests. */
   requestPass(): void {
-    this.#passes.request()
+    this.passes.request()
   }
 
   /**
@@ -161,8 +165,8 @@ export class Scrubber {
    */
   async check(cid: Cid, options: Abortable): Promise<PinMode | null> {
     if (this.#parts.isOwned(cid)) return null
-    const check = this.#checks.get(cid) ?? this.#check(cid, options).finally(() => this.#checks.delete(cid))
-    this.#checks.set(cid, check)
+    const check = this.#requestedChecks.get(cid) ?? this.#check(cid, options).finally(() => this.#requestedChecks.delete(cid))
+    this.#requestedChecks.set(cid, check)
     return check
   }
 
@@ -192,26 +196,42 @@ export class Scrubber {
     }
   }
 
-  get worker(): Worker {
-    return this.#passes.worker
+  /** Retries the postponed checks in turn, until none is left. One that has no result again goes to the back, and doubles the backoff. */
+  #enqueueRetries(): void {
+    const { checks, clock } = this.#parts
+    if (checks.count('postponed checks') > 0) return
+    let backoffMs: number = retryMs.min
+    let dueMs = clock.monotonicMs() + backoffMs
+    checks.add({
+      cause: 'postponed checks',
+      dueInMs: () => dueMs - clock.monotonicMs(),
+      run: async context => {
+        const [cid] = this.#postponed.keys()
+        if (cid === undefined) return
+        await this.#retry(cid, context)
+        if (!this.#postponed.has(cid)) return
+        backoffMs = nextBackoff(backoffMs, retryMs.max)
+        dueMs = clock.monotonicMs() + backoffMs
+      },
+      isRepeated: () => this.#postponed.size > 0
+    })
   }
 
-  readonly retryWorker: Worker<{ ms: number }> = {
-    name: 'postponed checks',
-    intervalMs: retryMs.min,
-    setUp: () => ({ ms: retryMs.min }),
-    work: (signal, backoff) => this.#retryPostponed(backoff, signal)
+  /** Readiness after a loss waits for such damage. So one retry follows the operation at once, whatever the backoff and the budget are. */
+  #postponeDamage(cid: Cid): void {
+    const { checks, isOwned } = this.#parts
+    this.#postpone(cid, '')
+    checks.add({
+      cause: 'unrecorded damage',
+      key: cid,
+      dueInMs: () => (this.#postponed.has(cid) && isOwned(cid) ? duePollMs : 0),
+      run: context => this.#retry(cid, context)
+    })
   }
 
-  /** Retries postponed checks. It backs off at the first one that has no result again, which goes to the back. */
-  async #retryPostponed(backoff: { ms: number }, signal: AbortSignal): Promise<Pause> {
-    const afterRound: ScrubOptions['afterRound'] = ({ workedMs }) => this.#parts.clock.sleep(restMsAfter(workedMs), { signal })
-    for (const cid of [...this.#postponed.keys()]) {
-      if (await this.#parts.wantedPin(cid)) await this.#scrub(new Set([cid]), { afterRound, signal })
-      else this.#postponed.delete(cid)
-      if (this.#postponed.has(cid)) return (backoff.ms = nextBackoff(backoff.ms, retryMs.max))
-    }
-    return (backoff.ms = retryMs.min)
+  async #retry(cid: Cid, { rest, signal }: CheckContext): Promise<void> {
+    if ((await this.#parts.wantedPin(cid)) === undefined) this.#postponed.delete(cid)
+    if (this.#postponed.has(cid)) await this.#scrub(new Set([cid]), { afterRound: ({ workedMs }) => rest(workedMs, signal), signal })
   }
 
   /** Checks copies in the background, and postpones those that get no verdict. */
@@ -235,7 +255,7 @@ export class Scrubber {
     const { clock, isReady, onUnreachable } = this.#parts
     const { marks, signal } = options
     for (let attempts = 1; ; attempts++) {
-      while (!isReady()) await clock.sleep(readyPollMs, { signal })
+      while (!isReady()) await clock.sleep(duePollMs, { signal })
       const marksBefore = marks?.count
       try {
         return await this.#checkInRounds(open, options)
@@ -308,7 +328,7 @@ export class Scrubber {
     let isRecorded = false
     await records.updateAll([cid], (_, now) => {
       // Only its operation may write a record, and the pin may have been removed during the check.
-      if (isOwned(cid)) this.#postpone(cid, '')
+      if (isOwned(cid)) this.#postponeDamage(cid)
       isRecorded = now?.isPinned === true && !isOwned(cid)
       return now && isRecorded ? { ...now, isDamaged: true, error, errorCode } : undefined
     })
@@ -329,6 +349,7 @@ export class Scrubber {
     this.#postponed.delete(cid)
     if (this.#postponed.size < postponedMax) this.#postponed.set(cid, error.slice(0, reasonMax))
     else this.#hasOverflowed = true
+    this.#enqueueRetries()
   }
 
   #isVerified(id: string, version: number): boolean {

@@ -5,6 +5,7 @@ import { FailedReads } from '../../../cluster/content/failed-reads.ts'
 import { KuboError } from '../../../cluster/kubo/transport.ts'
 import { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
+import { startCheckQueue } from '../../support/check-queue.ts'
 import { inline } from '../../support/cids.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 
@@ -33,6 +34,7 @@ function open() {
     isIntact: async () => true,
     reportDamage: () => assert.fail(),
     replace: () => assert.fail(),
+    checks: startCheckQueue({ tasks, clock }),
     tasks,
     clock
   })

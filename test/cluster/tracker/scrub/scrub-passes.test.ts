@@ -11,6 +11,7 @@ import { cborLink } from '../../../../src/blocks/car.ts'
 import { blockCidOf, rawCid, withCodec } from '../../../../src/blocks/cids.ts'
 import { Tasks } from '../../../../src/runtime/lifetime.ts'
 import type { Cid } from '../../../../src/types.ts'
+import { startCheckQueue } from '../../../support/check-queue.ts'
 import { inline } from '../../../support/cids.ts'
 import { Dags } from '../../../support/dags.ts'
 import { detectorParts, heldRecord } from '../../../support/detector-parts.ts'
@@ -45,13 +46,14 @@ async function scrubbing(dags: Dags, roots: readonly Cid[]) {
       {
         ...parts,
         tasks,
+        checks: startCheckQueue({ tasks, clock }),
         kubo: { sizeOf: async () => 0, checker: new CopyChecker(kubo) },
         onDamaged,
         scrubIntervalMs: () => world.intervalMs
       },
       { recoverIntervalMs: 60_000 }
     )
-    tasks.spawn(clock, scrubber.worker)
+    scrubber.passes.start()
     return { scrubber, tasks }
   }
   const world = {
@@ -188,7 +190,7 @@ async function started(dags: Dags, roots: readonly Cid[]) {
   const world = await scrubbing(dags, roots)
   await world.untilEnd()
   world.rounds.length = 0
-  world.tasks.spawn(world.clock, world.scrubber.startCheck.worker)
+  world.scrubber.startCheck.request()
   return world
 }
 

@@ -3,8 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KuboPin } from '../../../../cluster/kubo/kubo-pin.ts'
 import { KuboError } from '../../../../cluster/kubo/transport.ts'
+import { CheckQueue } from '../../../../cluster/tracker/scrub/check-queue.ts'
 import { Scrubber, type ScrubberParts } from '../../../../cluster/tracker/scrub/scrubber.ts'
 import type { Cid } from '../../../../src/types.ts'
+import { startCheckQueue } from '../../../support/check-queue.ts'
 import { inline } from '../../../support/cids.ts'
 import { detectorParts, heldRecord } from '../../../support/detector-parts.ts'
 
@@ -26,11 +28,13 @@ function kuboWith(damageOf: DamageOf, size = 0): ScrubberParts['kubo'] {
 
 async function scrubberOf(cids: readonly Cid[], damageOf: DamageOf) {
   const parts = await detectorParts(cids)
-  const scrubber = new Scrubber({ ...parts, kubo: kuboWith(damageOf), onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
+  const checks = new CheckQueue(parts)
+  const scrubber = new Scrubber({ ...parts, checks, kubo: kuboWith(damageOf), onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
   const start = () => {
-    parts.tasks.spawn(parts.clock, scrubber.worker, scrubber.retryWorker)
+    parts.tasks.spawn(parts.clock, checks.worker)
+    scrubber.passes.start()
   }
-  return { ...parts, scrubber, start, isDamaged: async (cid: Cid) => (await parts.records.get(cid))?.isDamaged }
+  return { ...parts, checks, scrubber, start, isDamaged: async (cid: Cid) => (await parts.records.get(cid))?.isDamaged }
 }
 
 test('a requested check does not take the result of the scrub, which is older', async () => {
@@ -108,6 +112,38 @@ test('damage to a pin that has an operation when the scrub reaches it is recorde
   assert.equal(await world.isDamaged(one), true)
 })
 
+test('unrecorded damage waits for its operation, but not for the backoff of other postponed checks', async () => {
+  await using world = await scrubberOf([one, two], async ({ cid }) => {
+    if (cid === two) throw new KuboError(504, 'Gateway Time-out')
+    return damage
+  })
+  world.owned.add(one)
+  world.start()
+  await world.clock.advance(2_000_000)
+  assert.deepEqual(world.scrubber.unrecorded, [one])
+
+  world.owned.clear()
+  await world.clock.advance(1_000)
+
+  assert.deepEqual([await world.isDamaged(one), world.scrubber.unrecorded], [true, []])
+})
+
+test('new versions that do not fit into the queue wait on disk, and each is scrubbed once', async () => {
+  const cids = Array.from({ length: 1_100 }, (_, index) => inline(`pin ${index}`))
+  const read: Cid[] = []
+  await using world = await scrubberOf(cids, async ({ cid }) => {
+    read.push(cid)
+    return null
+  })
+  for (const cid of cids) await world.scrubber.updateCheck.request(cid)
+  assert.equal(world.checks.count('check after an update'), 1_000)
+
+  world.tasks.spawn(world.clock, world.checks.worker)
+  await world.clock.advance(1_000)
+
+  assert.deepEqual(read.toSorted(), cids.toSorted())
+})
+
 /** Reads end when the test says so, and callers never wait for them. */
 async function slowReads(cids = [one], size = 0) {
   const state = { nowMs: 0, version: 1, reads: [] as ((found: typeof damage | null) => void)[] }
@@ -115,7 +151,8 @@ async function slowReads(cids = [one], size = 0) {
   const clock = { ...parts.clock, monotonicMs: () => state.nowMs, sleep: () => parts.clock.advance(0) }
   const kubo = kuboWith(() => new Promise(resolve => state.reads.push(resolve)), size)
   const wantedPin = async (cid: Cid) => ({ ...((await parts.wantedPin(cid)) ?? assert.fail()), version: state.version })
-  const scrubber = new Scrubber({ ...parts, wantedPin, clock, kubo, onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
+  const checks = new CheckQueue(parts)
+  const scrubber = new Scrubber({ ...parts, checks, wantedPin, clock, kubo, onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
   const end = async (read: number, isWhole: boolean) => {
     state.reads[read]?.(isWhole ? null : damage)
     await parts.clock.advance(0)
@@ -167,8 +204,9 @@ test('a new version is scrubbed once its operation has ended, also by the next r
   await world.scrubber.updateCheck.request(one)
   world.owned.add(one)
   const read = t.mock.fn(async () => damage)
-  const restarted = new Scrubber({ ...world, kubo: kuboWith(read), onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
-  world.tasks.spawn(world.clock, restarted.updateCheck.worker)
+  const checks = startCheckQueue(world)
+  const restarted = new Scrubber({ ...world, checks, kubo: kuboWith(read), onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
+  restarted.updateCheck.start()
   await world.clock.advance(10_000)
   world.owned.clear()
   await world.clock.advance(10_000)
