@@ -6,14 +6,13 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { Candidate } from '../placement/allocator.ts'
-import type { Monitor } from '../reports/monitor.ts'
-import type { Report } from '../reports/report.ts'
 import type { PinChange } from '../state/draft.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { ReportedCopies } from './reported-copies.ts'
 
 export interface RenewalsParts {
   readonly pinset: Pick<Pinset, 'onChange'>
-  readonly monitor: Pick<Monitor, 'onReport'>
+  readonly reported: Pick<ReportedCopies, 'copyOf'>
   readonly candidates: () => readonly Candidate[]
   readonly clock: Pick<Clock, 'monotonicMs'>
 }
@@ -40,22 +39,15 @@ export const justChangedMs = 30_000
 export class Renewals {
   readonly #parts: RenewalsParts
   readonly #recent = new Recent<Cid, Renewal>(renewalsMax)
-  /** The last report of each member that has named all the copies that it lacked. */
-  readonly #completeReports = new Map<PeerId, Pick<Report, 'applied' | 'missing'>>()
 
   constructor(parts: RenewalsParts) {
     this.#parts = parts
   }
 
   start(): Disposable {
-    const subscriptions = new DisposableStack()
-    subscriptions.use(this.#parts.monitor.onReport((peer, report) => this.#onReport(peer, report)))
-    subscriptions.use(
-      this.#parts.pinset.onChange(changes => {
-        for (const change of changes) this.#onChange(change)
-      })
-    )
-    return subscriptions
+    return this.#parts.pinset.onChange(changes => {
+      for (const change of changes) this.#onChange(change)
+    })
   }
 
   /** @param waitingSinceMs on the monotonic clock. A client that merely watches an older pin gets none */
@@ -65,8 +57,7 @@ export class Renewals {
     const candidates = this.#parts.candidates()
     return renewal.heldSince.flatMap(([peer, since]) => {
       if (!candidates.some(({ id, isExpectedBack }) => id === peer && isExpectedBack)) return []
-      const report = this.#completeReports.get(peer)
-      return { peer, isConfirmed: report !== undefined && report.applied >= since && !report.missing?.includes(cid) }
+      return { peer, isConfirmed: this.#parts.reported.copyOf(cid, { peer, version: since }) === 'complete' }
     })
   }
 
@@ -77,11 +68,5 @@ export class Renewals {
     const sinceOf = (peer: PeerId): number => (before.mode === after.mode ? (known.get(peer) ?? before.version) : after.version)
     const heldSince = before.allocations.map(peer => [peer, sinceOf(peer)] as const)
     this.#recent.set(cid, { version: after.version, atMs: this.#parts.clock.monotonicMs(), heldSince })
-  }
-
-  #onReport(peer: PeerId, { applied, counts, missing = [], lost, recordsAgeMs, kuboError }: Report): void {
-    const namesAll = counts.queued + counts.pinning + counts.failed <= missing.length
-    if (lost !== undefined) this.#completeReports.delete(peer)
-    else if (namesAll && recordsAgeMs != null && kuboError === '') this.#completeReports.set(peer, { applied, missing })
   }
 }

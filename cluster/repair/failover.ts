@@ -17,15 +17,14 @@ import type { Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { Copy } from '../copies/copy.ts'
 import { faultOf, type KnownPeer } from '../copies/enough-copies.ts'
-import { reportedWithinMs } from '../copies/missing-pins.ts'
 import { justChangedMs } from '../copies/renewals.ts'
+import type { Assignment, ReportedCopies } from '../copies/reported-copies.ts'
 import type { CopiesView } from '../copies/view.ts'
 import type { EmitEvent } from '../events/events.ts'
 import { isFaultOfKubo } from '../kubo/copy-errors.ts'
 import type { Pins } from '../pins/pins.ts'
 import { type Candidate, replaceHolders, withSurplus } from '../placement/allocator.ts'
 import { reasons } from '../reports/availability.ts'
-import type { LastReport } from '../reports/monitor.ts'
 import type { PinChange } from '../state/draft.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { HolderGrace } from './holder-grace.ts'
@@ -37,7 +36,7 @@ export interface FailoverParts {
   readonly grace: HolderGrace
   readonly members: () => readonly KnownPeer[]
   readonly candidates: () => readonly Candidate[]
-  readonly lastReport: (peer: PeerId) => LastReport | undefined
+  readonly reported: Pick<ReportedCopies, 'copyOf'>
   readonly isLeader: () => boolean
   readonly emit: EmitEvent
   readonly clock: Clock
@@ -53,13 +52,6 @@ interface RecentPin extends Pick<Pin, 'cid' | 'version' | 'allocations'> {
   pending: readonly Assignment[]
 }
 
-/** With which version of a pin a peer became its holder, and when on the monotonic clock. Later changes of the pin need no new copy. */
-interface Assignment {
-  readonly peer: PeerId
-  readonly version: number
-  readonly atMs: number
-}
-
 /** Older pins are left to `repinning.ts`, as are those that this peer got with a snapshot. */
 const recentPinsMax = 10_000
 /** A pin that crashes each Kubo which fetches it must not go from member to member. */
@@ -73,8 +65,6 @@ export class Failover {
   readonly #recent = new Recent<Cid, RecentPin>(recentPinsMax)
   /** The members that were sick at the last run. One must be sick at two runs in a row, because a broken connection is restored sooner. */
   #sickBefore: ReadonlySet<PeerId> = new Set()
-  /** For each member, the log index up to which it had applied when it last reported that it had nothing to fetch. */
-  #idleIndexes: ReadonlyMap<PeerId, number> = new Map()
 
   constructor(parts: FailoverParts) {
     this.#parts = parts
@@ -139,18 +129,11 @@ export class Failover {
 
   async #work(options: Abortable): Promise<void> {
     const { members, isLeader, grace } = this.#parts
-    this.#idleIndexes = new Map(members().map(({ id }) => [id, this.#idleIndexOf(id)]))
     const sick = members().filter(mayFailPins)
     const stillSick = sick.filter(({ id }) => this.#sickBefore.has(id) && !grace.isInMaintenance(id))
     this.#sickBefore = new Set(sick.map(({ id }) => id))
     grace.noteSick([...this.#sickBefore])
     if (isLeader()) await Promise.all(stillSick.map(({ id }) => this.#relieve(id, options)))
-  }
-
-  #idleIndexOf(peer: PeerId): number {
-    const report = this.#parts.lastReport(peer)?.report
-    const isIdle = report !== undefined && report.recordsAgeMs !== null && report.counts.queued + report.counts.pinning === 0
-    return isIdle ? report.applied : (this.#idleIndexes.get(peer) ?? 0)
   }
 
   async #relieve(peer: PeerId, options: Abortable): Promise<void> {
@@ -165,7 +148,7 @@ export class Failover {
       const member = members().find(({ id }) => id === peer)
       if (!member?.unavailable || !mayFailPins(member) || !isLeader()) return
       const faults = new Map([[peer, `${member.name || peer} ${member.unavailable.text}`]])
-      const lacking = member.isAlive ? await this.#askLacking(member, batch, options) : this.#lackingByReport(peer, batch)
+      const lacking = member.isAlive ? await this.#askLacking(member, batch, options) : batch.filter(pin => this.#mayLack(peer, pin))
       await Promise.all(lacking.map(pin => this.replace(pin, faults, options)))
     }
   }
@@ -185,20 +168,12 @@ export class Failover {
     return lacking
   }
 
-  /** The pins that an unreachable peer lacked at its last report, or may have lacked without naming them yet. */
-  #lackingByReport(peer: PeerId, pins: readonly RecentPin[]): readonly RecentPin[] {
-    const last = this.#parts.lastReport(peer)
-    if (last === undefined) return []
-    const { applied, counts, missing = [] } = last.report
-    const reportedMs = this.#parts.clock.monotonicMs() - last.ageMs
-    const wasBusy = counts.queued + counts.pinning > 0
-    const idleIndex = this.#idleIndexes.get(peer) ?? 0
-    const isTooRecent = ({ version, atMs }: Assignment) =>
-      version > applied || (wasBusy && version > idleIndex && reportedMs - atMs < reportedWithinMs)
+  /** Whether an unreachable peer lacked the pin at its last report, or may have lacked it without naming it yet. */
+  #mayLack(peer: PeerId, { cid, allocations, pending }: RecentPin): boolean {
+    const assignment = pending.find(one => one.peer === peer)
+    const copy = assignment && this.#parts.reported.copyOf(cid, assignment)
     // A sole holder may have the only copy. Without it the pin would look as if it were arriving, and no alert would call it unreachable.
-    const mayLack = ({ allocations, pending }: RecentPin) =>
-      allocations.length > 1 && pending.some(one => one.peer === peer && isTooRecent(one))
-    return pins.filter(pin => missing.includes(pin.cid) || mayLack(pin))
+    return copy === 'missing' || (copy === 'too recent' && allocations.length > 1)
   }
 }
 

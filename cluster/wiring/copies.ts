@@ -30,7 +30,7 @@ export function buildCopies(
   pins: Pick<Pins, 'setHolders'>
 ) {
   const { consensus, members, requireState, isLeader } = agreed
-  const { kubo, tracker, records, verifier, isLostCopy } = ipfs
+  const { kubo, tracker, records, verifier, reported, isLostCopy } = ipfs
   const view = new CopiesView({ rpc, clock })
   const reader = { self, pinset, view, clock, members: () => roster.peers, requireState }
   const statuses = new PinStatuses(reader)
@@ -42,9 +42,9 @@ export function buildCopies(
     graceMsMax: ipfs.graceMsMax,
     clock
   })
-  const failover = new Failover({ ...reader, grace, pins, candidates, lastReport: peer => monitor.of(peer), isLeader, emit, log })
+  const failover = new Failover({ ...reader, grace, pins, candidates, reported, isLeader, emit, log })
   const takedownOf = (cid: Cid) => features.parts.hooks.denials.takedownOf({ cid, mode: 'recursive' })
-  const renewals = new Renewals({ pinset, monitor, candidates, clock })
+  const renewals = new Renewals({ pinset, reported, candidates, clock })
   const waitParts = { ...reader, renewals, readBarrier, failover, grace, takedownOf }
   // The other values of this setting apply only to the IPFS proxy, and programs that use the REST API rely on that.
   const withDefaultLevel = (options: WaitOptions = {}): WaitOptions => {
@@ -82,6 +82,7 @@ export function buildCopies(
       verifier.start()
       recovery.start()
       repositories.start()
+      ipfs.subscriptions.use(reported.watchReports())
       ipfs.subscriptions.use(failover.start())
       ipfs.subscriptions.use(renewals.start())
     }

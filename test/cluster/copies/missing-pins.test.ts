@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MissingPins } from '../../../cluster/copies/missing-pins.ts'
+import { ReportedCopies } from '../../../cluster/copies/reported-copies.ts'
+import { Monitor } from '../../../cluster/reports/monitor.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
 import { runWorker } from '../../../src/runtime/worker.ts'
@@ -22,16 +24,21 @@ test('a peer reports what its Kubo lacks; when it is gone, the others know that 
   ].map(([cid, status]) => [cid, { status }] as unknown as readonly [Cid, LocalStatus])
   const missing = new MissingPins({
     tracker: { operations: () => operations, hasOperation: cid => operations.some(([other]) => other === cid) },
+    isRecorded: async cid => cid === renewed
+  })
+  const monitor = new Monitor({ clock })
+  monitor.receive(gone, { missing: [waiting] } as never)
+  const reported = new ReportedCopies({
+    monitor,
     pinset: {
       onChange: listener => {
         change = listener
         return { [Symbol.dispose]: () => {} }
       }
     },
-    isRecorded: async cid => cid === renewed,
-    known: peer => (peer === gone ? { report: { missing: [waiting] } as never, ageMs: clock.monotonicMs() } : undefined),
     clock
   })
+  reported.watchPins()
   const stop = new AbortController()
   const running = runWorker(missing.worker, { clock, signal: stop.signal }).catch(() => {})
   await clock.advance(0)
@@ -46,15 +53,15 @@ test('a peer reports what its Kubo lacks; when it is gone, the others know that 
   clock.jump(60_000)
   add(fresh)
   assert.deepEqual(
-    [waiting, renewed, old, fresh].map(cid => missing.wasWithout(gone, cid)),
+    [waiting, renewed, old, fresh].map(cid => reported.wasWithout(gone, cid)),
     [true, false, false, true],
     'it may have got what came just before it fell silent'
   )
-  assert.equal(missing.wasWithout('never heard of' as PeerId, fresh), false)
+  assert.equal(reported.wasWithout('never heard of' as PeerId, fresh), false)
   const moved = { ...examplePin, cid: old, allocations: ['other' as PeerId] }
-  assert.equal(missing.mayHave(gone, moved), false)
+  assert.equal(reported.mayHave(gone, moved), false)
   change([{ cid: old, before: { ...moved, allocations: [gone] }, after: moved } as unknown as PinChange])
-  assert.equal(missing.mayHave(gone, moved), true, 'a holder that was replaced may have the only copy')
+  assert.equal(reported.mayHave(gone, moved), true, 'a holder that was replaced may have the only copy')
   stop.abort()
   await running
 })

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Renewals } from '../../../cluster/copies/renewals.ts'
+import { ReportedCopies } from '../../../cluster/copies/reported-copies.ts'
 import { waitForCopies } from '../../../cluster/copies/wait.ts'
 import { Failover } from '../../../cluster/repair/failover.ts'
 import { HolderGrace } from '../../../cluster/repair/holder-grace.ts'
@@ -23,7 +24,7 @@ const down = { kuboOutage: 'refused' }
 function cluster(first: Partial<Pin> = {}) {
   const world = new CopiesWorld([a, b, c])
   const states = new Map<PeerId, Partial<MemberState> & { isExpectedBack?: boolean }>()
-  const report = { applied: 1, counts: { queued: 0, pinning: 0 } } as Report
+  const report = { applied: 1, counts: { queued: 0, pinning: 0, failed: 0 }, recordsAgeMs: 1, kuboError: '' } as Report
   const candidates = () => world.members.map(member => ({ ...member, freeBytes: 1, ...states.get(member.id) }))
   const members = () => candidates().map(member => ({ ...member, unavailable: unavailabilityOf(member) }))
   const inMaintenance = new Set<PeerId>()
@@ -42,7 +43,9 @@ function cluster(first: Partial<Pin> = {}) {
     }
   }
   const monitor = new Monitor(world)
-  const renewals = new Renewals({ pinset, monitor, candidates, clock: world.clock })
+  const reported = new ReportedCopies({ pinset, monitor, clock: world.clock })
+  reported.watchReports()
+  const renewals = new Renewals({ pinset, reported, candidates, clock: world.clock })
   renewals.start()
   const change = (fields: Partial<Pin>) => {
     const before = world.pins.get(cid)
@@ -61,7 +64,7 @@ function cluster(first: Partial<Pin> = {}) {
       }
     },
     candidates,
-    lastReport: () => ({ report, ageMs: 0 }),
+    reported,
     isLeader: () => true,
     emit() {},
     log: openLog({ level: 'silent', name: a })
@@ -70,6 +73,7 @@ function cluster(first: Partial<Pin> = {}) {
   change({ replicationMin: 2, replicationMax: 2, allocations: [a, b], ...first })
   const holders = () => world.pins.get(cid)?.allocations.join()
   const lead = async () => {
+    monitor.receive(b, structuredClone(report))
     for (const _ of ['notices', 'acts']) await failover.worker.work(new AbortController().signal)
     return holders()
   }
@@ -241,6 +245,7 @@ test('a pin that is pinned again keeps its absent holder, and gets a stand-in un
     [[{ ...idle, recordsAgeMs: null }], 'recursive', true, 'a,b,c'],
     [[{ ...idle, counts: { ...counts, queued: 9 } }], 'recursive', true, 'a,b,c'],
     [[{ ...idle, counts: { ...counts, failed: 1 }, missing: [cid] }], 'recursive', true, 'a,b,c'],
+    [[idle, { ...idle, counts: { ...counts, queued: 9 }, missing: [cid] }], 'recursive', true, 'a,b,c'],
     [[idle, { ...idle, lost: { count: 1 } }], 'recursive', true, 'a,b,c'],
     [[idle], 'recursive', false, 'a,c']
   ] as const) {
