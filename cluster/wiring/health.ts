@@ -28,7 +28,7 @@ type CopiesReport = Pick<Report, 'kuboError' | 'recordsAgeMs' | 'counts' | 'lost
 export function buildHealth(lower: LowerLayers, sources: ReportSources & { notify: NoticeReceiver | undefined }) {
   const { self, clock, log, settings, opened, network, pinset, monitor, emit, features } = lower
   const { consensus, members, whyNot, isLeader } = lower.agreed
-  const { tracker, informer, missing } = lower.ipfs
+  const { tracker, informer, reported: reportedCopies } = lower.ipfs
   const { roster, absences, lag, duties, secrets, votes } = sources.peers
   const { lost, view } = sources.copies
   const { repair, notify } = sources
@@ -71,7 +71,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { notif
   const holders = {
     arrivals,
     members: () => roster.candidates.map(peer => copyHolder(peer, copiesReportOf(peer.id))),
-    wasWithout: (peer: PeerId, cid: Cid) => missing.wasWithout(peer, cid),
+    wasWithout: (peer: PeerId, cid: Cid) => reportedCopies.wasWithout(peer, cid),
     areAllPlaced() {
       const { leader } = status()
       if (leader === self) return pinset.groups.isReady && repair.repinner.short.count === 0
@@ -165,7 +165,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { notif
     holders,
     arrivals,
     giveUpCopiesOf: (peer: PeerId, options: Abortable) =>
-      giveUpCopiesOf(peer, { ...holders, pinset, view, mayHave: (gone, pin) => missing.mayHave(gone, pin) }, options),
+      giveUpCopiesOf(peer, { ...holders, pinset, view, mayHave: (gone, pin) => reportedCopies.mayHave(gone, pin) }, options),
     shortPins,
     reporter,
     episodes,

@@ -34,7 +34,7 @@ export function buildPeers(
 ) {
   const { self, clock, log, settings, network, pinset, agreed, ipfs, monitor, emit, later } = lower
   const { consensus, removalTime, members, requireState } = agreed
-  const { tracker, informer, verifier, missing } = ipfs
+  const { tracker, informer, verifier, reported } = ipfs
   const isConnected = (peer: PeerId) => network.isConnected(peer)
   const absences = new Absences({ self, members, isConnected, monitor, kuboGoneMs: () => tracker.kuboGoneMs, clock })
   const lag = new LagDetector({ clock })
@@ -105,7 +105,7 @@ export function buildPeers(
     // An unreachable peer is not fetching anything.
     const others = () => members().filter(id => id !== peer && !gone.has(id) && (options.copies !== 'minimum' || roster.isAlive(id)))
     const { arrivals, view } = later.parts
-    return lastCopiesOf(peer, { pinset, view, verifier, others, arrivals, mayHave: (gone, pin) => missing.mayHave(gone, pin) }, options)
+    return lastCopiesOf(peer, { pinset, view, verifier, others, arrivals, mayHave: (gone, pin) => reported.mayHave(gone, pin) }, options)
   }
   const removal = new PeerRemoval({
     self,

@@ -67,6 +67,7 @@ export function startWorkers(core: Core, features: readonly Feature[]): void {
   const addRequests = () => tasks.spawn(clock, backfillWorker({ store, state, pinset }))
   ipfs.subscriptions.use(pinset.onReplaced(addRequests))
   addRequests()
+  ipfs.subscriptions.use(ipfs.reported.watchPins())
   tasks.spawn(clock, core.storeCheck.worker, pinset.groups.worker(clock), core.admission.fragments.worker)
   tasks.spawn(clock, ipfs.missing.worker, copies.lost.worker, core.readiness.refill.worker, activity.worker, health.shortPins.worker)
   tasks.spawn(clock, health.arrivals.copyWorker, health.arrivals.storeWorker)

@@ -4,6 +4,7 @@ import { kuboHostAndPort } from '../../src/text/address.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { SwarmGuard } from '../admission/swarm-guard.ts'
 import { MissingPins } from '../copies/missing-pins.ts'
+import { ReportedCopies } from '../copies/reported-copies.ts'
 import { Sizes } from '../copies/sizes.ts'
 import { CopyVerifier } from '../copies/verify.ts'
 import { CopiesView } from '../copies/view.ts'
@@ -180,7 +181,8 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
     proxyKubo,
     isRecorded,
     verifier,
-    missing: new MissingPins({ tracker, pinset, isRecorded, known: peer => monitor.of(peer), clock }),
+    missing: new MissingPins({ tracker, isRecorded }),
+    reported: new ReportedCopies({ monitor, pinset, clock }),
     /** Whether this Kubo once had the pin, and does not have it whole now. */
     async isLostCopy(cid: Cid) {
       const record = await records.get(cid)

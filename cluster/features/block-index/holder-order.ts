@@ -1,21 +1,21 @@
 /**
- * Orders the members that can serve a pin: complete copies first. Usually no member is asked, because this peer's own record, or a report
- * without unfinished pins, already proves a copy.
+ * Orders the members that can serve a pin: complete copies first. Usually no member is asked, because this peer's own record, or a holder's
+ * report, already proves a copy.
  */
 import type { Holder } from '../../../src/api/gateway.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import type { KnownPeer } from '../../copies/enough-copies.ts'
+import { type CopyEvidence, confirmsCopy } from '../../copies/reported-copies.ts'
 import { holds } from '../../placement/allocator.ts'
-import type { Report } from '../../reports/report.ts'
 import { hasMode, type Records } from '../../tracker/records.ts'
 import type { LookupQueues } from './lookup-queues.ts'
 
 export interface HolderOrderParts {
   readonly self: PeerId
   readonly members: () => readonly KnownPeer[]
-  readonly reportOf: (peer: PeerId) => Pick<Report, 'applied' | 'counts' | 'lost' | 'recordsAgeMs'> | undefined
+  readonly reportOf: (peer: PeerId) => CopyEvidence | undefined
   readonly isKuboUp: (peer: PeerId) => boolean
   readonly records: Pick<Records, 'get'>
   readonly queues: Pick<LookupQueues, 'ask'>
@@ -96,11 +96,8 @@ export class HolderOrder {
     return this.among(new Set(this.#parts.members().map(({ id }) => id)))
   }
 
-  /** Whether a holder had no unfinished pin when it had already applied this one. */
   #isReported(peer: PeerId, pin: Pin): boolean {
-    const report = this.#parts.reportOf(peer)
-    if (report === undefined || !holds(peer, pin) || report.applied < pin.version || typeof report.recordsAgeMs !== 'number') return false
-    return report.counts.queued + report.counts.pinning + report.counts.failed === 0 && report.lost === undefined
+    return holds(peer, pin) && confirmsCopy(this.#parts.reportOf(peer), pin)
   }
 
   /** @param rounds the members to ask. Those of a round are asked only if none before them has a copy */
