@@ -32,7 +32,11 @@ export interface WaitParts {
   /** See `repair/failover.ts`. */
   readonly failover: {
     hasJustChanged(cid: Cid): boolean
-    replace(pin: Pin, faults: ReadonlyMap<PeerId, string>, options: Abortable & { readonly kept: readonly PeerId[] }): Promise<boolean>
+    replace(
+      pin: Pin,
+      faults: ReadonlyMap<PeerId, string>,
+      options: Abortable & { readonly kept: readonly PeerId[]; readonly isAwaited: true }
+    ): Promise<boolean>
   }
   readonly renewals: Pick<Renewals, 'earlierHolders'>
 }
@@ -103,7 +107,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
     const movable = [...faults].filter(([peer]) => isRequested || unfinished.has(peer) || kept.includes(peer))
     if (movable.length === 0 || pin.allocations.length === 0 || options.isOneEnough) return false
     const unfit = new Map([...replaced, ...movable])
-    const isMoved = await failover.replace(pin, unfit, { kept, signal })
+    const isMoved = await failover.replace(pin, unfit, { kept, isAwaited: true, signal })
     if (isMoved) replaced = unfit
     return isMoved
   }

@@ -1,7 +1,7 @@
 /** Chooses holders where too few peers must not be an error: for imports, restores, and pins that lose a request. */
 
 import { ClusterError } from '../../src/errors.ts'
-import { chosenPeersOf } from '../../src/pin-requests.ts'
+import { chosenPeersOf, withChosenPeers } from '../../src/pin-requests.ts'
 import type { PeerId, Pin } from '../../src/types.ts'
 import { allocate, type Candidate, type Placement, relocate } from '../placement/allocator.ts'
 
@@ -32,6 +32,11 @@ export function placed(
   const known = present.length >= min ? present : [...new Set([...present, ...members(pin.allocations)])]
   const isEnough = known.length >= (isFilling ? max : min) && known.length <= max
   return { ...pin, allocations: isEnough ? known.toSorted() : allocated(pin, known, { previousMax: before?.replicationMax, candidates }) }
+}
+
+/** The mark of an earlier release names no chosen peers. It gets their names here, because after a move they could no longer be told. */
+export function withHolders(pin: Pin, allocations: readonly PeerId[]): Pin {
+  return { ...pin, metadata: withChosenPeers(pin.metadata, chosenPeersOf(pin)), allocations }
 }
 
 /**

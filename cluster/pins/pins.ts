@@ -23,7 +23,7 @@ import { Mutexes } from '../../src/runtime/mutexes.ts'
 import { isPath } from '../../src/text/codec.ts'
 import type { Author, Cid, IpfsPath, PeerId, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
-import { allocate, type Candidate, canTake, moveTo, placementOf, relocate } from '../placement/allocator.ts'
+import { allocate, type Candidate, canTake, moveTo } from '../placement/allocator.ts'
 import { factorsOf, requirePeers } from '../placement/replication.ts'
 import type { DeadlineTime } from '../reports/cluster-time.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange, tableOperation } from '../state/operations.ts'
@@ -31,7 +31,7 @@ import type { Pinset } from '../state/pinset.ts'
 import type { Table } from '../state/tables/table.ts'
 import { authorOfRemoval, type Removal, type TrashRow } from '../state/tables/trash.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
-import { placed } from './holders.ts'
+import { placed, withHolders } from './holders.ts'
 import { inheritedChoice, keepingOperatorChoice, withChoice } from './peer-choice.ts'
 import type { Addition, DenialHook, PinHooks, RemovalCause } from './pin-hooks.ts'
 import {
@@ -324,35 +324,12 @@ export class Pins {
     }
   }
 
-  /**
-   * Replaces this peer as a holder by another one that has `bytes` of free space beyond its reserve.
-   *
-   * @returns `false` if there is none, or if the pin is on every peer
-   */
-  giveAway(
-    cid: Cid,
-    { bytes, reserveAt, signal }: Abortable & { readonly bytes: number; readonly reserveAt?: (peer: PeerId) => number }
-  ): Promise<boolean> {
-    return this.#change<boolean>(cid, { signal }, async before => {
-      const { self, candidates } = this.#parts
-      if (!before?.allocations.includes(self)) return unchanged
-      const able = candidates().map(candidate => {
-        if (candidate.id === self) return { ...candidate, isDraining: true }
-        const roomBytes = (candidate.freeBytes ?? 0) - (reserveAt?.(candidate.id) ?? 0)
-        return roomBytes > bytes ? candidate : { ...candidate, isCordoned: true }
-      })
-      const allocations = relocate(placementOf(before, able))
-      if (allocations.includes(self)) return unchanged
-      return { operation: { type: 'pin', pin: { ...before, allocations }, basedOn: before.version }, answer: () => true }
-    })
-  }
-
   /** @param holdersOf is called again if the pin was changed meanwhile. `undefined` leaves it as it is @returns whether it was changed */
   setHolders(cid: Cid, holdersOf: (pin: Pin) => readonly PeerId[] | undefined, { signal }: Abortable): Promise<boolean> {
     return this.#change<boolean>(cid, { signal }, async before => {
       const allocations = before && holdersOf(before)
       if (before === undefined || allocations === undefined) return unchanged
-      return { operation: { type: 'pin', pin: { ...before, allocations }, basedOn: before.version }, answer: () => true }
+      return { operation: { type: 'pin', pin: withHolders(before, allocations), basedOn: before.version }, answer: () => true }
     })
   }
 

@@ -1,5 +1,4 @@
 /** Gives pins the holders that they lack, many in one entry of the log. */
-import { chosenPeersOf, withChosenPeers } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
@@ -9,6 +8,7 @@ import { asPresent, type Candidate, canTake, placementOf, relocate } from '../pl
 import type { PinOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { agreeSeveral, inEntries } from './bulk-changes.ts'
+import { withHolders } from './holders.ts'
 import type { Pins } from './pins.ts'
 
 export interface RelocatorParts {
@@ -80,9 +80,7 @@ export class Relocator {
     const having = await verifier.among(new Map(choices.filter(([{ cid }, free]) => free.length > 1 && !cheap?.has(cid))), { signal })
     return planned.map(({ pin, holders }) => {
       const preferred = having.get(pin.cid)
-      // The mark of an earlier release names no peers, and after the move they could no longer be told.
-      const metadata = withChosenPeers(pin.metadata, chosenPeersOf(pin))
-      return { before: pin, after: { ...pin, metadata, allocations: preferred ? holdersOf(pin, preferred) : holders } }
+      return { before: pin, after: withHolders(pin, preferred ? holdersOf(pin, preferred) : holders) }
     })
   }
 

@@ -171,6 +171,12 @@ export function withSurplus(holders: readonly PeerId[], staying: readonly PeerId
   return [...new Set([...current, ...holders])].filter(id => holders.includes(id) || staying.includes(id))
 }
 
+/** The order of the holders matters only while there are too many. */
+export function withoutHolders({ allocations, replicationMax }: Pin, removed: readonly PeerId[]): readonly PeerId[] {
+  const kept = allocations.filter(id => !removed.includes(id))
+  return kept.length > replicationMax ? kept : kept.toSorted()
+}
+
 /** Whether {@link relocate} would change the holders. That does not depend on the CID, which only decides among the new ones. */
 export function wouldMove(
   pin: Pick<Pin, 'allocations' | 'replicationMin' | 'replicationMax' | 'metadata'>,
@@ -186,19 +192,20 @@ export function wouldMove(
  * @returns the holders, sorted, or `undefined` if nothing changes
  */
 export function replaceHolders(
-  { cid, allocations, replicationMax }: Pick<Pin, 'cid' | 'allocations' | 'replicationMax'>,
+  placement: Pick<Placement, 'cid' | 'current' | 'preferred' | 'candidates'>,
   unfit: readonly PeerId[],
-  candidates: readonly Candidate[]
+  mayTake: (candidate: Candidate) => boolean
 ): readonly PeerId[] | undefined {
+  const { current, candidates } = placement
+  const kept = current.filter(id => !unfit.includes(id))
+  const replaced = current.filter(id => unfit.includes(id))
+  if (replaced.length === 0) return undefined
   const byId = remainingById(candidates)
-  // A pin with a holder too many is being moved, and keeps its old copies until the new one is complete.
-  if (allocations.filter(id => !byId.get(id)?.isLost).length > replicationMax) return undefined
-  const kept = allocations.filter(id => !unfit.includes(id))
-  const replaced = allocations.filter(id => unfit.includes(id))
-  const usedKubos = new Set([...allocations, ...unfit].map(id => byId.get(id)?.kuboId ?? id))
-  const available = candidates.filter(candidate => canTake(candidate) && !usedKubos.has(candidate.kuboId ?? candidate.id))
-  const ranked = available.map(({ id }) => id).toSorted(ranking({ cid, preferred: [] }, byId))
-  const chosen = spread([kept, ranked], { count: allocations.length, byId })
+  const usedKubos = new Set([...current, ...unfit].map(id => byId.get(id)?.kuboId ?? id))
+  const available = candidates.filter(one => canTake(one) && mayTake(one) && !usedKubos.has(one.kuboId ?? one.id))
+  if (available.length === 0) return undefined
+  const ranked = available.map(({ id }) => id).toSorted(ranking(placement, byId))
+  const chosen = spread([kept, ...preferenceGroups(ranked, placement)], { count: current.length, byId })
   const added = chosen.filter(id => !kept.includes(id)).slice(0, replaced.length)
   return added.length === 0 ? undefined : [...kept, ...added, ...replaced.slice(added.length)].toSorted()
 }

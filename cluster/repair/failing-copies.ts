@@ -4,11 +4,9 @@
  *
  * Only failures since the content was seen elsewhere count, because the earlier ones may have had no source.
  */
-import { isPlacedByHand } from '../../src/pin-requests.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { Recent } from '../../src/runtime/recent.ts'
-import type { Cid, MachineDuty, PeerId, Pin } from '../../src/types.ts'
+import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { Copy } from '../copies/copy.ts'
 import type { CopyCount } from '../copies/copy-counts.ts'
 import { copyReplaced } from '../copies/endpoints.ts'
@@ -16,16 +14,15 @@ import type { CountObserver } from '../copies/shortage.ts'
 import type { CopiesView } from '../copies/view.ts'
 import type { CopyErrorCode } from '../kubo/copy-errors.ts'
 import type { Caller } from '../net/endpoint.ts'
-import type { Pins } from '../pins/pins.ts'
-import { type Candidate, replaceHolders } from '../placement/allocator.ts'
+import type { Candidate } from '../placement/allocator.ts'
+import type { HolderFailure, HolderReplacer } from './holder-replacer.ts'
 
 export interface FailingCopiesParts {
-  readonly pins: Pick<Pins, 'setHolders'>
+  readonly replacer: HolderReplacer
   readonly view: Pick<CopiesView, 'read'>
   readonly rpc: Caller
-  /** The members. Empty while no copy may move. */
+  /** The members. Empty while this peer does not lead. */
   readonly candidates: () => readonly Candidate[]
-  readonly dutyOf: (peer: PeerId) => MachineDuty
   readonly clock: Pick<Clock, 'monotonicMs'>
 }
 
@@ -41,15 +38,16 @@ interface Watch {
   readonly attempts: number
   readonly nodes: number
   readonly sinceMs: number
+  /** All holders whose copies had failed at the last count. */
+  alsoFailed: readonly PeerId[]
 }
+
+type FailedHolder = Pick<Watch, 'peer' | 'alsoFailed'>
 
 /** A copy moves after this many further attempts that have not got further. */
 const attemptsMin = 2
 /** It also moves after this time, because a peer with many failures retries them rarely, and does not count all attempts. */
 const failingMsMax = 3_600_000
-/** A pin that fails on every member must not go from one to the next for good. */
-const movesMax = 3
-const movesPeriodMs = 86_400_000
 /** Later counts find the pins beyond this number. Half of it is reserved for those with one copy left. */
 const watchedMax = 50_000
 /** No other member would do better with the first two. A peer gives away by itself what does not fit, because it knows the size. */
@@ -62,8 +60,6 @@ export class FailingCopies implements CountObserver {
   readonly #watched = new Map<Cid, Watch>()
   /** The watched pins that the running count has met. */
   readonly #counted = new Set<Cid>()
-  /** The members that a pin has left, and when it last moved. It does not return to them. */
-  readonly #left = new Recent<Cid, { readonly peers: readonly PeerId[]; readonly atMs: number }>(2 * watchedMax)
 
   constructor(parts: FailingCopiesParts) {
     this.#parts = parts
@@ -74,16 +70,19 @@ export class FailingCopies implements CountObserver {
   }
 
   onCounted({ pin, intact, isMoving, lacking }: CopyCount): void {
+    const { replacer, candidates } = this.#parts
     const { cid } = pin
     const hasSource = intact > 0 || isMoving
-    const failing = hasSource ? lacking.find(([peer, copy]) => this.#hasFailed(peer, copy)) : undefined
-    if (failing === undefined) return
+    const failed = hasSource ? lacking.filter(([peer, copy]) => this.#hasFailed(peer, copy)) : []
+    if (failed.length === 0) return
     const need = intact <= 1 ? 'last copy' : 'short'
     if (!this.#watched.has(cid) && this.#watched.size >= (need === 'last copy' ? watchedMax : watchedMax / 2)) return
-    const [peer, copy] = failing
-    if (this.#holdersWithout(peer, pin) === undefined) return
+    const alsoFailed = failed.map(([peer]) => peer)
+    const replaceable = failed.find(([peer]) => replacer.holdersAfter(pin, failureOf({ peer, alsoFailed }), candidates()))
+    if (replaceable === undefined) return
+    const [peer, copy] = replaceable
     this.#counted.add(cid)
-    if (this.#keepsFailing(cid, peer, copy)) this.due[need].add(cid)
+    if (this.#keepsFailing(cid, { peer, alsoFailed }, copy)) this.due[need].add(cid)
   }
 
   onCountEnd(): void {
@@ -99,32 +98,30 @@ export class FailingCopies implements CountObserver {
 
   /** Replaces the holder of a copy that is due, if it still fails. @throws ClusterError if the change cannot be agreed */
   async replace(pin: Pin, { signal }: Abortable): Promise<Replaced | undefined> {
-    const { view, pins, clock } = this.#parts
-    const { cid, version } = pin
-    const peer = this.#watched.get(cid)?.peer
-    if (peer === undefined) return undefined
+    const { view, replacer } = this.#parts
+    const { cid } = pin
+    const watch = this.#watched.get(cid)
+    if (watch === undefined) return undefined
+    const { peer } = watch
     // A count of millions of pins is minutes old.
     const copies = await view.read(peer, { pins: [pin], detail: 'lack' }, { signal })
     const copy = copies.lackingCopy(pin)
-    if (!copy || !this.#hasFailed(peer, copy) || !this.#keepsFailing(cid, peer, copy)) return undefined
-    const holdersOf = (latest: Pin) => (latest.version === version ? this.#holdersWithout(peer, latest) : undefined)
-    if (!(await pins.setHolders(cid, holdersOf, { signal }))) return undefined
+    if (!copy || !this.#hasFailed(peer, copy) || !this.#keepsFailing(cid, watch, copy)) return undefined
+    if (!(await replacer.replace(pin, failureOf(watch), { signal }))) return undefined
     this.#forget(cid)
-    this.#left.set(cid, { peers: [...this.#leftBy(cid), peer], atMs: clock.monotonicMs() })
     return { peer, error: copy.status === 'pin_error' ? copy.error : '' }
   }
 
   /** Call it once the new holder has its copy, which shows that the content was not at fault. Never rejects. */
   async confirm(cid: Cid, { peer, error }: Replaced, { signal }: Abortable): Promise<void> {
-    this.#left.delete(cid)
+    this.#parts.replacer.failedMoves.forget(cid)
     // A former holder that misses this call gets the next one.
     if (error !== '') await copyReplaced.call(this.#parts.rpc, peer, error, { signal }).catch(() => {})
   }
 
   /** A member that is known to fail may have millions of queued copies, which need not all fail first. */
   #hasFailed(peer: PeerId, { status, errorCode }: Copy): boolean {
-    const isFailed = status === 'pin_error' ? !stayingCodes.includes(errorCode) : status === 'pin_queued' && this.#isFailingMember(peer)
-    return isFailed && this.#parts.dutyOf(peer) !== 'maintenance'
+    return status === 'pin_error' ? !stayingCodes.includes(errorCode) : status === 'pin_queued' && this.#isFailingMember(peer)
   }
 
   #isFailingMember(peer: PeerId): boolean {
@@ -132,30 +129,23 @@ export class FailingCopies implements CountObserver {
   }
 
   /** Updates the watch of a failed copy. It begins anew if an attempt has got further, so a long fetch keeps what it has. */
-  #keepsFailing(cid: Cid, peer: PeerId, { attemptCount: attempts, progress }: Copy): boolean {
+  #keepsFailing(cid: Cid, { peer, alsoFailed }: FailedHolder, { attemptCount: attempts, progress }: Copy): boolean {
     const nowMs = this.#parts.clock.monotonicMs()
     const nodes = progress?.nodes ?? 0
     const watch = this.#watched.get(cid)
     if (watch?.peer !== peer || nodes > watch.nodes) {
-      this.#watched.set(cid, { peer, attempts, nodes, sinceMs: nowMs })
+      this.#watched.set(cid, { peer, alsoFailed, attempts, nodes, sinceMs: nowMs })
       return false
     }
+    watch.alsoFailed = alsoFailed
     return this.#isFailingMember(peer) || attempts >= watch.attempts + attemptsMin || nowMs - watch.sinceMs >= failingMsMax
-  }
-
-  /** `undefined` if the pin has to stay as it is. */
-  #holdersWithout(peer: PeerId, pin: Pin): readonly PeerId[] | undefined {
-    const left = this.#leftBy(pin.cid)
-    if (!pin.allocations.includes(peer) || isPlacedByHand(pin) || left.length >= movesMax) return undefined
-    return replaceHolders(pin, [peer, ...left.filter(id => !pin.allocations.includes(id))], this.#parts.candidates())
-  }
-
-  #leftBy(cid: Cid): readonly PeerId[] {
-    const left = this.#left.get(cid)
-    return left && this.#parts.clock.monotonicMs() - left.atMs < movesPeriodMs ? left.peers : []
   }
 
   #forget(cid: Cid): void {
     for (const pins of [this.#watched, this.#counted, this.due['last copy'], this.due.short]) pins.delete(cid)
   }
+}
+
+function failureOf({ peer, alsoFailed }: FailedHolder): HolderFailure {
+  return { cause: 'failing', peers: [peer], alsoFailed }
 }

@@ -7,7 +7,7 @@
  */
 
 import { ClusterError, messageOf } from '../../src/errors.ts'
-import { isPlacedByHand } from '../../src/pin-requests.ts'
+import { chosenPeersOf } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -22,20 +22,18 @@ import type { Assignment, ReportedCopies } from '../copies/reported-copies.ts'
 import type { CopiesView } from '../copies/view.ts'
 import type { EmitEvent } from '../events/events.ts'
 import { isFaultOfKubo } from '../kubo/copy-errors.ts'
-import type { Pins } from '../pins/pins.ts'
-import { type Candidate, replaceHolders, withSurplus } from '../placement/allocator.ts'
 import { reasons } from '../reports/availability.ts'
 import type { PinChange } from '../state/draft.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { HolderGrace } from './holder-grace.ts'
+import type { HolderFailure, HolderReplacer } from './holder-replacer.ts'
 
 export interface FailoverParts {
   readonly pinset: Pick<Pinset, 'onChange'>
-  readonly pins: Pick<Pins, 'setHolders'>
+  readonly replacer: HolderReplacer
   readonly view: Pick<CopiesView, 'read'>
   readonly grace: HolderGrace
   readonly members: () => readonly KnownPeer[]
-  readonly candidates: () => readonly Candidate[]
   readonly reported: Pick<ReportedCopies, 'copyOf'>
   readonly isLeader: () => boolean
   readonly emit: EmitEvent
@@ -43,19 +41,15 @@ export interface FailoverParts {
   readonly log: Log
 }
 
-interface RecentPin extends Pick<Pin, 'cid' | 'version' | 'allocations'> {
+interface RecentPin extends Pick<Pin, 'cid' | 'version' | 'timestamp' | 'allocations' | 'replicationMax'> {
   /** When this version was applied, on the monotonic clock. */
   readonly changedMs: number
-  /** How often it has got other holders since it was last requested. */
-  readonly moves: number
   /** The holders that got the pin recently, and are not known to have their copies. */
   pending: readonly Assignment[]
 }
 
 /** Older pins are left to `repinning.ts`, as are those that this peer got with a snapshot. */
 const recentPinsMax = 10_000
-/** A pin that crashes each Kubo which fetches it must not go from member to member. */
-const movesMax = 3
 /** Pins that are moved in parallel, so that their entries share writes of the log. */
 const batchMax = 100
 
@@ -83,26 +77,19 @@ export class Failover {
   }
 
   /**
-   * Replaces holders of one version of a pin, as far as other members can take it. A pin that was placed by hand waits for its holders.
+   * Replaces holders of one version of a pin, as far as other members can take it.
    *
    * @param faults for each member that must not hold the pin, a clause that names it and says why
-   * @param options.kept holders that had the pin before it was pinned again. They stay, and others stand in until they are back
    * @returns whether the pin has other holders now
    */
   async replace(
     { cid, version }: Pick<Pin, 'cid' | 'version'>,
     faults: ReadonlyMap<PeerId, string>,
-    { kept = [], signal }: Abortable & { readonly kept?: readonly PeerId[] }
+    { signal, ...details }: Abortable & Pick<HolderFailure, 'kept' | 'isAwaited' | 'alsoFailed'>
   ): Promise<boolean> {
-    const { pins, candidates, emit, log } = this.#parts
-    if ((this.#recent.get(cid)?.moves ?? 0) >= movesMax) return false
-    const holdersOf = (pin: Pin): readonly PeerId[] | undefined => {
-      const unfit = [...faults.keys()].filter(peer => !isPlacedByHand(pin) || kept.includes(peer))
-      const holders = pin.version === version ? replaceHolders(pin, unfit, candidates()) : undefined
-      return holders && withSurplus(holders, kept, pin.allocations)
-    }
+    const { replacer, emit, log } = this.#parts
     try {
-      const isMoved = await pins.setHolders(cid, holdersOf, { signal })
+      const isMoved = await replacer.replace({ cid, version }, { ...details, cause: 'sick', peers: [...faults.keys()] }, { signal })
       if (isMoved) emit('pins given away', `${cid} goes to another peer, because ${[...faults.values()].join(' and ')}`)
       return isMoved
     } catch (error) {
@@ -114,43 +101,49 @@ export class Failover {
   }
 
   #remember({ cid, before, after }: PinChange): void {
-    if (after === undefined || after.allocations.length === 0 || isPlacedByHand(after)) return void this.#recent.delete(cid)
-    const { version, allocations } = after
+    if (after === undefined || after.allocations.length === 0) return void this.#recent.delete(cid)
+    const { version, timestamp, allocations, replicationMax } = after
     const known = this.#recent.get(cid)
     const added = allocations.filter(peer => !before?.allocations.includes(peer))
     const changedMs = this.#parts.clock.monotonicMs()
-    // A holder beyond the maximum is part of a move, which the leader watches.
-    const assigned = allocations.length > after.replicationMax ? [] : added.map(peer => ({ peer, version, atMs: changedMs }))
+    const assigned = added.filter(peer => isNeededHolder(peer, after)).map(peer => ({ peer, version, atMs: changedMs }))
     const pending = [...(known?.pending.filter(({ peer }) => allocations.includes(peer)) ?? []), ...assigned]
-    const isRequested = after.timestamp !== before?.timestamp
-    const moves = isRequested ? 0 : (known?.moves ?? 0) + Number(added.length > 0)
-    this.#recent.set(cid, { cid, version, allocations, pending, moves, changedMs })
+    this.#recent.set(cid, { cid, version, timestamp, allocations, replicationMax, pending, changedMs })
+    // The limit of moves holds for all peers together, and the cause of another peer's move is unknown.
+    if (known && before?.timestamp === timestamp && added.length > 0)
+      this.#parts.replacer.failedMoves.note(before, { cause: 'sick', peers: before.allocations.filter(id => !allocations.includes(id)) })
   }
 
   async #work(options: Abortable): Promise<void> {
     const { members, isLeader, grace } = this.#parts
     const sick = members().filter(mayFailPins)
-    const stillSick = sick.filter(({ id }) => this.#sickBefore.has(id) && !grace.isInMaintenance(id))
+    const stillSick = sick.filter(({ id }) => this.#sickBefore.has(id))
     this.#sickBefore = new Set(sick.map(({ id }) => id))
     grace.noteSick([...this.#sickBefore])
     if (isLeader()) await Promise.all(stillSick.map(({ id }) => this.#relieve(id, options)))
   }
 
   async #relieve(peer: PeerId, options: Abortable): Promise<void> {
-    const { members, isLeader, grace } = this.#parts
+    const { members, isLeader, grace, replacer } = this.#parts
     const available = members().filter(({ unavailable }) => unavailable === undefined)
-    const canMove = ({ cid, pending, moves, allocations }: RecentPin) =>
-      moves < movesMax &&
-      pending.some(one => one.peer === peer) &&
-      available.some(({ id }) => !allocations.includes(id)) &&
-      !grace.applies(peer, cid)
+    const canMove = (pin: RecentPin): boolean =>
+      pin.pending.some(one => one.peer === peer) &&
+      pin.allocations.filter(id => !this.#sickBefore.has(id)).length < pin.replicationMax &&
+      available.some(({ id }) => !pin.allocations.includes(id)) &&
+      !grace.applies(peer, pin.cid) &&
+      replacer.allows(pin, { cause: 'sick', peers: [peer] })
     for await (const batch of batches([...this.#recent.values()].filter(canMove), batchMax)) {
       const member = members().find(({ id }) => id === peer)
       if (!member?.unavailable || !mayFailPins(member) || !isLeader()) return
       const faults = new Map([[peer, `${member.name || peer} ${member.unavailable.text}`]])
       const lacking = member.isAlive ? await this.#askLacking(member, batch, options) : batch.filter(pin => this.#mayLack(peer, pin))
-      await Promise.all(lacking.map(pin => this.replace(pin, faults, options)))
+      await Promise.all(lacking.map(pin => this.replace(pin, faults, { ...options, alsoFailed: this.#sickPending(pin) })))
     }
+  }
+
+  /** The sick holders that are not known to have their copies. */
+  #sickPending({ pending }: RecentPin): readonly PeerId[] {
+    return pending.map(({ peer }) => peer).filter(peer => this.#sickBefore.has(peer))
   }
 
   /** The pins that a running peer neither has nor is receiving. It answers from its records, so its Kubo is not needed. */
@@ -177,7 +170,13 @@ export class Failover {
   }
 }
 
-/** A full member is not among these, because it gives away by itself what does not fit (`tracker/fetch-monitor.ts`). */
+/** A new holder beyond the maximum stands in for a chosen peer, or else is part of an optional move, which the leader watches. */
+function isNeededHolder(peer: PeerId, pin: Pin): boolean {
+  const chosen = chosenPeersOf(pin)
+  return pin.allocations.length <= pin.replicationMax || (chosen.length > 0 && !chosen.includes(peer))
+}
+
+/** A full member is not among these, because it gives away by itself what does not fit (`tracker/space-guard.ts`). */
 function mayFailPins({ unavailable }: KnownPeer): boolean {
   return unavailable !== undefined && (unavailable.isSick || unavailable === reasons.kuboFailing)
 }

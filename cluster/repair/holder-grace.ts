@@ -33,17 +33,13 @@ export class HolderGrace {
     this.#outages = new Map(peers.map(peer => [peer, this.#outageOf(peer)]))
   }
 
-  isInMaintenance(peer: PeerId): boolean {
-    return this.#parts.dutyOf(peer) === 'maintenance'
-  }
-
   /** Whether a member that is sick now is still waited for. @param seenMs for how long the caller has seen the pin being fetched */
   applies(peer: PeerId, cid: Cid, seenMs = 0): boolean {
-    const { graceMsMax, clock } = this.#parts
+    const { graceMsMax, dutyOf, clock } = this.#parts
     const outage = this.#outageOf(peer)
     const fetchedMs = Math.max(seenMs, outage.fetchedMs.get(cid) ?? 0)
     if (fetchedMs < longFetchMs) return false
-    return this.isInMaintenance(peer) || clock.monotonicMs() - outage.sinceMs < Math.min(graceMsMax(), graceFactor * fetchedMs)
+    return dutyOf(peer) === 'maintenance' || clock.monotonicMs() - outage.sinceMs < Math.min(graceMsMax(), graceFactor * fetchedMs)
   }
 
   #outageOf(peer: PeerId): Outage {

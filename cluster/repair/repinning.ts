@@ -69,7 +69,7 @@ import { Moves, type MovesParts, type MoveWeight } from './moves.ts'
 import { notLeading, RepairQueue } from './repair-queue.ts'
 import { Spreader, type SpreaderParts } from './spreader.ts'
 
-export interface RepinnerParts extends MovesParts, SpreaderParts, Pick<FailingCopiesParts, 'pins' | 'rpc' | 'dutyOf'> {
+export interface RepinnerParts extends MovesParts, SpreaderParts, Pick<FailingCopiesParts, 'rpc'> {
   readonly pinset: Pick<Pinset, 'get' | 'list' | 'count' | 'groups'>
   readonly relocator: Pick<Relocator, 'relocate' | 'agree'>
   readonly isLeader: () => boolean
@@ -126,7 +126,7 @@ export class Repinner implements CountObserver {
     this.#parts = parts
     this.#settings = settings
     this.moves = new Moves(parts, settings)
-    this.failing = new FailingCopies({ ...parts, candidates: () => (settings.delayMs === null ? [] : this.#situation.rules.candidates) })
+    this.failing = new FailingCopies({ ...parts, candidates: () => this.#situation.rules.candidates })
   }
 
   /** `undefined` while this peer does not lead. */

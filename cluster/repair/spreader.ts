@@ -15,21 +15,23 @@
 
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { Recent } from '../../src/runtime/recent.ts'
+import { inParallel } from '../../src/runtime/pool.ts'
 import { namedMax } from '../../src/text/name-lists.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { pinsOf } from '../copies/cid-pages.ts'
 import type { PeerCopies } from '../copies/view.ts'
 import type { Relocated, Relocator } from '../pins/relocator.ts'
-import type { Candidate } from '../placement/allocator.ts'
+import { type Candidate, withoutHolders } from '../placement/allocator.ts'
 import { predatesMarks, type SpreadRules } from '../placement/spread-rules.ts'
 import type { SpreadReport } from '../reports/report.ts'
 import { GroupPass } from './group-pass.ts'
+import type { HolderReplacer } from './holder-replacer.ts'
 import type { Moves, MoveWeight } from './moves.ts'
 import type { RepairQueue, RepairQueueParts } from './repair-queue.ts'
 
 export interface SpreaderParts extends Pick<RepairQueueParts, 'pinset' | 'measure'> {
   readonly relocator: Pick<Relocator, 'agree'>
+  readonly replacer: HolderReplacer
   /** A pin from before this time, in Unix milliseconds, may have been placed by hand without a mark. */
   readonly marksSince: () => number
   /** Whether a balance is moving the pin. It then takes the surplus holder off by itself. */
@@ -52,10 +54,10 @@ interface Addition extends MoveWeight {
   readonly pin: Pin
 }
 
-/** A member that has failed to fetch a pin, or has given it back for lack of space, is not offered it for a time that doubles. */
-const failures = { firstMs: 3_600_000, rememberedMax: 100_000 } as const
 /** After this many failed attempts of a new holder, another one is tried if there is one. */
 const attemptsMax = 3
+/** Failed holders that are taken off in parallel, so that their entries share writes of the log. */
+const takenOffAtOnce = 100
 
 export class Spreader {
   readonly #parts: SpreaderParts
@@ -66,8 +68,6 @@ export class Spreader {
   #marksSince = 0
   /** The pins of the last page that wait for the limits. */
   #additions: Addition[] = []
-  /** By CID and member. */
-  readonly #backoffs = new Recent<string, { readonly forMs: number; readonly untilMs: number }>(failures.rememberedMax)
 
   constructor(parts: SpreaderParts, loop: RepairLoop) {
     this.#parts = parts
@@ -127,17 +127,20 @@ export class Spreader {
   async #removeHolders(pins: readonly Pin[], options: Abortable): Promise<void> {
     const answers = await this.#loop.queue.askHolders(pins, options)
     const changes: Relocated[] = []
+    const failures: (readonly [Pin, PeerId])[] = []
     for (const before of pins) {
       const failed = this.#replaceableHolder(before, answers)
       const removed = failed ?? this.#loop.rules().holderToRemove(before)
       const after = removed && without(before, removed)
       if (!after || !this.#hasCopies(after, answers)) this.#surplus.skip(before.cid, 'incomplete')
-      else {
-        changes.push({ before, after })
-        if (failed) this.#backOff(before.cid, failed)
-      }
+      else if (failed) failures.push([before, failed])
+      else changes.push({ before, after })
     }
-    await Array.fromAsync(this.#parts.relocator.agree(changes, options))
+    const { relocator, replacer } = this.#parts
+    await Array.fromAsync(relocator.agree(changes, options))
+    const takeOff = ([pin, peer]: readonly [Pin, PeerId]): Promise<boolean> =>
+      replacer.replace(pin, { cause: 'optional move', peers: [peer] }, options)
+    await inParallel(failures, takeOff, { concurrency: takenOffAtOnce })
   }
 
   /** The holder that was added last, if it keeps failing and another member would also improve the pin. */
@@ -163,7 +166,7 @@ export class Spreader {
   /** A pin that has changed since it was read is a conflict, and is left to the next pass. */
   async #addHolders({ signal }: Abortable): Promise<void> {
     const { admit, rules, moves, onMoved } = this.#loop
-    const { relocator } = this.#parts
+    const { relocator, replacer } = this.#parts
     const admitted = this.#additions.splice(0, await admit(this.#additions, { signal }))
     const changes: Relocated[] = []
     for (const { pin, bytes } of admitted) {
@@ -175,21 +178,14 @@ export class Spreader {
       onMoved(after)
       const weight = admitted.find(({ pin }) => pin === before)
       void moves.trackFetch(after, before, { ...weight, signal }).then(isComplete => {
-        const added = after.allocations.at(-1)
-        if (!isComplete && added) this.#backOff(after.cid, added)
+        // A member that gives the pin back for lack of space tells the leader nothing else.
+        if (!isComplete) replacer.failedMoves.note(after, { cause: 'optional move', peers: after.allocations.slice(-1) })
       })
     }
   }
 
-  #backOff(cid: Cid, peer: PeerId): void {
-    const last = this.#backoffs.get(`${cid} ${peer}`)
-    const forMs = last === undefined ? failures.firstMs : 2 * last.forMs
-    this.#backoffs.set(`${cid} ${peer}`, { forMs, untilMs: this.#parts.clock.monotonicMs() + forMs })
-  }
-
   #isBackedOff(cid: Cid, peer: PeerId): boolean {
-    const backoff = this.#backoffs.get(`${cid} ${peer}`)
-    return backoff !== undefined && this.#parts.clock.monotonicMs() < backoff.untilMs
+    return this.#parts.replacer.failedMoves.isBackedOff(cid, peer)
   }
 
   /** Whether each holder has confirmed its copy, except those that are lost. */
@@ -199,8 +195,6 @@ export class Spreader {
   }
 }
 
-/** The order of the holders matters only while there are too many. */
 function without(pin: Pin, holder: PeerId): Pin {
-  const kept = pin.allocations.filter(id => id !== holder)
-  return { ...pin, allocations: kept.length > pin.replicationMax ? kept : kept.toSorted() }
+  return { ...pin, allocations: withoutHolders(pin, [holder]) }
 }

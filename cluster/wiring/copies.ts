@@ -15,6 +15,7 @@ import type { Pins } from '../pins/pins.ts'
 import { holds } from '../placement/allocator.ts'
 import { Failover } from '../repair/failover.ts'
 import { HolderGrace } from '../repair/holder-grace.ts'
+import { HolderReplacer } from '../repair/holder-replacer.ts'
 import { GarbageCollector } from '../space/garbage-collector.ts'
 import { GcGuard } from '../space/gc-guard.ts'
 import { GcSessions } from '../space/gc-sessions.ts'
@@ -42,7 +43,9 @@ export function buildCopies(
     graceMsMax: ipfs.graceMsMax,
     clock
   })
-  const failover = new Failover({ ...reader, grace, pins, candidates, reported, isLeader, emit, log })
+  const isRepinningEnabled = (): boolean => settings.restoring.delayMs !== null
+  const replacer = new HolderReplacer({ pins, candidates, dutyOf: peer => duties.of(peer), isRepinningEnabled, clock })
+  const failover = new Failover({ ...reader, grace, replacer, reported, isLeader, emit, log })
   const takedownOf = (cid: Cid) => features.parts.hooks.denials.takedownOf({ cid, mode: 'recursive' })
   const renewals = new Renewals({ pinset, reported, candidates, clock })
   const waitParts = { ...reader, renewals, readBarrier, failover, grace, takedownOf }
@@ -71,6 +74,7 @@ export function buildCopies(
     view,
     statuses,
     recovery,
+    replacer,
     failover,
     grace,
     wait: (cid: Cid, options?: WaitOptions) => waitForCopies(waitParts, cid, withDefaultLevel(options)),

@@ -64,7 +64,7 @@ export function buildRepair(
         view: copies.view,
         measure: copies.measure,
         rpc: lower.network,
-        dutyOf: peer => peers.duties.of(peer),
+        replacer: copies.replacer,
         nameOf: peer => nameOf(roster.peers, peer),
         awayMs: peer => absences.of(peer),
         isBalancing: cid => features.parts.hooks.balance.isMoving(cid),

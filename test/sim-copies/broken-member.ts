@@ -54,7 +54,7 @@ export async function runBrokenMember(
   await clients.recoverAll()
   const copiesOf = (content: Block) =>
     healthy.filter(kubo => kubo.pins.has(content.cid) && blocksOf(content).every(one => kubo.canRead(one)))
-  const findShort = () => movable.find(content => copiesOf(content).length < 2)
+  const findShort = () => [...movable, ...byHand].find(content => copiesOf(content).length < 2)
   if (!(await world.until(() => findShort() === undefined, { limitMs: repairMs, everyMs: 2_000 })))
     return world.fail('copies leave a broken member', `${findShort()?.cid} has fewer than two copies`)
 
@@ -69,7 +69,7 @@ export async function runBrokenMember(
   if (named.length !== 1 || !named[0]?.startsWith(broken.id)) world.fail('a broken member is named, and gets no new pins', named.join())
 
   // A new pin leaves a Kubo that cannot write before anything is known of its content.
-  const movesMax = new Map([...byHand, ...(fault === 'broken disk' ? [] : dead)].map(({ cid }) => [cid, 0]))
+  const movesMax = new Map((fault === 'broken disk' ? [] : dead).map(({ cid }) => [cid, 0]))
   for (const { cid } of log.pins.values()) {
     const isNew = [...movable.slice(old.length), ...unused].some(content => content.cid === cid)
     const moves = invariants.changesOf(cid, brokenMs) - Number(isNew)

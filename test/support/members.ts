@@ -14,6 +14,7 @@ import { ExportImport } from '../../cluster/pins/export-import.ts'
 import { Pins } from '../../cluster/pins/pins.ts'
 import { Relocator } from '../../cluster/pins/relocator.ts'
 import { type Candidate, holds } from '../../cluster/placement/allocator.ts'
+import { HolderReplacer } from '../../cluster/repair/holder-replacer.ts'
 import { Repinner } from '../../cluster/repair/repinning.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
@@ -188,7 +189,7 @@ export class Members implements AsyncDisposable {
         rpc,
         view,
         relocator,
-        dutyOf: () => 'full',
+        replacer: new HolderReplacer({ pins, candidates, dutyOf: () => 'full', isRepinningEnabled: () => false, clock }),
         measure: async () => [],
         awayMs: () => 0,
         nameOf: String,
@@ -197,7 +198,6 @@ export class Members implements AsyncDisposable {
         balanceBytes: () => undefined,
         emit: () => {},
         pinset,
-        pins,
         candidates,
         isLeader: () => consensus.status().role === 'leader',
         clock,

@@ -19,6 +19,7 @@ import { Pins } from '../../cluster/pins/pins.ts'
 import { Relocator } from '../../cluster/pins/relocator.ts'
 import type { Candidate } from '../../cluster/placement/allocator.ts'
 import { holds } from '../../cluster/placement/allocator.ts'
+import { HolderReplacer } from '../../cluster/repair/holder-replacer.ts'
 import { Repinner, type RepinnerSettings } from '../../cluster/repair/repinning.ts'
 import { Absences } from '../../cluster/reports/absences.ts'
 import { Monitor } from '../../cluster/reports/monitor.ts'
@@ -358,15 +359,21 @@ export class PlacementWorld implements Disposable {
     const isLeader = () => this.leader === member
     const shared = { emit: () => {}, nameOf: (peer: PeerId) => peer, awayMs: (peer: PeerId) => absences.of(peer) }
     const measure = async (some: readonly Pin[]) => some.map(() => this.measuredBytes)
+    const replacer = new HolderReplacer({
+      pins,
+      candidates,
+      dutyOf: peer => duties.of(peer),
+      isRepinningEnabled: () => delayMs !== null,
+      clock
+    })
     const repinner = new Repinner(
       {
         measure,
         pinset,
-        pins,
+        replacer,
         relocator: new Relocator({ pins, pinset, verifier, candidates, canBatch: () => true, rowsMax: 124, requireState: () => {} }),
         view,
         rpc,
-        dutyOf: peer => duties.of(peer),
         candidates,
         isLeader,
         isBalancing: cid => record.row?.moves.some(move => move.cid === cid) ?? false,
@@ -388,7 +395,10 @@ export class PlacementWorld implements Disposable {
       }
     }
     const surveying = { ...balancing, sizes: repositories, reportOf: () => undefined, requireState: () => {} }
-    const balancer = new Balancer({ ...surveying, pins, repinner, measure, grace: { applies: () => false }, isLeader, log }, this.#settings)
+    const balancer = new Balancer(
+      { ...surveying, pins, replacer, repinner, measure, grace: { applies: () => false }, isLeader, log },
+      this.#settings
+    )
     const balance = new BalanceCalls(surveying, { isFilling: delayMs !== null })
     const stop = new AbortController()
     const life: Life = Object.assign(ending, {

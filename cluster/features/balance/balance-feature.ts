@@ -27,7 +27,7 @@ export function buildBalance(core: Core, { policy }: { readonly policy: AgreedPo
   const { self, clock, log, settings, store, monitor, pinset, pins, ipfs, repair, emit } = core
   const { consensus, requireState, isLeader } = core.agreed
   const { candidates, roster, capabilities, nowMs } = core.peers
-  const { view, repositories, measure, grace } = core.copies
+  const { view, repositories, measure, grace, replacer } = core.copies
   const shared = { pinset, pins, candidates, isLeader, emit, clock, log, view, nowMs, nameOf: (peer: PeerId) => nameOf(roster.peers, peer) }
   const record = new BalanceRecord({ ...shared, consensus, capabilities })
   const reportedMs = (): readonly number[] => candidates().flatMap(({ id }) => marksSection.of(monitor.of(id)?.report) ?? [])
@@ -38,7 +38,10 @@ export function buildBalance(core: Core, { policy }: { readonly policy: AgreedPo
     const report = monitor.of(peer)?.report
     return { kuboDiskBytes: report?.kuboDiskBytes, marksSince: marksSection.of(report) }
   }
-  const balancer = new Balancer({ ...shared, record, sizes, reportOf, repinner: repair.repinner, measure, grace }, settings.restoring)
+  const balancer = new Balancer(
+    { ...shared, record, sizes, reportOf, repinner: repair.repinner, replacer, measure, grace },
+    settings.restoring
+  )
   const calls = new BalanceCalls(
     { ...shared, record, sizes, reportOf, requireState },
     {

@@ -8,7 +8,7 @@
 
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { isPlacedByHand } from '../../../src/pin-requests.ts'
-import { AbortScope } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../../src/runtime/lifetime.ts'
 import type { Pause, Worker } from '../../../src/runtime/worker.ts'
 import type { BalanceState, Cid, PeerId, Pin } from '../../../src/types.ts'
 import { fingerprint, notStarted } from '../../copies/copy.ts'
@@ -25,7 +25,7 @@ import { type BalanceRecord, movedTotalsOf } from './balance-record.ts'
 import { type AgreedBalance, type Move, movesMax } from './balance-table.ts'
 
 export interface BalancerParts
-  extends Pick<RepinnerParts, 'candidates' | 'isLeader' | 'emit' | 'clock' | 'log'>,
+  extends Pick<RepinnerParts, 'replacer' | 'candidates' | 'isLeader' | 'emit' | 'clock' | 'log'>,
     Pick<BalanceCallsParts, 'sizes' | 'reportOf'> {
   readonly record: BalanceRecord
   readonly pinset: Pick<Pinset, 'get' | 'list'>
@@ -331,7 +331,7 @@ export class Balancer {
 
   /** Waits for the new copy, and takes one of the two holders off the pin. */
   async #finish(move: Move, begun: Pin, row: AgreedBalance, step: Step): Promise<Outcome> {
-    const { pinset, pins, view, candidates, isLeader, clock } = this.#parts
+    const { pinset, view, candidates, isLeader, clock } = this.#parts
     const { signal, cancelled } = step
     let { version } = begun
     let waits = 1
@@ -354,15 +354,29 @@ export class Balancer {
         await this.#track(move, pin, step)
         continue
       }
-      // The removal of a peer counts on the other holders.
-      const isStaying = candidates().some(({ id, isLeaving, isDraining }) => id === move.to && !isLeaving && !isDraining)
-      const gone = isWhole && isStaying && !isPlacedByHand(pin) ? move.from : move.to
-      const without = (now: Pin) => (now.version === pin.version ? now.allocations.filter(id => id !== gone) : undefined)
-      if (!(await pins.setHolders(move.cid, without, { signal }))) continue
-      if (gone === move.to) return isWhole ? 'dropped' : cancelled.aborted || this.#hindrance(row).reason !== '' ? 'open' : 'failed'
-      if (step.latest.push(move) > movesMax) step.latest.shift()
-      return 'moved'
+      const isInterrupted = cancelled.aborted || this.#hindrance(row).reason !== ''
+      const outcome = await this.#takeOneOff(move, pin, { isWhole, isInterrupted, signal })
+      if (outcome === 'moved' && step.latest.push(move) > movesMax) step.latest.shift()
+      if (outcome !== undefined) return outcome
     }
+  }
+
+  /** @returns `undefined` if the pin has changed since it was read */
+  async #takeOneOff(
+    { from, to }: Move,
+    pin: Pin,
+    { isWhole, isInterrupted, signal }: { readonly isWhole: boolean; readonly isInterrupted: boolean } & Abortable
+  ): Promise<Outcome | undefined> {
+    const { pins, replacer, candidates } = this.#parts
+    if (!isWhole && !isInterrupted)
+      return (await replacer.replace(pin, { cause: 'optional move', peers: [to] }, { signal })) ? 'failed' : undefined
+    // The removal of a peer counts on the other holders.
+    const isStaying = candidates().some(({ id, isLeaving, isDraining }) => id === to && !isLeaving && !isDraining)
+    const gone = isWhole && isStaying && !isPlacedByHand(pin) ? from : to
+    const without = (now: Pin) => (now.version === pin.version ? now.allocations.filter(id => id !== gone) : undefined)
+    if (!(await pins.setHolders(pin.cid, without, { signal }))) return undefined
+    if (gone === from) return 'moved'
+    return isWhole ? 'dropped' : 'open'
   }
 
   /**

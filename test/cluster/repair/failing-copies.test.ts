@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CopyCount } from '../../../cluster/copies/copy-counts.ts'
 import { FailingCopies } from '../../../cluster/repair/failing-copies.ts'
+import { HolderReplacer } from '../../../cluster/repair/holder-replacer.ts'
 import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
 import type { MachineDuty, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -16,19 +17,21 @@ const cid = inline('failing')
 function cluster(fields: Partial<Pin> = {}, duty: MachineDuty = 'full') {
   const world = new CopiesWorld(ids)
   let pin = world.add(cid, { replicationMin: 2, replicationMax: 2, allocations: [a, b], ...fields })
-  const failing = new FailingCopies({
-    ...world.peer(a).parts,
-    rpc: world.peer(a).rpc,
-    candidates: () => ids.map(id => ({ id, isAlive: true, freeBytes: 1 })),
+  const candidates = () => ids.map(id => ({ id, isAlive: true, freeBytes: 1 }))
+  const replacer = new HolderReplacer({
+    candidates,
+    clock: world.clock,
+    isRepinningEnabled: () => true,
     dutyOf: () => duty,
     pins: {
       async setHolders(_cid, holdersOf) {
         const allocations = holdersOf(pin)
-        if (allocations) pin = world.add(cid, { ...pin, allocations })
+        if (allocations) pin = world.add(cid, { ...pin, allocations, version: pin.version + 1 })
         return allocations !== undefined
       }
     }
   })
+  const failing = new FailingCopies({ ...world.peer(a).parts, rpc: world.peer(a).rpc, candidates, replacer })
   const holder = () => pin.allocations[1] ?? b
   const count = (status: Partial<LocalStatus>, intact = 1) => {
     const failed = { ...copy('pin_error', 'unknown', 'other'), ...status }
@@ -60,12 +63,20 @@ test('a fetch that gets further between its failures stays for hours, and one th
   assert.equal(count({ attemptCount: 18 }), true)
 })
 
-test('a copy stays if it was cancelled or placed by hand, is on every peer, or if its member is in maintenance', () => {
+test('a copy stays if it was cancelled, is on every peer, or if its member is in maintenance', () => {
   assert.equal(cluster().failThrice(), true)
   assert.equal(cluster().failThrice({ errorCode: 'cancelled' }), false)
-  assert.equal(cluster({ metadata: { 'flotilla/placed': 'true' } }).failThrice(), false)
   assert.equal(cluster({ allocations: [], replicationMin: -1, replicationMax: -1 }).failThrice(), false)
   assert.equal(cluster({}, 'maintenance').failThrice(), false)
+})
+
+test('a chosen peer that keeps failing gets one stand-in, and stays a holder', async () => {
+  const { world, failThrice, replace, holder } = cluster({ metadata: { 'flotilla/placed': 'true' } })
+  assert.equal(failThrice(), true)
+  await replace()
+  assert.deepEqual([holder(), world.pins.get(cid)?.allocations.length], [b, 3])
+  await world.clock.advance(86_400_000)
+  assert.equal(failThrice(), false)
 })
 
 test('a copy that has arrived since the count stays', async () => {

@@ -7,6 +7,7 @@ import { ReportedCopies } from '../../../cluster/copies/reported-copies.ts'
 import { waitForCopies } from '../../../cluster/copies/wait.ts'
 import { Failover } from '../../../cluster/repair/failover.ts'
 import { HolderGrace } from '../../../cluster/repair/holder-grace.ts'
+import { HolderReplacer } from '../../../cluster/repair/holder-replacer.ts'
 import { type MemberState, unavailabilityOf } from '../../../cluster/reports/availability.ts'
 import { Monitor } from '../../../cluster/reports/monitor.ts'
 import type { Report } from '../../../cluster/reports/report.ts'
@@ -21,16 +22,17 @@ const cid = inline('failover')
 const down = { kuboOutage: 'refused' }
 
 /** A pin with two copies is on `a` and `b`, unless a test says otherwise. `a` leads. */
-function cluster(first: Partial<Pin> = {}) {
-  const world = new CopiesWorld([a, b, c])
+function cluster(first: Partial<Pin> = {}, ids: readonly PeerId[] = [a, b, c]) {
+  const world = new CopiesWorld(ids)
   const states = new Map<PeerId, Partial<MemberState> & { isExpectedBack?: boolean }>()
   const report = { applied: 1, counts: { queued: 0, pinning: 0, failed: 0 }, recordsAgeMs: 1, kuboError: '' } as Report
   const candidates = () => world.members.map(member => ({ ...member, freeBytes: 1, ...states.get(member.id) }))
   const members = () => candidates().map(member => ({ ...member, unavailable: unavailabilityOf(member) }))
   const inMaintenance = new Set<PeerId>()
+  const dutyOf = (peer: PeerId) => (inMaintenance.has(peer) ? 'maintenance' : 'full')
   const grace = new HolderGrace({
     longFetchesOf: () => report.longFetches ?? [],
-    dutyOf: peer => (inMaintenance.has(peer) ? 'maintenance' : 'full'),
+    dutyOf,
     graceMsMax: () => 600_000,
     clock: world.clock
   })
@@ -53,9 +55,10 @@ function cluster(first: Partial<Pin> = {}) {
     const after = world.add(cid, { ...before, ...fields, version })
     for (const listener of listeners) listener([{ cid, before, after } as PinChange])
   }
-  const failover = new Failover({
-    ...parts,
-    pinset,
+  const replacer = new HolderReplacer({
+    dutyOf,
+    isRepinningEnabled: () => true,
+    clock: world.clock,
     pins: {
       async setHolders(_cid, holdersOf) {
         const allocations = holdersOf(world.pins.get(cid) as Pin)
@@ -63,7 +66,12 @@ function cluster(first: Partial<Pin> = {}) {
         return allocations !== undefined
       }
     },
-    candidates,
+    candidates
+  })
+  const failover = new Failover({
+    ...parts,
+    pinset,
+    replacer,
     reported,
     isLeader: () => true,
     emit() {},
@@ -111,14 +119,42 @@ test('the leader moves a copy that a sick holder lacks, but not one that it has,
   }
 })
 
-test('a pin that was placed by hand stays with its sick holder, and a call that waits for it names that holder', async () => {
-  const { world, states, lead, wait, holders } = cluster({ metadata: { 'flotilla/placed': 'true' } })
+test('a sick chosen peer gets a stand-in, from the leader or from a call that waits, and stays a holder', async () => {
+  for (const isAwaited of [false, true]) {
+    const { world, states, lead, wait, holders } = cluster({ metadata: { 'flotilla/placed': 'true' } })
+    states.set(b, down)
+    world.peer(b).lack(cid)
+    world.peer(b).operations.set(cid, copy('pin_queued'))
+    if (isAwaited) assert.equal(await wait(), '2 copies')
+    else await lead()
+    assert.equal(holders(), 'a,b,c')
+  }
+})
+
+test('each sick chosen peer gets exactly one stand-in, and a sick stand-in is replaced', async () => {
+  const { world, states, lead } = cluster({ metadata: { 'flotilla/placed': 'a,b' } }, [...'abcdef'] as PeerId[])
+  const standInsAfter = async (sick: PeerId) => {
+    states.set(sick, down)
+    world.peer(sick).lack(cid)
+    await lead()
+    assert.match((await lead()) ?? '', /^a,b,/)
+    return world.pins.get(cid)?.allocations.slice(2) ?? []
+  }
+  assert.equal((await standInsAfter(b)).length, 1)
+  const [first = assert.fail(), ...others] = await standInsAfter(a)
+  assert.equal(others.length, 1)
+  const last = await standInsAfter(first)
+  assert.deepEqual([last.length, last.includes(first)], [2, false])
+})
+
+test('the moves that other peers have made count for the limit, until the pin is requested again', async () => {
+  const { world, states, change, lead } = cluster({ allocations: [a, c] })
+  for (const holder of [b, c, b]) change({ allocations: [a, holder] })
   states.set(b, down)
   world.peer(b).lack(cid)
-  world.peer(b).operations.set(cid, copy('pin_queued'))
   assert.equal(await lead(), 'a,b')
-  assert.match(await wait(), /needs 2 copies, but .*b gets no answer from its Kubo/)
-  assert.equal(holders(), 'a,b')
+  change({ timestamp: 2 })
+  assert.equal(await lead(), 'a,c')
 })
 
 test('an unreachable holder keeps a pin that it had at its last report, even if the pin was renamed since', async () => {

@@ -1,0 +1,40 @@
+/** The one table that says, by cause, what happens to a holder that cannot make its copy. `holder-replacer.ts` applies it. */
+
+/**
+ * | cause | the holder | found by |
+ * |---|---|---|
+ * | `sick` | or its Kubo has stopped working before the copy of a recent pin was complete | `failover.ts`, or a call that waits |
+ * | `failing` | keeps failing, although another member has the content | `failing-copies.ts` |
+ * | `full` | has no room for the copy | its own `tracker/space-guard.ts` |
+ * | `optional move` | was added only as a better place, and has not completed its copy | `spreader.ts`, or a balance |
+ */
+export type FailureCause = 'sick' | 'failing' | 'full' | 'optional move'
+
+export interface FailureRule {
+  /**
+   * - `replace`: another member gets the copy. A chosen peer stays a holder beside its stand-in, and keeps trying.
+   * - `give away`: the same, but a chosen peer is taken off too, which stops its fetch. A surplus holder needs no replacement.
+   * - `take off`: the pin keeps its other holders, and gets no new one.
+   */
+  readonly action: 'replace' | 'give away' | 'take off'
+  /** A pin that fails everywhere must not go from member to member. It moves {@link movesMax} times in this period, after each request. */
+  readonly limitPeriodMs: number | null
+  /** The member is not offered the pin again for a time, by any cause that backs off. The other causes only prefer other members. */
+  readonly backsOff: boolean
+  /** The holder stays if `cluster.disable_repinning` is set. */
+  readonly needsRepinning: boolean
+  /** A holder in maintenance stays, unless a call waits for the copy. */
+  readonly sparesMaintenance: boolean
+}
+
+export const movesMax = 3
+const dayMs = 86_400_000
+/** A pin that crashes each Kubo which fetches it would do so again on the next day. */
+const forEver = Number.POSITIVE_INFINITY
+
+export const failureRules: Readonly<Record<FailureCause, FailureRule>> = {
+  sick: { action: 'replace', limitPeriodMs: forEver, backsOff: false, needsRepinning: false, sparesMaintenance: true },
+  failing: { action: 'replace', limitPeriodMs: dayMs, backsOff: true, needsRepinning: true, sparesMaintenance: true },
+  full: { action: 'give away', limitPeriodMs: null, backsOff: false, needsRepinning: false, sparesMaintenance: false },
+  'optional move': { action: 'take off', limitPeriodMs: null, backsOff: true, needsRepinning: false, sparesMaintenance: false }
+}
