@@ -91,7 +91,7 @@ export async function buildCore(
     replacement: peers.replacement,
     rejoin: peers.rejoin,
     refill: readiness.refill,
-    pins,
+    replacer: copies.replacer,
     owners,
     relocator,
     view: copies.view,

@@ -15,10 +15,10 @@ import type { PeerRemovalParts } from '../peers/removal.ts'
 import type { Replacement } from '../peers/replacement.ts'
 import type { Roster } from '../peers/roster.ts'
 import type { Owners } from '../pins/owners.ts'
-import type { Pins } from '../pins/pins.ts'
 import type { Relocator } from '../pins/relocator.ts'
 import type { SmallUploads } from '../pipeline/small-uploads.ts'
 import type { PipelineSource } from '../pipeline/source.ts'
+import type { HolderReplacer } from '../repair/holder-replacer.ts'
 import type { SectionSource } from '../reports/report-section.ts'
 import type { ReportSender } from '../reports/report-sender.ts'
 import type { Fragments } from '../space/fragments.ts'
@@ -40,7 +40,7 @@ export interface LaterParts {
   /** A replacement begins a refill, which waits for the end of that replacement. */
   readonly refill: Pick<Refill, 'begin'>
   /** The tracker reallocates a pin if its Kubo is full, and `Pins` needs the tracker. */
-  readonly pins: Pick<Pins, 'giveAway'>
+  readonly replacer: Pick<HolderReplacer, 'replace'>
   readonly owners: Pick<Owners, 'latestPrefixOf'>
   /** A removal reads the copies and reallocates pins. Both need the roster, which needs the removals. */
   readonly relocator: Pick<Relocator, 'relocate' | 'agree'>

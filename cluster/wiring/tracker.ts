@@ -14,7 +14,7 @@ import { Neighbours } from '../kubo/neighbours.ts'
 import { OriginPeerings } from '../kubo/origin-peerings.ts'
 import { swarmKindOf } from '../kubo/swarm-kind.ts'
 import { SwarmTunnels, swarmProtocol } from '../kubo/swarm-tunnels.ts'
-import { holds } from '../placement/allocator.ts'
+import { type Candidate, holds } from '../placement/allocator.ts'
 import { Findability } from '../reports/findability.ts'
 import { Informer, reserveOf } from '../reports/informer.ts'
 import { KuboSetup } from '../reports/kubo-setup.ts'
@@ -111,8 +111,9 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
         async onNoSpace(cid, bytes) {
           later.parts.admission.fragments.onSpaceNeeded()
           // A peer that could take the pin only into its reserve would give it back.
-          const reserveAt = (peer: PeerId) => reserveOf(monitor.of(peer)?.report.maxBytes ?? 0)
-          const isTaken = await later.parts.pins.giveAway(cid, { bytes, reserveAt })
+          const hasRoom = ({ id, freeBytes }: Candidate): boolean =>
+            (freeBytes ?? 0) - reserveOf(monitor.of(id)?.report.maxBytes ?? 0) > bytes
+          const isTaken = await later.parts.replacer.replace({ cid }, { cause: 'full', peers: [self], hasRoom })
           if (isTaken) emit('pins given away', `${cid} goes to another peer, because the Kubo of ${settings.name} has no room for it`)
           return isTaken
         },
