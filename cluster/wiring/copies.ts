@@ -15,6 +15,7 @@ import type { Pins } from '../pins/pins.ts'
 import { holds } from '../placement/allocator.ts'
 import { Failover } from '../repair/failover.ts'
 import { HolderGrace } from '../repair/holder-grace.ts'
+import { HolderReplacer } from '../repair/holder-replacer.ts'
 import { GarbageCollector } from '../space/garbage-collector.ts'
 import { GcGuard } from '../space/gc-guard.ts'
 import { GcSessions } from '../space/gc-sessions.ts'
@@ -30,7 +31,7 @@ export function buildCopies(
   pins: Pick<Pins, 'setHolders'>
 ) {
   const { consensus, members, requireState, isLeader } = agreed
-  const { kubo, tracker, records, verifier, isLostCopy } = ipfs
+  const { kubo, tracker, records, verifier, reported, isLostCopy } = ipfs
   const view = new CopiesView({ rpc, clock })
   const reader = { self, pinset, view, clock, members: () => roster.peers, requireState }
   const statuses = new PinStatuses(reader)
@@ -42,9 +43,11 @@ export function buildCopies(
     graceMsMax: ipfs.graceMsMax,
     clock
   })
-  const failover = new Failover({ ...reader, grace, pins, candidates, lastReport: peer => monitor.of(peer), isLeader, emit, log })
+  const isRepinningEnabled = (): boolean => settings.restoring.delayMs !== null
+  const replacer = new HolderReplacer({ pins, candidates, dutyOf: peer => duties.of(peer), isRepinningEnabled, clock })
+  const failover = new Failover({ ...reader, grace, replacer, reported, isLeader, emit, log })
   const takedownOf = (cid: Cid) => features.parts.hooks.denials.takedownOf({ cid, mode: 'recursive' })
-  const renewals = new Renewals({ pinset, monitor, candidates, clock })
+  const renewals = new Renewals({ pinset, reported, candidates, clock })
   const waitParts = { ...reader, renewals, readBarrier, failover, grace, takedownOf }
   // The other values of this setting apply only to the IPFS proxy, and programs that use the REST API rely on that.
   const withDefaultLevel = (options: WaitOptions = {}): WaitOptions => {
@@ -71,6 +74,7 @@ export function buildCopies(
     view,
     statuses,
     recovery,
+    replacer,
     failover,
     grace,
     wait: (cid: Cid, options?: WaitOptions) => waitForCopies(waitParts, cid, withDefaultLevel(options)),
@@ -82,6 +86,7 @@ export function buildCopies(
       verifier.start()
       recovery.start()
       repositories.start()
+      ipfs.subscriptions.use(reported.watchReports())
       ipfs.subscriptions.use(failover.start())
       ipfs.subscriptions.use(renewals.start())
     }
