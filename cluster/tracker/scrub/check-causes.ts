@@ -12,7 +12,7 @@ export interface CauseRules {
 /** The most urgent cause comes first. The first two know of a bad block, whose repair cannot begin before the check has found it. */
 export const checkCauses = {
   'unrecorded damage': { weight: null, runningMax: 4, queuedMax: 1_000 },
-  'reported damage': { weight: null, runningMax: 4, queuedMax: 1_000 },
+  'reported damage': { weight: null, runningMax: 2, queuedMax: 1_000 },
   'check after a start': { weight: 4, runningMax: 1, queuedMax: 1 },
   'failed reads': { weight: 2, runningMax: 1, queuedMax: 100 },
   'check after an update': { weight: 2, runningMax: 4, queuedMax: 1_000 },

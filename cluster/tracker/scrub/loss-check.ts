@@ -29,7 +29,7 @@ export interface LossCheckParts {
   readonly hasFailed: (cid: Cid) => boolean
   /** Has the records compared with the pins of Kubo again. */
   readonly onPinsLost: () => void
-  readonly scrubber: { requestPass(): void; readonly hasRequestedPass: boolean; readonly unrecorded: readonly Cid[] }
+  readonly scrubber: { restartPass(): void; readonly hasRequestedPass: boolean; readonly unrecorded: readonly Cid[] }
   /** Called when {@link LossCheck.vouchesSince} may have changed. */
   readonly onKuboChange: () => void
   readonly tasks: Pick<Tasks, 'signal'>
@@ -157,7 +157,7 @@ export class LossCheck {
   /** The need is stored, because the sampled copies are the first to be repaired, and a check after a restart would find them intact. */
   async #scrubAll(): Promise<void> {
     this.#awaitsScrub = true
-    this.#parts.scrubber.requestPass()
+    this.#parts.scrubber.restartPass()
     this.#wakeup.wake()
     await this.#parts.store.write([{ type: 'put', key: unscrubbedKey, value: Uint8Array.of(1) }], { sync: true })
   }

@@ -5,7 +5,7 @@
  * Kubo has no cheaper check. `block/stat`, `dag/stat` and `refs` read each block. The commands that only look one up also announce it, and
  * answer from the key cache, which does not know that a file is gone. So the update does not wait, and the check is throttled.
  */
-import { AbortScope } from '../../../src/runtime/lifetime.ts'
+import { AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { key, prefixRange } from '../../state/store/keys.ts'
@@ -13,7 +13,9 @@ import type { ReconcilerParts } from '../reconciler.ts'
 import { type CheckContext, duePollMs } from './check-queue.ts'
 import type { ScrubOptions, ScrubPassesParts } from './scrub-passes.ts'
 
-type UpdateCheckParts = Pick<ScrubPassesParts, 'store' | 'scrub' | 'checks' | 'tasks'> & Pick<ReconcilerParts, 'wantedPin' | 'isOwned'>
+interface UpdateCheckParts extends Pick<ScrubPassesParts, 'store' | 'scrub' | 'checks'>, Pick<ReconcilerParts, 'wantedPin' | 'isOwned'> {
+  readonly tasks: Pick<Tasks, 'run'>
+}
 
 const cause = 'check after an update'
 const prefix = 'p/updated/'
@@ -46,7 +48,17 @@ export class UpdateCheck {
 
   #enqueue(cid: Cid): boolean {
     const { checks, isOwned } = this.#parts
-    const isQueued = checks.add({ cause, key: cid, dueInMs: () => (isOwned(cid) ? duePollMs : 0), run: context => this.#run(cid, context) })
+    let isDone = false
+    const isQueued = checks.add({
+      cause,
+      key: cid,
+      dueInMs: () => (isOwned(cid) ? duePollMs : 0),
+      run: async context => {
+        await this.#run(cid, context)
+        isDone = true
+      },
+      isRepeated: () => !isDone
+    })
     this.#hasOverflowed ||= !isQueued
     return isQueued
   }

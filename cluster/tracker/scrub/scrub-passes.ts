@@ -4,7 +4,7 @@
  */
 import { z } from 'zod'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
+import { AbortScope } from '../../../src/runtime/lifetime.ts'
 import { cidBytes, parseCid } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { key } from '../../state/store/keys.ts'
@@ -21,7 +21,6 @@ export interface ScrubPassesParts extends Pick<ReconcilerParts, 'wanted'> {
   readonly scrub: (open: Set<Cid>, options: ScrubOptions) => Promise<void>
   readonly onStart: () => void
   readonly checks: Pick<CheckQueue, 'add' | 'wake' | 'count'>
-  readonly tasks: Pick<Tasks, 'run'>
   readonly clock: Clock
 }
 
@@ -63,6 +62,7 @@ export class ScrubPasses {
   #group: { readonly size: number; readonly open: ReadonlySet<Cid> } | undefined
   /** A request aborts the running step. */
   #stepLimit: AbortScope | undefined
+  #isLoaded = false
   #mayHaveOldMarks = true
   #isRequested = false
   /** Whether this pass was requested, and so runs without rests. */
@@ -87,21 +87,25 @@ export class ScrubPasses {
     return this.#isRequested || this.#isUnthrottled
   }
 
-  /** Starts a pass at once that runs without rests, unless such a pass is running. It trusts nothing that was read before. */
+  /** Starts a pass at once that runs without rests, unless such a pass is running. */
   request(): void {
-    if (this.isRequested) return
+    if (!this.isRequested) this.restart()
+  }
+
+  /** Starts a pass at once that runs without rests, and trusts nothing that was read before. */
+  restart(): void {
     this.#isRequested = true
     this.#stepLimit?.abort(new Error('a new scrub was requested'))
     this.#parts.checks.wake()
   }
 
-  /** Reads the stored progress, and then keeps the next step in the queue for good. */
+  /** Keeps the next step in the queue for good. */
   start(): void {
-    const { store, checks, tasks } = this.#parts
-    tasks.run('scrubber', async () => {
-      const stored = await store.get(progressKey)
-      if (stored !== undefined) this.#progress = progressSchema.parse(JSON.parse(Buffer.from(stored).toString()))
-      checks.add({ cause: 'scrubber', dueInMs: () => this.#dueInMs(), run: context => this.#run(context), isRepeated: () => true })
+    this.#parts.checks.add({
+      cause: 'scrubber',
+      dueInMs: () => this.#dueInMs(),
+      run: context => this.#run(context),
+      isRepeated: () => true
     })
   }
 
@@ -124,10 +128,17 @@ export class ScrubPasses {
   }
 
   async #step(context: CheckContext): Promise<void> {
+    if (!this.#isLoaded) return this.#load()
     if (this.#mayHaveOldMarks) return this.#deleteOldMarks(context)
     if (this.#isRequested || !this.#progress.isRunning) return this.#beginPass()
     const cids = await this.#nextGroup()
     return cids.length > 0 ? this.#scrubGroup(cids, context) : this.#endPass()
+  }
+
+  async #load(): Promise<void> {
+    const stored = await this.#parts.store.get(progressKey)
+    if (stored !== undefined) this.#progress = progressSchema.parse(JSON.parse(Buffer.from(stored).toString()))
+    this.#isLoaded = true
   }
 
   async #beginPass(): Promise<void> {

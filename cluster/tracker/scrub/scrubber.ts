@@ -157,6 +157,11 @@ export class Scrubber {
     this.passes.request()
   }
 
+  /** Like {@link requestPass}, but also ends a requested pass, because what that has read may have been lost since. */
+  restartPass(): void {
+    this.passes.restart()
+  }
+
   /**
    * Checks one copy now, unless it has an operation. Concurrent calls for a CID share the check, and the signal of the first.
    *

@@ -128,6 +128,25 @@ test('unrecorded damage waits for its operation, but not for the backoff of othe
   assert.deepEqual([await world.isDamaged(one), world.scrubber.unrecorded], [true, []])
 })
 
+test('after a loss of blocks, a requested pass reads again what it had found intact', async () => {
+  const intact: Cid[] = []
+  const loss = Promise.withResolvers<typeof damage>()
+  await using world = await scrubberOf([one, two], async ({ cid }) => {
+    if (intact.length > 0) return loss.promise
+    intact.push(cid)
+    return null
+  })
+  world.scrubber.requestPass()
+  world.start()
+  await world.clock.advance(100)
+
+  world.scrubber.restartPass()
+  loss.resolve(damage)
+  await world.clock.advance(100)
+
+  assert.deepEqual([intact.length, await world.isDamaged(one), await world.isDamaged(two)], [1, true, true])
+})
+
 test('new versions that do not fit into the queue wait on disk, and each is scrubbed once', async () => {
   const cids = Array.from({ length: 1_100 }, (_, index) => inline(`pin ${index}`))
   const read: Cid[] = []
