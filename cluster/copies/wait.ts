@@ -11,7 +11,16 @@ import type { Cid, PeerId, Pin, PinProgress } from '../../src/types.ts'
 import { holds, isUnderReplicated } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { type Copy, fingerprint, notStarted, operationStatuses, plainCopy } from './copy.ts'
-import { exceedsCluster, holdersAreSick, type KnownPeer, kubosOf, tooFewHolders, type WaitState, waitStateOf } from './enough-copies.ts'
+import {
+  exceedsCluster,
+  faultOf,
+  holdersAreSick,
+  type KnownPeer,
+  kubosOf,
+  tooFewHolders,
+  type WaitState,
+  waitStateOf
+} from './enough-copies.ts'
 import type { EarlierHolder, Renewals } from './renewals.ts'
 import type { CopiesView } from './view.ts'
 
@@ -142,7 +151,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
       }
       if (pin === undefined) throw (await parts.takedownOf(cid)) ?? new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned`)
       const all = members()
-      const holders = holdersToAwait(agreed ?? pin, all).map(withGrace)
+      const holders = holdersToAwait(agreed ?? pin, all, copies).map(withGrace)
       const lacksHolders = isUnderReplicated(pin, kubosOf(all)) || exceedsCluster(pin, all)
       if (staysUnderReplicated(lacksHolders)) throw tooFewHolders(pin, all)
       for (const { id } of holders) if (!polls.has(id)) polls.set(id, startPoll(id, pin))
@@ -168,11 +177,12 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
   }
 }
 
-/** Sick holders are left out if others stand in for all of them. */
-function holdersToAwait(pin: Pin, members: readonly KnownPeer[]): readonly KnownPeer[] {
+/** Holders that are sick, or cannot store the pin, are left out if others stand in for all of them. */
+function holdersToAwait(pin: Pin, members: readonly KnownPeer[], copies: ReadonlyMap<PeerId, Copy>): readonly KnownPeer[] {
   const holders = members.filter(({ id }) => holds(id, pin))
   const healthy = holders.filter(holder => !isSick(holder))
-  return pin.replicationMax > 0 && healthy.length >= pin.replicationMax ? healthy : holders
+  const working = healthy.filter(holder => faultOf(holder, copies.get(holder.id)) === undefined)
+  return [working, healthy].find(({ length }) => pin.replicationMax > 0 && length >= pin.replicationMax) ?? holders
 }
 
 /** Like `waitStateOf`, but if the wait needs a sick holder, a copy counts that it had confirmed before the pin was pinned again. */

@@ -47,8 +47,10 @@ export class FailedMoves {
     return this.#of(cid).flatMap(({ peers }) => peers)
   }
 
-  isBackedOff(cid: Cid, peer: PeerId): boolean {
-    const failures = this.#of(cid).filter(({ cause, peers }) => failureRules[cause].backsOff && peers.includes(peer))
+  /** @param cause of the move that would give `peer` the pin */
+  isBackedOff(cid: Cid, peer: PeerId, cause: FailureCause): boolean {
+    const { backsOffAfter } = failureRules[cause]
+    const failures = this.#of(cid).filter(move => backsOffAfter.includes(move.cause) && move.peers.includes(peer))
     const last = failures.at(-1)
     return last !== undefined && this.#ageMsOf(last) < firstBackoffMs * 2 ** (failures.length - 1)
   }

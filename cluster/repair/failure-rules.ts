@@ -13,14 +13,14 @@ export type FailureCause = 'sick' | 'failing' | 'full' | 'optional move'
 export interface FailureRule {
   /**
    * - `replace`: another member gets the copy. A chosen peer stays a holder beside its stand-in, and keeps trying.
-   * - `give away`: the same, but a chosen peer is taken off too, which stops its fetch. A surplus holder needs no replacement.
+   * - `give away`: the same, but a chosen peer is taken off too, which stops its fetch. So is a holder that the pin can do without.
    * - `take off`: the pin keeps its other holders, and gets no new one.
    */
   readonly action: 'replace' | 'give away' | 'take off'
   /** A pin that fails everywhere must not go from member to member. It moves {@link movesMax} times in this period, after each request. */
   readonly limitPeriodMs: number | null
-  /** The member is not offered the pin again for a time, by any cause that backs off. The other causes only prefer other members. */
-  readonly backsOff: boolean
+  /** For a time, such a move avoids the members that have failed for these causes. After other failures it only prefers other members. */
+  readonly backsOffAfter: readonly FailureCause[]
   /** The holder stays if `cluster.disable_repinning` is set. */
   readonly needsRepinning: boolean
   /** A holder in maintenance stays, unless a call waits for the copy. */
@@ -33,8 +33,14 @@ const dayMs = 86_400_000
 const forEver = Number.POSITIVE_INFINITY
 
 export const failureRules: Readonly<Record<FailureCause, FailureRule>> = {
-  sick: { action: 'replace', limitPeriodMs: forEver, backsOff: false, needsRepinning: false, sparesMaintenance: true },
-  failing: { action: 'replace', limitPeriodMs: dayMs, backsOff: true, needsRepinning: true, sparesMaintenance: true },
-  full: { action: 'give away', limitPeriodMs: null, backsOff: false, needsRepinning: false, sparesMaintenance: false },
-  'optional move': { action: 'take off', limitPeriodMs: null, backsOff: true, needsRepinning: false, sparesMaintenance: false }
+  sick: { action: 'replace', limitPeriodMs: forEver, backsOffAfter: [], needsRepinning: false, sparesMaintenance: true },
+  failing: { action: 'replace', limitPeriodMs: dayMs, backsOffAfter: ['failing'], needsRepinning: true, sparesMaintenance: true },
+  full: { action: 'give away', limitPeriodMs: null, backsOffAfter: [], needsRepinning: false, sparesMaintenance: false },
+  'optional move': {
+    action: 'take off',
+    limitPeriodMs: null,
+    backsOffAfter: ['failing', 'optional move'],
+    needsRepinning: false,
+    sparesMaintenance: false
+  }
 }

@@ -83,15 +83,18 @@ export class HolderReplacer {
     if (!peers.some(peer => pin.allocations.includes(peer)) || !this.allows(pin, failure)) return undefined
     if (action === 'take off') return withoutHolders(pin, peers)
 
-    // The repair loop has dealt with the other holders that are lost.
-    const counted = pin.allocations.filter(peer => peers.includes(peer) || !candidates.some(({ id, isLost }) => id === peer && isLost))
+    // The repair loop has dealt with the lost holders. A chosen one that is named again counts, or it would get a second stand-in.
+    const isLost = (peer: PeerId): boolean => candidates.some(one => one.id === peer && one.isLost)
+    const counted = pin.allocations.filter(peer => !isLost(peer) || (peers.includes(peer) && chosenPeersOf(pin).includes(peer)))
     const surplus = pin.replicationMax === -1 ? 0 : Math.max(0, counted.length - pin.replicationMax)
     const chosen = chosenPeersOf(pin).filter(peer => counted.includes(peer))
     const covered = inOrderOfFailure(chosen, failure).slice(0, surplus)
     // Any other surplus holder is part of a move, and the pin keeps its old copies until the new one is complete.
-    const holders = covered.length === surplus ? this.#withReplacements(pin, failure, { covered, candidates }) : undefined
-    if (holders === undefined) return action === 'give away' && surplus > 0 ? withoutHolders(pin, peers) : undefined
-    return withSurplus(holders, action === 'replace' ? [...chosen, ...kept] : covered, pin.allocations)
+    const isMoving = covered.length < surplus
+    const holders = isMoving ? undefined : this.#withReplacements(pin, failure, { covered, candidates })
+    if (holders !== undefined) return withSurplus(holders, action === 'replace' ? [...chosen, ...kept] : covered, pin.allocations)
+    const needsNoReplacement = isMoving || peers.every(peer => covered.includes(peer))
+    return action === 'give away' && needsNoReplacement ? withoutHolders(pin, peers) : undefined
   }
 
   /** @param options.covered holders that already have stand-ins. The result leaves them out */
@@ -105,7 +108,7 @@ export class HolderReplacer {
     const avoiding = (avoided: readonly PeerId[]): readonly PeerId[] | undefined =>
       replaceHolders(placement, [...peers, ...covered], candidate => hasRoom(candidate) && !avoided.includes(candidate.id))
     const failed = this.failedMoves.peersOf(cid)
-    const backedOff = failureRules[cause].backsOff ? failed.filter(peer => this.failedMoves.isBackedOff(cid, peer)) : []
+    const backedOff = failed.filter(peer => this.failedMoves.isBackedOff(cid, peer, cause))
     return avoiding(failed) ?? avoiding(backedOff)
   }
 }

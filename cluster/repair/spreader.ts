@@ -185,7 +185,7 @@ export class Spreader {
   }
 
   #isBackedOff(cid: Cid, peer: PeerId): boolean {
-    return this.#parts.replacer.failedMoves.isBackedOff(cid, peer)
+    return this.#parts.replacer.failedMoves.isBackedOff(cid, peer, 'optional move')
   }
 
   /** Whether each holder has confirmed its copy, except those that are lost. */

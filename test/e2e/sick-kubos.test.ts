@@ -31,7 +31,7 @@ test("on etcd, a customer's minimum is not lowered for a sick member, and a pin 
   const [three, two, later] = (await world.content(3)) as [Cid, Cid, Cid]
   const threeCopies = { replicationMin: 3, replicationMax: 3 }
 
-  // This puts a copy on peer-2 without naming it. A pin that was placed by hand would wait for it.
+  // This puts a copy on peer-2 without naming it. A chosen peer would stay a holder beside its stand-in.
   const spare = await world.idOf(1)
   await client.setDuty(spare, 'cordoned')
   world.kubo(2).freeze()

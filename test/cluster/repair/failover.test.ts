@@ -85,9 +85,11 @@ function cluster(first: Partial<Pin> = {}, ids: readonly PeerId[] = [a, b, c]) {
     for (const _ of ['notices', 'acts']) await failover.worker.work(new AbortController().signal)
     return holders()
   }
-  const wait = async (ms = 10_000) => {
+  const wait = async (ms = 10_000, until: 'min' | 'all' = 'min') => {
     const stop = new AbortController()
-    const outcome = Array.fromAsync(waitForCopies({ takedownOf: async () => undefined, ...parts, failover, renewals }, cid, stop)).then(
+    const outcome = Array.fromAsync(
+      waitForCopies({ takedownOf: async () => undefined, ...parts, failover, renewals }, cid, { until, signal: stop.signal })
+    ).then(
       steps => `${steps.at(-1)?.pinned} copies`,
       error => error.message
     )
@@ -129,6 +131,13 @@ test('a sick chosen peer gets a stand-in, from the leader or from a call that wa
     else await lead()
     assert.equal(holders(), 'a,b,c')
   }
+})
+
+test('a wait for all copies is content with the stand-in of a chosen peer that cannot store the pin', async () => {
+  const { world, wait, holders } = cluster({ metadata: { 'flotilla/placed': 'a,b' } })
+  world.peer(b).operations.set(cid, { ...copy('pin_error'), error: 'no space left on device', errorCode: 'disk_full' })
+  assert.equal(await wait(10_000, 'all'), '2 copies')
+  assert.equal(holders(), 'a,b,c')
 })
 
 test('each sick chosen peer gets exactly one stand-in, and a sick stand-in is replaced', async () => {

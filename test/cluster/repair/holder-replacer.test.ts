@@ -50,6 +50,7 @@ for (const [title, situation, failed, afterSickFailingFull] of [
   ['another chosen peer is the first stand-in', { members: 'abcdefgh', chosen: 'abg' }, 'b', 'abg abg ag'],
   ['a chosen peer gets no second stand-in', { members: 'abcd', holders: 'abc', chosen: 'ab' }, 'b', 'abc abc ac'],
   ['a stand-in is replaced', { members: 'abcd', holders: 'abc', chosen: 'ab' }, 'c', 'abd abd abd'],
+  ['a stand-in stays if no member can replace it', { holders: 'abc', chosen: 'ab' }, 'c', 'abc abc abc'],
   ['a lost stand-in does not count', { members: 'abcd', holders: 'abc', chosen: 'ab', lost: 'c' }, 'b', 'abcd abcd acd']
 ] as const) {
   test(title, async () => {
@@ -64,14 +65,24 @@ test('a copy goes only to a member that has room for it', async () => {
 })
 
 test('a member that has failed gets a failing copy only after an hour, and then after two, but that of a sick holder at once', async () => {
-  const { clock, fail } = cluster({ holders: 'abc' })
-  assert.deepEqual([await fail('optional move', 'c'), await fail('failing', 'b')], ['ab', 'ab'])
+  const { clock, fail } = cluster({ holders: 'ac' })
+  assert.deepEqual([await fail('failing', 'c'), await fail('failing', 'b')], ['ab', 'ab'])
   clock.jump(hourMs)
   assert.equal(await fail('failing', 'b'), 'ac')
-  clock.jump(hourMs)
+  clock.jump(24 * hourMs)
   assert.equal(await fail('failing', 'c'), 'ab')
   clock.jump(hourMs)
   assert.deepEqual([await fail('failing', 'b'), await fail('sick', 'b')], ['ab', 'ac'])
+})
+
+test('a failed optional move does not delay a repair', async () => {
+  const { fail } = cluster({ holders: 'abc' })
+  assert.deepEqual([await fail('optional move', 'c'), await fail('failing', 'b')], ['ab', 'ac'])
+})
+
+test('a lost holder that is still listed does not keep a sick one from being replaced', async () => {
+  const { fail } = cluster({ members: 'abcd', holders: 'abc', lost: 'b' })
+  assert.match(await fail('sick', 'bc'), /d/)
 })
 
 test('members that have not failed come first', async () => {
