@@ -52,7 +52,7 @@ const slow = [
   'test/cluster/consensus/{etcd/**,promises.test.ts}',
   // Simulations. `npm test` runs a few seeds in their place.
   'test/{sim,sim-copies}/**',
-  'test/cluster/{repair/repinning,features/balance/balancer}.test.ts',
+  'test/cluster/{repair/repair-loop,features/balance/balancer}.test.ts',
   // It installs the last release.
   'test/released/operations.test.ts',
   // Hundreds of steps on whole peers.

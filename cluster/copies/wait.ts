@@ -38,7 +38,7 @@ export interface WaitParts {
   readonly readBarrier: (options: Abortable) => Promise<void>
   /** See `repair/holder-grace.ts`. */
   readonly grace: { applies(peer: PeerId, cid: Cid, seenMs: number): boolean }
-  /** See `repair/failover.ts`. */
+  /** See `repair/sick-holders.ts`. */
   readonly failover: {
     hasJustChanged(cid: Cid): boolean
     replace(

@@ -1,6 +1,6 @@
 /**
  * The one list of ongoing problems, each with the time at which it began. Every peer keeps it. The leader's start times win, and travel in
- * the reports, so a new leader continues with them. There are two subscribers: `emitAlerts` below, and `notifications/notices.ts`.
+ * the reports, so a new leader continues with them. There are two subscribers: `emitAlerts` below, and `notifications/notifier.ts`.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Wakeup, type Worker } from '../../src/runtime/worker.ts'

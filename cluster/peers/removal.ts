@@ -4,7 +4,7 @@
  *
  * First the peer is marked as leaving, so that it gets no new pins. Then its pins are reallocated, and the new holders fetch what only it
  * has. Once it holds no pins, it loses its membership. If a peer that has not seen the mark allocates a pin to it at the last moment, the
- * leader repairs that pin (`repair/repinning.ts`).
+ * leader repairs that pin (`repair/repair-loop.ts`).
  */
 
 import type { Signed } from '../../src/api/call-options.ts'

@@ -241,7 +241,7 @@ function remainingById(candidates: readonly Candidate[]): ReadonlyMap<PeerId, Ca
   return new Map(candidates.filter(({ isLeaving }) => !isLeaving).map(candidate => [candidate.id, candidate]))
 }
 
-/** Treats a lost or drained member as cordoned, so it keeps its pins. `repair/repinning.ts` gives those to other peers. */
+/** Treats a lost or drained member as cordoned, so it keeps its pins. `repair/repair-loop.ts` gives those to other peers. */
 export function asPresent(candidate: Candidate): Candidate {
   const { isLost, isDraining } = candidate
   return isLost || isDraining ? { ...candidate, isLost: false, isDraining: false, isCordoned: true } : candidate

@@ -1,5 +1,5 @@
 /**
- * Counts how many pins each peer would gain and lose if nothing changed from now on. This is what `repair/repinning.ts` will do next, or would do
+ * Counts how many pins each peer would gain and lose if nothing changed from now on. This is what `repair/repair-loop.ts` will do next, or would do
  * if a peer were drained. For a drained peer it also counts the pins that stay there.
  */
 

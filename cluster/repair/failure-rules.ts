@@ -3,7 +3,7 @@
 /**
  * | cause | the holder | found by |
  * |---|---|---|
- * | `sick` | or its Kubo has stopped working before the copy of a recent pin was complete | `failover.ts`, or a call that waits |
+ * | `sick` | or its Kubo has stopped working before the copy of a recent pin was complete | `sick-holders.ts`, or a call that waits |
  * | `failing` | keeps failing, although another member has the content | `failing-copies.ts` |
  * | `full` | has no room for the copy | its own `tracker/space-guard.ts` |
  * | `optional move` | was added only as a better place, and has not completed its copy | `spreader.ts`, or a balance |

@@ -203,7 +203,7 @@ const shape = z.object({
   short: somePins.optional(),
   /** The ids of the problems that it sees, each with its start time in Unix milliseconds. */
   problems: z.array(z.tuple([z.string(), z.number()])).optional(),
-  /** From peers that send notifications (`health/notifications/notices.ts`): what has been sent, and why the last delivery failed. */
+  /** From peers that send notifications (`health/notifications/notifier.ts`): what has been sent, and why the last delivery failed. */
   notices: z
     .object({
       told: sentRows,

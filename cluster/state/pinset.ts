@@ -29,8 +29,8 @@ import { agreedWrites, guardsOf } from './plan.ts'
 import { decodePin } from './record.ts'
 import type { AgreedRow, Applied, Operation, Plan, RowMachine, StateMachine, Step } from './state-machine.ts'
 import { StoreDamage } from './store/damage.ts'
+import type { Space, Spaces } from './store/key-spaces.ts'
 import { allKeys, isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from './store/keys.ts'
-import type { Space, Spaces } from './store/spaces.ts'
 import type { Rows, Store, WriteOp } from './store/store.ts'
 import {
   changed,

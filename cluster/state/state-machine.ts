@@ -2,7 +2,7 @@
  * The interfaces between consensus and the state. Raft agrees on a log: it passes committed operations to a `StateMachine`, and gets rows
  * to store. etcd agrees on rows: a `RowMachine` plans which rows an operation changes, and applies the rows that were committed.
  */
-import type { Space } from './store/spaces.ts'
+import type { Space } from './store/key-spaces.ts'
 import type { Row, Rows, WriteOp } from './store/store.ts'
 
 /** Size limit of one operation. It must fit into a message between peers, with a margin. */

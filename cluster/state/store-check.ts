@@ -7,7 +7,7 @@ import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import { StateTally } from './checksum.ts'
 import type { Pinset } from './pinset.ts'
 import { damageOf, recordDamage, StoreDamage } from './store/damage.ts'
-import type { Spaces } from './store/spaces.ts'
+import type { Spaces } from './store/key-spaces.ts'
 import type { Store } from './store/store.ts'
 import { hashKey } from './summary.ts'
 

@@ -2,8 +2,8 @@
 import { cidFromBytes } from '../../src/text/codec.ts'
 import { nothing, pins, secondaryKeys } from './pin-rows.ts'
 import { decodePin } from './record.ts'
+import type { Space } from './store/key-spaces.ts'
 import { key, prefixRange } from './store/keys.ts'
-import type { Space } from './store/spaces.ts'
 import type { Range, Store, WriteOp } from './store/store.ts'
 import { countKey, emptySummary, hashKey, hashOf, type Summary, writeSummary } from './summary.ts'
 

@@ -25,7 +25,7 @@ import { type FetchOptions, fetchPipelined, type Pipelines } from './pipelined-f
 import type { Prefetcher } from './prefetch/prefetcher.ts'
 import type { Queue } from './queue/queue.ts'
 import { type CopyRecord, eitherName, isManualPin, isName, type Records } from './records.ts'
-import { describeStuck, type Repairer, type StuckBlock } from './scrub/repairer.ts'
+import { describeStuck, type Repairer, type StuckBlock } from './scrub/block-repairer.ts'
 import type { Wanted } from './tracker-api.ts'
 
 /** One run of an operation. It changes the operation only by reporting events to the scheduler. */

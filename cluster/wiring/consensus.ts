@@ -8,8 +8,8 @@ import type { PeerId } from '../../src/types.ts'
 import type { ClusterMember, Consensus } from '../consensus/consensus.ts'
 import { EtcdConsensus } from '../consensus/etcd/etcd-consensus.ts'
 import { RaftConsensus } from '../consensus/raft-consensus.ts'
-import { whyNotReady } from '../peers/readiness.ts'
 import { RemovalTime } from '../peers/removal-time.ts'
+import { whyNotReady } from '../peers/why-not-ready.ts'
 import type { Foundation } from './foundation.ts'
 
 /** The engines begin in different ways: peers that agree among themselves have to find each other first. */

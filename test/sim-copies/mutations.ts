@@ -440,7 +440,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'leaves-a-new-pin-with-a-sick-holder',
-    file: 'repair/failover',
+    file: 'repair/sick-holders',
     line: 'this.#sickBefore.has(id)',
     wrong: 'false'
   },
@@ -476,19 +476,19 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'repairs-from-the-first-member-that-answers',
-    file: 'tracker/scrub/repairer',
+    file: 'tracker/scrub/block-repairer',
     line: 'members.readBlocks(asked, { ahead: 0, first: undefined, isUnverified: false, signal })',
     wrong: 'members.readBlocks(asked, { ahead: 0, first: undefined, isUnverified: true, signal })'
   },
   {
     name: 'never-looks-below-a-replaced-block',
-    file: 'tracker/scrub/repairer',
+    file: 'tracker/scrub/block-repairer',
     line: 'replaced.add(cid)',
     wrong: 'undefined'
   },
   {
     name: 'takes-a-failed-repair-for-done',
-    file: 'tracker/scrub/repairer',
+    file: 'tracker/scrub/block-repairer',
     line: 'stuck[0] !== undefined',
     wrong: "stuck[0]?.fault === 'absent'"
   },

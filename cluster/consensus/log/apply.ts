@@ -2,7 +2,7 @@
 import type { Raft } from '../../raft/raft.ts'
 import type { Entry } from '../../raft/types.ts'
 import type { Applied, Operation, StateMachine } from '../../state/state-machine.ts'
-import type { Space } from '../../state/store/spaces.ts'
+import type { Space } from '../../state/store/key-spaces.ts'
 import type { WriteOp } from '../../state/store/store.ts'
 import type { Outcome } from '../proposals/outcomes.ts'
 import { type Sessions, type Stamp, unstamp } from '../proposals/sessions.ts'

@@ -6,9 +6,9 @@
 import { z } from 'zod'
 import { uint } from '../../net/endpoint.ts'
 import type { Configuration, Entry, Snapshot } from '../../raft/types.ts'
+import type { Spaces } from '../../state/store/key-spaces.ts'
 import { key } from '../../state/store/keys.ts'
 import { seal, unseal } from '../../state/store/seal.ts'
-import type { Spaces } from '../../state/store/spaces.ts'
 import type { Rows, WriteOp } from '../../state/store/store.ts'
 import { configurationBytes, encodeConfiguration } from '../codec.ts'
 

@@ -10,8 +10,8 @@ import type { PinChange } from '../draft.ts'
 import { outlineOfRecord } from '../outline.ts'
 import { pins } from '../pin-rows.ts'
 import { decodePin } from '../record.ts'
+import { type Spaces, spaceNameBytes } from '../store/key-spaces.ts'
 import { prefixRange } from '../store/keys.ts'
-import { type Spaces, spaceNameBytes } from '../store/spaces.ts'
 
 export interface PinPagesSettings {
   /** Size limit of the cache. If the pinset is larger, each list reads the store. */

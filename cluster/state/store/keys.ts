@@ -5,7 +5,7 @@
  * | key | value | owner |
  * |---|---|---|
  * | `m/…` | identity of the folder, hard state, first members, readiness, where the log begins | consensus/log/storage.ts |
- * | `m/space` | which of the two spaces holds the state | state/store/spaces.ts |
+ * | `m/space` | which of the two spaces holds the state | state/store/key-spaces.ts |
  * | `m/incoming` | progress of an incoming snapshot | consensus/snapshots/receiver.ts |
  * | `l/` index | log entry | consensus/log/storage.ts |
  * | `t/` index | term that begins with that entry | consensus/log/storage.ts |
@@ -43,7 +43,7 @@
  * | `j/t/` prefix, `j/stamp` | their totals, and the state of the pinset that they are of | features/customers/usage-rows.ts |
  * | `~probe` | never exists: deleting it tests the disk | reports/write-watch.ts |
  * | `~closes` | how often the store was closed | state/store/close-count.ts |
- * | `0/` or `1/`, then a key of those below | the state | state/store/spaces.ts |
+ * | `0/` or `1/`, then a key of those below | the state | state/store/key-spaces.ts |
  * | `p/applied`, `p/configuration` | the last applied entry, and the members as of it | consensus/log/marker.ts |
  * | `c/` origin | the session of one run of a peer, to deduplicate its proposals | consensus/proposals/sessions.ts |
  * | `c/` origin, page | results that it may still ask for | consensus/proposals/sessions.ts |

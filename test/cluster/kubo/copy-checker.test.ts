@@ -1,4 +1,4 @@
-/** `tracker/scrub-passes.test.ts` and `e2e/copy-checker.test.ts` cover the usual blocks. */
+/** `tracker/scrub/scrub-passes.test.ts` and `e2e/copy-checker.test.ts` cover the usual blocks. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CopyChecker } from '../../../cluster/kubo/copy-checker.ts'

@@ -48,7 +48,7 @@ interface RecentPin extends Pick<Pin, 'cid' | 'version' | 'timestamp' | 'allocat
   pending: readonly Assignment[]
 }
 
-/** Older pins are left to `repinning.ts`, as are those that this peer got with a snapshot. */
+/** Older pins are left to `repair-loop.ts`, as are those that this peer got with a snapshot. */
 const recentPinsMax = 10_000
 /** Pins that are moved in parallel, so that their entries share writes of the log. */
 const batchMax = 100

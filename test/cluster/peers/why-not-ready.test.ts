@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ConsensusStatus } from '../../../cluster/consensus/consensus.ts'
 import { Reach } from '../../../cluster/consensus/members/reach.ts'
-import { whyNotReady } from '../../../cluster/peers/readiness.ts'
+import { whyNotReady } from '../../../cluster/peers/why-not-ready.ts'
 import type { PeerId } from '../../../src/types.ts'
 
 const [a, b, c] = ['a', 'b', 'c'] as [PeerId, PeerId, PeerId]

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { BlockFault, FaultyBlock } from '../../../../cluster/kubo/block-faults.ts'
-import { describeStuck, Repairer, type RepairerParts } from '../../../../cluster/tracker/scrub/repairer.ts'
+import { describeStuck, Repairer, type RepairerParts } from '../../../../cluster/tracker/scrub/block-repairer.ts'
 import { linksOf } from '../../../../src/blocks/links.ts'
 import type { Block, WantedBlock } from '../../../../src/blocks/types.ts'
 import type { Cid } from '../../../../src/types.ts'

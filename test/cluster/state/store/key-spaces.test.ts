@@ -4,9 +4,9 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { Spaces } from '../../../../cluster/state/store/key-spaces.ts'
 import { key, prefixRange } from '../../../../cluster/state/store/keys.ts'
 import { openStore } from '../../../../cluster/state/store/open-store.ts'
-import { Spaces } from '../../../../cluster/state/store/spaces.ts'
 import type { Rows, Store, WriteOp } from '../../../../cluster/state/store/store.ts'
 
 const bytes = (text: string) => new TextEncoder().encode(text)
