@@ -441,8 +441,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'leaves-a-new-pin-with-a-sick-holder',
     file: 'repair/failover',
-    line: 'this.#sickBefore.has(id)',
-    wrong: 'false'
+    line: 'sick.filter(({ id }) => this.#sickBefore.has(id))',
+    wrong: '[]'
   },
   {
     name: 'leaves-a-failing-copy-where-it-is',
