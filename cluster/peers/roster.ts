@@ -20,7 +20,7 @@ export interface RosterParts {
   readonly isConnected: (peer: PeerId) => boolean
   readonly monitor: Pick<Monitor, 'of'>
   readonly storedTags: Pick<StoredTags, 'of'>
-  readonly informer: Pick<Informer, 'identity' | 'freeBytes'>
+  readonly informer: Pick<Informer, 'identity' | 'reportSection'>
   readonly tracker: Pick<Tracker, 'kuboError' | 'kuboGoneMs' | 'isKuboBlocked' | 'kuboPinError'>
   readonly isInOtherSwarm: () => boolean
   /** Peers that this one is removing from the cluster. */
@@ -51,6 +51,8 @@ type Summary = Pick<
   | 'ipfsId'
   | 'ipfsAddresses'
   | 'freeBytes'
+  | 'maxBytes'
+  | 'totalBytes'
   | 'tags'
   | 'kuboError'
   | 'kuboGoneMs'
@@ -79,7 +81,7 @@ export class Roster {
       name,
       ipfsId: informer.identity.id,
       ipfsAddresses: [...informer.identity.addresses],
-      freeBytes: informer.freeBytes,
+      ...informer.reportSection,
       tags: this.#settings.tags,
       kuboError: kuboError || informer.identity.error,
       ...(kuboGoneMs !== null && { kuboGoneMs }),
@@ -147,6 +149,8 @@ export class Roster {
       isAlive: this.isAlive(peer),
       isStalled: this.#parts.lag.isStalled(peer, this.#parts.monitor.of(peer)?.report.applied),
       freeBytes,
+      maxBytes: summary?.maxBytes,
+      totalBytes: summary?.totalBytes,
       kuboOutage,
       isKuboBlocked,
       kuboPinError,

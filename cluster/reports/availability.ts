@@ -1,14 +1,13 @@
 /** The rules for whether a member's Kubo answers, and whether the member can take a copy now. Placement, waits and `health` share them. */
 import { isLoginRefusal } from '../kubo/kubo-faults.ts'
+import type { ReportedSpace } from './member-space.ts'
 
-/** What the rule needs to know of a member. */
-export interface MemberState {
+/** What the rule needs to know of a member. One whose free space is unknown keeps its pins, and gets no new ones. */
+export interface MemberState extends ReportedSpace {
   /** This peer is connected to it. */
   readonly isAlive: boolean
   /** It answers, but applies no changes, and so does not learn of new pins. */
   readonly isStalled?: boolean
-  /** Bytes that its Kubo may still take. `null` if its Kubo did not say: then it keeps its pins and gets no new ones. */
-  readonly freeBytes: number | null
   /** Why its Kubo fails the heartbeat. Absent while Kubo answers. */
   readonly kuboOutage?: string | undefined
   /** Its Kubo answers, but has been unable to begin a pin for seconds, as during a garbage collection. */

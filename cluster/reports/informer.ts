@@ -6,6 +6,8 @@ import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import type { KuboIdentity } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { KuboSpace } from '../tracker/space-guard.ts'
+import { type ReportedSpace, reserveOf } from './member-space.ts'
+import type { Report } from './report.ts'
 
 export interface InformerParts {
   readonly kubo: Pick<Kubo, 'id' | 'space' | 'diskSpace'>
@@ -20,14 +22,6 @@ export interface InformerParts {
 const retryMs = 2_000
 /** Polling interval while the tracker watches the free space. */
 const watchedMs = 5_000
-const reserveBytesMax = 1 << 30
-/** Reserve of a small Kubo, as a share of its limit. */
-const reserveShare = 0.01
-
-/** See `KuboSpace.reserveBytes`. The free bytes in a report include it. */
-export function reserveOf(storageMaxBytes: number): number {
-  return Math.min(reserveBytesMax, reserveShare * storageMaxBytes)
-}
 
 export class Informer {
   readonly worker: Worker
@@ -35,7 +29,7 @@ export class Informer {
   readonly #wakeup = new Wakeup()
   #identity: KuboIdentity = { id: null, addresses: [], error: 'Kubo was not asked yet' }
   #space: KuboSpace | null = null
-  #maxBytes: number | null = null
+  #size: { readonly repoBytes: number; readonly maxBytes: number; readonly totalBytes: number } | undefined
   #polledMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: InformerParts, { intervalMs }: { intervalMs: number }) {
@@ -58,13 +52,18 @@ export class Informer {
 
   /** Kubo's storage limit in bytes. `null` while unknown. */
   get maxBytes(): number | null {
-    return this.#maxBytes
+    return this.#size?.maxBytes ?? null
   }
 
-  /** Free bytes on Kubo's disk, if that is less than the storage limit allows; otherwise `null`. */
+  /** This member's space, as the others learn it. `repoBytes` is the size of Kubo's repository, with its garbage. */
+  get reportSection(): Pick<Report, keyof ReportedSpace | 'repoBytes'> {
+    return { freeBytes: this.freeBytes, ...this.#size }
+  }
+
+  /** Free bytes on Kubo's disk, if that is less than the storage limit allows, or within the reserve; otherwise `null`. */
   get scarceDiskBytes(): number | null {
-    const { limitBytes = 0, diskBytes = null } = this.#space ?? {}
-    return diskBytes !== null && diskBytes < limitBytes ? diskBytes : null
+    const { limitBytes = 0, diskBytes = null, reserveBytes = 0 } = this.#space ?? {}
+    return diskBytes !== null && diskBytes < Math.max(limitBytes, reserveBytes) ? diskBytes : null
   }
 
   /** The free space as of the last poll, or `null` while unknown. Calling this regularly makes the polls more frequent. */
@@ -93,7 +92,7 @@ export class Informer {
     const { kubo, log } = this.#parts
     try {
       const [{ repoBytes, maxBytes }, diskBytes] = await Promise.all([kubo.space({ signal }), kubo.diskSpace({ signal })])
-      this.#maxBytes = maxBytes
+      this.#size = { repoBytes, maxBytes, totalBytes: Math.min(maxBytes, repoBytes + (diskBytes ?? maxBytes)) }
       this.#space = { limitBytes: Math.max(0, maxBytes - repoBytes), diskBytes, reserveBytes: reserveOf(maxBytes) }
     } catch (error) {
       if (this.#space === null) throw error

@@ -65,6 +65,10 @@ const shape = z.object({
   kuboDiskBytes: z.number().optional(),
   /** Bytes that its Kubo may store in all (`Datastore.StorageMax`). */
   maxBytes: z.number().optional(),
+  /** The same, or less if its disk ends sooner (`member-space.ts`). */
+  totalBytes: z.number().optional(),
+  /** The size of its Kubo's repository, with garbage and manual pins. */
+  repoBytes: z.number().optional(),
   /** Version and settings of its Kubo. Absent while that does not answer. */
   kuboSetup: z
     .object({

@@ -77,7 +77,6 @@ export function ownReport(
     ...(disk.scarceBytes !== null && { scarceBytes: disk.scarceBytes }),
     ...(writes && { writes }),
     ...(informer.scarceDiskBytes !== null && { kuboDiskBytes: informer.scarceDiskBytes }),
-    ...(informer.maxBytes !== null && { maxBytes: informer.maxBytes }),
     ...(problems.length > 0 && { problems }),
     ...(notices && { notices: notices.reportSection }),
     ...(counted !== undefined && { shortage: counted }),

@@ -15,8 +15,9 @@ import { swarmKindOf } from '../kubo/swarm-kind.ts'
 import { SwarmTunnels, swarmProtocol } from '../kubo/swarm-tunnels.ts'
 import { type Candidate, holds } from '../placement/allocator.ts'
 import { Findability } from '../reports/findability.ts'
-import { Informer, reserveOf } from '../reports/informer.ts'
+import { Informer } from '../reports/informer.ts'
 import { KuboSetup } from '../reports/kubo-setup.ts'
+import { roomUntil } from '../reports/member-space.ts'
 import { UpstreamCheck } from '../reports/upstream-check.ts'
 import { DesiredPins } from '../tracker/desired.ts'
 import { isLostCopy, Records } from '../tracker/records.ts'
@@ -110,8 +111,7 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
         async onNoSpace(cid, bytes) {
           later.parts.admission.fragments.onSpaceNeeded()
           // A peer that could take the pin only into its reserve would give it back.
-          const hasRoom = ({ id, freeBytes }: Candidate): boolean =>
-            (freeBytes ?? 0) - reserveOf(monitor.of(id)?.report.maxBytes ?? 0) > bytes
+          const hasRoom = (member: Candidate): boolean => (roomUntil('full', member) ?? 0) > bytes
           const isTaken = await later.parts.replacer.replace({ cid }, { cause: 'full', peers: [self], hasRoom })
           if (isTaken) emit('pins given away', `${cid} goes to another peer, because the Kubo of ${settings.name} has no room for it`)
           return isTaken

@@ -254,8 +254,8 @@ export class PlacementWorld implements Disposable {
       }) as unknown as Report
     const informer = {
       identity: { id: kubo.id, addresses: [], error: '' },
-      get freeBytes() {
-        return ownReport().freeBytes
+      get reportSection() {
+        return { freeBytes: ownReport().freeBytes }
       }
     }
     const duties: MachineDuties = new MachineDuties({

@@ -3,7 +3,7 @@
 import { problemCodes } from '../../../src/problem-codes.ts'
 import { formatDuration } from '../../../src/text/codec.ts'
 import { counted } from '../../../src/text/counted.ts'
-import { namesOf, removedPins } from '../../../src/text/name-lists.ts'
+import { namesOf } from '../../../src/text/name-lists.ts'
 import { formatSize } from '../../../src/text/size.ts'
 import type { MachineDuty, PeerHealth, PeerId } from '../../../src/types.ts'
 import type { ConsensusStatus, Outage } from '../../consensus/consensus.ts'
@@ -19,6 +19,7 @@ import { unfindableKubo } from './findability-problems.ts'
 import { blockedKubo, failingKubo, isReported, refusedScrub, unconnectedKubos, unfitKubo, unreadablePins } from './kubo-problems.ts'
 import { isDisplaced, otherClusters } from './other-cluster-problems.ts'
 import { failedPins, lostEverywhere, unreachablePins } from './pin-problems.ts'
+import { fullKubo, nearlyFullKubo } from './space-problems.ts'
 import { unspreadPins } from './spread-problems.ts'
 import { replacedPeer, voteAdvice } from './vote-problems.ts'
 import { blockingVoters, hungOrSlowDisk, stalledChanges } from './write-problems.ts'
@@ -226,23 +227,6 @@ function repinningOf(peer: PeerId, { dutyOf, awayMs }: Observed, restoring: Repo
   return { urgency: 'mending', figures, advice: [`${what} now: ${moved} so far, ${running} of them are not complete yet`] }
 }
 
-function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, { kuboDiskBytes: diskBytes, held }: Report): DetectedProblem {
-  if (diskBytes === undefined)
-    return detected(
-      'kubo-full',
-      ofPeer(id, 'act'),
-      `${name}: its Kubo is full (Datastore.StorageMax), so it takes no new pins`,
-      adviceForSpace,
-      ...adviceForHeld(held)
-    )
-  const what = `${name}: the disk of its Kubo is full, ${formatSize(diskBytes)} are left, so it takes no new pins`
-  const advice = ['free up disk space, add a peer, or remove pins', ...adviceForHeld(held), adviceForOtherDisk]
-  return detected('kubo-full', ofPeer(id, 'act', { free_bytes: diskBytes }), what, ...advice)
-}
-
-const adviceForOtherDisk = 'If its blocks are on another disk than $IPFS_PATH, set flotilla.check_kubo_disk to false'
-const adviceForSpace = 'raise that limit if its disk has free space, add a peer, or remove pins'
-
 /** Kubo was emptied, replaced or damaged, and has not fetched all its pins again yet. */
 const lostPins: PeerCheck = ({ id, name, kuboError }, { lost }) => {
   const count = (lost?.count ?? 0) - (lost?.unreadable ?? 0)
@@ -288,21 +272,6 @@ const nearlyFullDisk: PeerCheck = ({ id, name }, { scarceBytes: bytes }) => {
     ofPeer(id, 'act', { free_bytes: bytes }),
     what,
     'The peer stops when the disk is full: free up space there'
-  )
-}
-
-/** A Kubo with less than this share of `Datastore.StorageMax` left is nearly full. Kubo's garbage collection starts at the same level. */
-const lowShare = 0.1
-
-const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, { maxBytes, held }) => {
-  if (!freeBytes || maxBytes === undefined || freeBytes >= maxBytes * lowShare) return []
-  const what = `${name}: its Kubo will be full soon, ${Math.floor((100 * freeBytes) / maxBytes)} % of Datastore.StorageMax are free`
-  return detected(
-    'kubo-nearly-full',
-    ofPeer(id, 'later', { free_bytes: freeBytes, max_bytes: maxBytes }),
-    what,
-    adviceForSpace,
-    ...adviceForHeld(held)
   )
 }
 
@@ -356,13 +325,4 @@ function stuckPins(stuck: NonNullable<Report['restoring']>['stuck']): DetectedPr
   const { count, named } = stuck
   const what = `${counted(count, 'pin')} (${namesOf(named, count)}) cannot move away from drained or lost peers, because no other peer can take ${count === 1 ? 'it' : 'them'}`
   return [detected('pins-cannot-move', { urgency: 'act', figures: { pins: count } }, what, 'add a peer, or free up space in the Kubos')]
-}
-
-/** A Kubo that runs out of space can drop the content that it holds for the trash. */
-function adviceForHeld(held: Report['held']): readonly string[] {
-  if (held === undefined) return []
-  const size = held.bytes === 0 ? '' : ` (${held.unsized > 0 ? 'at least ' : ''}${formatSize(held.bytes)})`
-  return [
-    `It keeps the content of ${removedPins(held.copies)}${size}: "flotilla trash empty --all" and then "flotilla ipfs gc" free that space for good`
-  ]
 }

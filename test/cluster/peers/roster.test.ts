@@ -8,7 +8,7 @@ function verdicts({ heartbeatError = '', pollError = '', isConnected = true }) {
   const parts = {
     isConnected: () => isConnected,
     isInOtherSwarm: () => false,
-    informer: { identity: { id: null, addresses: [], error: pollError }, freeBytes: null },
+    informer: { identity: { id: null, addresses: [], error: pollError }, reportSection: { freeBytes: null } },
     tracker: { kuboError: heartbeatError, kuboGoneMs: heartbeatError === '' ? null : 0 }
   }
   const own = new Roster({ ...parts, self: 'a' } as never, {} as never)

@@ -1,0 +1,59 @@
+/**
+ * The one model of a member's space. Admission, placement, repair, plans and `health` compare the free space with the same thresholds.
+ *
+ * A Kubo's *total* is what it may store: `Datastore.StorageMax`, or less if its disk ends sooner. The last part of that is a *reserve*,
+ * which nothing new may use. The rest is *usable*, and what is free of it is the member's *room*. Garbage counts as used, because Kubo
+ * cannot tell it from pins without reading them all.
+ */
+
+/** What a member reports of its space. An older version reports no total, and a Kubo that has never answered no limit either. */
+export interface ReportedSpace {
+  /** Bytes that its Kubo can still store, with the reserve, and without what running pins will take. 0 if it is full, `null` if unknown. */
+  readonly freeBytes: number | null
+  /** `Datastore.StorageMax`. */
+  readonly maxBytes?: number | undefined
+  readonly totalBytes?: number | undefined
+}
+
+/**
+ * The thresholds, in the order in which a filling Kubo reaches them.
+ *
+ * | threshold | from there on |
+ * |---|---|
+ * | `caching stops` | reads leave no copies of pins that distant members hold |
+ * | `short` | garbage is worth collecting, and reads go to the holders |
+ * | `nearly full` | `health` warns |
+ * | `moves stop` | no repair, drain or balance brings a pin here, so that the last room is left to clients |
+ * | `full` | uploads and new pins go elsewhere, or fail |
+ */
+export type Threshold = 'caching stops' | 'short' | 'nearly full' | 'moves stop' | 'full'
+
+/** The room that is left at each threshold, as a share of the usable space. */
+const roomShares = { 'caching stops': 0.4, short: 0.25, 'moves stop': 0.05, full: 0 } as const
+/** The free space at `nearly full`, as a share of `Datastore.StorageMax`. Kubo's own periodic collection starts at the same level. */
+const nearlyFullShare = 0.1
+const reserve = { share: 0.01, bytesMax: 1 << 30 } as const
+
+/** Pins are still being fetched when a Kubo becomes full, and a disk without a free byte can damage a repository. */
+export function reserveOf(storageMaxBytes: number): number {
+  return Math.min(reserve.bytesMax, reserve.share * storageMaxBytes)
+}
+
+/** The bytes that fit until the member reaches `threshold`. Negative beyond it, and `null` if its free space is unknown. */
+export function roomUntil(threshold: Threshold, space: ReportedSpace): number | null {
+  return space.freeBytes === null ? null : space.freeBytes - freeBytesAt(threshold, space)
+}
+
+/** A member whose free space is unknown has reached no threshold, and has no room either. */
+export function hasReached(threshold: Threshold, space: ReportedSpace): boolean {
+  return (roomUntil(threshold, space) ?? 1) <= 0
+}
+
+/** The free bytes that a member reports at the moment when it reaches `threshold`. */
+export function freeBytesAt(threshold: Threshold, space: Omit<ReportedSpace, 'freeBytes'>): number {
+  const { maxBytes = 0, totalBytes = maxBytes } = space
+  const reserveBytes = reserveOf(maxBytes)
+  if (threshold !== 'nearly full') return reserveBytes + roomShares[threshold] * Math.max(0, totalBytes - reserveBytes)
+  // A limit far above the disk must not make an empty Kubo nearly full.
+  return Math.max(freeBytesAt('moves stop', space), Math.min(nearlyFullShare * maxBytes, freeBytesAt('short', space)))
+}
