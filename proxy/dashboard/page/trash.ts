@@ -4,7 +4,7 @@ import type { TrashedRequest } from '../../../src/api/trash.ts'
 import { formatBytes, formatCount, formatDateTime, plural, sanitize, shortId } from '../../../src/status/format.ts'
 import type { Port } from '../../../src/types.ts'
 import { actionButton, button, labelledField, pageHeader, skeleton, type TableRow, table } from './components.ts'
-import { type Child, h } from './dom.ts'
+import { type Child, h, update } from './dom.ts'
 import { live, may } from './live.ts'
 import { ownerField, ownerLabel } from './owners.ts'
 import type { Page } from './page.ts'
@@ -28,6 +28,8 @@ export class TrashPage implements Page {
   /** A sentence instead, if the address has a wrong value. */
   readonly #filter: PageFilter | string
   readonly #form: HTMLElement
+  /** It is patched in place. A new parent would take the form out of the document for a moment, and its field would lose the focus. */
+  readonly #list = h('section.stack', { 'data-key': 'list' })
   /** Where the pages after the first begin, up to the one that is shown. */
   #cursors: readonly string[] = []
   #rows: readonly TrashedRequest[] | undefined
@@ -89,20 +91,16 @@ export class TrashPage implements Page {
     const whose = live.isRestricted ? 'Your removed' : 'Removed'
     const text = `${whose} and expired pin requests are kept here for up to 30 days. ${heldText()}`
     const columns = ['Name', ...(live.isRestricted ? [] : ['Owner']), 'Removed', 'By', 'Content']
-    return [
-      pageHeader('Trash', text, typeof filter !== 'string' && !!rows?.length && this.#actions(filter, isFiltered)),
-      trashReport(),
-      h(
-        'section.stack',
-        { 'data-key': 'list' },
-        this.#form,
-        failure !== '' && h('p.alarm', { role: 'alert' }, failure),
-        rows === undefined && skeleton(400),
-        rows?.length === 0 && failure === '' && h('h2.empty-state', none),
-        !!rows?.length && [this.#selectionRow(rows), table(columns, rows.map(this.#rowOf), 'trash')],
-        failure === '' && this.#pager()
-      )
-    ]
+    update(this.#list, [
+      this.#form,
+      failure !== '' && h('p.alarm', { role: 'alert' }, failure),
+      rows === undefined && skeleton(400),
+      rows?.length === 0 && failure === '' && h('h2.empty-state', none),
+      !!rows?.length && [this.#selectionRow(rows), table(columns, rows.map(this.#rowOf), 'trash')],
+      failure === '' && this.#pager()
+    ])
+    const actions = typeof filter !== 'string' && !!rows?.length && this.#actions(filter, isFiltered)
+    return [pageHeader('Trash', text, actions), trashReport(), this.#list]
   }
 
   #actions(filter: PageFilter, isFiltered: boolean): Child {

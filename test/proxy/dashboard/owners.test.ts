@@ -213,6 +213,19 @@ describe('owners on the dashboard', { skip }, () => {
     assert.deepEqual(await trashed(), ['ann/cron-1'])
   })
 
+  test('a filter of the trash keeps the focus while the page is drawn again', async () => {
+    const { page } = dashboard
+    await fillTrash('ci', 1)
+    await open('trash')
+    await dashboard.see('ann/ci-0')
+    await page.getByLabel('Removed by').fill('c')
+    // Unlike a real click, this event leaves the focus where it is.
+    await page.getByLabel('Select ann/ci-0').dispatchEvent('click')
+    await dashboard.see('Restore 1 selected')
+    await page.keyboard.type('i')
+    assert.equal(await page.getByLabel('Removed by').inputValue(), 'ci')
+  })
+
   test('Empty asks first, and spares what was removed after the page was read', async () => {
     await fillTrash('ci', 2)
     await open('trash?by=ci&since=yesterday')
