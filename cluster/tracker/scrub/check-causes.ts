@@ -16,6 +16,7 @@ export const checkCauses = {
   'check after a start': { weight: 4, runningMax: 1, queuedMax: 1 },
   'failed reads': { weight: 2, runningMax: 1, queuedMax: 100 },
   'check after an update': { weight: 2, runningMax: 4, queuedMax: 1_000 },
+  'scan of stored updates': { weight: 1, runningMax: 1, queuedMax: 1 },
   'postponed checks': { weight: 1, runningMax: 1, queuedMax: 1 },
   scrubber: { weight: 1, runningMax: 1, queuedMax: 1 }
 } as const satisfies Record<string, CauseRules>

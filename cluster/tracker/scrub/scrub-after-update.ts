@@ -5,26 +5,28 @@
  * Kubo has no cheaper check. `block/stat`, `dag/stat` and `refs` read each block. The commands that only look one up also announce it, and
  * answer from the key cache, which does not know that a file is gone. So the update does not wait, and the check is throttled.
  */
-import { AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
+import { AbortScope } from '../../../src/runtime/lifetime.ts'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { key, prefixRange } from '../../state/store/keys.ts'
 import type { ReconcilerParts } from '../reconciler.ts'
-import { type CheckContext, duePollMs } from './check-queue.ts'
+import { checkCauses } from './check-causes.ts'
+import { type Check, type CheckContext, duePollMs } from './check-queue.ts'
 import type { ScrubOptions, ScrubPassesParts } from './scrub-passes.ts'
 
-interface UpdateCheckParts extends Pick<ScrubPassesParts, 'store' | 'scrub' | 'checks'>, Pick<ReconcilerParts, 'wantedPin' | 'isOwned'> {
-  readonly tasks: Pick<Tasks, 'run'>
-}
+type UpdateCheckParts = Pick<ScrubPassesParts, 'store' | 'scrub' | 'checks' | 'clock'> & Pick<ReconcilerParts, 'wantedPin' | 'isOwned'>
 
 const cause = 'check after an update'
 const prefix = 'p/updated/'
+/** Unfinished updates may wait for days, so they get only a part of the queue. A scan waits until it can fill the rest. */
+const unfinishedMax = checkCauses[cause].queuedMax / 2
 const unwanted = new Error('the pin was removed')
 
 export class UpdateCheck {
   readonly #parts: UpdateCheckParts
-  /** Whether some stored requests did not fit into the queue. */
-  #hasOverflowed = false
+  /** Whether some stored requests may be missing from the queue. */
+  #needsScan = false
+  #nextScanMs = 0
 
   constructor(parts: UpdateCheckParts) {
     this.#parts = parts
@@ -32,7 +34,7 @@ export class UpdateCheck {
 
   /** Queues the requests from before the start of this peer. */
   start(): void {
-    this.#parts.tasks.run(cause, () => this.#enqueueStored())
+    this.#requestScan()
   }
 
   /** Call it before Kubo makes the pin. The request survives a restart, and waits for the end of the pin's operation. */
@@ -41,15 +43,38 @@ export class UpdateCheck {
     this.#enqueue(cid)
   }
 
-  async #enqueueStored(): Promise<void> {
-    this.#hasOverflowed = false
-    for await (const [, value] of this.#parts.store.rows(prefixRange(prefix))) if (!this.#enqueue(cidFromBytes(value))) return
+  #requestScan(): void {
+    const { checks, clock } = this.#parts
+    this.#needsScan = true
+    checks.add({
+      cause: 'scan of stored updates',
+      dueInMs: () => (checks.count(cause) > unfinishedMax ? duePollMs : this.#nextScanMs - clock.monotonicMs()),
+      run: context => this.#scan(context),
+      isRepeated: () => this.#needsScan
+    })
+  }
+
+  async #scan({ rest, signal }: CheckContext): Promise<void> {
+    const { store, checks, clock } = this.#parts
+    const startMs = clock.monotonicMs()
+    this.#nextScanMs = startMs + duePollMs
+    this.#needsScan = false
+    try {
+      for await (const [, value] of store.rows(prefixRange(prefix))) {
+        const isQueued = this.#enqueue(cidFromBytes(value))
+        if (!isQueued && checks.count(cause) >= checkCauses[cause].queuedMax) break
+      }
+    } catch (error) {
+      this.#needsScan = true
+      throw error
+    }
+    if (this.#needsScan) await rest(clock.monotonicMs() - startMs, signal)
   }
 
   #enqueue(cid: Cid): boolean {
     const { checks, isOwned } = this.#parts
     let isDone = false
-    const isQueued = checks.add({
+    const check: Check = {
       cause,
       key: cid,
       dueInMs: () => (isOwned(cid) ? duePollMs : 0),
@@ -58,8 +83,9 @@ export class UpdateCheck {
         isDone = true
       },
       isRepeated: () => !isDone
-    })
-    this.#hasOverflowed ||= !isQueued
+    }
+    const isQueued = (!isOwned(cid) || checks.count(cause) < unfinishedMax) && checks.add(check)
+    if (!isQueued && !this.#needsScan) this.#requestScan()
     return isQueued
   }
 
@@ -68,7 +94,6 @@ export class UpdateCheck {
     // A scan of the stored requests may queue one whose check has ended since the scan began.
     if ((await store.get(keyOf(cid))) && (await wantedPin(cid))) await this.#scrubWhileWanted(cid, context)
     await store.write([{ type: 'delete', key: keyOf(cid) }], { sync: false })
-    if (this.#hasOverflowed) await this.#enqueueStored()
   }
 
   async #scrubWhileWanted(cid: Cid, { rest, signal: stop }: CheckContext): Promise<void> {

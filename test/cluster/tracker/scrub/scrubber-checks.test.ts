@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import type { KuboPin } from '../../../../cluster/kubo/kubo-pin.ts'
 import { KuboError } from '../../../../cluster/kubo/transport.ts'
 import { CheckQueue } from '../../../../cluster/tracker/scrub/check-queue.ts'
+import { UpdateCheck } from '../../../../cluster/tracker/scrub/scrub-after-update.ts'
 import { Scrubber, type ScrubberParts } from '../../../../cluster/tracker/scrub/scrubber.ts'
 import type { Cid } from '../../../../src/types.ts'
 import { startCheckQueue } from '../../../support/check-queue.ts'
@@ -26,8 +27,8 @@ function kuboWith(damageOf: DamageOf, size = 0): ScrubberParts['kubo'] {
   }
 }
 
-async function scrubberOf(cids: readonly Cid[], damageOf: DamageOf) {
-  const parts = await detectorParts(cids)
+async function scrubberOf(cids: readonly Cid[], damageOf: DamageOf, own: Partial<Pick<ScrubberParts, 'isOwned'>> = {}) {
+  const parts = { ...(await detectorParts(cids)), ...own }
   const checks = new CheckQueue(parts)
   const scrubber = new Scrubber({ ...parts, checks, kubo: kuboWith(damageOf), onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
   const start = () => {
@@ -161,6 +162,39 @@ test('new versions that do not fit into the queue wait on disk, and each is scru
   await world.clock.advance(1_000)
 
   assert.deepEqual(read.toSorted(), cids.toSorted())
+})
+
+test('a thousand unfinished updates do not keep a finished one from its check', async () => {
+  const cids = Array.from({ length: 1_001 }, (_, index) => inline(`pin ${index}`))
+  const [unfinished, read] = [new Set(cids), [] as Cid[]]
+  const readIntact: DamageOf = async ({ cid }) => {
+    read.push(cid)
+    return null
+  }
+  await using world = await scrubberOf(cids, readIntact, { isOwned: cid => unfinished.has(cid) })
+  world.tasks.spawn(world.clock, world.checks.worker)
+  for (const cid of cids) await world.scrubber.updateCheck.request(cid)
+  await world.clock.advance(2_000)
+
+  unfinished.delete(inline('pin 1000'))
+  await world.clock.advance(2_000)
+
+  assert.deepEqual(read, [inline('pin 1000')])
+})
+
+test('the scan for updates from before a start is repeated after an error', async t => {
+  let reads = 0
+  await using world = await scrubberOf([one], async () => null)
+  const scrub = async () => void reads++
+  await new UpdateCheck({ ...world, scrub, checks: new CheckQueue(world) }).request(one)
+  const restarted = new UpdateCheck({ ...world, scrub })
+  t.mock.method(world.store, 'rows', () => assert.fail('the disk fails'), { times: 1 })
+
+  restarted.start()
+  world.tasks.spawn(world.clock, world.checks.worker)
+  await world.clock.advance(5_000)
+
+  assert.equal(reads, 1)
 })
 
 /** Reads end when the test says so, and callers never wait for them. */
