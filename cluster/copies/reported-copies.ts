@@ -9,7 +9,7 @@ import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Monitor } from '../reports/monitor.ts'
-import type { Report } from '../reports/report.ts'
+import { isKuboUpIn, type Report } from '../reports/report.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { reportedWithinMs } from './missing-pins.ts'
 
@@ -57,7 +57,7 @@ export class ReportedCopies {
   watchReports(): Disposable {
     return this.#parts.monitor.onReport((peer, report) => {
       if (report.lost !== undefined) this.#exhaustiveReports.delete(peer)
-      else if (report.kuboError === '' && isExhaustive(report)) this.#exhaustiveReports.set(peer, report)
+      else if (isKuboUpIn(report) && isExhaustive(report)) this.#exhaustiveReports.set(peer, report)
     })
   }
 

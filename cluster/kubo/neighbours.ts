@@ -20,8 +20,7 @@ export interface MemberKubo {
   readonly peer: PeerId
   readonly ipfsId: string | null
   readonly ipfsAddresses: readonly string[]
-  /** Why that Kubo does not answer. Empty if it does. */
-  readonly kuboError: string
+  readonly isKuboUp: boolean
 }
 
 export interface NeighboursParts {
@@ -129,7 +128,7 @@ export class Neighbours implements AsyncDisposable {
   get missed(): PeerId[] {
     const nowMs = this.#nowMs
     const missed = [...this.#known.values()].filter(
-      ({ isConnected, member, changedMs }) => !isConnected && member.kuboError === '' && nowMs - changedMs >= reportAfterMs
+      ({ isConnected, member, changedMs }) => !isConnected && member.isKuboUp && nowMs - changedMs >= reportAfterMs
     )
     return missed.slice(0, namedMax).map(({ member }) => member.peer)
   }
@@ -184,7 +183,7 @@ export class Neighbours implements AsyncDisposable {
         isThroughPeers: false,
         ...this.#resetDials(id)
       }
-      const isBack = neighbour.member.kuboError !== '' && member.kuboError === ''
+      const isBack = !neighbour.member.isKuboUp && member.isKuboUp
       if (known === undefined || isBack || neighbour.addresses.join() !== addresses.join()) {
         hasChanged = true
         if (addresses.length === 0) this.#parts.log.info({ peer: member.peer, kubo: id, reason: noAddress }, 'kubos not connected')
@@ -287,7 +286,7 @@ export class Neighbours implements AsyncDisposable {
     const nowMs = this.#nowMs
     const due = all
       .filter(neighbour => !neighbour.isProtected || hasOutdatedTunnel(neighbour))
-      .filter(({ isDialling, member, retryAtMs }) => !isDialling && member.kuboError === '' && retryAtMs <= nowMs)
+      .filter(({ isDialling, member, retryAtMs }) => !isDialling && member.isKuboUp && retryAtMs <= nowMs)
     // Dial those with the fewest dials first, so that unreachable ones do not delay the others.
     due.sort((a, b) => a.dials - b.dials)
     for (const neighbour of due.slice(0, free)) this.#tasks.run('connect kubos', stop => this.#connect(neighbour, stop))

@@ -6,10 +6,10 @@ import type { KnownPeer } from '../copies/enough-copies.ts'
 import type { LagDetector } from '../health/problems/lag.ts'
 import type { Candidate } from '../placement/allocator.ts'
 import type { Absences } from '../reports/absences.ts'
-import { isKuboUp, type MemberState, unavailabilityOf } from '../reports/availability.ts'
+import { type MemberState, unavailabilityOf } from '../reports/availability.ts'
 import type { Informer } from '../reports/informer.ts'
 import type { Monitor } from '../reports/monitor.ts'
-import { kuboStateOf, type Report } from '../reports/report.ts'
+import { isKuboUpIn, kuboStateOf, type Report } from '../reports/report.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 import type { StoredTags } from './stored-tags.ts'
 
@@ -139,8 +139,11 @@ export class Roster {
     return peer === this.#parts.self || this.#parts.isConnected(peer)
   }
 
-  readonly isKuboUp = (peer: PeerId): boolean =>
-    isKuboUp({ isAlive: this.isAlive(peer), kuboOutage: kuboStateOf(this.#summaryOf(peer)).kuboOutage })
+  /** The gateway asks this for each request, so it builds no summary. */
+  readonly isKuboUp = (peer: PeerId): boolean => {
+    const { self, tracker, monitor } = this.#parts
+    return this.isAlive(peer) && isKuboUpIn(peer === self ? tracker : monitor.of(peer)?.report)
+  }
 
   #stateOf(peer: PeerId, summary: Summary | undefined, leaving: ReadonlySet<string>): MemberState {
     const duty = this.#parts.dutyOf(peer)

@@ -7,7 +7,7 @@ import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import type { PeerId } from '../../src/types.ts'
 import { swarmKind } from '../kubo/swarm-kind.ts'
-import type { MemberState } from './availability.ts'
+import { isKuboUp, type MemberState } from './availability.ts'
 import type { SectionSource } from './report-section.ts'
 
 /** For each problem: its id, when it was last notified, when it began, whether it is over, and how often it has begun. */
@@ -248,17 +248,32 @@ const shape = z.object({
 
 export type Report = z.infer<typeof shape>
 
+/** What a report, or the tracker of this peer, says about the heartbeat of Kubo. */
+interface Heartbeat {
+  readonly kuboError: string
+  readonly kuboGoneMs?: number | null | undefined
+}
+
 /** What a report says about whether the Kubo of its peer can take a copy. */
 export function kuboStateOf(
   report: Pick<Report, 'freeBytes' | 'kuboError' | 'kuboGoneMs' | 'isKuboBlocked' | 'kuboPinError'> | undefined
 ): Pick<MemberState, 'freeBytes' | 'kuboOutage' | 'isKuboBlocked' | 'kuboPinError'> {
   return {
     freeBytes: report?.freeBytes ?? null,
-    // Without `kuboGoneMs` the error is that of the poll for free space, and pins may still work.
-    kuboOutage: report?.kuboGoneMs === undefined ? undefined : report.kuboError,
+    kuboOutage: outageIn(report),
     isKuboBlocked: report?.isKuboBlocked,
     kuboPinError: report?.kuboPinError
   }
+}
+
+/** Whether the Kubo of a member passed its heartbeat when the member made this report. */
+export function isKuboUpIn(report: Heartbeat | undefined): boolean {
+  return isKuboUp({ isAlive: true, kuboOutage: outageIn(report) })
+}
+
+/** Without `kuboGoneMs` the error is that of the poll for free space, and pins may still work. */
+function outageIn(report: Heartbeat | undefined): string | undefined {
+  return report?.kuboGoneMs == null ? undefined : report.kuboError
 }
 
 export function encodeReport(report: Report): Uint8Array {

@@ -18,6 +18,7 @@ import { Findability } from '../reports/findability.ts'
 import { Informer } from '../reports/informer.ts'
 import { KuboSetup } from '../reports/kubo-setup.ts'
 import { roomUntil } from '../reports/member-space.ts'
+import { isKuboUpIn } from '../reports/report.ts'
 import { UpstreamCheck } from '../reports/upstream-check.ts'
 import { DesiredPins } from '../tracker/desired.ts'
 import { isLostCopy, Records } from '../tracker/records.ts'
@@ -246,7 +247,7 @@ export function connectKubos(
       clock,
       log,
       own: () => informer.identity,
-      others: () => reports().map(([peer, report]) => ({ peer, ...report })),
+      others: () => reports().map(([peer, report]) => ({ peer, ...report, isKuboUp: isKuboUpIn(report) })),
       onChange: () => swarmGuard.wakeup.wake()
     })
   )

@@ -423,7 +423,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'waits-for-a-member-whose-kubo-is-down',
     file: 'reports/report',
-    line: 'report?.kuboGoneMs === undefined',
+    line: 'report?.kuboGoneMs == null',
     wrong: 'true'
   },
   {

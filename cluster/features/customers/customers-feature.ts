@@ -68,6 +68,7 @@ export function buildCustomers(
         owners,
         pinsUnder,
         nameProblemsUnder: problemsUnder,
+        isKuboUp: core.peers.roster.isKuboUp,
         shortages: new OwnShortages({ ...health.holders, pinset, pinsUnder, view: copies.view, tasks, clock }),
         nowMs,
         time,
@@ -86,9 +87,7 @@ export function buildCustomers(
   }
 }
 
-function buildUsage({ self, clock, store, tasks, pinset, monitor, ipfs, copies, peers: { roster } }: Core): Usage {
-  const canMeasure = () =>
-    ipfs.tracker.kuboError === '' ||
-    roster.peers.some(({ id, isAlive }) => id !== self && isAlive && monitor.of(id)?.report.kuboError === '')
+function buildUsage({ clock, store, tasks, pinset, copies, peers: { roster } }: Core): Usage {
+  const canMeasure = (): boolean => roster.ids.some(roster.isKuboUp)
   return new Usage({ pinset, store, clock, tasks, canMeasure, measure: copies.measure })
 }

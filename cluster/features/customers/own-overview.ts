@@ -1,5 +1,5 @@
 /** The overview for a token with a prefix. Its problems are those of the owner's pins and names, and it has no figure that covers other owners. */
-import type { Overview, PeerHealth, Problem } from '../../../src/types.ts'
+import type { Overview, PeerHealth, PeerId, Problem } from '../../../src/types.ts'
 import { type DetectedProblem, detected, problemIdOf } from '../../health/problem.ts'
 import type { OwnCount } from './own-shortage.ts'
 
@@ -8,6 +8,7 @@ interface OwnState {
   /** `null` while it is not known. */
   readonly count: OwnCount | null
   readonly nameProblems: readonly DetectedProblem[]
+  readonly isKuboUp: (peer: PeerId) => boolean
   readonly nowMs: number
 }
 
@@ -65,7 +66,7 @@ function visiblePeer(peer: PeerHealth): PeerHealth {
 
 type Dated = DetectedProblem & Pick<Problem, 'since'>
 
-function problemsOf({ peers, problemDetails = [] }: Overview, { count, nameProblems, nowMs }: OwnState): readonly Dated[] {
+function problemsOf({ peers, problemDetails = [] }: Overview, { count, nameProblems, isKuboUp, nowMs }: OwnState): readonly Dated[] {
   const sinceOf = ({ code }: DetectedProblem) => problemDetails.find(problem => problem.code === code)?.since ?? nowMs
   const problems: Dated[] = nameProblems.map(problem => ({ ...problem, since: sinceOf(problem) }))
   const add = (since: number, ...problem: Parameters<typeof detected>) => problems.push({ ...detected(...problem), since })
@@ -74,7 +75,7 @@ function problemsOf({ peers, problemDetails = [] }: Overview, { count, nameProbl
     if (code === 'changes-stalled') add(since, code, { urgency }, 'Changes of pins may fail at the moment')
     if (code === 'etcd-full') add(since, code, { urgency }, 'Pins cannot be added at the moment')
   }
-  const down = peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '')
+  const down = peers.filter(({ id }) => !isKuboUp(id))
   const outage = down.some(({ role }) => role === 'unreachable') ? 'peer-unreachable' : 'kubo-unreachable'
   const ids = down.map(({ id }) => id)
   if (count === null) {

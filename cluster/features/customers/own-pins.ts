@@ -14,7 +14,7 @@ import { ClusterError, isFault } from '../../../src/errors.ts'
 import { ownRequests, type Requested, requestsOf } from '../../../src/pin-requests.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
-import type { Cid, ClusterEvent, IpfsPath, Pin, PinFilter, PinQuery, PinStatus, PinsPage, ShownPin } from '../../../src/types.ts'
+import type { Cid, ClusterEvent, IpfsPath, PeerId, Pin, PinFilter, PinQuery, PinStatus, PinsPage, ShownPin } from '../../../src/types.ts'
 import type { DetectedProblem } from '../../health/problem.ts'
 import type { Owners } from '../../pins/owners.ts'
 import { hasExpired, notPinned, shareOf } from '../../pins/request-edits.ts'
@@ -31,6 +31,7 @@ export interface OwnPinsParts {
   readonly owners: Pick<Owners, 'isUnder'>
   readonly pinsUnder: (prefix: string) => Promise<number>
   readonly nameProblemsUnder: (prefix: string) => readonly DetectedProblem[]
+  readonly isKuboUp: (peer: PeerId) => boolean
   readonly shortages: Pick<OwnShortages, 'of' | 'candidates' | 'select'>
   /** Cluster time, in Unix milliseconds. */
   readonly nowMs: () => number
@@ -242,11 +243,11 @@ export class OwnPins implements Partial<ClusterApi> {
   }
 
   async overview(options?: Abortable): ReturnType<ClusterApi['overview']> {
-    const { api, shortages, pinsUnder, nameProblemsUnder, nowMs } = this.#parts
+    const { api, shortages, pinsUnder, nameProblemsUnder, isKuboUp, nowMs } = this.#parts
     const { prefix } = this.#scope
     const count = await shortages.of(prefix, options)
     const whole = await api.overview(options)
-    return ownOverview(whole, { pins: await pinsUnder(prefix), count, nameProblems: nameProblemsUnder(prefix), nowMs: nowMs() })
+    return ownOverview(whole, { pins: await pinsUnder(prefix), count, nameProblems: nameProblemsUnder(prefix), isKuboUp, nowMs: nowMs() })
   }
 
   async shortage(options?: Abortable): ReturnType<ClusterApi['shortage']> {

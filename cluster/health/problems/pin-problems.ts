@@ -2,7 +2,7 @@
 
 import { counted } from '../../../src/text/counted.ts'
 import { namesOf, peerNames } from '../../../src/text/name-lists.ts'
-import type { Report } from '../../reports/report.ts'
+import { isKuboUpIn, type Report } from '../../reports/report.ts'
 import type { HealthView } from '../feature-health.ts'
 import { type DetectedProblem, detected, ofPeer } from '../problem.ts'
 
@@ -87,8 +87,8 @@ export function oldVersionNotes({ answering, reportOf }: HealthView): readonly s
   })
 }
 
-function silentPeers({ peers }: HealthView): HealthView['peers'] {
-  return peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '')
+function silentPeers({ peers, reportOf }: HealthView): HealthView['peers'] {
+  return peers.filter(({ id, role }) => role === 'unreachable' || !isKuboUpIn(reportOf(id)))
 }
 
 /** The leader counts. Without one, each peer does. */

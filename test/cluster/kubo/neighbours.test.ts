@@ -13,7 +13,7 @@ const silent: Log = openLog({ level: 'silent', name: 'test' })
 const own: KuboIdentity = { id: 'own', addresses: ['/ip4/10.0.0.1/tcp/4001/p2p/own'], error: '' }
 
 function member(id: string, changes: Partial<MemberKubo> = {}): MemberKubo {
-  return { peer: `peer-of-${id}` as PeerId, ipfsId: id, ipfsAddresses: [`/ip4/10.0.0.2/tcp/4001/p2p/${id}`], kuboError: '', ...changes }
+  return { peer: `peer-of-${id}` as PeerId, ipfsId: id, ipfsAddresses: [`/ip4/10.0.0.2/tcp/4001/p2p/${id}`], isKuboUp: true, ...changes }
 }
 
 class World implements AsyncDisposable {
@@ -108,7 +108,7 @@ test('one that cannot be reached is dialled less and less, named after a minute,
   assert.deepEqual(world.neighbours.missed, ['peer-of-b'])
   assert.ok(world.dials('b') <= 6, `${world.dials('b')} dials in a minute`)
   assert.equal(world.dials('c'), 1)
-  world.others = [member('b', { kuboError: 'Kubo does not answer' }), member('c')]
+  world.others = [member('b', { isKuboUp: false }), member('c')]
   await until('nothing is missed', () => world.neighbours.missed.length === 0)
   world.fake.faults.clear()
   world.others = [member('b'), member('c')]

@@ -30,6 +30,7 @@ test('a customer learns neither the address of a Kubo that is down, nor what the
     owners: { isUnder: () => false },
     pinsUnder: async () => 1,
     nameProblemsUnder: () => [],
+    isKuboUp: () => false,
     shortages,
     nowMs: () => 0,
     time: timeOf(() => 0)

@@ -75,6 +75,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       time: timeOf(nowMs),
       requireState: () => {},
       nameProblemsUnder: () => [],
+      isKuboUp: () => true,
       pinsUnder: () => assert.fail('unused'),
       shortages: {} as never,
       allowanceOf: () => assert.fail('unused'),
