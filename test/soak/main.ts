@@ -9,13 +9,16 @@ import { scanLogs } from './programs.ts'
 import { coresUsed, judge, Resources } from './resources.ts'
 import { Run } from './run.ts'
 import { soak, summaryOf } from './soak.ts'
+import { year, yearActivities, yearMinutes } from './year.ts'
 
-const usage = `npm run soak -- [--minutes N] [--seed S] [--out FOLDER] [--lose-content]
+const usage = `npm run soak -- [--minutes N] [--seed S] [--out FOLDER] [--lose-content] [--year [--released]]
 
   --minutes       how long the load lasts, 120 if not given; the start and the final checks take about two more
   --seed          what customers do, and what is killed; drawn if not given
   --out           an empty folder for the samples, the plot, the logs and the data; a temporary one if not given
   --lose-content  deletes an acknowledged file from all Kubos before the final checks: this must fail
+  --year          another scenario, as root: four small disks take ten times their capacity in 20 minutes, or less in fewer
+  --released      runs that scenario on the last release
 
 Needs Linux, nginx, Caddy, openssl, and a clone with the commit of the last release.`
 
@@ -26,22 +29,26 @@ const required = [
   ...['kills', 'sick members', 'healed blocks', 'garbage collections']
 ]
 
-function settingsOf(): { minutes: number; seed: number; folder: string; losesContent: boolean } {
+function settingsOf() {
   const { values } = parseArgs({
     options: {
-      minutes: { type: 'string', default: '120' },
+      minutes: { type: 'string' },
       seed: { type: 'string', default: String(Math.floor(Math.random() * 1_000_000)) },
       out: { type: 'string' },
       'lose-content': { type: 'boolean', default: false },
+      year: { type: 'boolean', default: false },
+      released: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false }
     }
   })
   if (values.help) exit(0, usage)
-  for (const name of ['minutes', 'seed'] as const)
-    if (!/^[1-9]\d{0,8}$/.test(values[name])) throw new Error(`--${name} is "${values[name]}": expected a whole number above 0`)
+  const { minutes = String(values.year ? yearMinutes : 120), seed, year: isYear, released: isReleased } = values
+  for (const [name, value] of Object.entries({ minutes, seed }))
+    if (!/^[1-9]\d{0,8}$/.test(value)) throw new Error(`--${name} is "${value}": expected a whole number above 0`)
+  if (isReleased && !isYear) throw new Error('--released needs --year')
   const folder = resolve(values.out ?? mkdtempSync(join(tmpdir(), 'flotilla-soak-')))
   if (existsSync(folder) && readdirSync(folder).length > 0) throw new Error(`${folder} is not empty: choose another folder`)
-  return { minutes: Number(values.minutes), seed: Number(values.seed), folder, losesContent: values['lose-content'] }
+  return { minutes: Number(minutes), seed: Number(seed), folder, losesContent: values['lose-content'], isYear, isReleased }
 }
 
 function exit(code: number, text: string): never {
@@ -49,21 +56,22 @@ function exit(code: number, text: string): never {
   process.exit(code)
 }
 
-const { seed, folder, ...settings } = await Promise.try(settingsOf).catch(error => exit(2, `${messageOf(error)}\n\n${usage}`))
+const { seed, folder, isYear, ...settings } = await Promise.try(settingsOf).catch(error => exit(2, `${messageOf(error)}\n\n${usage}`))
 for (const part of ['logs', 'data']) mkdirSync(join(folder, part), { recursive: true })
 const [run, resources] = [new Run(folder, seed), new Resources(folder)]
-run.say(`npm run soak -- --minutes ${settings.minutes} --seed ${seed}, in ${folder}`)
+run.say(`npm run soak --${isYear ? ' --year' : ''} --minutes ${settings.minutes} --seed ${seed}, in ${folder}`)
 // Peers then run the bundle, as installed ones do.
 spawnSync(process.execPath, [join(import.meta.dirname, '../../cli/bundle.js')], { stdio: 'inherit' })
 // Also after Ctrl-C.
-process.once('exit', () => resources.plot())
+if (!isYear) process.once('exit', () => resources.plot())
 
-await soak(run, resources, settings).catch(error => run.fail(`the run cannot go on: ${messageOf(error)}`))
+const scenario = isYear ? year(run, settings) : soak(run, resources, settings)
+await scenario.catch(error => run.fail(`the run cannot go on: ${messageOf(error)}`))
 await scanLogs(run)
-for (const { text, isGrowing } of judge(resources.samples)) isGrowing ? run.fail(`no levelling off: ${text}`) : run.say(text)
-const untested = required.filter(what => !run.counts.has(what))
+for (const { text, isGrowing } of isYear ? [] : judge(resources.samples)) isGrowing ? run.fail(`no levelling off: ${text}`) : run.say(text)
+const untested = (isYear ? yearActivities : required).filter(what => !run.counts.has(what))
 if (untested.length > 0) run.fail(`the run had no ${untested.join(', no ')}`)
 run.say(`${summaryOf(run)}; ${coresUsed().toFixed(2)} cores on average`)
 if (run.findings.length > 0) exit(1, `FAILED, see ${folder}:\n${run.findings.slice(0, 20).join('\n')}`)
 for (const part of ['logs', 'data']) rmSync(join(folder, part), { recursive: true })
-exit(0, `PASSED. The samples and their plot are in ${folder}`)
+exit(0, isYear ? 'PASSED' : `PASSED. The samples and their plot are in ${folder}`)

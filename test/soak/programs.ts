@@ -83,18 +83,20 @@ export class Kubo {
     this.repository = repository
   }
 
-  static async start(run: Run, name: string): Promise<Kubo> {
+  /** @param disk a disk of its own. Kubo then collects no garbage by itself */
+  static async start(run: Run, name: string, disk?: { readonly within: string; readonly limitBytes: number }): Promise<Kubo> {
     const repository = await TestKubo.prepare({
-      within: join(run.folder, 'data'),
+      within: disk?.within ?? join(run.folder, 'data'),
       configure: config => {
         // So small that the disks of the peers differ by enough for a balance.
         const collecting = { StorageMax: name.startsWith('kubo') ? '500MB' : '1GB', StorageGCWatermark: 1, GCPeriod: '20s' }
-        config.Datastore = { ...config.Datastore, ...collecting }
+        config.Datastore = { ...config.Datastore, ...(disk ? { StorageMax: `${disk.limitBytes}B` } : collecting) }
         config.Gateway = { ...config.Gateway, NoDNSLink: true }
       }
     })
     const variables = { IPFS_PATH: repository.folder, GOLOG_LOG_LEVEL: 'error,corerepo=info', IPFS_TELEMETRY: 'off' }
-    const kubo = new Kubo(new Service(run, name, { command: [await kuboProgram(), 'daemon', '--enable-gc'], variables }), repository)
+    const command: Command = [await kuboProgram(), 'daemon', ...(disk ? [] : ['--enable-gc'])]
+    const kubo = new Kubo(new Service(run, name, { command, variables }), repository)
     kubo.service.start()
     repository.id = await kuboIsUp(repository.rpc, AbortSignal.timeout(hangMs))
     return kubo
