@@ -5,6 +5,7 @@ import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { findMax } from '../copies/endpoints.ts'
 import type { CopyVerifier } from '../copies/verify.ts'
 import { asPresent, type Candidate, canTake, placementOf, relocate } from '../placement/allocator.ts'
+import { afterFetching, asTargets, hasRoomFor } from '../placement/room.ts'
 import type { PinOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { agreeSeveral, inEntries } from './bulk-changes.ts'
@@ -33,11 +34,23 @@ export interface RelocateOptions extends Abortable {
   readonly cause?: 'gone' | 'lost' | 'filling'
   /** Pins that are fetched sooner than the other members are asked whether they already have them. */
   readonly cheap?: ReadonlySet<Cid>
+  /** With it, a pin goes only where it fits before moves stop. Without it, any member will do that is not full. */
+  readonly room?: {
+    /** All members, with the space that earlier moves leave. */
+    readonly members: () => readonly Candidate[]
+    readonly bytesOf: (cid: Cid) => number | null
+  }
 }
 
 export interface Relocated {
   readonly before: Pin
   readonly after: Pin
+}
+
+export interface SizedPin {
+  readonly pin: Pin
+  /** `null` if the size is unknown. */
+  readonly bytes: number | null
 }
 
 /** Another call may change a pin after it was read. Its move is then decided again, at most this often in all. */
@@ -65,23 +78,49 @@ export class Relocator {
     }
   }
 
-  async #plan(cids: readonly Cid[], { cause = 'gone', cheap, signal }: RelocateOptions): Promise<readonly Relocated[]> {
-    const { pinset, verifier } = this.#parts
+  async #plan(cids: readonly Cid[], { cause = 'gone', cheap, room, signal }: RelocateOptions): Promise<readonly Relocated[]> {
+    const { pinset } = this.#parts
     signal?.throwIfAborted()
     const pins = (await Promise.all(cids.map(cid => pinset.get(cid)))).filter(pin => pin !== undefined)
-    const candidates = cause === 'gone' ? this.#parts.candidates().map(asPresent) : this.#parts.candidates()
-    const holdersOf = (pin: Pin, preferred: readonly PeerId[] = []): readonly PeerId[] =>
-      relocate(placementOf(pin, candidates, preferred), { isFilling: cause === 'filling' })
-    const planned = pins.map(pin => ({ pin, holders: holdersOf(pin) })).filter(({ pin, holders }) => holders !== pin.allocations)
+    let members = (room?.members ?? this.#parts.candidates)()
+    if (cause === 'gone') members = members.map(asPresent)
+    const holdersOf = (pin: Pin, targets: readonly Candidate[], having: readonly PeerId[] = []): readonly PeerId[] =>
+      relocate(placementOf(pin, targets, having), { isFilling: cause === 'filling' })
+    const moving = pins.filter(pin => holdersOf(pin, members) !== pin.allocations).map(pin => ({ pin, bytes: room?.bytesOf(pin.cid) ?? 0 }))
 
     // Peers that already have a copy are preferred: nothing has to be fetched, and it may be the only one.
-    const takers = candidates.filter(canTake).map(({ id }) => id)
-    const choices = planned.map(({ pin }) => [pin, takers.filter(id => !pin.allocations.includes(id))] as const)
-    const having = await verifier.among(new Map(choices.filter(([{ cid }, free]) => free.length > 1 && !cheap?.has(cid))), { signal })
-    return planned.map(({ pin, holders }) => {
-      const preferred = having.get(pin.cid)
-      return { before: pin, after: withHolders(pin, preferred ? holdersOf(pin, preferred) : holders) }
-    })
+    const costly = moving.filter(({ pin }) => !cheap?.has(pin.cid))
+    const otherCopies = await this.findOtherCopies(costly, { signal })
+    const planned: Relocated[] = []
+    for (const { pin, bytes } of moving) {
+      const found = otherCopies.get(pin.cid) ?? []
+      const having = [...pin.allocations, ...found]
+      const holders = holdersOf(pin, room ? asTargets(members, { bytes, having }) : members, found)
+      if (holders === pin.allocations) continue
+      planned.push({ before: pin, after: withHolders(pin, holders) })
+      members = afterFetching(members, { receivers: holders.filter(id => !having.includes(id)), bytes })
+    }
+    return planned
+  }
+
+  /**
+   * For each pin, the members that could become holders and may have a copy. They are not asked if the answer would change nothing.
+   * @param pins at most `findMax`
+   */
+  findOtherCopies(pins: readonly SizedPin[], options: Abortable): Promise<ReadonlyMap<Cid, readonly PeerId[]>> {
+    const { verifier, candidates } = this.#parts
+    const takers = candidates().filter(member => asTargets([member], { having: [member.id] }).every(canTake))
+    const asked = new Map<Pin, readonly PeerId[]>()
+    for (const { pin, bytes } of pins) {
+      const others = takers.filter(({ id }) => !pin.allocations.includes(id))
+      const hasNoChoice = others.length <= 1 && others.every(member => hasRoomFor(member, { bytes }))
+      if (!hasNoChoice)
+        asked.set(
+          pin,
+          others.map(({ id }) => id)
+        )
+    }
+    return verifier.among(asked, options)
   }
 
   /** Yields each change once it is agreed. @returns the pins that were changed by others meanwhile */

@@ -19,6 +19,7 @@ import { chosenPeersOf } from '../../src/pin-requests.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { type MemberState, unavailabilityOf } from '../reports/availability.ts'
 import { isBetterHolder, isLower, type Location, neighboursOf, sharesDomain } from './locations.ts'
+import { isAnyCrowded } from './room.ts'
 
 export interface Candidate extends MemberState {
   readonly id: PeerId
@@ -152,8 +153,8 @@ export function placementOf(
 }
 
 /**
- * A lost holder stays beside its replacement if the pin would move back to it, because it was chosen or is in a better place. Otherwise
- * it would remove its copy when it returns, and then fetch it again. `spread-rules.ts` takes the surplus holder off later.
+ * A lost holder stays beside its replacement if the pin would move back to it, because it was chosen or is in a better place, or because the
+ * other holders need the space. Otherwise it would remove its copy when it returns. `spread-rules.ts` takes the surplus holder off later.
  */
 function withLostHolders(
   holders: readonly PeerId[],
@@ -161,7 +162,9 @@ function withLostHolders(
   byId: ReadonlyMap<PeerId, Candidate>
 ): PeerId[] {
   const lost = current.filter(id => !holders.includes(id) && byId.get(id)?.isLost && !byId.get(id)?.isDraining)
-  const staying = lost.filter(id => replicationMax > 0 && isBetterHolder(id, holders, { byId, chosen }))
+  // A drained holder that no member can replace would otherwise give way to the lost one, which has no copy to offer now.
+  const needsSpace = isAnyCrowded(holders, byId) && !holders.some(id => byId.get(id)?.isDraining)
+  const staying = lost.filter(id => replicationMax > 0 && (needsSpace || isBetterHolder(id, holders, { byId, chosen })))
   return withSurplus(holders, staying, current)
 }
 

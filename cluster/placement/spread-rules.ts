@@ -11,6 +11,7 @@ import { reasons, unavailabilityOf } from '../reports/availability.ts'
 import type { Allocation } from '../state/indexes/group-rows.ts'
 import { type Candidate, canTake, ranking } from './allocator.ts'
 import { isBetterHolder, isLower, knownDepth, leastUseful, neighboursOf } from './locations.ts'
+import { isAnyCrowded } from './room.ts'
 
 /**
  * - `surplus`: it has a holder too many, which may go once the others have their copies.
@@ -111,6 +112,7 @@ export class SpreadRules {
     const criteria = { byId: this.#byId, chosen: chosenPeersOf(pin) }
     if (present.length > replicationMax) return leastUseful(present, criteria).filter(id => !this.#byId.get(id)?.isCordoned)
     // A lost holder stays for as long as the pin would move back to it.
+    if (isAnyCrowded(present, this.#byId)) return []
     return allocations.filter(id => !present.includes(id) && !isBetterHolder(id, present, criteria))
   }
 

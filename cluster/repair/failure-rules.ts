@@ -1,4 +1,5 @@
 /** The one table that says, by cause, what happens to a holder that cannot make its copy. `holder-replacer.ts` applies it. */
+import type { Threshold } from '../reports/member-space.ts'
 
 /**
  * | cause | the holder | found by |
@@ -25,6 +26,8 @@ export interface FailureRule {
   readonly needsRepinning: boolean
   /** A holder in maintenance stays, unless a call waits for the copy. */
   readonly sparesMaintenance: boolean
+  /** How far the copy may fill another member. A pin that a client has just made may use the room that is kept for clients. */
+  readonly stopsAt: Threshold
 }
 
 export const movesMax = 3
@@ -33,14 +36,22 @@ const dayMs = 86_400_000
 const forEver = Number.POSITIVE_INFINITY
 
 export const failureRules: Readonly<Record<FailureCause, FailureRule>> = {
-  sick: { action: 'replace', limitPeriodMs: forEver, backsOffAfter: [], needsRepinning: false, sparesMaintenance: true },
-  failing: { action: 'replace', limitPeriodMs: dayMs, backsOffAfter: ['failing'], needsRepinning: true, sparesMaintenance: true },
-  full: { action: 'give away', limitPeriodMs: null, backsOffAfter: [], needsRepinning: false, sparesMaintenance: false },
+  sick: { action: 'replace', limitPeriodMs: forEver, backsOffAfter: [], needsRepinning: false, sparesMaintenance: true, stopsAt: 'full' },
+  failing: {
+    action: 'replace',
+    limitPeriodMs: dayMs,
+    backsOffAfter: ['failing'],
+    needsRepinning: true,
+    sparesMaintenance: true,
+    stopsAt: 'moves stop'
+  },
+  full: { action: 'give away', limitPeriodMs: null, backsOffAfter: [], needsRepinning: false, sparesMaintenance: false, stopsAt: 'full' },
   'optional move': {
     action: 'take off',
     limitPeriodMs: null,
     backsOffAfter: ['failing', 'optional move'],
     needsRepinning: false,
-    sparesMaintenance: false
+    sparesMaintenance: false,
+    stopsAt: 'moves stop'
   }
 }

@@ -15,6 +15,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, MachineDuty, PeerId, Pin } from '../../src/types.ts'
 import type { Pins } from '../pins/pins.ts'
 import { type Candidate, replaceHolders, withoutHolders, withSurplus } from '../placement/allocator.ts'
+import { asTargets, type CopyToPlace } from '../placement/room.ts'
 import { FailedMoves } from './failed-moves.ts'
 import { type FailureCause, failureRules } from './failure-rules.ts'
 
@@ -36,8 +37,8 @@ export interface HolderFailure {
   readonly kept?: readonly PeerId[]
   /** A call waits for the copies. */
   readonly isAwaited?: boolean
-  /** Whether the copy fits on a member, if its size is known. */
-  readonly hasRoom?: (candidate: Candidate) => boolean
+  /** What is known of the space that the copy needs. */
+  readonly copy?: Omit<CopyToPlace, 'stopsAt'>
 }
 
 export class HolderReplacer {
@@ -100,16 +101,21 @@ export class HolderReplacer {
   /** @param options.covered holders that already have stand-ins. The result leaves them out */
   #withReplacements(
     pin: Pin,
-    { cause, peers, hasRoom = () => true }: HolderFailure,
+    { cause, peers, copy }: HolderFailure,
     { covered, candidates }: { readonly covered: readonly PeerId[]; readonly candidates: readonly Candidate[] }
   ): readonly PeerId[] | undefined {
     const { cid } = pin
-    const placement = { cid, current: pin.allocations.filter(id => !covered.includes(id)), preferred: chosenPeersOf(pin), candidates }
+    const placement = {
+      cid,
+      current: pin.allocations.filter(id => !covered.includes(id)),
+      preferred: [...chosenPeersOf(pin), ...(copy?.having ?? [])],
+      candidates: asTargets(candidates, { ...copy, stopsAt: failureRules[cause].stopsAt })
+    }
     const avoiding = (avoided: readonly PeerId[]): readonly PeerId[] | undefined =>
-      replaceHolders(placement, [...peers, ...covered], candidate => hasRoom(candidate) && !avoided.includes(candidate.id))
+      replaceHolders(placement, [...peers, ...covered], ({ id }) => !avoided.includes(id))
     const failed = this.failedMoves.peersOf(cid)
     const backedOff = failed.filter(peer => this.failedMoves.isBackedOff(cid, peer, cause))
-    return avoiding(failed) ?? avoiding(backedOff)
+    return avoiding(failed) ?? (backedOff.length < failed.length ? avoiding(backedOff) : undefined)
   }
 }
 

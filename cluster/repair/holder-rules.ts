@@ -2,8 +2,10 @@
 
 import type { PeerId } from '../../src/types.ts'
 import { asPresent, type Candidate, canTake, isUnderReplicated, wouldMove } from '../placement/allocator.ts'
+import { asTargets, type CopyToPlace, isAnyCrowded } from '../placement/room.ts'
 import { SpreadRules } from '../placement/spread-rules.ts'
 import { unavailabilityOf } from '../reports/availability.ts'
+import { hasReached } from '../reports/member-space.ts'
 import type { Allocation } from '../state/indexes/group-rows.ts'
 
 /**
@@ -21,10 +23,13 @@ export class HolderRules {
   readonly #kubos: ReadonlyMap<PeerId, string | null>
   /** The members as if none were lost, drained or leaving. The peer that removes a member moves its pins itself. */
   readonly #present: readonly Candidate[]
+  /** The members as targets of a move of unknown size. */
+  readonly #targets: readonly Candidate[]
 
   /** @param returning see {@link SpreadRules} */
   constructor(candidates: readonly Candidate[], returning: ReadonlySet<PeerId> = new Set()) {
-    this.spread = new SpreadRules(candidates, returning)
+    this.#targets = asTargets(candidates)
+    this.spread = new SpreadRules(this.#targets, returning)
     this.#returning = returning
     this.candidates = candidates
     this.byId = new Map(candidates.map(candidate => [candidate.id, candidate]))
@@ -40,7 +45,8 @@ export class HolderRules {
   get statesKey(): string {
     const states = this.candidates.map(one => {
       const { id, kuboId, isLost, isDraining, isLeaving, isCordoned, location } = one
-      return [id, kuboId, isLost, isDraining, isLeaving, isCordoned, location, unavailabilityOf(one)?.text, this.#returning.has(id)]
+      const space = [isAnyCrowded([id], this.byId), hasReached('moves stop', one)]
+      return [id, kuboId, isLost, isDraining, isLeaving, isCordoned, location, unavailabilityOf(one)?.text, this.#returning.has(id), space]
     })
     return JSON.stringify(states)
   }
@@ -57,25 +63,30 @@ export class HolderRules {
   }
 
   /** Whether a pin should leave a drained or lost member, and no other member can take it. */
-  isStuck(pin: Allocation): boolean {
+  isStuck(pin: Allocation, copy?: CopyToPlace): boolean {
     if (pin.allocations.length === 0) return false
     const holders = pin.allocations.map(id => this.byId.get(id))
     const eligible = holders.filter(holder => holder && !holder.isLost && !holder.isDraining).length
     const needsHolders = holders.some(holder => holder?.isDraining) || eligible < Math.max(1, pin.replicationMin)
-    return needsHolders && !wouldMove(pin, this.candidates)
+    return needsHolders && !wouldMove(pin, this.#targetsFor(copy))
   }
 
   /** `null` if the pin needs no other holder, or if no member can take it. */
-  needOf(pin: Allocation, { mayFill }: { readonly mayFill: boolean }): Need | null {
+  needOf(pin: Allocation, { mayFill, copy }: { readonly mayFill: boolean; readonly copy?: CopyToPlace | undefined }): Need | null {
+    const targets = this.#targetsFor(copy)
     const { allocations, replicationMax, type } = pin
     const holders = allocations.map(id => this.byId.get(id))
-    if (holders.some(holder => holder?.isLost || holder?.isDraining) && wouldMove(pin, this.candidates)) {
+    if (holders.some(holder => holder?.isLost || holder?.isDraining) && wouldMove(pin, targets)) {
       const sources = holders.filter(holder => holder?.isAlive && !holder.isLost).length
       if (sources === 0) return 'without source'
       return sources === 1 ? 'last copy' : 'short'
     }
     if (!mayFill || type !== 'pin' || allocations.length >= replicationMax) return null
-    const hasRoom = this.candidates.some(candidate => canTake(candidate) && !allocations.includes(candidate.id))
-    return hasRoom && wouldMove(pin, this.candidates, { isFilling: true }) ? 'filling' : null
+    const hasRoom = targets.some(candidate => canTake(candidate) && !allocations.includes(candidate.id))
+    return hasRoom && wouldMove(pin, targets, { isFilling: true }) ? 'filling' : null
+  }
+
+  #targetsFor(copy: CopyToPlace | undefined): readonly Candidate[] {
+    return copy === undefined ? this.#targets : asTargets(this.candidates, copy)
   }
 }

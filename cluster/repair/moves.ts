@@ -15,6 +15,7 @@ import type { MeasureOptions } from '../copies/holder-sizes.ts'
 import type { CopiesView } from '../copies/view.ts'
 import { type Candidate, canTake } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
+import type { ExpectedSpace } from './expected-space.ts'
 import { MoveBursts } from './move-bursts.ts'
 import { type Move, type MoveLimits, MoveProgress } from './move-progress.ts'
 import { SharedPolls } from './shared-polls.ts'
@@ -23,6 +24,7 @@ export interface MovesParts {
   readonly pinset: Pick<Pinset, 'get' | 'count'>
   readonly view: Pick<CopiesView, 'copy' | 'read'>
   readonly candidates: () => readonly Candidate[]
+  readonly space: ExpectedSpace
   /** See `sizesAtHolders`. */
   readonly measure: (pins: readonly Pin[], options: MeasureOptions) => Promise<readonly (number | null)[]>
   readonly clock: Clock
@@ -123,6 +125,8 @@ export class Moves {
     const move = this.progress.begin(added)
     const kind = this.#isBackground(options) ? 'background' : 'repairs'
     const endInBurst = this.#isInBurst(options) ? this.bursts.begin() : undefined
+    const { bytes: statedBytes } = options
+    const expectations = statedBytes ? added.map(peer => this.#parts.space.begin(peer, statedBytes)) : []
     const fetches = Promise.all(added.map(peer => this.#fetched(peer, pin, move, options)))
     const running = Promise.all([fetches, this.#chargeSize(before, added.length, options)])
       .then(([copies, chargedBytes]) => {
@@ -136,6 +140,7 @@ export class Moves {
       .finally(() => {
         this.#running.delete(running)
         endInBurst?.()
+        for (const expectation of expectations) expectation[Symbol.dispose]()
         this.#load[kind] -= this.#weightOf(options)
         this.progress.end(move, this.#throttledUntilMs)
         this.#ended.wake()

@@ -25,8 +25,9 @@
  *
  * A holder is *away* while it or its Kubo does not answer, and *lost* after `repin_delay` of that, unless it is in maintenance
  * (`peers/roster.ts`). One that is only away keeps its pins. A drained holder is replaced, and a lost one if the pin is below its minimum
- * without it; if it is better placed, it stays listed beside its replacement (`placement/allocator.ts`). A new leader also waits for up to
- * 30 s, and pins are filled up to their maximum only after all members have run for as long.
+ * without it; if it is better placed, or the other holders are short of space, it stays listed beside its replacement
+ * (`placement/allocator.ts`). A pin moves only where it fits (`placement/room.ts`). A new leader also waits for up to 30 s,
+ * and pins are filled up to their maximum only after all members have run for as long.
  *
  * **Invariants.**
  *
@@ -61,6 +62,7 @@ import type { EmitEvent } from '../events/events.ts'
 import type { Relocator } from '../pins/relocator.ts'
 import type { Report, SpreadReport } from '../reports/report.ts'
 import type { Allocation } from '../state/indexes/group-rows.ts'
+import { groupNameOf } from '../state/indexes/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { FailingCopies, type FailingCopiesParts } from './failing-copies.ts'
 import { HolderRules, type Need, needs } from './holder-rules.ts'
@@ -71,7 +73,7 @@ import { Spreader, type SpreaderParts } from './spreader.ts'
 
 export interface RepinnerParts extends MovesParts, SpreaderParts, Pick<FailingCopiesParts, 'rpc'> {
   readonly pinset: Pick<Pinset, 'get' | 'list' | 'count' | 'groups'>
-  readonly relocator: Pick<Relocator, 'relocate' | 'agree'>
+  readonly relocator: Pick<Relocator, 'relocate' | 'agree' | 'findOtherCopies'>
   readonly isLeader: () => boolean
   /** How long a member has been away. 0 if it is there. */
   readonly awayMs: (peer: PeerId) => number
@@ -160,7 +162,8 @@ export class Repinner implements CountObserver {
     const { rules } = this.#situation
     const total = this.#immovable[kind].count
     if (total === 0 || (kind === 'stuck' && !rules.isDegraded)) return { cids: [], next: null, total: 0 }
-    const where = (allocation: Allocation): boolean => (kind === 'stuck' ? rules.isStuck(allocation) : rules.isUnplaced(allocation))
+    const groupNames = new Set(this.#queue?.groupsOf(kind).map(groupNameOf))
+    const where = (allocation: Allocation): boolean => groupNames.has(groupNameOf(allocation))
     return { ...(await scanPage(after, { candidates: from => this.#parts.pinset.list({ where, after: from }) })), total }
   }
 
@@ -252,7 +255,7 @@ export class Repinner implements CountObserver {
 
   /** Moves as many of the ready pins as the limits allow. If that cannot be agreed, they stay ready. */
   async #repin(queue: RepairQueue, need: Need, { signal }: Abortable): Promise<Pause> {
-    const { pinset, relocator } = this.#parts
+    const { pinset, relocator, space } = this.#parts
     const ready = queue.ready[need]
     const admitted = await this.#admit(ready.slice(0, findMax), { signal })
     if (admitted === 0) return 'none'
@@ -263,7 +266,8 @@ export class Repinner implements CountObserver {
     const cids = (await Array.fromAsync(pinsOf(pinset, repairs.keys()))).filter(pin => isDue(queue.needOf(pin))).map(({ cid }) => cid)
     const cheap = new Set(repairs.values().flatMap(repair => (repair.hasSource && this.moves.isSmall(repair) ? [repair.cid] : [])))
     let moved = 0
-    for await (const { before, after } of relocator.relocate(cids, { cause: need === 'filling' ? need : 'lost', cheap, signal })) {
+    const room = { members: space.members, bytesOf: (cid: Cid): number | null => repairs.get(cid)?.bytes ?? null }
+    for await (const { before, after } of relocator.relocate(cids, { cause: need === 'filling' ? need : 'lost', cheap, room, signal })) {
       moved++
       this.#moved++
       this.#noteMove(after.cid, need === 'filling' ? 'there is room for more copies' : this.#absencesOf(before))
@@ -306,10 +310,10 @@ export class Repinner implements CountObserver {
   }
 
   #refresh(): void {
-    const { isLeader, candidates, clock } = this.#parts
+    const { isLeader, space, clock } = this.#parts
     const { delayMs } = this.#settings
     const nowMs = clock.monotonicMs()
-    const members = candidates()
+    const members = space.members()
     for (const { id, isLost } of members) if (isLost) this.#lostAtMs.set(id, nowMs)
     for (const [id, atMs] of this.#lostAtMs) if (nowMs - atMs > (delayMs ?? 0)) this.#lostAtMs.delete(id)
     this.#ledSinceMs = isLeader() ? (this.#ledSinceMs ?? nowMs) : null

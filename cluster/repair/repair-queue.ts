@@ -4,7 +4,7 @@
  *
  * A group knows its holders, but not which of them have a copy. So the holders are asked about each batch of pins, and a pin is queued by
  * the copies that it really has. The first pass through a group leaves out those without any, such as dead pins and unfinished imports.
- * They move in a second pass, after all others.
+ * They move in a second pass, after all others. A pin that fits nowhere is left out of both.
  */
 
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -13,15 +13,19 @@ import { pinsOf } from '../copies/cid-pages.ts'
 import type { CopyCount } from '../copies/copy-counts.ts'
 import { findMax } from '../copies/endpoints.ts'
 import type { CopiesView, PeerCopies } from '../copies/view.ts'
+import type { Relocator, SizedPin } from '../pins/relocator.ts'
+import type { CopyToPlace } from '../placement/room.ts'
 import type { SpreadVerdict } from '../placement/spread-rules.ts'
 import type { PinGroup } from '../state/indexes/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { HolderRules, type Need, needs } from './holder-rules.ts'
-import type { MovesParts, MoveWeight } from './moves.ts'
+import { elastic, type MovesParts, type MoveWeight } from './moves.ts'
+import { SmallestPins } from './smallest-pins.ts'
 
 export interface RepairQueueParts extends Pick<MovesParts, 'measure'> {
   readonly pinset: Pick<Pinset, 'get' | 'groups'>
   readonly view: Pick<CopiesView, 'read'>
+  readonly relocator: Pick<Relocator, 'findOtherCopies'>
 }
 
 /** The members, and what the leader may do now. */
@@ -46,6 +50,13 @@ interface Cursor {
   readonly isSecondPass: boolean
 }
 
+interface GroupPage {
+  readonly group: PinGroup
+  readonly cids: readonly Cid[]
+  readonly isFirst: boolean
+  readonly isLast: boolean
+}
+
 export const notLeading: Situation = { rules: new HolderRules([]), mayRepair: false, mayFill: false }
 
 /** A batch takes its pins from this many groups in turns, so that several members send them. */
@@ -60,6 +71,9 @@ export class RepairQueue {
   readonly #cursors = new WeakMap<PinGroup, Cursor>()
   /** Pins with one copy left, although more of their holders run. */
   readonly #counted = new Set<Cid>()
+  readonly #smallest = new SmallestPins()
+  /** Whether a verdict depends on the size of pins, and so on the exact room of the members. */
+  #hasSizedGroups = false
   #situation = notLeading
   #judged = { situationKey: '', revision: -1, verdicts: new WeakMap<PinGroup, readonly Verdict[]>() }
   #groups = new Map<Verdict, PinGroup[]>()
@@ -75,13 +89,19 @@ export class RepairQueue {
     const situationKey = `${situation.mayRepair} ${situation.mayFill} ${situation.rules.statesKey}`
     const isSameSituation = situationKey === this.#judged.situationKey
     this.#situation = situation
-    if (isSameSituation && revision === this.#judged.revision) return
+    if (isSameSituation && revision === this.#judged.revision && !this.#hasSizedGroups) return
+    // A member that has returned may have the copies that fit nowhere.
+    if (!isSameSituation) this.#smallest.clear()
     const verdicts = isSameSituation ? this.#judged.verdicts : new WeakMap<PinGroup, readonly Verdict[]>()
     this.#judged = { situationKey, revision, verdicts }
     this.#groups = new Map()
+    this.#hasSizedGroups = false
     for (const group of all) {
-      const found = verdicts.get(group) ?? this.#verdictsOf(group)
-      verdicts.set(group, found)
+      const ofAnySize = verdicts.get(group) ?? this.#verdictsOf(group)
+      verdicts.set(group, ofAnySize)
+      const bytes = this.#smallest.bytesOf(group)
+      const found = bytes ? this.#verdictsOf(group, { bytes, having: group.allocations }) : ofAnySize
+      if (bytes) this.#hasSizedGroups = true
       if (!needs.some(need => found.includes(need))) this.#cursors.delete(group)
       for (const verdict of found) if (!this.#groups.get(verdict)?.push(group)) this.#groups.set(verdict, [group])
     }
@@ -104,9 +124,9 @@ export class RepairQueue {
   }
 
   /** Why a pin gets a new holder, by its holders alone. `null` if it gets none now. */
-  needOf(pin: Pin | PinGroup): Need | null {
+  needOf(pin: Pin | PinGroup, copy?: CopyToPlace): Need | null {
     const { rules, mayRepair, mayFill } = this.#situation
-    return mayRepair || mayFill ? rules.needOf(pin, { mayFill }) : null
+    return mayRepair || mayFill ? rules.needOf(pin, { mayFill, copy }) : null
   }
 
   onCounted({ pin, intact, lacking }: CopyCount): void {
@@ -120,26 +140,50 @@ export class RepairQueue {
 
   /** Looks at the next pins for `need`. They may turn out to have another need, or to wait for the second pass. */
   async fill(need: Need, options: Abortable): Promise<void> {
-    const pins = await Array.fromAsync(pinsOf(this.#parts.pinset, await this.#nextCids(need)))
+    const counted = need === 'last copy' ? this.#takeCounted() : []
+    const pages = counted.length > 0 ? [] : await this.#nextPages(need)
+    const pins = await Array.fromAsync(pinsOf(this.#parts.pinset, [...counted, ...inTurns(pages)]))
     const [holders, sizes] = await Promise.all([this.askHolders(pins, options), this.#parts.measure(pins, { ...options, isStated: true })])
-    for (const [at, pin] of pins.entries()) {
+    const sized = pins.map((pin, at) => ({ pin, bytes: sizes[at] ?? null }))
+    const tooLarge = await this.#tooLarge(sized, options)
+    this.#noteSizes(pages, tooLarge)
+    for (const { pin, bytes } of sized) {
+      if (tooLarge.has(pin.cid)) continue
       const own = holders.filter(({ peer }) => pin.allocations.includes(peer))
       // A holder that does not answer may have a copy.
       const sources = own.filter(copies => copies.lackingCopy(pin) === undefined).length
       if (sources === 0 && (need === 'last copy' || need === 'short')) continue
       const isDead = own.length > 0 && own.every(copies => copies.lackingCopy(pin)?.status === 'pin_error')
       const urgency = sources === 0 ? 'without source' : sources === 1 ? 'last copy' : 'short'
-      this.ready[need === 'filling' ? need : urgency].push({ cid: pin.cid, bytes: sizes[at] ?? null, hasSource: sources > 0, isDead })
+      this.ready[need === 'filling' ? need : urgency].push({ cid: pin.cid, bytes, hasSource: sources > 0, isDead })
     }
   }
 
-  #verdictsOf(group: PinGroup): readonly Verdict[] {
+  /** The sizes of the pins that no member has the room for, or a copy of. A small pin is not worth the search for one. */
+  async #tooLarge(pins: readonly SizedPin[], options: Abortable): Promise<ReadonlyMap<Cid, number>> {
+    const fits = ({ pin, bytes }: SizedPin, found: readonly PeerId[] = []): boolean =>
+      !bytes || this.needOf(pin, { bytes, having: [...pin.allocations, ...found] }) !== null
+    const misfits = pins.filter(sized => !fits(sized) && this.needOf(sized.pin) !== null)
+    const large = misfits.filter(({ bytes }) => (bytes ?? 0) > elastic.smallBytesMax)
+    const otherCopies = await this.#parts.relocator.findOtherCopies(large, options)
+    return new Map(misfits.filter(sized => !fits(sized, otherCopies.get(sized.pin.cid))).map(({ pin, bytes }) => [pin.cid, bytes ?? 0]))
+  }
+
+  /** A pin that can move counts with 0 bytes, so its group is read again. */
+  #noteSizes(pages: readonly GroupPage[], tooLarge: ReadonlyMap<Cid, number>): void {
+    for (const { group, cids, ...position } of pages) {
+      this.#smallest.notePage(group, { ...position, bytes: Math.min(...cids.map(cid => tooLarge.get(cid) ?? 0)) })
+      if (this.#smallest.bytesOf(group)) this.#hasSizedGroups = true
+    }
+  }
+
+  #verdictsOf(group: PinGroup, copy?: CopyToPlace): readonly Verdict[] {
     const { rules, mayRepair } = this.#situation
-    const move = rules.isMisplaced(group) ? 'misplaced' : this.needOf(group)
+    const move = rules.isMisplaced(group) ? 'misplaced' : this.needOf(group, copy)
     if (move !== null) return [move]
     const immovable: Verdict[] = []
     if (rules.isUnplaced(group)) immovable.push('unplaced')
-    if (mayRepair && rules.isStuck(group)) immovable.push('stuck')
+    if (mayRepair && rules.isStuck(group, copy)) immovable.push('stuck')
     const spread = immovable.length === 0 ? rules.spread.verdictOf(group) : null
     return spread === null ? immovable : [spread]
   }
@@ -152,26 +196,28 @@ export class RepairQueue {
     return [...judged(need), ...[...judged('last copy'), ...judged('short')].filter(isInSecondPass)]
   }
 
-  async #nextCids(need: Need): Promise<readonly Cid[]> {
-    const counted = need === 'last copy' ? [...this.#counted.values().take(findMax)] : []
-    for (const cid of counted) this.#counted.delete(cid)
-    if (counted.length > 0) return counted
+  #takeCounted(): readonly Cid[] {
+    const cids = [...this.#counted.values().take(findMax)]
+    for (const cid of cids) this.#counted.delete(cid)
+    return cids
+  }
+
+  #nextPages(need: Need): Promise<readonly GroupPage[]> {
     const groups = this.#groupsFor(need)
     const first = this.#turn % groups.length
     const chosen = [...groups.slice(first), ...groups.slice(0, first)].slice(0, groupsAtOnce)
     this.#turn += chosen.length
     const limit = Math.floor(findMax / chosen.length)
-    const pages = await Promise.all(chosen.map(group => this.#nextPage(group, { need, limit })))
-    return Array.from({ length: limit }, (_, at) => pages.flatMap(page => page[at] ?? [])).flat()
+    return Promise.all(chosen.map(group => this.#nextPage(group, { need, limit })))
   }
 
-  async #nextPage(group: PinGroup, { need, limit }: { readonly need: Need; readonly limit: number }): Promise<readonly Cid[]> {
+  async #nextPage(group: PinGroup, { need, limit }: { readonly need: Need; readonly limit: number }): Promise<GroupPage> {
     const { after, isSecondPass = false } = this.#cursors.get(group) ?? {}
     const cids = await this.#parts.pinset.groups.page(group, { after, limit })
     const isFirstPass = need === 'last copy' || need === 'short'
     const hasEnded = cids.length < limit
     this.#cursors.set(group, { after: hasEnded ? undefined : cids.at(-1), isSecondPass: isSecondPass || (hasEnded && isFirstPass) })
-    return cids
+    return { group, cids, isFirst: after === undefined, isLast: hasEnded }
   }
 
   /** Asks each running holder which of the pins it lacks. */
@@ -180,4 +226,10 @@ export class RepairQueue {
     const running = this.#situation.rules.candidates.filter(({ id, isAlive, isLost }) => isAlive && !isLost && heldBy(id).length > 0)
     return Promise.all(running.map(({ id }) => this.#parts.view.read(id, { pins: heldBy(id), detail: 'lack' }, options)))
   }
+}
+
+/** The first pin of each page, then the second of each, and so on. */
+function inTurns(pages: readonly GroupPage[]): readonly Cid[] {
+  const length = Math.max(0, ...pages.map(({ cids }) => cids.length))
+  return Array.from({ length }, (_, at) => pages.flatMap(({ cids }) => cids[at] ?? [])).flat()
 }

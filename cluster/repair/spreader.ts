@@ -22,6 +22,7 @@ import { pinsOf } from '../copies/cid-pages.ts'
 import type { PeerCopies } from '../copies/view.ts'
 import type { Relocated, Relocator } from '../pins/relocator.ts'
 import { type Candidate, withoutHolders } from '../placement/allocator.ts'
+import { hasRoomFor } from '../placement/room.ts'
 import { predatesMarks, type SpreadRules } from '../placement/spread-rules.ts'
 import type { SpreadReport } from '../reports/report.ts'
 import { GroupPass } from './group-pass.ts'
@@ -169,10 +170,15 @@ export class Spreader {
     const { relocator, replacer } = this.#parts
     const admitted = this.#additions.splice(0, await admit(this.#additions, { signal }))
     const changes: Relocated[] = []
+    const plannedBytes = new Map<PeerId, number>()
     for (const { pin, bytes } of admitted) {
-      const added = rules().holderToAdd(pin, ({ id, freeBytes }) => (bytes ?? 0) < (freeBytes ?? 0) && !this.#isBackedOff(pin.cid, id))
-      if (added !== undefined) changes.push({ before: pin, after: { ...pin, allocations: [...pin.allocations, added] } })
-      else if (rules().verdictOf(pin) === 'improvable') this.#improvable.skip(pin.cid, 'no room')
+      const withThisPin = (peer: PeerId): number => (plannedBytes.get(peer) ?? 0) + (bytes ?? 0)
+      const mayTake = (one: Candidate): boolean => hasRoomFor(one, { bytes: withThisPin(one.id) }) && !this.#isBackedOff(pin.cid, one.id)
+      const added = rules().holderToAdd(pin, mayTake)
+      if (added !== undefined) {
+        plannedBytes.set(added, withThisPin(added))
+        changes.push({ before: pin, after: { ...pin, allocations: [...pin.allocations, added] } })
+      } else if (rules().verdictOf(pin) === 'improvable') this.#improvable.skip(pin.cid, 'no room')
     }
     for await (const { before, after } of relocator.agree(changes, { signal })) {
       onMoved(after)

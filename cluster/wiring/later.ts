@@ -43,7 +43,7 @@ export interface LaterParts {
   readonly replacer: Pick<HolderReplacer, 'replace'>
   readonly owners: Pick<Owners, 'latestPrefixOf'>
   /** A removal reads the copies and reallocates pins. Both need the roster, which needs the removals. */
-  readonly relocator: Pick<Relocator, 'relocate' | 'agree'>
+  readonly relocator: Pick<Relocator, 'relocate' | 'agree' | 'findOtherCopies'>
   readonly view: Pick<CopiesView, 'snapshot' | 'copiesAt' | 'readQuickly'>
   /** Events contain the names of the members, and the roster's own dependencies emit events. */
   readonly roster: Pick<Roster, 'peers' | 'candidates'>

@@ -9,6 +9,7 @@ import { ExportImport } from '../pins/export-import.ts'
 import { Owners } from '../pins/owners.ts'
 import { Pins } from '../pins/pins.ts'
 import { Relocator } from '../pins/relocator.ts'
+import { ExpectedSpace } from '../repair/expected-space.ts'
 import { Repinner } from '../repair/repair-loop.ts'
 import type { CopiesParts } from './copies.ts'
 import { liveFactors } from './live-settings.ts'
@@ -61,6 +62,7 @@ export function buildRepair(
       {
         ...shared,
         relocator,
+        space: new ExpectedSpace(shared, { reportLagMs: settings.informerIntervalMs + settings.reportIntervalMs }),
         view: copies.view,
         measure: copies.measure,
         rpc: lower.network,

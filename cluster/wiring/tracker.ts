@@ -13,11 +13,10 @@ import { Neighbours } from '../kubo/neighbours.ts'
 import { OriginPeerings } from '../kubo/origin-peerings.ts'
 import { swarmKindOf } from '../kubo/swarm-kind.ts'
 import { SwarmTunnels, swarmProtocol } from '../kubo/swarm-tunnels.ts'
-import { type Candidate, holds } from '../placement/allocator.ts'
+import { holds } from '../placement/allocator.ts'
 import { Findability } from '../reports/findability.ts'
 import { Informer } from '../reports/informer.ts'
 import { KuboSetup } from '../reports/kubo-setup.ts'
-import { roomUntil } from '../reports/member-space.ts'
 import { isKuboUpIn } from '../reports/report.ts'
 import { UpstreamCheck } from '../reports/upstream-check.ts'
 import { DesiredPins } from '../tracker/desired.ts'
@@ -111,9 +110,9 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
         },
         async onNoSpace(cid, bytes) {
           later.parts.admission.fragments.onSpaceNeeded()
-          // A peer that could take the pin only into its reserve would give it back.
-          const hasRoom = (member: Candidate): boolean => (roomUntil('full', member) ?? 0) > bytes
-          const isTaken = await later.parts.replacer.replace({ cid }, { cause: 'full', peers: [self], hasRoom })
+          const pin = await pinset.get(cid)
+          const having = pin && (await later.parts.relocator.findOtherCopies([{ pin, bytes }], {})).get(cid)
+          const isTaken = await later.parts.replacer.replace({ cid }, { cause: 'full', peers: [self], copy: { bytes, having } })
           if (isTaken) emit('pins given away', `${cid} goes to another peer, because the Kubo of ${settings.name} has no room for it`)
           return isTaken
         },

@@ -14,6 +14,7 @@ import { ExportImport } from '../../cluster/pins/export-import.ts'
 import { Pins } from '../../cluster/pins/pins.ts'
 import { Relocator } from '../../cluster/pins/relocator.ts'
 import { type Candidate, holds } from '../../cluster/placement/allocator.ts'
+import { ExpectedSpace } from '../../cluster/repair/expected-space.ts'
 import { HolderReplacer } from '../../cluster/repair/holder-replacer.ts'
 import { Repinner } from '../../cluster/repair/repair-loop.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
@@ -189,6 +190,7 @@ export class Members implements AsyncDisposable {
         rpc,
         view,
         relocator,
+        space: new ExpectedSpace({ candidates, clock }, { reportLagMs: 0 }),
         replacer: new HolderReplacer({ pins, candidates, dutyOf: () => 'full', isRepinningEnabled: () => false, clock }),
         measure: async () => [],
         awayMs: () => 0,

@@ -19,6 +19,7 @@ import { Pins } from '../../cluster/pins/pins.ts'
 import { Relocator } from '../../cluster/pins/relocator.ts'
 import type { Candidate } from '../../cluster/placement/allocator.ts'
 import { holds } from '../../cluster/placement/allocator.ts'
+import { ExpectedSpace } from '../../cluster/repair/expected-space.ts'
 import { HolderReplacer } from '../../cluster/repair/holder-replacer.ts'
 import { Repinner, type RepinnerSettings } from '../../cluster/repair/repair-loop.ts'
 import { Absences } from '../../cluster/reports/absences.ts'
@@ -117,6 +118,8 @@ export class PlacementWorld implements Disposable {
   fetchesMost = 0
   /** The size of a pin by itself. It is more than a Kubo needs for it if pins share blocks. */
   measuredBytes = pinBytes
+  /** Whether reports name the limits of the Kubos, from which the thresholds of space follow. */
+  hasLimits = false
   readonly violations: string[] = []
   readonly #settings: WorldSettings
   readonly #log: { readonly data: Uint8Array; result: Uint8Array | undefined }[] = []
@@ -247,6 +250,7 @@ export class PlacementWorld implements Disposable {
         ipfsId: kubo.id,
         ipfsAddresses: [],
         freeBytes: kubo.isUp && !kubo.isFrozen ? Math.max(0, kubo.room - kubo.used) * pinBytes : null,
+        ...(this.hasLimits && { maxBytes: kubo.room * pinBytes }),
         tags: {},
         away: absences.own,
         wallMs: clock.wallMs(),
@@ -255,7 +259,8 @@ export class PlacementWorld implements Disposable {
     const informer = {
       identity: { id: kubo.id, addresses: [], error: '' },
       get reportSection() {
-        return { freeBytes: ownReport().freeBytes }
+        const { freeBytes, maxBytes } = ownReport()
+        return { freeBytes, maxBytes }
       }
     }
     const duties: MachineDuties = new MachineDuties({
@@ -372,6 +377,7 @@ export class PlacementWorld implements Disposable {
         pinset,
         replacer,
         relocator: new Relocator({ pins, pinset, verifier, candidates, canBatch: () => true, rowsMax: 124, requireState: () => {} }),
+        space: new ExpectedSpace({ candidates, clock }, { reportLagMs: 4_000 }),
         view,
         rpc,
         candidates,

@@ -12,6 +12,7 @@ import type { PeerId, Pin } from '../../../src/types.ts'
 import { type Candidate, isInService } from '../../placement/allocator.ts'
 import { keepsSpread } from '../../placement/locations.ts'
 import { predatesMarks } from '../../placement/spread-rules.ts'
+import { freeBytesAt } from '../../reports/member-space.ts'
 import type { Disk, Move } from './balance-table.ts'
 
 export interface BalanceRules {
@@ -28,8 +29,6 @@ export const evenShare = 0.05
 const overshootShare = evenShare / 2
 /** Nothing moves between two disks that are closer than this. */
 const closeShare = 0.01
-/** The part of a disk that a balance leaves free. */
-const reserveShare = 0.02
 
 interface Load {
   readonly disk: Disk
@@ -58,8 +57,10 @@ export class Leveller {
         const { peer, capacityBytes, garbageBytes } = disk
         const counted = disk.usedBytes + disk.movedBytes
         // New pins, repairs and drains fill the disk too.
-        const freeBytes = Math.min(this.#byId.get(peer)?.freeBytes ?? 0, capacityBytes - counted - garbageBytes)
-        return { disk, usedBytes: capacityBytes - freeBytes - garbageBytes, roomBytes: freeBytes - reserveShare * capacityBytes }
+        const member = this.#byId.get(peer)
+        const freeBytes = Math.min(member?.freeBytes ?? 0, capacityBytes - counted - garbageBytes)
+        const keptBytes = freeBytesAt('moves stop', { maxBytes: member?.maxBytes, totalBytes: capacityBytes })
+        return { disk, usedBytes: capacityBytes - freeBytes - garbageBytes, roomBytes: freeBytes - keptBytes }
       })
   }
 

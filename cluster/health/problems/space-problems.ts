@@ -2,7 +2,7 @@
 import { removedPins } from '../../../src/text/name-lists.ts'
 import { formatSize } from '../../../src/text/size.ts'
 import type { PeerHealth } from '../../../src/types.ts'
-import { hasReached } from '../../reports/member-space.ts'
+import { freeBytesAt, type ReportedSpace, roomUntil } from '../../reports/member-space.ts'
 import type { Report } from '../../reports/report.ts'
 import { type DetectedProblem, detected, ofPeer, type PeerCheck } from '../problem.ts'
 
@@ -24,14 +24,15 @@ const adviceForOtherDisk = 'If its blocks are on another disk than $IPFS_PATH, s
 const adviceForSpace = 'raise that limit if its disk has free space, add a peer, or remove pins'
 
 export const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, { maxBytes, totalBytes, held }) => {
-  if (!freeBytes || maxBytes === undefined || !hasReached('nearly full', { freeBytes, maxBytes, totalBytes })) return []
+  if (!freeBytes || maxBytes === undefined || freeBytes >= freeBytesAt('nearly full', { maxBytes, totalBytes })) return []
   const what = `${name}: its Kubo will be full soon, ${Math.floor((100 * freeBytes) / maxBytes)} % of Datastore.StorageMax are free`
   return detected(
     'kubo-nearly-full',
     ofPeer(id, 'later', { free_bytes: freeBytes, max_bytes: maxBytes }),
     what,
     adviceForSpace,
-    ...adviceForHeld(held)
+    ...adviceForHeld(held),
+    whereMovesStop({ freeBytes, maxBytes, totalBytes })
   )
 }
 
@@ -42,4 +43,10 @@ function adviceForHeld(held: Report['held']): readonly string[] {
   return [
     `It keeps the content of ${removedPins(held.copies)}${size}: "flotilla trash empty --all" and then "flotilla ipfs gc" free that space for good`
   ]
+}
+
+function whereMovesStop(space: ReportedSpace): string {
+  const roomBytes = roomUntil('moves stop', space) ?? 0
+  const amount = roomBytes > 0 ? `at most ${formatSize(roomBytes)} more` : 'no more pins'
+  return `Repairs, drains and balances bring it ${amount}, so that the rest is left for uploads`
 }

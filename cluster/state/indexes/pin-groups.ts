@@ -105,7 +105,7 @@ export class PinGroups {
   readonly #wakeup = new Wakeup()
   /** The lists that are being read. */
   readonly #lists = new Map<GroupMerge, Where>()
-  /** By {@link nameOf}. Each build has a map of its own, so a batch that was prepared before it changes nothing in it. */
+  /** By {@link groupNameOf}. Each build has a map of its own, so a batch that was prepared before it changes nothing in it. */
   #groups = new Map<string, Group>()
   #nextId = 0
   /** `undefined` while the index is ready. */
@@ -127,7 +127,7 @@ export class PinGroups {
     const rows = await Array.fromAsync(store.rows(groupRows))
     const groups: readonly Group[] | undefined = tryParse(() => rows.map(groupOfRow))
     if (groups?.reduce((sum, { count }) => sum + count, 0) !== summary().count) return
-    this.#groups = new Map(groups.map(group => [nameOf(group), group]))
+    this.#groups = new Map(groups.map(group => [groupNameOf(group), group]))
     this.#nextId = (groups.at(-1)?.id ?? -1) + 1
     this.#build = undefined
   }
@@ -296,7 +296,7 @@ export class PinGroups {
     const touched = new Map<string, { readonly group: Group; totals: Totals }>()
     const writes: WriteOp[] = []
     const count = (pin: Pin, cid: Uint8Array, step: 1 | -1): void => {
-      const name = nameOf(pin)
+      const name = groupNameOf(pin)
       let changed = touched.get(name)
       if (changed === undefined) {
         const group = groups.get(name) ?? this.#newGroup(pin)
@@ -366,7 +366,8 @@ export async function* scanPins(state: Pick<Rows, 'pages'>, { where, after }: Pa
     }
 }
 
-function nameOf({ type, replicationMin, replicationMax, allocations, metadata }: Allocation): string {
+/** The same for a group and for its pins. */
+export function groupNameOf({ type, replicationMin, replicationMax, allocations, metadata }: Allocation): string {
   return `${type} ${replicationMin} ${replicationMax} ${allocations.join()} ${Object.values(placedMarkOf({ metadata }))}`
 }
 

@@ -16,7 +16,15 @@ import { until } from '../../support/until.ts'
 const hourMs = 3_600_000
 const idsOf = (letters: string) => [...letters] as PeerId[]
 
-function cluster({ members = 'abc', holders = 'ab', chosen = '', lost = '', duty = 'full' as MachineDuty, isRepinning = true } = {}) {
+function cluster({
+  members = 'abc',
+  holders = 'ab',
+  chosen = '',
+  lost = '',
+  roomy = '',
+  duty = 'full' as MachineDuty,
+  isRepinning = true
+} = {}) {
   const clock = new ManualClock()
   const metadata = withChosenPeers({}, idsOf(chosen))
   let pin: Pin = { ...examplePin, replicationMin: 2, replicationMax: 2, allocations: idsOf(holders), metadata }
@@ -28,7 +36,8 @@ function cluster({ members = 'abc', holders = 'ab', chosen = '', lost = '', duty
         return allocations !== undefined
       }
     },
-    candidates: () => idsOf(members).map(id => ({ id, isAlive: true, freeBytes: 1, isLost: lost.includes(id) })),
+    candidates: () =>
+      idsOf(members).map(id => ({ id, isAlive: true, freeBytes: roomy.includes(id) ? 1_000 : 1, isLost: lost.includes(id) })),
     dutyOf: () => duty,
     isRepinningEnabled: () => isRepinning,
     clock
@@ -59,9 +68,13 @@ for (const [title, situation, failed, afterSickFailingFull] of [
   })
 }
 
-test('a copy goes only to a member that has room for it', async () => {
-  for (const roomy of 'cde')
-    assert.equal(await cluster({ members: 'abcde' }).fail('full', 'b', { hasRoom: ({ id }) => id === roomy }), `a${roomy}`)
+test('a copy goes only to a member that has room for it, or has it already', async () => {
+  const copy = { bytes: 100 }
+  for (const roomy of 'cde') {
+    assert.equal(await cluster({ members: 'abcde', roomy }).fail('full', 'b', { copy }), `a${roomy}`)
+    assert.equal(await cluster({ members: 'abcde' }).fail('full', 'b', { copy: { ...copy, having: idsOf(roomy) } }), `a${roomy}`)
+  }
+  assert.equal(await cluster({ members: 'abcde' }).fail('full', 'b', { copy }), 'ab')
 })
 
 test('a member that has failed gets a failing copy only after an hour, and then after two, but that of a sick holder at once', async () => {
