@@ -456,6 +456,13 @@ export const rows = {
       'Whether holders pass large content on to each other, an upload already while it arrives, and a small upload is sent while its pin is being agreed. With false, this peer takes part in neither, and its Kubo fetches each pin after it is agreed.',
       rare
     ),
+    readFromHolders: row(
+      'read_from_holders',
+      flag,
+      false,
+      'Whether a holder answers a read at the IPFS proxy of a pin that this peer does not have, so that the read leaves no copy here. With false, that begins only when this peer is short of space. "flotilla init" writes true.',
+      { inNewFile: true }
+    ),
     strictPinning: row(
       'strict_pinning',
       flag,

@@ -89,6 +89,7 @@ export function peerSettings(
     demotesSilentVoters: flotilla.demoteSilentVoters,
     placement: { tags: informer.tags.tags, spreadOver: tagsIn(allocator.balanced.allocateBy) },
     hasPipelines: flotilla.pipelineCopies,
+    readsFromHolders: flotilla.readFromHolders,
     restoring: {
       delayMs: cluster.disableRepinning ? null : flotilla.repinDelayMs,
       pinsAtOnce: flotilla.repinPinsAtOnce,

@@ -1,21 +1,26 @@
 /**
- * Connects the IPFS proxies of members by streams of the carrier, and chooses the members that take a call whose own Kubo is down. The bytes
- * are not looked at: the proxies at both ends decide what may be called.
+ * Connects the IPFS proxies of members by streams of the carrier, and chooses the members that take a call whose own Kubo is down, or lacks
+ * the pin. The bytes are not looked at: the proxies at both ends decide what may be called.
  */
 import type { Duplex } from 'node:stream'
 import type { ContentApi } from '../../src/api/gateway.ts'
 import type { FailoverApi } from '../../src/api/proxy-failover.ts'
+import type { ReadPermit } from '../../src/api/read-permits.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
+import type { ReadPermits } from '../admission/read-permits.ts'
 import type { SwarmGuard } from '../admission/swarm-guard.ts'
 import type { Carrier } from '../net/carrier.ts'
 import type { Rpc } from '../net/rpc.ts'
+import type { ReadHolders } from './read-holders.ts'
 
 const service = 'ipfs-proxy'
 /** A read does not wait longer for its holders: any other Kubo fetches the content from them. */
 const locateMs = 500
+/** A frozen member delays a read for no longer than this. */
+const openMs = 5_000
 /** A stream outlives a lost link for this time, because a link is often back at once. */
 const lostMs = 3_000
 
@@ -34,7 +39,10 @@ export interface ProxyServiceParts
   /** The other members that are alive. */
   readonly others: () => readonly OtherMember[]
   readonly guard: Pick<SwarmGuard, 'requireSubstitute' | 'refusal'>
-  readonly clock: Pick<Clock, 'sleep'>
+  readonly holders: Pick<ReadHolders, 'of' | 'recordOpening'>
+  /** `undefined` if the proxy has another Kubo than this peer. Its pins and its space are unknown, so all reads pass to it. */
+  readonly reads: Pick<ReadPermits, 'hasCopies' | 'admit'> | undefined
+  readonly clock: Pick<Clock, 'sleep' | 'monotonicMs'>
 }
 
 export class ProxyService implements FailoverApi {
@@ -73,14 +81,31 @@ export class ProxyService implements FailoverApi {
     return [...new Set([...holders.filter(id => working.includes(id)), ...working])]
   }
 
+  async hasCopies(paths: readonly string[]): Promise<boolean> {
+    return (await this.#parts.reads?.hasCopies(paths)) ?? false
+  }
+
+  async holdersForRead(paths: readonly string[], options: Abortable): Promise<readonly PeerId[]> {
+    return this.#parts.reads ? this.#parts.holders.of(paths, options) : []
+  }
+
+  async admitRead(paths: readonly string[], options?: { readonly canBeOffline?: boolean }): Promise<ReadPermit | undefined> {
+    return this.#parts.reads?.admit(paths, options)
+  }
+
   membersForUpload(): readonly PeerId[] {
     const able = this.#parts.others().filter(({ canTakeCopy }) => canTakeCopy)
     return able.sort((a, b) => b.freeBytes - a.freeBytes).map(({ id }) => id)
   }
 
   async connect(member: PeerId, { isUpload, ...options }: { readonly isUpload?: boolean } & Abortable): Promise<Duplex> {
-    if (isUpload) await this.#parts.guard.requireSubstitute(member, options)
-    return this.#endedWith(member, await this.#parts.carrier.open(member, service, options))
+    const { guard, carrier, holders, clock } = this.#parts
+    if (isUpload) await guard.requireSubstitute(member, options)
+    using limit = new AbortScope([options.signal], { ms: isUpload ? null : openMs })
+    const startMs = clock.monotonicMs()
+    const stream = await carrier.open(member, service, limit)
+    holders.recordOpening(member, clock.monotonicMs() - startMs)
+    return this.#endedWith(member, stream)
   }
 
   serve(accept: (connection: Duplex) => void): Disposable {

@@ -7,6 +7,7 @@ import { isFault } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { cidBytes, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
+import { blockFaultOf } from './block-faults.ts'
 import { KuboError, type Transport } from './transport.ts'
 
 /** Time for a block to arrive from other nodes. */
@@ -19,6 +20,8 @@ const nameMs = 60_000
 /** Bytes of blocks in one call. */
 const callBytes = 16 << 20
 const answerBytesMax = 1 << 20
+/** The `timeout` of the first and the last attempt of `presenceOf`, in microseconds. */
+const probeUs = { first: 500, last: 256_000 }
 const stat = z.object({ Size: z.number() })
 const ref = z.object({ Ref: z.string(), Err: z.string() })
 /** `Extra` is the record in base64. */
@@ -30,6 +33,8 @@ export interface ReadOptions extends Abortable {
   /** The time limit. */
   readonly ms?: number
 }
+
+type Presence = 'present' | 'absent' | 'blocked' | 'unknown'
 
 export class Blocks {
   readonly #transport: Pick<Transport, 'bytes' | 'stream' | 'parse'>
@@ -51,6 +56,28 @@ export class Blocks {
     const options = { bytesMax: answerBytesMax, signal: deadline(ms, signal) }
     const answer = await this.#transport.bytes(`block/stat?arg=${cid}${isOffline ? '&offline=true' : ''}`, options)
     return this.#transport.parse(Buffer.from(answer).toString(), stat).Size
+  }
+
+  /**
+   * Whether Kubo has the block to which a path leads, or has the path on its own denylist. It never fails.
+   *
+   * Even with `offline`, Kubo fetches the folders on the way. A `timeout` that ends before a block can arrive prevents that: Kubo still checks
+   * its denylist and reads its disk. If the time ends too early for that, Kubo says that it cannot resolve a name, and is given more.
+   */
+  async presenceOf(path: string, { signal }: Abortable): Promise<Presence> {
+    for (let timeoutUs = probeUs.first; timeoutUs <= probeUs.last; timeoutUs *= 2) {
+      const query = new URLSearchParams({ arg: path, offline: 'true', timeout: `${timeoutUs}us` })
+      try {
+        await this.#transport.bytes(`block/stat?${query}`, { bytesMax: answerBytesMax, signal })
+        return 'present'
+      } catch (error) {
+        if (!(error instanceof KuboError && error.hasCommandFailed)) break
+        if (error.message.endsWith('could not resolve name')) continue
+        const fault = error.message.endsWith('context deadline exceeded') ? 'absent' : blockFaultOf(error)
+        return fault === 'absent' || fault === 'blocked' ? fault : 'unknown'
+      }
+    }
+    return 'unknown'
   }
 
   /**

@@ -33,6 +33,18 @@ interface Reading {
   readonly shownBytes: number
 }
 
+/** The bytes that Kubo may still fetch for reads. Negative beyond the limit, and infinite if it is unknown. */
+export interface ReadRoom {
+  /** Until the disk ends. */
+  readonly diskBytes: number
+  /** Until the reserve of the disk. */
+  readonly onDiskBytes: number
+  /** Until the threshold `full`. */
+  readonly untilFullBytes: number
+}
+
+/** Kubo fetches about this much ahead of a reader, so reads leave it free also on a disk with a smaller reserve. */
+const readAheadBytes = 8 << 20
 /** While this much room is left, one reading serves for this time. Otherwise Kubo is asked each time, because others write too. */
 const ample = { bytes: 4 * 2 ** 30, ms: 1_000 } as const
 const estimateMs = 2_000
@@ -83,6 +95,15 @@ export class FreeSpace {
     }
     this.#admittedBytes += bytes
     return { roomBytes: this.#roomOf(reading, share), [Symbol.dispose]: () => void (this.#endedBytes += bytes) }
+  }
+
+  /** The disk is measured now, but `Datastore.StorageMax` goes by the last poll: Kubo is slow to say that, and may exceed it without harm. */
+  async readRoom(options: Abortable): Promise<ReadRoom> {
+    const { polled, fetches } = this.#parts
+    const diskBytes = this.#roomOf(await this.#read('promised', options), 'reserve')
+    const reserveBytes = polled()?.reserveBytes ?? 0
+    const onDiskBytes = diskBytes - Math.max(reserveBytes, readAheadBytes)
+    return { diskBytes, onDiskBytes, untilFullBytes: Math.min(onDiskBytes, this.#limitBytes() - reserveBytes) - fetches.promisedBytes }
   }
 
   async #read(share: Share, options: Abortable): Promise<Reading> {

@@ -2,13 +2,13 @@
 
 import { recycle } from '../../src/runtime/chunks.ts'
 import type { Cid } from '../../src/types.ts'
-import type { SwarmGuard } from '../admission/swarm-guard.ts'
 import { BlockCache } from '../content/block-cache.ts'
 import { BlockTransfer } from '../content/block-transfer.ts'
 import { DamageReports } from '../content/damage-reports.ts'
 import { FailedReads } from '../content/failed-reads.ts'
 import { KuboBlocks } from '../content/kubo-blocks.ts'
-import { type OtherMember, ProxyService } from '../content/proxy-service.ts'
+import { type OtherMember, ProxyService, type ProxyServiceParts } from '../content/proxy-service.ts'
+import { ReadHolders } from '../content/read-holders.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
 import { Repairer } from '../tracker/scrub/block-repairer.ts'
 import type { AdmissionParts } from './admission.ts'
@@ -17,7 +17,8 @@ import type { PeersParts } from './peers.ts'
 
 export type ContentParts = ReturnType<typeof buildContent>
 
-export function buildContent(lower: LowerLayers, { roster }: PeersParts, { gate, swarm: guard }: AdmissionParts) {
+export function buildContent(lower: LowerLayers, { roster }: PeersParts, admission: AdmissionParts) {
+  const { gate, swarm: guard } = admission
   const { self, pinset, network, agreed, ipfs, clock, opened, tasks } = lower
   const { batches, replacer } = ipfs.kubo
   const { isDenied } = gate
@@ -87,13 +88,13 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts, { gate,
     clock
   })
   failedReads.start()
-  return { blocks, kubos, cache, memberBlocks, failedReads, failover: buildProxyService(lower, roster, guard) }
+  return { blocks, kubos, cache, memberBlocks, failedReads, failover: buildProxyService(lower, roster, admission) }
 }
 
 function buildProxyService(
-  { self, network, monitor, agreed, ipfs, clock, features }: LowerLayers,
+  { self, settings, pinset, network, monitor, agreed, ipfs, clock, features }: LowerLayers,
   roster: PeersParts['roster'],
-  guard: SwarmGuard
+  { gate, swarm: guard, reads }: AdmissionParts
 ): ProxyService {
   const others = (): readonly OtherMember[] =>
     roster.peers.flatMap(({ id, isAlive, unavailable }) => {
@@ -101,12 +102,16 @@ function buildProxyService(
       if (id === self || !isAlive) return []
       return { id, isKuboUp: roster.isKuboUp(id), canTakeCopy: unavailable === undefined, freeBytes: report?.freeBytes ?? 0 }
     })
+  const locate: ProxyServiceParts['locate'] = (cid, options) => features.parts.hooks.locate(cid, options)
+  const holders = new ReadHolders({ self, pinset, locate, isDenied: gate.isDenied, reads, blocks: ipfs.kubo.blocks, clock }, settings)
   return new ProxyService({
     carrier: network.carrier,
     rpc: network,
     others,
     guard,
-    locate: (cid, options) => features.parts.hooks.locate(cid, options),
+    locate,
+    holders,
+    reads: settings.proxyKubo === null ? reads : undefined,
     isKuboSuspected: () => (ipfs.proxyKubo?.error ?? ipfs.tracker.kuboError) !== '',
     isDiskHung: () => ipfs.proxyKubo === undefined && ipfs.tracker.isKuboDiskHung,
     checkDisk: () => ipfs.tracker.checkDisk(clock.monotonicMs()),

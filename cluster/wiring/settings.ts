@@ -80,6 +80,8 @@ export interface PeerSettings {
   readonly restoring: RepinnerSettings
   /** Whether this peer takes part in pipelines (`cluster/pipeline`). */
   readonly hasPipelines: boolean
+  /** Whether holders answer reads at the IPFS proxy also while this member has room. */
+  readonly readsFromHolders: boolean
   /** Replaces intervals of published lists and IPNS records, whose defaults are minutes or hours. */
   readonly publishing?: Partial<Record<'renewMs' | 'roundMs' | 'sampleMs' | 'putMs', number>> | undefined
   readonly informerIntervalMs: number

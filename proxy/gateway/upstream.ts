@@ -1,8 +1,9 @@
 /** Asks the holders of some content in turn, and the configured gateways if none of them answers. */
 import type { ContentApi } from '../../src/api/gateway.ts'
-import { ClusterError, messageOf } from '../../src/errors.ts'
+import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
 import { gatewayAdvice } from '../../src/kubo/gateway.ts'
 import { recycle } from '../../src/runtime/chunks.ts'
+import { AbortScope } from '../../src/runtime/lifetime.ts'
 import { decodePath } from '../../src/sites/paths.ts'
 import type { PeerId } from '../../src/types.ts'
 import { type Answer, isTruncatedArchive, StreamedAnswer } from './answer.ts'
@@ -10,6 +11,7 @@ import { BufferedAnswer } from './buffered-answer.ts'
 import { endOfTurn } from './end-of-turn.ts'
 import { KuboGateways, type Source } from './kubo-gateways.ts'
 import { KuboProxy, type KuboRequest, type KuboResponse } from './kubo-proxy.ts'
+import { Refusal } from './refusal.ts'
 import { watchSilence } from './silence.ts'
 
 export interface ContentRequest extends KuboRequest {
@@ -19,12 +21,14 @@ export interface ContentRequest extends KuboRequest {
   readonly isPinned?: boolean
 }
 
-type Content = Pick<ContentApi, 'self' | 'connect' | 'reportFailedRead'>
+type Content = Pick<ContentApi, 'self' | 'connect' | 'reportFailedRead' | 'admitRead'>
 
 /** Marks a request that failed over to another peer's gateway. That peer then asks none of its fallbacks, so requests cannot loop. */
 const failoverHeader = 'x-flotilla-stands-in'
 /** Another holder may do better: this one is busy, or cannot read a block. */
 const retriedStatuses: ReadonlySet<number | undefined> = new Set([429, 500, 502, 503, 504])
+/** The status of a member whose Kubo is full, and would have to fetch the content. */
+const noRoomStatus = 507
 /** Holders that are asked while they answer with such a status. The content itself may be the cause, and a timeout takes 30 s. */
 const errorAnswersMax = 3
 /** Larger bodies are paced, so that they do not delay consensus. */
@@ -47,7 +51,7 @@ export class GatewayUpstream implements Disposable {
   /**
    * @param signal aborts the request, and the answer if it has begun
    * @returns the answer, with only its head read. The caller reads it to its end, or destroys it
-   * @throws ClusterError `kubo_unreachable` if no gateway answers
+   * @throws ClusterError `kubo_unreachable` if no gateway answers; Refusal if this peer's Kubo has no room to fetch the content
    */
   async ask(request: ContentRequest, signal: AbortSignal): Promise<Answer> {
     const sources = () => this.#gateways.inOrder(request.holders, { isOwnOnly: request.headers[failoverHeader] !== undefined })
@@ -75,27 +79,49 @@ export class GatewayUpstream implements Disposable {
     const failures: string[] = []
     let last: { response: KuboResponse; source: Source } | undefined
     let errorAnswers = 0
+    let noRoom: Refusal | undefined
     for (const source of sources) {
       // A holder has answered, so no other Kubo should store a copy.
       if (last !== undefined && source.kind === 'fetched') break
       try {
         const response = await this.#send(request, source, signal, source !== sources.at(-1))
+        if (source.kind === 'holder' && response.statusCode === noRoomStatus) {
+          response.destroy()
+          continue
+        }
         last?.response.destroy()
         last = { response, source }
         if (source.kind === 'fetched' || !retriedStatuses.has(response.statusCode) || ++errorAnswers === errorAnswersMax) break
       } catch (error) {
         if (signal.aborted) last?.response.destroy()
         signal.throwIfAborted()
+        if (source.peer === this.#content.self && isFault(error, 'refused')) noRoom = new Refusal(noRoomStatus, error.message)
         // The public reads this message, and need not learn the members' addresses.
         if (source.kind !== 'holder') failures.push(`${source.gateway.route.name} (${messageOf(error)})`)
       }
     }
     if (last !== undefined) return last
+    if (noRoom !== undefined) throw noRoom
     const where = failures.join(', ')
     throw new ClusterError({ code: 'kubo_unreachable' }, `no gateway of Kubo answers at ${where}: start Kubo, or ${gatewayAdvice}`)
   }
 
+  /** This peer's own Kubo is asked only while it has room for what it may fetch. A holder does the same for its Kubo. */
   async #send(request: KuboRequest, source: Source, signal: AbortSignal, hasFallback: boolean): Promise<KuboResponse> {
+    const isOwnRead = source.peer === this.#content.self && request.path.startsWith('/ipfs/')
+    const permit = isOwnRead ? await this.#content.admitRead([contentPathOf(request)]) : undefined
+    if (permit === undefined) return this.#sendNow(request, source, signal, hasFallback)
+    using held = new DisposableStack()
+    held.use(permit)
+    using limit = new AbortScope([signal, permit.signal])
+    const response = await this.#sendNow(request, source, limit.signal, hasFallback)
+    if (response.complete || response.destroyed) return response
+    held.move()
+    permit.signal.addEventListener('abort', () => response.destroy())
+    return response.once('close', () => permit[Symbol.dispose]())
+  }
+
+  async #sendNow(request: KuboRequest, source: Source, signal: AbortSignal, hasFallback: boolean): Promise<KuboResponse> {
     const { gateway } = source
     const ended = new AbortController()
     const abort = () => ended.abort(signal.reason)
@@ -117,9 +143,13 @@ export class GatewayUpstream implements Disposable {
     }
   }
 
-  #reportFailedRead({ path }: KuboRequest, { peer }: Source): void {
-    if (peer !== undefined) this.#content.reportFailedRead(peer, decodePath(path.replace(/\?.*/, '')))
+  #reportFailedRead(request: KuboRequest, { peer }: Source): void {
+    if (peer !== undefined) this.#content.reportFailedRead(peer, contentPathOf(request))
   }
+}
+
+function contentPathOf({ path }: KuboRequest): string {
+  return decodePath(path.replace(/\?.*/, ''))
 }
 
 /** A small body usually comes with its head. */

@@ -1,6 +1,6 @@
 /**
  * The IPFS proxy: Kubo's RPC API on a port of this peer. Calls that pin become pins of the cluster. All other requests pass to Kubo unchanged.
- * While Kubo is down, the proxies of other members take reads and uploads.
+ * The proxies of other members take the reads of pins that this Kubo lacks, and while it is down, all reads and uploads.
  *
  * @see https://docs.ipfs.tech/reference/kubo/rpc/
  */
@@ -12,7 +12,7 @@ import type { ContentApi } from '../../src/api/gateway.ts'
 import type { FailoverApi } from '../../src/api/proxy-failover.ts'
 import { allows } from '../../src/api/rights.ts'
 import type { UploadApi } from '../../src/api/upload-pipeline.ts'
-import { ClusterError, messageOf } from '../../src/errors.ts'
+import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -38,10 +38,12 @@ import { MemberRelay } from './failover/member-relay.ts'
 import { outageWorker } from './failover/outages.ts'
 import { layoutCondition, otherLayoutStatus, type Relay, relayableCall, relayOf } from './failover/relayed-request.ts'
 import { ReplayableExchange } from './failover/replayable-exchange.ts'
-import { Connection, type ConnectionParts, type Decision, type Exchange } from './http/connection.ts'
-import { headerOf, headerPairs, type RequestHead } from './http/head.ts'
+import { Connection, type ConnectionParts, type Decision, type Exchange, type FinalDecision } from './http/connection.ts'
+import { hasBody, headerOf, headerPairs, type RequestHead } from './http/head.ts'
 import { readQuery, requestPathOf, splitTarget } from './http/target.ts'
 import { Upstream } from './http/upstream.ts'
+import { contentReadOf } from './reads/content-read.ts'
+import { ReadRouter } from './reads/read-router.ts'
 
 export interface IpfsProxySettings {
   /** Multiaddresses to listen on; the setting `api.ipfsproxy.listen_multiaddress`. */
@@ -139,6 +141,7 @@ class IpfsProxy implements OpenServer {
   readonly #uploads: UploadApi
   readonly #profile: KuboProfile
   readonly #failover: MemberRelay
+  readonly #reads: ReadRouter
   readonly #subscriptions = new DisposableStack()
   readonly #servers: Server[] = []
   readonly #connections = new Set<Connection>()
@@ -170,6 +173,7 @@ class IpfsProxy implements OpenServer {
     this.#uploads = uploads
     this.#profile = new KuboProfile({ ...parts, gate: this.#runner.gate }, { node: settings.node, file: settings.profileFile })
     this.#failover = new MemberRelay({ cluster, profile: this.#profile, log }, { waitFor })
+    this.#reads = new ReadRouter({ cluster, relay: this.#failover })
   }
 
   async start(): Promise<void> {
@@ -221,6 +225,8 @@ class IpfsProxy implements OpenServer {
     const ports: Ports = { proxy: client.localPort ?? null, kubo: this.#upstream.port }
     const decide = (head: RequestHead, outage?: ClusterError) => this.#decide(head, { ports, address: client.remoteAddress ?? '', outage })
     const retry = (head: RequestHead, error: Error) => {
+      // A read that was stopped for lack of space would fill the next member too.
+      if (isFault(error, 'refused')) return undefined
       const decision = relayableCall(head) && decide(head, this.#upstream.unreachable(error))
       return decision?.kind === 'serve' ? decision.serve : undefined
     }
@@ -329,7 +335,7 @@ class IpfsProxy implements OpenServer {
   }
 
   /** For a request that would pass to Kubo. @returns `undefined` if Kubo should be tried */
-  #withoutKubo(head: RequestHead, client: Client): Decision | undefined {
+  #withoutKubo(head: RequestHead, client: Client): FinalDecision | undefined {
     const { state } = this.#upstream
     if (client.outage === undefined && state !== 'unresponsive') {
       // A stopped Kubo may be back. But a body that has been passed on cannot be sent to a member any more.
@@ -374,8 +380,24 @@ class IpfsProxy implements OpenServer {
     if (refusal) return serve(({ response }) => sendFailure(response, refusal))
     const withoutKubo = this.#withoutKubo(head, client)
     if (withoutKubo) return withoutKubo
-    if (head.target.includes('ipns') && readsByPath(path)) return runner.passWithPaths(head, ports)
-    return this.#unreplicatedCommand(path) ?? runner.pass(head, ports)
+    return this.#unreplicatedCommand(path) ?? this.#passOrRelay(head, client)
+  }
+
+  #passOrRelay(sent: RequestHead, client: Client): Decision {
+    const { path, ports, address, caller, relay } = client
+    const runner = this.#runnerFor(client)
+    const head = sent.target.includes('ipns') && readsByPath(path) ? this.#names.withPaths(sent) : sent
+    const read = path === undefined ? undefined : contentReadOf(head, path)
+    if (read === undefined) return runner.pass(head, ports)
+    const reader = { runner, ports, address, hasToken: caller !== undefined, isMember: relay !== undefined }
+    const decide = async (signal: AbortSignal): Promise<FinalDecision> => {
+      const decision = await this.#reads.decide(head, read, { ...reader, signal })
+      // An outage may have begun meanwhile.
+      const withoutKubo = decision.kind === 'pass' ? this.#withoutKubo(head, client) : undefined
+      if (decision.kind === 'pass' && withoutKubo) decision.permit?.[Symbol.dispose]()
+      return withoutKubo ?? decision
+    }
+    return { kind: 'look up', decide }
   }
 
   #denyToken(error: ClusterError): Decision {
@@ -437,14 +459,10 @@ function storesContent(target: string): boolean {
   return readUpload(target) !== undefined || /^\/api\/v0\/files\/write(\/|$)/.test(requestPathOf(target) ?? '')
 }
 
-function hasBody({ framing }: RequestHead): boolean {
-  return framing.kind === 'chunked' || framing.bytes > 0
-}
-
 function refuse(status: number, message: string): Decision {
   return serve(({ response }) => sendText(response, status, `${message}\n`))
 }
 
-function serve(act: (exchange: Exchange) => void): Decision {
+function serve(act: (exchange: Exchange) => void): FinalDecision {
   return { kind: 'serve', serve: async exchange => act(exchange) }
 }

@@ -7,8 +7,9 @@ import type { OnBytes } from '../runtime/chunks.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import type { Cid, PeerId } from '../types.ts'
 import type { GatewayConfig, OwnName, Resolution } from './gateway-hosts.ts'
+import type { ReadAdmission } from './read-permits.ts'
 
-export interface ContentApi {
+export interface ContentApi extends ReadAdmission {
   /** This peer. */
   readonly self: PeerId
 
@@ -87,6 +88,8 @@ export type Location =
 /** In the order in which to ask them: complete copies first, and this peer first among them. */
 export interface Holder {
   readonly peer: PeerId
+  /** Its Kubo answers, and is known to have what was found. */
+  readonly isComplete?: boolean
   /** Its Kubo, if the holder has reported it. */
   readonly kubo?: { readonly id: string; readonly addresses: readonly string[] } | undefined
 }

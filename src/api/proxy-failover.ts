@@ -1,9 +1,10 @@
-/** What the IPFS proxy needs to hand calls to the proxies of other members while its own Kubo is down. Not available over HTTP. */
+/** What the IPFS proxy needs to hand calls to the proxies of other members, while its own Kubo is down or lacks a pin. Not available over HTTP. */
 import type { Duplex } from 'node:stream'
 import type { Abortable } from '../runtime/lifetime.ts'
 import type { Cid, PeerId } from '../types.ts'
+import type { ReadAdmission } from './read-permits.ts'
 
-export interface FailoverApi {
+export interface FailoverApi extends ReadAdmission {
   /** Whether the Kubo behind the proxy has failed this peer's last check. */
   isKuboSuspected(): boolean
 
@@ -18,6 +19,15 @@ export interface FailoverApi {
 
   /** The other members whose Kubos answer. Those that have `cid` come first. */
   membersForRead(cid: Cid | undefined, options: Abortable): Promise<readonly PeerId[]>
+
+  /** Whether each path begins with the root of a complete copy in the Kubo behind the proxy. Kubo is not asked. */
+  hasCopies(paths: readonly string[]): Promise<boolean>
+
+  /**
+   * The members that should answer a read in place of the Kubo behind the proxy, in the order in which to ask them. It never fails.
+   * @returns none if that Kubo should answer: because it may cache the content, its denylist has a path, or no member is known to have them all
+   */
+  holdersForRead(paths: readonly string[], options: Abortable): Promise<readonly PeerId[]>
 
   /** The other members that can take a copy now, the one with the most free space first. */
   membersForUpload(): readonly PeerId[]

@@ -8,6 +8,7 @@ export function ipfsProxyPage(): string {
     [
       'Port 9095 speaks the RPC API of Kubo, so `ipfs` and other IPFS programs work with it.',
       'Calls that pin become pins of the cluster.',
+      'A holder answers [the read of a pin](#reads) that this peer does not have.',
       'All other calls pass to the Kubo behind the proxy, and their answers come back unchanged.',
       'That Kubo also applies its own checks to each request: method, origin, referer, user agent and `API.Authorizations`.'
     ].join('\n'),
@@ -65,6 +66,47 @@ export function ipfsProxyPage(): string {
       '  a second after its client has left, or after `ipfs_connector.ipfshttp.pin_timeout`.',
       '- The answer to an upload names a root when the cluster has pinned it; until then Kubo keeps a pin of its own. If a later root fails, the named roots stay pinned.',
       '- Without a majority, calls that change pins fail [within seconds](guarantees.md), and all others work. Without a leader or a state, the status is 503.'
+    ].join('\n'),
+    '## Reads',
+    [
+      'Kubo stores every block that it fetches. So that reading needs no space, the Kubo of a holder answers the read of a pin that this peer does not have,',
+      'over the port for peers. `flotilla.read_from_holders` turns this on, and `flotilla init` writes it. Without it, holders answer only while this peer has',
+      'less than a quarter of its usable space left.'
+    ].join('\n'),
+    table(
+      ['read', 'who answers'],
+      [
+        [
+          '`cat`, `get`, `ls`, `block/get`, `dag/get`, `dag/export`, `dag/stat`, `dag/resolve` and `resolve` of a pin, of a path below it, or of a name of the cluster',
+          'This Kubo if it has the pin, otherwise a holder whose copy is complete. If there is none, or none answers, this Kubo fetches the content.'
+        ],
+        [
+          'the same of a pin whose holders are all distant, with round trips of about 25 ms or more; or of a CID that is not the root of a pin',
+          'This Kubo, which keeps the blocks until its next garbage collection. With less than 40 % of its usable space left, a member that has the CID.'
+        ],
+        [
+          '`refs`, `block/stat` and `files`; a read with `offline`, `local-only`, an unknown option, arguments in the body, or a name from outside the cluster',
+          'Always this Kubo. So `refs -r` fetches content into it, and `block/stat --offline` shows whether it has a block.'
+        ]
+      ]
+    ),
+    [
+      '- **Rights.** The Kubo behind the proxy checks the client, and its denylist is asked for the path. Only the holder’s denylist is asked for blocks below that path,',
+      '  so give every member the same list. The `flotilla.kubo_authorization` of the holder must allow the command, or the next holder is asked.',
+      '- **Failures.** If a holder fails during a download, or sends nothing for five seconds, another continues at the same byte. Lists, such as that of `ls --stream`,',
+      '  and `get --compress` break off instead.',
+      '- The headers are those of the holder’s Kubo, except those for CORS.'
+    ].join('\n'),
+    '### Reads on a full Kubo',
+    [
+      'No read fills the disk. Once Kubo is [full](peers.md#disk-space), reads that it would have to fetch for are stopped, and their connections break.',
+      'New ones get status 500:'
+    ].join('\n'),
+    '```\nError: the Kubo of this peer is full, and would have to fetch this content: read it at another peer, or have the operator free space with "flotilla ipfs gc"\n```',
+    [
+      'Holders still answer, and what Kubo has stays readable. Unless that is a pin, the proxy adds `offline` to the call, so content that Kubo has only in part ends',
+      'with its error `block was not found locally`, and an IPNS name from outside the cluster is not looked up in the network.',
+      'Reads leave at least 8 MiB of the disk. Kubo’s own ports are not checked, nor is a proxy that has another Kubo than its peer.'
     ].join('\n'),
     '## While Kubo is down',
     'If the Kubo behind the proxy is stopped or frozen, the proxy of another member answers, over the port for peers.',

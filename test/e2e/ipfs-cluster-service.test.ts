@@ -18,7 +18,7 @@ import { bin } from '../support/command.ts'
 import { isLongRun } from '../support/long-run.ts'
 import { ipfsClusterFolder, withoutIpfsCluster } from '../support/optional-programs.ts'
 import { examplePin } from '../support/pins.ts'
-import { isKnown, releasedProgram, releases } from '../support/releases.ts'
+import { fitConfigTo, isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { streamOf } from '../support/stream.ts'
 
 const program = join(ipfsClusterFolder, 'ipfs-cluster-service')
@@ -68,10 +68,11 @@ test('pins with several owners, one with a thousand, go through ipfs-cluster and
   const at = (name: string) => join(folder.path, name)
   const shared = [sharedPin(3), sharedPin(1_000)]
   await pipeline(Readable.from(exportBytes(streamOf(shared))), createWriteStream(at('made')))
-  /** Imports a file into a new folder, and exports it again. 0.2.0 has to accept the service.json of this version. */
+  /** Imports a file into a new folder, and exports it again. */
   const through = async (flotilla: string, from: string, to: string) => {
     const own = { FLOTILLA_PATH: at(`${to}.peer`) }
     await run(process.execPath, [bin, 'init'], own)
+    await fitConfigTo([flotilla], own.FLOTILLA_PATH)
     await run(process.execPath, [flotilla, 'state', 'import', '--offline', '--file', at(from)], own)
     await run(process.execPath, [flotilla, 'state', 'export', '--offline', '--file', at(to)], own)
   }

@@ -287,6 +287,7 @@ export class Member {
       invitesOnly: false,
       placement: this.region === undefined ? { tags: {}, spreadOver: [] } : { tags: { region: this.region }, spreadOver: ['region'] },
       hasPipelines: true,
+      readsFromHolders: true,
       restoring: { delayMs: plan.repinDelayMs, pinsAtOnce: 3, bytesPerSecond: 0 },
       informerIntervalMs: 30_000,
       reportIntervalMs: 2_000,

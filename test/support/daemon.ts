@@ -7,6 +7,7 @@ import { initFolder } from '../../cli/folder/peer-folder.ts'
 import { FlotillaClient } from '../../src/client/node-client.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import { type Command, DaemonProcess, ownDaemon } from './daemon-process.ts'
+import { fitConfigTo } from './releases.ts'
 import { settled } from './settled.ts'
 
 export class TestDaemon implements AsyncDisposable {
@@ -58,6 +59,7 @@ export class TestDaemon implements AsyncDisposable {
       },
       { force: false, variables: {} }
     )
+    await fitConfigTo(command, folder)
     const child = new DaemonProcess(command, {
       // The port of the pinning service is a variable, because a test may replace the whole section "api".
       env: { ...process.env, CLUSTER_PINSVCAPI_HTTPLISTENMULTIADDRESS: String(anyPort), ...variables, FLOTILLA_PATH: folder }

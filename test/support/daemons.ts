@@ -8,6 +8,7 @@ import { FlotillaClient } from '../../src/client/node-client.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import { type Command, DaemonProcess, ownDaemon } from './daemon-process.ts'
 import { freeBase } from './ports.ts'
+import { fitConfigTo } from './releases.ts'
 
 export interface Daemon {
   readonly process: DaemonProcess
@@ -73,6 +74,7 @@ export class Daemons implements AsyncDisposable {
       ? { api: { gateway: { httpListenMultiaddress: [parseMultiaddr(at(number, 4))], nodeMultiaddress: [parseMultiaddr(gateway)] } } }
       : {}
     await initFolder(variables.FLOTILLA_PATH, changes, { force: true, variables: {} })
+    await fitConfigTo(command, variables.FLOTILLA_PATH)
     const words = number === 0 ? [] : ['--bootstrap', at(0, 2)]
     const daemon = {
       process: new DaemonProcess([...command, ...words], { env: { ...process.env, ...variables } }),

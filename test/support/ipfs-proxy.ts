@@ -1,12 +1,13 @@
 /** A IPFS proxy on a free port in front of any cluster, and behind it a Kubo with scripted answers. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, connect } from 'node:net'
 import { Writable } from 'node:stream'
 import type { Peer } from '../../cluster/peer.ts'
 import { accessDenied } from '../../proxy/kubo/access/proxy-secrets.ts'
 import { type IpfsProxyMetrics, type IpfsProxySettings, openIpfsProxy } from '../../proxy/kubo/server.ts'
 import type { FailoverApi } from '../../src/api/proxy-failover.ts'
 import { openLog } from '../../src/runtime/log.ts'
+import type { PeerId } from '../../src/types.ts'
 
 export type Scripted = (request: IncomingMessage, response: ServerResponse, query: URLSearchParams) => void | Promise<void>
 
@@ -81,6 +82,25 @@ export function says(...lines: readonly unknown[]): Scripted {
     response.writeHead(200, { 'content-type': 'application/json', trailer: 'X-Stream-Error' })
     for (const line of lines) response.write(`${JSON.stringify(line)}\n`)
     response.end()
+  }
+}
+
+/** Scripted members, which hold every pin. They are named by their ports. */
+export function clusterOf(...members: readonly ScriptedKubo[]): FailoverApi {
+  const ids = members.map(({ port }) => String(port) as PeerId)
+  return {
+    isKuboSuspected: () => false,
+    checkKubo() {},
+    isDiskHung: () => false,
+    checkDisk() {},
+    membersForRead: async () => ids,
+    hasCopies: async () => false,
+    holdersForRead: async () => ids,
+    admitRead: async () => undefined,
+    membersForUpload: () => ids,
+    connect: async member => connect(Number(member), '127.0.0.1'),
+    serve: () => new DisposableStack(),
+    readBarrier: async () => {}
   }
 }
 

@@ -68,6 +68,8 @@ export class MemoryContent implements ContentApi {
 
   reportFailedRead(): void {}
 
+  async admitRead(): Promise<undefined> {}
+
   connect(peer: PeerId): Promise<Duplex> {
     return Promise.reject(new ClusterError({ code: 'peer_unreachable', peer }, 'there is no other peer'))
   }

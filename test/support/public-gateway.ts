@@ -53,6 +53,7 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
     resolveName: async () => ({ kind: 'absent' }),
     gatewayConfig: async () => defaultGatewayConfig,
     reportFailedRead() {},
+    admitRead: async () => undefined,
     connect: () => Promise.reject(new Error('there are no other members')),
     ...content
   }

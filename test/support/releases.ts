@@ -1,7 +1,7 @@
 /** Earlier releases and commits, which run beside this one. */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { cp, mkdtemp, readFile, rm, symlink } from 'node:fs/promises'
+import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -48,6 +48,15 @@ export async function releasedProgram(commit: string): Promise<string> {
   // The release runs from its bundle, as its package does; 0.1.0 has none. Checked every time, because copying the cache outdates a bundle.
   if (existsSync(join(cached, 'cli/bundle.js'))) await run(process.execPath, ['cli/bundle.js'], { cwd: cached })
   return join(cached, 'cli/bin.js')
+}
+
+/** Takes the keys that no release knows out of a new `service.json`, if `command` runs a release: that would refuse the file. */
+export async function fitConfigTo(command: readonly string[], folder: string): Promise<void> {
+  if (!command.some(word => word.includes('bundled-releases'))) return
+  const file = join(folder, 'service.json')
+  const config = JSON.parse(await readFile(file, 'utf8'))
+  delete config.flotilla.read_from_holders
+  await writeFile(file, JSON.stringify(config))
 }
 
 /** A temporary checkout of any commit. @param options.withTools also what is needed to compile it */

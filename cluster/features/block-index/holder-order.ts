@@ -126,7 +126,7 @@ export class HolderOrder {
   #ranked(members: readonly KnownPeer[], rankOf: (peer: PeerId) => 0 | 1 | 2): readonly Rank[] {
     const { self } = this.#parts
     return [0, 1, 2]
-      .map(rank => members.filter(({ id }) => rankOf(id) === rank).map(holderOf))
+      .map(rank => members.filter(({ id }) => rankOf(id) === rank).map(member => holderOf(member, rank === 0)))
       .filter(equals => equals.length > 0)
       .map(equals => ({ own: equals.filter(({ peer }) => peer === self), others: equals.filter(({ peer }) => peer !== self) }))
   }
@@ -144,6 +144,6 @@ export class HolderOrder {
   }
 }
 
-function holderOf({ id, ipfsId, ipfsAddresses }: KnownPeer): Holder {
-  return { peer: id, kubo: ipfsId === null ? undefined : { id: ipfsId, addresses: ipfsAddresses } }
+function holderOf({ id, ipfsId, ipfsAddresses }: KnownPeer, isComplete: boolean): Holder {
+  return { peer: id, isComplete, kubo: ipfsId === null ? undefined : { id: ipfsId, addresses: ipfsAddresses } }
 }

@@ -25,8 +25,9 @@ interface Needs {
 
 export function buildGateway(core: Core, { blockIndex, names: { directory }, denials }: Needs): GatewayFeature {
   const { self, network, ipfs, peers, clock, log, settings, opened, tasks } = core
+  const { reads } = core.admission
   const gateways = new GatewayService(
-    { carrier: network.carrier, kubo: ipfs.kubo, clock, log },
+    { carrier: network.carrier, kubo: ipfs.kubo, reads, clock, log },
     { gateway: settings.gateway, api: settings.kubo.api }
   )
   opened.use(gateways.start())
@@ -47,6 +48,7 @@ export function buildGateway(core: Core, { blockIndex, names: { directory }, den
       resolveName: (name, options) => resolver.resolve(name, options),
       gatewayConfig: () => config.get(),
       reportFailedRead: (holder, path) => core.content.failedReads.report(holder, path),
+      admitRead: (paths, options) => reads.admit(paths, options),
       connect: (holder, options) => gateways.connect(holder, options)
     },
     api: {},

@@ -1,10 +1,11 @@
 /**
  * Lets other members read from the gateway of this peer's Kubo: each stream of the carrier is joined to a connection of its own to that
- * gateway. The bytes are not looked at. What may be served is decided by the member that has the client.
+ * gateway. What may be served is decided by the member that has the client. This peer only keeps a read from filling its disk.
  */
 import type { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import type { Duplex } from 'node:stream'
+import { type Duplex, Transform } from 'node:stream'
+import type { ReadPermit } from '../../../src/api/read-permits.ts'
 import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import { connectToGateway, findGateway } from '../../../src/kubo/gateway.ts'
 import type { OnBytes } from '../../../src/runtime/chunks.ts'
@@ -12,8 +13,10 @@ import type { Clock } from '../../../src/runtime/clock.ts'
 import { unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { PacedReader } from '../../../src/runtime/paced-reader.ts'
+import { decodePath } from '../../../src/sites/paths.ts'
 import { kuboHostAndPort } from '../../../src/text/address.ts'
 import type { PeerId } from '../../../src/types.ts'
+import type { ReadPermits } from '../../admission/read-permits.ts'
 import type { Kubo } from '../../kubo/kubo.ts'
 import type { Carrier, OpenOptions } from '../../net/carrier.ts'
 import type { CarrierStream } from '../../net/carrier-stream.ts'
@@ -21,10 +24,12 @@ import type { CarrierStream } from '../../net/carrier-stream.ts'
 const service = 'gateway'
 /** For this time after the gateway was not found, streams are refused without a new search. */
 const searchPauseMs = 2_000
+const noRoomResponse = 'HTTP/1.1 507 Insufficient Storage\r\nContent-Length: 0\r\nConnection: close\r\n\r\n'
 
 export interface GatewayServiceParts {
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   readonly kubo: Pick<Kubo, 'gatewayAddresses'>
+  readonly reads: Pick<ReadPermits, 'admit'>
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly log: Log
 }
@@ -80,7 +85,28 @@ export class GatewayService {
     if (stream.destroyed) return void kubo.destroy()
     stream.on('drain', () => pace.release()).once('close', () => kubo.destroy())
     kubo.once('end', () => stream.end()).once('close', () => kubo.readableEnded || stream.destroy())
-    stream.pipe(kubo)
+    stream.pipe(this.#admitting(stream)).pipe(kubo)
+  }
+
+  /** Passes on the requests that this Kubo has room for. They have no bodies, and a member sends each after the response to the last. */
+  #admitting(stream: CarrierStream): Transform {
+    let permit: ReadPermit | undefined
+    stream.once('close', () => permit?.[Symbol.dispose]())
+    const admit = async (bytes: Buffer): Promise<void> => {
+      const [, path] = /^(?:GET|HEAD) (\/ipfs\/[^?\s]+)/.exec(bytes.toString('latin1')) ?? []
+      if (path === undefined) return
+      permit?.[Symbol.dispose]()
+      permit = await this.#parts.reads.admit([decodePath(path)])
+      permit?.signal.addEventListener('abort', () => stream.destroy())
+      if (stream.destroyed) permit?.[Symbol.dispose]()
+    }
+    return new Transform({
+      transform: (bytes: Buffer, _, next) =>
+        void admit(bytes).then(
+          () => next(null, bytes),
+          () => stream.end(noRoomResponse)
+        )
+    })
   }
 
   async #connectToKubo({ onBytes, signal }: { onBytes: OnBytes; signal: AbortSignal }): Promise<Socket> {

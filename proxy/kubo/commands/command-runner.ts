@@ -15,7 +15,7 @@ import { ArchiveForm } from '../archives/archive-form.ts'
 import { readLeafFormat } from '../failover/import-settings.ts'
 import type { MemberRelay } from '../failover/member-relay.ts'
 import { ReplayableExchange } from '../failover/replayable-exchange.ts'
-import type { Decision, Exchange } from '../http/connection.ts'
+import type { Exchange, Pass } from '../http/connection.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
 import type { Header } from '../http/response-writer.ts'
 import { changedQuery, readQuery } from '../http/target.ts'
@@ -77,15 +77,8 @@ export class CommandRunner {
     this.#abandoned = new AbandonedUploads(parts.tasks)
   }
 
-  pass(head: RequestHead, ports: Ports): Decision {
-    return { kind: 'pass', head: this.#heads.changedRequest(head, ports), rewrite: this.#heads.response(head, ports) }
-  }
-
-  /** Passes a request that reads content, and may do so by a name of the cluster. */
-  passWithPaths(head: RequestHead, ports: Ports): Decision {
-    const changed = this.#parts.names.withPaths(head)
-    if (changed === head) return this.pass(head, ports)
-    return { kind: 'pass', head: this.#heads.request(changed, ports), rewrite: this.#heads.response(head, ports) }
+  pass(head: RequestHead, ports: Ports): Pass {
+    return { kind: 'pass', head: this.#heads.changedRequest(head, ports) ?? head.text, rewrite: this.#heads.response(head, ports) }
   }
 
   /**

@@ -2,7 +2,7 @@
 import type { ContentApi } from '../../../src/api/gateway.ts'
 import { asPublished } from '../../../src/api/gateway-hosts.ts'
 import { tryParse } from '../../../src/errors.ts'
-import type { RequestHead } from '../http/head.ts'
+import { type RequestHead, withTarget } from '../http/head.ts'
 import { readPair, splitTarget } from '../http/target.ts'
 
 export type NameDirectory = Pick<ContentApi, 'ownName' | 'ownKey' | 'hasOwnKeys'>
@@ -48,7 +48,6 @@ export class OwnNameMatcher {
       const own = read?.name === 'arg' ? this.pathOf(read.value) : undefined
       return own === undefined ? pair : `arg=${encodeURIComponent(own)}`
     })
-    const target = `${path}?${pairs.join('&')}`
-    return query === '' || target === head.target ? head : { ...head, target, text: head.text.replace(head.target, () => target) }
+    return query === '' ? head : withTarget(head, `${path}?${pairs.join('&')}`)
   }
 }

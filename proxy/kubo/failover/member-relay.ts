@@ -1,7 +1,8 @@
-/** Has the proxy of another member answer a call that this peer's Kubo cannot. */
+/** Has the proxy of another member answer a call that this peer's Kubo cannot, or would have to fetch the content for. */
 import type { Duplex } from 'node:stream'
 import { text as textOf } from 'node:stream/consumers'
 import type { FailoverApi } from '../../../src/api/proxy-failover.ts'
+import { rootCidOf } from '../../../src/api/read-permits.ts'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { deadline } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
@@ -12,14 +13,14 @@ import type { Ports } from '../access/origins.ts'
 import { sendFailure } from '../commands/command-answer.ts'
 import type { ProxyWaitLevel } from '../commands/context.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
-import { endToEndHeaders } from '../http/response-parser.ts'
+import { endToEndHeaders, type ResponseHead } from '../http/response-parser.ts'
 import type { Header, ResponseWriter } from '../http/response-writer.ts'
 import { changedQuery, splitTarget } from '../http/target.ts'
 import { jsonOf, kuboFailure } from '../http/upstream.ts'
 import { layoutOf, withImportOptions } from './import-settings.ts'
 import type { KuboProfile } from './kubo-profile.ts'
 import { MemberResponse } from './member-response.ts'
-import { otherLayoutStatus, type Relay, type RelayableCall, relayableCall, relayedHead, rootCidOf } from './relayed-request.ts'
+import { otherLayoutStatus, type Relay, type RelayableCall, relayableCall, relayedHead } from './relayed-request.ts'
 import type { ReplayableExchange } from './replayable-exchange.ts'
 
 interface MemberRelayParts {
@@ -35,6 +36,10 @@ interface FailoverClient {
   readonly hasToken: boolean
 }
 
+interface HolderClient extends Pick<FailoverClient, 'hasToken'>, Pick<MemberRequest, 'silenceMs' | 'signal'> {
+  readonly address: string
+}
+
 interface MemberRequest {
   readonly target: string
   readonly headers: readonly Header[]
@@ -42,6 +47,8 @@ interface MemberRequest {
   readonly isUpload: boolean
   /** Has the body, if the request is a client's. */
   readonly exchange?: ReplayableExchange
+  /** A member whose answer has not begun within this time has not taken the call. */
+  readonly silenceMs?: number | undefined
   readonly signal: AbortSignal
 }
 
@@ -49,6 +56,7 @@ interface MemberRequest {
 const memberFailures: readonly number[] = [403, 502, otherLayoutStatus]
 /** How long the end of an upload's answer waits until this peer knows its pins. */
 const barrierMs = 2_000
+const notTaken = new ClusterError({ code: 'kubo_unreachable' }, 'the holder has not taken the call')
 
 export class MemberRelay {
   readonly #parts: MemberRelayParts
@@ -73,12 +81,11 @@ export class MemberRelay {
       const members = call.isUpload ? cluster.membersForUpload() : await cluster.membersForRead(call.cid, { signal })
       if (members.length === 0) throw outage
       using answer = await this.#askInTurn(members, this.#requestOf(exchange, call, client), outage)
-      await passOn(answer, response, cors)
+      beginResponse(response, await answer.head(), cors)
+      for await (const bytes of answer.content()) if (!response.writeBytes(bytes)) await response.drained()
       // The client's next call may be `pin/ls`, which this peer answers. The pins are agreed, whether or not this succeeds.
       if (call.isUpload) await cluster.readBarrier({ signal: deadline(barrierMs, signal) }).catch(() => {})
-      const trailers = endToEndHeaders(answer.trailers)
-      if (response.isHttp10 && trailers.length > 0) response.abort()
-      else response.end(trailers)
+      endResponse(response, answer.trailers)
     } catch (error) {
       if (response.hasBegun) response.abort()
       else sendFailure(response, error)
@@ -96,11 +103,17 @@ export class MemberRelay {
     return jsonOf(text)
   }
 
+  /** For a read without a body. @returns the response, with its head read; `undefined` if the holder does not take the call */
+  askHolder(holder: PeerId, head: RequestHead, { address, hasToken, ...limits }: HolderClient): Promise<MemberResponse | undefined> {
+    const { path, query } = targetForMember(head)
+    const headers = headersFor(head, { hasToken, waitFor: this.#waitFor() })
+    const request = { target: `${path}?${query}`, headers, relay: { address }, isUpload: false, ...limits }
+    return this.#askInTurn([holder], request, notTaken).catch(() => undefined)
+  }
+
   #requestOf(exchange: ReplayableExchange, { command, isUpload }: RelayableCall, { hasToken }: FailoverClient): MemberRequest {
     const { head, address = '', signal } = exchange
-    const { path, query: sent } = splitTarget(head.target)
-    // The `ipfs` program repeats its secret in the query.
-    const query = changedQuery(sent, ['api-auth'], [])
+    const { path, query } = targetForMember(head)
     const request = { headers: headersFor(head, { hasToken, waitFor: this.#waitFor() }), isUpload, exchange, signal }
     if (!isUpload || command === 'dag/import') return { ...request, target: `${path}?${query}`, relay: { address } }
     const { imports } = this.#parts.profile
@@ -118,7 +131,7 @@ export class MemberRelay {
       try {
         using held = new DisposableStack()
         const answer = held.use(await this.#send(member, { ...request, relay }))
-        const { status } = await answer.head()
+        const { status } = await answer.head(request.silenceMs)
         if (!memberFailures.includes(status)) {
           held.move()
           return answer
@@ -140,6 +153,12 @@ export class MemberRelay {
     if (exchange) sendBody(exchange, connection)
     return new MemberResponse(connection, { onContinue: () => exchange?.response.sendContinue(), signal })
   }
+}
+
+/** The `ipfs` program repeats its secret in the query. */
+function targetForMember({ target }: RequestHead): { readonly path: string; readonly query: string } {
+  const { path, query } = splitTarget(target)
+  return { path, query: changedQuery(query, ['api-auth'], []) }
 }
 
 /** Only what the member needs. This peer has checked the origin, and a secret other than a token is for this peer alone. */
@@ -167,11 +186,16 @@ function sendBody(exchange: ReplayableExchange, connection: Duplex): void {
   })
 }
 
-/** Writes the head and the body, but not the end. Which pages may read them is up to this peer, not to the member. */
-async function passOn(answer: MemberResponse, response: ResponseWriter, cors: readonly Header[]): Promise<void> {
-  const { status, text } = await answer.head()
+/** Writes a member's head. Which pages may read the response is up to this peer, not to the member. */
+export function beginResponse(response: ResponseWriter, { status, text }: ResponseHead, cors: readonly Header[]): void {
   response.begin(status, [...endToEndHeaders(text).filter(([name]) => !isCors(name)), ...cors])
-  for await (const bytes of answer.content()) if (!response.writeBytes(bytes)) await response.drained()
+}
+
+/** HTTP/1.0 has no trailers, so a member's error resets the connection. */
+export function endResponse(response: ResponseWriter, trailerLines: string): void {
+  const trailers = endToEndHeaders(trailerLines)
+  if (response.isHttp10 && trailers.length > 0) response.abort()
+  else response.end(trailers)
 }
 
 function otherCids(reason: string): ClusterError {

@@ -37,17 +37,18 @@ export class MemberResponse implements Disposable {
     return this.#trailers ?? ''
   }
 
-  async head(): Promise<ResponseHead> {
-    while (this.#head === undefined) await this.#read()
+  /** @param silenceMs the response breaks off if the member sends nothing for this time */
+  async head(silenceMs?: number): Promise<ResponseHead> {
+    while (this.#head === undefined) await this.#read(silenceMs)
     return this.#head
   }
 
-  /** The body without its framing. Kubo's small chunks are joined. */
-  async *content(): AsyncGenerator<Buffer, void, undefined> {
+  /** The body without its framing. Kubo's small chunks are joined. @param silenceMs as for {@link head} */
+  async *content(silenceMs?: number): AsyncGenerator<Buffer, void, undefined> {
     for (;;) {
       if (this.#content.length > 0) yield Buffer.concat(this.#content.splice(0))
       if (this.#trailers !== undefined) return
-      await this.#read()
+      await this.#read(silenceMs)
     }
   }
 
@@ -56,7 +57,8 @@ export class MemberResponse implements Disposable {
     this.#close()
   }
 
-  async #read(): Promise<void> {
+  async #read(silenceMs: number | undefined): Promise<void> {
+    using _timer = silenceMs === undefined ? undefined : setTimeout(this.#close, silenceMs)
     const read = this.#parser.isUnparsable ? undefined : await this.#reads.next()
     if (read === undefined || read.done) throw new Error('the response of the member broke off')
     this.#parser.read(read.value)

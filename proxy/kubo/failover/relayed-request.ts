@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { z } from 'zod'
+import { rootCidOf } from '../../../src/api/read-permits.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { readable, readsMfs, unlistedOption } from '../access/token-rights.ts'
@@ -55,10 +56,6 @@ function readOf(path: string, target: string): RelayableCall | undefined {
   const command = (inPath === undefined ? parts : parts.slice(0, -1)).join('/')
   if (!reads.includes(command) || readsMfs(command, target)) return undefined
   return { command, isUpload: false, cid: inPath ?? rootCidOf(readQuery(splitTarget(target).query).get('arg')?.[0] ?? '') }
-}
-
-export function rootCidOf(contentPath: string): Cid | undefined {
-  return tryCid(/^(?:\/ip(?:fs|ld)\/|ipfs:\/*)?([^/]*)/.exec(contentPath)?.[1] ?? '')
 }
 
 /** The head of a request to a member; bytes as Latin-1. */

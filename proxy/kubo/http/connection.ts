@@ -3,6 +3,7 @@
  * requests: the proxy answers only when Kubo has answered everything that was passed on before.
  */
 import type { OnReadOpts, Socket } from 'node:net'
+import type { ReadPermit } from '../../../src/api/read-permits.ts'
 import { closeLingering, resetLater } from '../../http/closing.ts'
 import { Body, type Content } from './body.ts'
 import { endOfHead, type HeadRefusal, headBytesMax, headTooLarge, isRefusal, type RequestHead, readHead } from './head.ts'
@@ -10,8 +11,20 @@ import { PassThrough } from './pass-through.ts'
 import { ResponseWriter } from './response-writer.ts'
 
 export type Decision =
-  | { readonly kind: 'pass'; readonly head: string | null; readonly rewrite: ((answerHead: string) => string) | undefined }
-  | { readonly kind: 'serve'; readonly serve: Serve }
+  | FinalDecision
+  /** Runs when all earlier requests have their responses. `signal` aborts when the client leaves or closes its sending side. */
+  | { readonly kind: 'look up'; readonly decide: (signal: AbortSignal) => Promise<FinalDecision> }
+
+export type FinalDecision = Pass | { readonly kind: 'serve'; readonly serve: Serve }
+
+export interface Pass {
+  readonly kind: 'pass'
+  /** As Kubo gets it. */
+  readonly head: string
+  readonly rewrite: ((answerHead: string) => string) | undefined
+  /** The connection disposes of it. */
+  readonly permit?: ReadPermit | undefined
+}
 
 export type Serve = (exchange: Exchange) => Promise<void>
 
@@ -80,6 +93,9 @@ export class Connection {
   #serving: ActiveExchange | null = null
   /** Runs when all requests that were passed on have their responses. */
   #next: (() => void) | null = null
+  #isLookingUp = false
+  /** Exists from the first lookup on. */
+  #left: AbortController | undefined
   #ahead: Buffer[] = []
   #aheadBytes = 0
   #isLast = false
@@ -101,7 +117,7 @@ export class Connection {
 
   /** No request or response is in progress. */
   get isIdle(): boolean {
-    return this.#serving === null && this.#next === null && this.#body === null && (this.#passThrough?.isIdle ?? true)
+    return this.#serving === null && !this.#mustBuffer() && this.#body === null && (this.#passThrough?.isIdle ?? true)
   }
 
   #read(bytes: Buffer): void {
@@ -118,7 +134,7 @@ export class Connection {
 
   /** Whether the next bytes must be buffered: they belong to a body that is not read yet, or to a request after one that the proxy is answering. */
   #mustBuffer(): boolean {
-    if (this.#next) return true
+    if (this.#next || this.#isLookingUp) return true
     return this.#serving !== null && (this.#body === null || this.#serving.consumer === null)
   }
 
@@ -216,10 +232,27 @@ export class Connection {
     this.#body = body.isDone ? null : body
     const decision = this.#parts.decide(head)
     if (decision.kind === 'serve') this.#whenIdle(() => this.#serve(head, decision.serve))
+    else if (decision.kind === 'look up') this.#whenIdle(() => void this.#lookUp(head, decision.decide))
     else this.#pass(head, decision, bytes)
   }
 
-  #pass(head: RequestHead, { head: text, rewrite }: Extract<Decision, { kind: 'pass' }>, bytes: Buffer): void {
+  async #lookUp(head: RequestHead, decide: (signal: AbortSignal) => Promise<FinalDecision>): Promise<void> {
+    this.#isLookingUp = true
+    this.#left ??= new AbortController()
+    if (this.#hasEnded) this.#left.abort(canceled)
+    const decision = await decide(this.#left.signal).catch(
+      (error): FinalDecision => ({ kind: 'serve', serve: () => Promise.reject(error) })
+    )
+    this.#isLookingUp = false
+    if (this.#isOver) return decision.kind === 'pass' ? decision.permit?.[Symbol.dispose]() : undefined
+    if (decision.kind === 'serve') return this.#serve(head, decision.serve)
+    this.#pass(head, decision)
+    this.#readBuffered()
+    if (this.#hasEnded) this.#passThrough?.end()
+  }
+
+  /** @param bytes the head as the client has sent it */
+  #pass(head: RequestHead, { head: text, rewrite, permit }: Pass, bytes?: Buffer): void {
     this.#passThrough ??= new PassThrough({
       client: this.#client,
       connect: this.#parts.connect,
@@ -229,8 +262,9 @@ export class Connection {
       onEnd: error => this.#kuboEnded(error)
     })
     this.#retryable = this.#body === null && this.#passThrough.isIdle ? head : null
-    this.#passThrough.sent({ method: head.method, text: text ?? head.text, rewrite })
-    this.#passThrough.write(text === null ? bytes : Buffer.from(text, 'latin1'))
+    this.#passThrough.sent({ method: head.method, text, rewrite })
+    if (permit !== undefined) this.#passThrough.hold(permit)
+    this.#passThrough.write(bytes !== undefined && text === head.text ? bytes : Buffer.from(text, 'latin1'))
   }
 
   #refuse({ status, body }: HeadRefusal): void {
@@ -307,6 +341,9 @@ export class Connection {
   /** The client has closed its sending side. It may still read. */
   #ended(): void {
     this.#hasEnded = true
+    this.#left?.abort(canceled)
+    // The request has yet to reach Kubo.
+    if (this.#isLookingUp) return
     this.#passThrough?.end()
     const serving = this.#serving
     serving?.finished.abort(canceled)
@@ -319,7 +356,7 @@ export class Connection {
     this.#passThrough = null
     passThrough?.close()
     // The response of the proxy does not need the connection to Kubo. The next request that passes opens a new one.
-    if (this.#serving !== null || this.#isOver) return
+    if (this.#serving !== null || this.#isLookingUp || this.#isOver) return
     if (passThrough?.isUnanswered && this.#retry(error ?? new Error('it closed the connection'))) return
     if (error !== null && passThrough?.isUnanswered) {
       const response = new ResponseWriter({
@@ -364,6 +401,7 @@ export class Connection {
 
   #closed(): void {
     this.#isOver = true
+    this.#left?.abort(canceled)
     this.#passThrough?.close()
     this.#next = null
     this.#ahead = []

@@ -283,3 +283,12 @@ function blanksAt(head: string, start: number): string {
   while (isBlank(head.charCodeAt(end))) end++
   return head.slice(start, end)
 }
+
+export function hasBody({ framing }: RequestHead): boolean {
+  return framing.kind === 'chunked' || framing.bytes > 0
+}
+
+/** The request with another target. All other bytes stay. */
+export function withTarget(head: RequestHead, target: string): RequestHead {
+  return target === head.target ? head : { ...head, target, text: head.text.replace(head.target, () => target) }
+}

@@ -3,6 +3,7 @@
  * of responses. All other behaviour of Kubo, such as trailers, early refusals, `100 Continue`, resets and endless streams, reaches the client as it is.
  */
 import type { OnReadOpts, Socket } from 'node:net'
+import type { ReadPermit } from '../../../src/api/read-permits.ts'
 import { ReadBuffers } from './read-buffers.ts'
 import { ResponseParser, type SentRequest } from './response-parser.ts'
 import { SentBuffers } from './sent-buffers.ts'
@@ -15,7 +16,7 @@ interface PassThroughParts {
   readonly onIdle: () => void
   /** Runs when Kubo accepts more bytes of the client. */
   readonly onDrain: () => void
-  /** Runs when Kubo has closed its side. `error` if the connection broke. */
+  /** Runs when Kubo has closed its side. `error` if the connection broke, or a read must stop. */
   readonly onEnd: (error: Error | null) => void
   /** Gets the head of a request whose command has failed or stalled. */
   readonly onFailedCall: (head: string, isStalled: boolean) => void
@@ -28,6 +29,8 @@ export class PassThrough {
   readonly #toKubo: SentBuffers
   readonly #responses: ResponseParser
   readonly #onFailed: (request: SentRequest | undefined) => void
+  readonly #end: (error: Error | null) => void
+  #permit: ReadPermit | undefined
   #isOver = false
   #isUnanswered = false
   /** Calls of {@link checkForStall} since Kubo last sent a byte. */
@@ -41,6 +44,7 @@ export class PassThrough {
       this.#silentChecks = 0
       this.#responses.read(bytes)
       if (!this.#responses.isIdle) return true
+      this.#releasePermit()
       onIdle()
       return false
     }
@@ -54,6 +58,7 @@ export class PassThrough {
       this.#isOver = true
       onEnd(error)
     }
+    this.#end = end
     upstream.on('data', take)
     upstream.on('drain', () => {
       this.#toKubo.free()
@@ -98,6 +103,12 @@ export class PassThrough {
     this.#responses.sent(request)
   }
 
+  /** Keeps the permit of the read that was just sent until Kubo has answered, and breaks the connection if the read must stop. */
+  hold(permit: ReadPermit): void {
+    this.#permit = permit
+    permit.signal.addEventListener('abort', () => this.#end(permit.signal.reason))
+  }
+
   /** @param bytes must not be read or changed after this call: their memory may be freed */
   write(bytes: Buffer): void {
     this.#toKubo.send(bytes)
@@ -117,7 +128,13 @@ export class PassThrough {
 
   close(): void {
     this.#isOver = true
+    this.#releasePermit()
     this.#upstream.destroy()
+  }
+
+  #releasePermit(): void {
+    this.#permit?.[Symbol.dispose]()
+    this.#permit = undefined
   }
 
   #forward(bytes: Buffer): void {

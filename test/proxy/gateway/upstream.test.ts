@@ -65,6 +65,7 @@ async function openWorld(...scripts: (Script | null)[]) {
   const upstream = await GatewayUpstream.open([`/ip4/127.0.0.1/tcp/${ports[0]}`], {
     self: '0' as PeerId,
     reportFailedRead() {},
+    admitRead: async () => undefined,
     async connect(peer) {
       connections++
       const socket = connect(ports[Number(peer)] ?? 1, '127.0.0.1')
@@ -112,6 +113,11 @@ test('after an error of a holder the next one is asked, but never the own Kubo',
   assert.deepEqual(none.counts(), [0, 1, 1, 0])
   using notFound = await openWorld(ranged(), status(404), ranged())
   assert.equal(await text(await notFound.ask()), 'status 404')
+})
+
+test('a holder without room is passed over, also for the own Kubo', async () => {
+  using world = await openWorld(ranged(), status(507))
+  assert.equal((await world.ask()).destroy().source, 'fetched')
 })
 
 test('a request on an idle connection that the gateway has closed is sent again', async () => {

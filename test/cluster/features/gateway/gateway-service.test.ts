@@ -106,7 +106,8 @@ async function openHolder(gateway: string | null = null) {
   const opened = new AsyncDisposableStack()
   const [reader, holder] = [opened.use(await openNetwork()), opened.use(await openNetwork())]
   const listened: string[] = []
-  const parts = { kubo: { gatewayAddresses: async () => listened }, clock: new ManualClock(), log: silent }
+  const reads = { admit: async () => undefined }
+  const parts = { kubo: { gatewayAddresses: async () => listened }, reads, clock: new ManualClock(), log: silent }
   opened.use(new GatewayService({ ...parts, carrier: holder.carrier }, { gateway, api: localApi }).start())
   const service = new GatewayService({ ...parts, carrier: reader.carrier }, { gateway: null, api: localApi })
   introduce(reader, holder)

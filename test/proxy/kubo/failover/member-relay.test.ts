@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { mkdtempDisposable } from 'node:fs/promises'
-import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Duplex, duplexPair } from 'node:stream'
@@ -10,26 +9,9 @@ import { test } from 'node:test'
 import { MemberResponse } from '../../../../proxy/kubo/failover/member-response.ts'
 import { relayedHead } from '../../../../proxy/kubo/failover/relayed-request.ts'
 import type { FailoverApi } from '../../../../src/api/proxy-failover.ts'
-import type { PeerId } from '../../../../src/types.ts'
-import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
+import { call, clusterOf, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { testCluster } from '../../../support/test-cluster.ts'
 import { until } from '../../../support/until.ts'
-
-/** Members are named by their ports. */
-function clusterOf(...members: readonly ScriptedKubo[]): FailoverApi {
-  const ids = members.map(({ port }) => String(port) as PeerId)
-  return {
-    isKuboSuspected: () => false,
-    checkKubo() {},
-    isDiskHung: () => false,
-    checkDisk() {},
-    membersForRead: async () => ids,
-    membersForUpload: () => ids,
-    connect: async member => connect(Number(member), '127.0.0.1'),
-    serve: () => new DisposableStack(),
-    readBarrier: async () => {}
-  }
-}
 
 const open = async (kubo: ScriptedKubo, failover: FailoverApi, settings: Parameters<typeof openTestIpfsProxy>[2] = {}) =>
   openTestIpfsProxy(await testCluster(), kubo, settings, undefined, failover)
@@ -42,7 +24,11 @@ test("a member gets no secret of the proxy, and only calls that the client and t
   await using member = await ScriptedKubo.start({ cat: ({ url, rawHeaders }, response) => void response.end(`${url} ${rawHeaders}`) })
   const profileFile = join(folder.path, 'profile')
   const access = [{ secret: 'bearer:hidden', paths: ['/api/v0/cat', '/api/v0/get', '/api/v0/add'] }]
-  await using proxy = await open(kubo, clusterOf(sick, member), { access, nodeAuthorization: 'bearer:peer', profileFile })
+  await using proxy = await open(
+    kubo,
+    { ...clusterOf(sick, member), holdersForRead: async () => [] },
+    { access, nodeAuthorization: 'bearer:peer', profileFile }
+  )
   await until('the settings are known', () => existsSync(profileFile))
   await kubo[Symbol.asyncDispose]()
   const headers = { authorization: 'Bearer hidden' }

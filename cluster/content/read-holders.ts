@@ -1,0 +1,91 @@
+/**
+ * Chooses the members that answer a read at the IPFS proxy, so that this peer's Kubo stores no copy. While there is ample room, that Kubo
+ * still caches what would be slow to relay: the pins of distant holders, and CIDs that only a lookup at all members would find.
+ */
+import type { ContentApi } from '../../src/api/gateway.ts'
+import { rootCidOf } from '../../src/api/read-permits.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import { type Abortable, AbortScope, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { versionsOf } from '../../src/text/codec.ts'
+import type { Cid, PeerId } from '../../src/types.ts'
+import type { ReadPermits } from '../admission/read-permits.ts'
+import type { Blocks } from '../kubo/blocks.ts'
+import type { Pinset } from '../state/pinset.ts'
+
+export interface ReadHoldersParts extends Pick<ContentApi, 'self' | 'locate' | 'isDenied'> {
+  readonly pinset: Pick<Pinset, 'get'>
+  readonly reads: Pick<ReadPermits, 'hasReached'>
+  readonly blocks: Pick<Blocks, 'presenceOf'>
+  readonly clock: Pick<Clock, 'monotonicMs'>
+}
+
+interface ReadHoldersSettings {
+  /** The setting `flotilla.read_from_holders`. Without it, holders answer only once this member is `short` of space. */
+  readonly readsFromHolders: boolean
+}
+
+/** After this time, this peer's Kubo answers. */
+const chooseMs = 2_000
+const pathsMax = 16
+/**
+ * A member is distant if none of several streams to it has opened within `openMs`, which takes three round trips. A busy machine is slow
+ * only now and then. After `againMs` a read goes to that member again, which measures it.
+ */
+const distant = { openMs: 75, openings: 8, againMs: 600_000 } as const
+
+export class ReadHolders {
+  readonly #parts: ReadHoldersParts
+  readonly #settings: ReadHoldersSettings
+  /** One for each member that was ever asked. */
+  readonly #openings = new Map<PeerId, { readonly count: number; readonly fastestMs: number; readonly lastAtMs: number }>()
+
+  constructor(parts: ReadHoldersParts, settings: ReadHoldersSettings) {
+    this.#parts = parts
+    this.#settings = settings
+  }
+
+  /** See `FailoverApi.holdersForRead`. */
+  async of(paths: readonly string[], { signal }: Abortable): Promise<readonly PeerId[]> {
+    if (paths.length > pathsMax) return []
+    using limit = new AbortScope([signal], { ms: chooseMs })
+    return await unlessAborted(this.#choose(paths, limit), limit.signal).catch(() => [])
+  }
+
+  recordOpening(member: PeerId, tookMs: number): void {
+    const { count = 0, fastestMs = tookMs } = this.#openings.get(member) ?? {}
+    this.#openings.set(member, { count: count + 1, fastestMs: Math.min(fastestMs, tookMs), lastAtMs: this.#parts.clock.monotonicMs() })
+  }
+
+  async #choose(paths: readonly string[], { signal }: Abortable): Promise<readonly PeerId[]> {
+    const { self, reads, blocks } = this.#parts
+    if (!this.#settings.readsFromHolders && !(await reads.hasReached('short'))) return []
+    const mayCache = !(await reads.hasReached('caching stops'))
+    const [first = [], ...others] = await Promise.all(paths.map(path => this.#completeHolders(path, { mayCache, signal })))
+    const holders = first.filter(peer => others.every(ofPath => ofPath.includes(peer)))
+    const near = holders.filter(peer => !this.#isDistant(peer))
+    if (holders.length === 0 || holders.includes(self) || (mayCache && near.length === 0)) return []
+    // Only this Kubo knows its denylist, and it refuses a path in its own words.
+    const found = await Promise.all(paths.map(path => blocks.presenceOf(path, { signal })))
+    if (found.some(presence => presence === 'blocked' || presence === 'unknown')) return []
+    return [...new Set([...near, ...holders])]
+  }
+
+  async #completeHolders(path: string, { mayCache, signal }: { readonly mayCache: boolean } & Abortable): Promise<readonly PeerId[]> {
+    const { locate, isDenied } = this.#parts
+    const root = rootCidOf(path)
+    if (root === undefined || isDenied(root) || (mayCache && !(await this.#isPin(root)))) return []
+    const location = await locate(root, { isPinnedOnly: false, signal })
+    return location.kind === 'found' ? location.holders.flatMap(({ peer, isComplete }) => (isComplete ? peer : [])) : []
+  }
+
+  async #isPin(root: Cid): Promise<boolean> {
+    for (const cid of versionsOf(root)) if ((await this.#parts.pinset.get(cid)) !== undefined) return true
+    return false
+  }
+
+  #isDistant(member: PeerId): boolean {
+    const known = this.#openings.get(member)
+    if (known === undefined || this.#parts.clock.monotonicMs() - known.lastAtMs > distant.againMs) return false
+    return known.count >= distant.openings && known.fastestMs >= distant.openMs
+  }
+}

@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ReadHolders, type ReadHoldersParts } from '../../../cluster/content/read-holders.ts'
+import type { Threshold } from '../../../cluster/reports/member-space.ts'
+import type { PeerId, Pin } from '../../../src/types.ts'
+import { ManualClock } from '../../support/manual-clock.ts'
+
+const pin = 'QmZULkCELmmk5XNfCgTnCyFgAVxBRBXyDHGGMVoLFLiXEN'
+const inner = 'QmecJwFibVave94QgR1xsvHAdoz6RwTbY1aN7XJpfAUXR2'
+const [self, a, b, unfinished] = ['self', 'a', 'b', 'unfinished'] as [PeerId, PeerId, PeerId, PeerId]
+
+function open({ readsFromHolders = true, ...parts }: Partial<ReadHoldersParts> & { readonly readsFromHolders?: boolean } = {}) {
+  const clock = new ManualClock()
+  const reached: Threshold[] = []
+  const holders = new ReadHolders(
+    {
+      self,
+      locate: async cid => {
+        const complete = (cid === pin ? [a, b] : [b]).map(peer => ({ peer, isComplete: true }))
+        return { kind: 'found', extent: 'dag', holders: [...complete, { peer: unfinished, isComplete: false }] }
+      },
+      isDenied: () => false,
+      pinset: { get: async cid => (cid === pin ? ({} as Pin) : undefined) },
+      reads: { hasReached: async threshold => reached.includes(threshold) },
+      blocks: { presenceOf: async () => 'absent' },
+      clock,
+      ...parts
+    },
+    { readsFromHolders }
+  )
+  return { holders, reached, clock, of: (...paths: string[]) => holders.of(paths, {}) }
+}
+
+test('only holders with complete copies answer, and without the setting only for a member that is short of space', async () => {
+  assert.deepEqual(await open().of(`/ipfs/${pin}/a`), [a, b])
+  const { of, reached } = open({ readsFromHolders: false })
+  reached.push('caching stops')
+  assert.deepEqual(await of(pin), [])
+  reached.push('short')
+  assert.deepEqual(await of(pin), [a, b])
+})
+
+test('a CID that is no root is looked up only once caching stops', async () => {
+  const { of, reached } = open()
+  assert.deepEqual([await of(inner), await of(pin, inner)], [[], []])
+  reached.push('caching stops')
+  assert.deepEqual([await of(inner), await of(pin, inner), await of('/ipns/example.com'), await of()], [[b], [b], [], []])
+})
+
+test('near holders come first, and the pins of distant ones are cached while there is room', async () => {
+  const { of, holders, reached, clock } = open()
+  const openSlowly = (member: PeerId, count: number) => Array.from({ length: count }, () => holders.recordOpening(member, 200))
+  openSlowly(a, 8)
+  openSlowly(b, 7)
+  assert.deepEqual(await of(pin), [b, a])
+  openSlowly(b, 1)
+  assert.deepEqual(await of(pin), [])
+  reached.push('caching stops')
+  assert.deepEqual(await of(pin), [a, b])
+  reached.pop()
+  await clock.advance(600_001)
+  holders.recordOpening(b, 5)
+  openSlowly(a, 1)
+  assert.deepEqual(await of(pin), [b, a])
+})
+
+test('this Kubo answers what is denied, what it has itself, and whatever is unknown', async () => {
+  const cases: readonly Partial<ReadHoldersParts>[] = [
+    { isDenied: () => true },
+    { blocks: { presenceOf: async () => 'blocked' } },
+    { blocks: { presenceOf: async () => 'unknown' } },
+    { locate: () => Promise.reject(new Error('not ready')) },
+    { locate: async () => ({ kind: 'found', extent: 'dag', holders: [self, a].map(peer => ({ peer, isComplete: true })) }) }
+  ]
+  for (const parts of cases) assert.deepEqual(await open(parts).of(pin), [])
+})

@@ -1,0 +1,145 @@
+/** Who answers a read, with scripted holders. `test/e2e/ipfs-proxy/reads.test.ts` has real Kubos. */
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { test } from 'node:test'
+import type { FailoverApi } from '../../../../src/api/proxy-failover.ts'
+import { refused } from '../../../../src/errors.ts'
+import { call, clusterOf, openTestIpfsProxy, type Scripted, ScriptedKubo } from '../../../support/ipfs-proxy.ts'
+import { testCluster } from '../../../support/test-cluster.ts'
+import { until } from '../../../support/until.ts'
+
+const cid = 'QmZULkCELmmk5XNfCgTnCyFgAVxBRBXyDHGGMVoLFLiXEN'
+const file = createHash('shake256', { outputLength: 1 << 16 })
+  .update('file')
+  .digest()
+const cluster = await testCluster()
+const open = (kubo: ScriptedKubo, failover: FailoverApi) => openTestIpfsProxy(cluster, kubo, {}, undefined, failover)
+
+const answers =
+  (body: string, status = 200): Scripted =>
+  (_, response) =>
+    void response.writeHead(status).end(body)
+
+/** Sends `body` from the option `offset` on. After the byte `cutAt` it breaks off, falls silent, or reports an error. */
+function download({ body = file, cutAt = body.length, end = 'whole' }: Download = {}): Scripted {
+  return (_, response, query) => {
+    response.writeHead(200, { 'x-stream-output': '1', trailer: 'X-Stream-Error' })
+    response.write(body.subarray(Number(query.get('offset')), cutAt), () => {
+      if (end === 'error') response.addTrailers({ 'X-Stream-Error': 'input/output error' })
+      if (end === 'cut') response.socket?.end()
+      else if (end !== 'silence') response.end()
+    })
+  }
+}
+
+interface Download {
+  readonly body?: Buffer
+  readonly cutAt?: number
+  readonly end?: 'whole' | 'cut' | 'silence' | 'error'
+}
+
+async function readFrom(path: string, ...scripts: readonly Scripted[]): Promise<{ body: Buffer; asked: readonly string[] }> {
+  await using held = new AsyncDisposableStack()
+  const start = async (script: Scripted) => held.use(await ScriptedKubo.start({ cat: script, get: script }))
+  const holders = await Promise.all(scripts.map(start))
+  const proxy = held.use(await open(await start(answers('own')), clusterOf(...holders)))
+  const response = await fetch(`${proxy.url}/api/v0/${path}`, { method: 'POST' })
+  return { body: Buffer.from(await response.arrayBuffer()), asked: holders.flatMap(({ calls }) => calls) }
+}
+
+test('a holder answers reads of content, and this Kubo the calls that mean it', async () => {
+  const relayed = ['cat?arg=X', 'cat/X', 'cat?arg=X&offline=false', 'ls?arg=X/a', 'dag/export?arg=X', 'resolve?arg=X/a']
+  const kept = ['cat?arg=X&offline', 'cat?arg=X/a&L=1', 'cat?arg=X&unknown', 'dag/export?arg=X&local-only', 'resolve?arg=X']
+  const ofThisKubo = ['refs?arg=X', 'block/stat?arg=X', 'files/stat?arg=/ipfs/X']
+  const paths = [...relayed, ...kept, ...ofThisKubo].map(path => path.replace('X', cid))
+  const scripts = (name: string) => Object.fromEntries(paths.map(path => [path.replace(/\?.*/, ''), answers(name)]))
+  await using kubo = await ScriptedKubo.start(scripts('own'))
+  await using holder = await ScriptedKubo.start(scripts('holder'))
+  await using proxy = await open(kubo, clusterOf(holder))
+  for (const [at, path] of paths.entries()) assert.equal((await call(proxy, path)).text, at < relayed.length ? 'holder' : 'own', path)
+})
+
+test("this Kubo's access rules apply to a read that a holder would answer", async () => {
+  await using kubo = await ScriptedKubo.start()
+  kubo.secrets = { 'Bearer ann': ['/api/v0/cat'], 'Bearer bob': ['/api/v0/id'] }
+  await using holder = await ScriptedKubo.start({ cat: ({ headers }, response) => void response.end(`secret: ${headers.authorization}`) })
+  await using proxy = await open(kubo, clusterOf(holder))
+  const read = (authorization: string) => call(proxy, `cat?arg=${cid}`, { headers: { authorization } })
+  assert.equal((await read('Bearer bob')).status, 403)
+  assert.deepEqual(holder.calls, [])
+  assert.equal((await read('Bearer ann')).text, 'secret: undefined')
+})
+
+test('this Kubo answers if no holder takes the call, and the error of one holder is checked at one more', async () => {
+  const read = async (path: string, ...scripts: Scripted[]) => String((await readFrom(path, ...scripts)).body)
+  assert.equal(await read('cat?arg=x', answers('', 502), answers('', 403)), 'own')
+  assert.equal(await read('cat?arg=x', () => {}, answers('awake')), 'awake')
+  assert.equal(await read('cat?arg=x', answers('bad block', 500), answers('good')), 'good')
+  assert.equal(await read('cat?arg=x', answers('first', 500), answers('second', 500), answers('third')), 'second')
+  assert.equal(await read('cat?arg=x&timeout=1s', answers('too late', 500), answers('good')), 'too late')
+})
+
+for (const end of ['cut', 'silence', 'error'] as const)
+  test(`the next holder continues a file at the same byte after a holder's ${end}`, async () => {
+    const { body, asked } = await readFrom('cat?arg=x', download({ cutAt: 1_000, end }), download())
+    assert.ok(body.equals(file))
+    assert.deepEqual(asked, ['cat?arg=x', 'cat?arg=x&offset=1000'])
+  })
+
+test('an archive is continued only by one that differs in nothing but its times', async () => {
+  const changedAt = (at: number) => Buffer.from(file).fill((file[at] ?? 0) ^ 1, at, at + 1)
+  const first = download({ cutAt: 1_000, end: 'cut' })
+  assert.ok((await readFrom('get?arg=x', first, download({ body: changedAt(512 + 140) }))).body.equals(file))
+  await assert.rejects(readFrom('get?arg=x', first, download({ body: changedAt(999) })))
+  await assert.rejects(readFrom('get?arg=x', first, download({ cutAt: 500 })))
+})
+
+test("a holder's error never becomes a part of a download", async () => {
+  await assert.rejects(readFrom('cat?arg=x&timeout=9s', download({ cutAt: 1_000, end: 'cut' }), answers('failed', 500)))
+})
+
+test('a full Kubo gets a read with "offline", or not at all', async () => {
+  await using kubo = await ScriptedKubo.start({ cat: ({ url }, response) => void response.end(url) })
+  const admitRead: FailoverApi['admitRead'] = async ([path]) => {
+    if (path === 'absent') throw refused('it is full')
+    return { mustBeOffline: true, signal: new AbortController().signal, [Symbol.dispose]() {} }
+  }
+  await using proxy = await open(kubo, { ...clusterOf(), admitRead })
+  assert.equal((await call(proxy, 'cat?offline=false&arg=present')).text, '/api/v0/cat?arg=present&offline=true')
+  const { status, text } = await call(proxy, 'cat?arg=absent')
+  assert.deepEqual([status, JSON.parse(text).Message], [500, 'it is full'])
+})
+
+test('a read that must stop ends in Kubo, is not handed to a member, and gives its permit back', async () => {
+  const [stop, left] = [new AbortController(), Promise.withResolvers<void>()]
+  const cat: Scripted = (_, response) => {
+    response.on('close', left.resolve)
+    stop.abort(refused('it is full'))
+  }
+  await using kubo = await ScriptedKubo.start({ cat })
+  await using member = await ScriptedKubo.start({ cat: answers('member') })
+  let isHeld = true
+  const permit = { mustBeOffline: false, signal: stop.signal, [Symbol.dispose]: () => void (isHeld = false) }
+  await using proxy = await open(kubo, { ...clusterOf(member), holdersForRead: async () => [], admitRead: async () => permit })
+  assert.match((await call(proxy, 'cat?arg=x')).text, /it is full/)
+  await left.promise
+  assert.equal(isHeld, false)
+})
+
+test('pipelined requests keep their order while a read is looked up', async () => {
+  await using kubo = await ScriptedKubo.start({ id: answers('<id>'), cat: answers('<own>') })
+  await using holder = await ScriptedKubo.start({ cat: answers('<holder>') })
+  const lookup = Promise.withResolvers<void>()
+  const hasCopies = ([path]: readonly string[]) => lookup.promise.then(() => path === 'own')
+  await using proxy = await open(kubo, { ...clusterOf(holder), hasCopies })
+  const client = connect(proxy.port, '127.0.0.1')
+  await once(client, 'connect')
+  const request = (path: string, fields = '') => `POST /api/v0/${path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n${fields}\r\n`
+  client.write(request('id') + request('cat?arg=own') + request('cat?arg=x') + request('id', 'Connection: close\r\n'))
+  await until('the first request has passed', () => kubo.calls.includes('id'))
+  lookup.resolve()
+  assert.deepEqual((await text(client)).match(/<\w+>/g), ['<id>', '<own>', '<holder>', '<id>'])
+})
