@@ -139,6 +139,7 @@ export class StoppedPeer implements AsyncDisposable {
         clock: systemClock,
         time: { passedMs: systemClock.wallMs },
         candidates: () => [{ id, isAlive: true, freeBytes: null }],
+        completeHolders: async () => [],
         requireState: () => {},
         prefixOf: () => undefined,
         canBatch: () => false,

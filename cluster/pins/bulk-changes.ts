@@ -127,7 +127,7 @@ export class BulkChanges {
   }
 
   /** The outcomes in the order of the items. */
-  async *run<Item extends BulkItem>(items: AsyncIterable<Item>, context: Context): AsyncIterable<BulkOutcome<Item>> {
+  async *run<Item extends BulkItem>(items: AsyncIterable<Item> | Iterable<Item>, context: Context): AsyncIterable<BulkOutcome<Item>> {
     const { scope, signal } = context
     const isLimited = scope !== undefined && hasQuota(scope)
     const inFlight: Promise<readonly BulkOutcome<Item>[]>[] = []

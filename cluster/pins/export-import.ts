@@ -13,6 +13,7 @@ import { hasRequests, isPlacedByHand, type PinRequest, placedMarkOf, requestsOf,
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, ImportOptions, ImportProgress, Pin, StateExport } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
+import { canTake, isLowered } from '../placement/allocator.ts'
 import { type Factors, factorsOf } from '../placement/replication.ts'
 import { decodeOperation, decodeResult, encodeOperation, type PinOperation, type SingleChange } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -24,7 +25,7 @@ import type { PinHooks } from './pin-hooks.ts'
 import type { PinsParts, Prepared } from './pins.ts'
 import { merged, expired as withoutExpired } from './request-edits.ts'
 
-export interface ExportImportParts extends Pick<PinsParts, 'clock' | 'candidates' | 'requireState' | 'prefixOf'> {
+export interface ExportImportParts extends Pick<PinsParts, 'clock' | 'candidates' | 'completeHolders' | 'requireState' | 'prefixOf'> {
   readonly time: Pick<PinsParts['time'], 'passedMs'>
   readonly hooks: () => Pick<PinHooks, 'denials'>
   /** Whether every member has the feature `changes`. */
@@ -155,7 +156,10 @@ export class ExportImport {
   async #importBatch(batch: readonly Pin[], options: MergeOptions): Promise<Tally> {
     const candidates = this.#parts.candidates()
     const pins = batch.map(pin => this.#withFactors(pin, options.factors))
-    const records = pins.map(pin => recordOf(placed(pin, { before: undefined, candidates, isFilling: options.isFilling })))
+    // A full cluster has no place for a new pin, but existing ones keep their holders.
+    const existing = ({ cid, replicationMax }: Pin) => (replicationMax === -1 ? undefined : this.#parts.pinset.get(cid))
+    const present = candidates.some(canTake) ? [] : await Promise.all(pins.map(existing))
+    const records = pins.map((pin, at) => recordOf(placed(pin, { before: present[at], candidates, isFilling: options.isFilling })))
     const named = records.map((record, at) => (record.pin.allocations === pins[at]?.allocations ? undefined : pins[at]?.allocations))
     // Keep only the bytes of an entry while it is in flight. The pins of sixteen entries would fill V8's young generation, and be
     // promoted to the old one.
@@ -182,16 +186,23 @@ export class ExportImport {
 
   /** This peer has applied the entry of these pins, so it knows every change before it. @returns how many pins were changed */
   async #mergeExisting(pins: readonly Pin[], options: MergeOptions): Promise<Pick<Tally, 'replaced' | 'extended'>> {
-    const { pinset, candidates } = this.#parts
+    const { pinset, candidates, completeHolders } = this.#parts
     const changed = { replaced: 0, extended: 0 }
     for (let open = pins; open.length > 0; ) {
       options.signal.throwIfAborted()
       const present = await Promise.all(open.map(({ cid }) => pinset.get(cid)))
+      const merges = open.map((given, at) => present[at] && this.#onto(present[at], given, options))
+      const complete = await Promise.all(
+        present.map((before, at) => {
+          const max = merges[at]?.pin.replicationMax ?? -1
+          return before && isLowered(before.replicationMax, max) ? completeHolders(before) : undefined
+        })
+      )
       const peers = candidates()
       const changes = open.flatMap((given, at): (Prepared & { readonly given: Pin; readonly isExtended: boolean })[] => {
         const before = present[at]
-        const wanted = before && this.#onto(before, given, options)
-        const pin = wanted && placed(wanted.pin, { before, candidates: peers })
+        const wanted = merges[at]
+        const pin = wanted && placed(wanted.pin, { before, candidates: peers, complete: complete[at] })
         if (before === undefined || pin === undefined || isSameBytes(recordOf(pin).bytes, recordOf(before).bytes)) return []
         const isExtended = wanted?.isExtended ?? false
         return [{ given, before, isExtended, operation: { type: 'pin', pin: { ...pin, version: 0 }, basedOn: before.version } }]

@@ -3,22 +3,19 @@
 import { ClusterError } from '../../src/errors.ts'
 import { chosenPeersOf, withChosenPeers } from '../../src/pin-requests.ts'
 import type { PeerId, Pin } from '../../src/types.ts'
-import { allocate, type Candidate, type Placement, relocate } from '../placement/allocator.ts'
+import { allocate, isLowered, type Placement, relocate } from '../placement/allocator.ts'
+
+interface PlacedOptions extends Pick<Placement, 'candidates' | 'complete'> {
+  readonly before: Pin | undefined
+  /** Only the maximum is enough. */
+  readonly isFilling?: boolean
+}
 
 /**
  * The present holders stay. If they are too few, those that `pin` names are added, and if these
  * are too few as well, others as for a new pin. Only members count.
- *
- * @param options.isFilling only the maximum is enough
  */
-export function placed(
-  pin: Pin,
-  {
-    before,
-    candidates,
-    isFilling = false
-  }: { readonly before: Pin | undefined; readonly candidates: readonly Candidate[]; readonly isFilling?: boolean }
-): Pin {
+export function placed(pin: Pin, { before, candidates, complete, isFilling = false }: PlacedOptions): Pin {
   const { cid, replicationMin: min, replicationMax: max } = pin
   if (pin.type === 'pin' ? min === -1 : pin.allocations.length === 0)
     return pin.allocations.length === 0 ? pin : { ...pin, allocations: [] }
@@ -29,9 +26,11 @@ export function placed(
     const current = present.length > 0 ? present : pin.allocations
     return { ...pin, allocations: relocate({ cid, replicationMin: min, replicationMax: max, current, preferred: [], candidates }) }
   }
+  const previousMax = before?.replicationMax
+  if (previousMax === -1) return { ...pin, allocations: allocated(pin, [], { previousMax, candidates, complete }) }
   const known = present.length >= min ? present : [...new Set([...present, ...members(pin.allocations)])]
   const isEnough = known.length >= (isFilling ? max : min) && known.length <= max
-  return { ...pin, allocations: isEnough ? known.toSorted() : allocated(pin, known, { previousMax: before?.replicationMax, candidates }) }
+  return { ...pin, allocations: isEnough ? known.toSorted() : allocated(pin, known, { previousMax, candidates, complete }) }
 }
 
 /** The mark of an earlier release names no chosen peers. It gets their names here, because after a move they could no longer be told. */
@@ -46,7 +45,7 @@ export function withHolders(pin: Pin, allocations: readonly PeerId[]): Pin {
 function allocated(
   pin: Pin,
   current: readonly PeerId[],
-  { previousMax, candidates }: Pick<Placement, 'previousMax' | 'candidates'>
+  { previousMax, candidates, complete }: Pick<Placement, 'previousMax' | 'candidates' | 'complete'>
 ): readonly PeerId[] {
   const { cid, replicationMin: min, replicationMax: max } = pin
   const chosen = chosenPeersOf(pin)
@@ -57,8 +56,10 @@ function allocated(
     current,
     isUnchanged: false,
     previousMax,
+    complete,
     chosen,
-    preferred: [...chosen, ...current],
+    // Holders are sorted by id, so by their order the same members would keep every lowered pin.
+    preferred: previousMax !== undefined && isLowered(previousMax, max) ? chosen : [...chosen, ...current],
     // Also use peers whose free space is unknown or whose Kubo is down, so that a cluster can be filled right after its start. With one
     // byte they rank behind all that can take the pin now.
     candidates: candidates.map(({ kuboOutage, ...candidate }) => ({

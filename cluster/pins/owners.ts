@@ -11,6 +11,8 @@ interface PrefixIndex {
   readonly of: Tokens['byName']
   /** The first name of a token for each prefix. */
   readonly names: ReadonlyMap<string, string>
+  /** The highest limit among the tokens of each prefix. */
+  readonly copiesMax: ReadonlyMap<string, number>
   /** Lengths of the prefixes, the longest first. */
   readonly lengths: readonly number[]
 }
@@ -46,6 +48,11 @@ export class Owners {
         `there is no token ${owner.slice(0, 100)} with a prefix: "flotilla token ls" lists them. If it was removed, list its pins with --name-prefix`
       )
     return { name: owner, prefix, pinsMax: null, bytesMax: null }
+  }
+
+  /** The most copies that a token with this prefix may ask for. Infinite if one of them has no limit. */
+  copiesMaxOf(prefix: string): number {
+    return this.#current().copiesMax.get(prefix) ?? Number.POSITIVE_INFINITY
   }
 
   /** Gives a call that names an owner the scope of that owner's token. @throws ClusterError `refused` as {@link scopeOf} */
@@ -84,7 +91,10 @@ export class Owners {
     if (this.#index?.of === byName) return this.#index
     const tokens = [...byName.values()].filter(({ prefix }) => prefix !== '').sort((one, other) => (one.name < other.name ? 1 : -1))
     const lengths = [...new Set(tokens.map(({ prefix }) => prefix.length))].sort((one, other) => other - one)
-    this.#index = { of: byName, names: new Map(tokens.map(({ prefix, name }) => [prefix, name])), lengths }
+    const copiesMax = new Map<string, number>()
+    for (const token of tokens)
+      copiesMax.set(token.prefix, Math.max(copiesMax.get(token.prefix) ?? 0, token.copiesMax ?? Number.POSITIVE_INFINITY))
+    this.#index = { of: byName, names: new Map(tokens.map(({ prefix, name }) => [prefix, name])), copiesMax, lengths }
     return this.#index
   }
 }

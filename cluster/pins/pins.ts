@@ -8,6 +8,7 @@ import type { AgreedPin, PinCall, UnpinCall } from '../../src/api/core.ts'
 import { ClusterError, invalid, isFault, refused } from '../../src/errors.ts'
 import {
   chosenPeersOf,
+  combinedFactors,
   hasRequests,
   isStaged,
   ownRequests,
@@ -23,7 +24,7 @@ import { Mutexes } from '../../src/runtime/mutexes.ts'
 import { isPath } from '../../src/text/codec.ts'
 import type { Author, Cid, IpfsPath, PeerId, Pin, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
-import { allocate, type Candidate, canTake, moveTo } from '../placement/allocator.ts'
+import { allocate, type Candidate, canTake, isLowered, moveTo } from '../placement/allocator.ts'
 import { factorsOf, requirePeers } from '../placement/replication.ts'
 import type { DeadlineTime } from '../reports/cluster-time.ts'
 import { decodeResult, encodeOperation, type PinOperation, type SingleChange, tableOperation } from '../state/operations.ts'
@@ -65,6 +66,8 @@ export interface PinsParts {
   readonly resolve: (path: IpfsPath, options: Abortable) => Promise<Cid>
   /** All members, as placement sees them. */
   readonly candidates: () => readonly Candidate[]
+  /** See `CompleteHolders.of`. */
+  readonly completeHolders: (pin: Pin) => Promise<readonly PeerId[]>
   readonly tracker: Pick<Tracker, 'adopt' | 'reconcile' | 'skipProvide' | 'retain' | 'keep'>
   readonly uploads: {
     /** See `kubo/decodable.ts`. */
@@ -436,9 +439,11 @@ export class Pins {
     const edit = pinned(call, { cid, before, source, time, wallMs, defaults, size, prefixOf, isListed: versions.isListed })
     if (denials.hasRules) await requireAllowed(denials, { cid, mode: edit.mode }, call)
     const inherited = await this.#inheritedChoice(edit.request, call)
+    const hasFewerCopies = before !== undefined && isLowered(before.replicationMax, combinedFactors(edit.requests).replicationMax)
+    const complete = hasFewerCopies ? await this.#parts.completeHolders(before) : undefined
     const operation = {
       type: 'pin',
-      pin: this.#compose(cid, call, { edit, before, source, inherited }),
+      pin: this.#compose(cid, call, { edit, before, source, inherited, complete }),
       basedOn: before?.version ?? 0
     } as const
     const addition =
@@ -457,7 +462,7 @@ export class Pins {
     return previous && inheritedChoice(previous, request, this.#parts.prefixOf)
   }
 
-  #compose(cid: Cid, call: PinCall & OfOwner, { edit, before, source, inherited }: Composition): Pin {
+  #compose(cid: Cid, call: PinCall & OfOwner, { edit, before, source, inherited, complete }: Composition): Pin {
     // The link keeps the copies of the old version, so it is set whoever else has pinned the CID, and outlasts a repeated pin.
     const pinUpdate = call.replaces ?? call.pinUpdate ?? before?.pinUpdate ?? null
     const given = call.userAllocations ?? []
@@ -485,6 +490,7 @@ export class Pins {
       // Holders that a new pin takes over from its source must be alive.
       isUnchanged: before !== undefined && before.replicationMin === min && before.replicationMax === max,
       previousMax: before?.replicationMax,
+      complete,
       chosen,
       // An uploaded pin has its content on this peer already, so a copy here costs nothing.
       preferred: [
@@ -542,6 +548,7 @@ export class Pins {
 interface Composition extends Pick<PinContext, 'before' | 'source'> {
   readonly edit: PinEdit
   readonly inherited: PeerChoice | undefined
+  readonly complete: readonly PeerId[] | undefined
 }
 
 interface Decision<Answer> {

@@ -45,6 +45,8 @@ export interface Placement {
   readonly isUnchanged: boolean
   /** The maximum that the pin has had so far. Absent if it is new, and the current holders are those of one that it replaces. */
   readonly previousMax?: number | undefined
+  /** If the maximum is lowered: the current holders that are known to have their copies. */
+  readonly complete?: readonly PeerId[] | undefined
   /** The peers that a client has chosen for the pin. They should be the first of `preferred`. */
   readonly chosen?: readonly PeerId[]
   /** Peers to choose first, in this order. */
@@ -53,14 +55,18 @@ export interface Placement {
 }
 
 /**
+ * If the maximum is lowered, holders with complete copies stay, however full they are. They are ranked by their total space, because
+ * the free space changes only with the next garbage collection, and a few free bytes would make one member keep every pin.
+ *
  * @returns the holders, see {@link withSurplus}. Empty means every peer (both factors are -1)
  * @throws ClusterError `not_enough_peers` if fewer than the minimum can take the pin
  */
 export function allocate(placement: Placement): PeerId[] {
-  const { replicationMin: min, replicationMax: max, previousMax } = placement
+  const { replicationMin: min, replicationMax: max, previousMax, complete = [] } = placement
   if (min === -1) return []
   const byId = remainingById(placement.candidates)
-  const eligible = placement.current.filter(id => isEligible(byId.get(id)))
+  const wasEverywhere = previousMax === -1
+  const eligible = (wasEverywhere ? complete : placement.current).filter(id => isEligible(byId.get(id)))
   const running = eligible.filter(id => byId.get(id)?.isAlive)
   const absent = previousMax !== undefined ? eligible.filter(id => !running.includes(id) && byId.get(id)?.isExpectedBack) : []
   const kept = [...running, ...absent]
@@ -70,17 +76,37 @@ export function allocate(placement: Placement): PeerId[] {
   const others = [...byId.keys()].filter(id => !kept.includes(id)).toSorted(order)
   const available = others.filter(id => canTake(byId.get(id)))
   const lastResort = others.filter(id => isLastResort(byId.get(id)))
-  const chosenFirst = preferenceGroups(running.toSorted(order), { preferred: placement.chosen ?? [] })
-  const chosen = spread([...chosenFirst, absent, ...preferenceGroups(available, placement), lastResort], { count: max, byId })
+  const chosenFirst = (peers: readonly PeerId[]) => preferenceGroups(peers, { preferred: placement.chosen ?? [] })
+  const withCopy = byTotalSpace(
+    running.filter(id => complete.includes(id)),
+    placement
+  )
+  const unproven = running.filter(id => !complete.includes(id)).toSorted(order)
+  // Of a pin on every peer, these are holders already, although they would get no new pin.
+  const former = wasEverywhere ? byTotalSpace(others, placement).filter(id => isEligible(byId.get(id))) : []
+  const holders = [...chosenFirst(withCopy), ...chosenFirst(unproven), absent]
+  const chosen = spread([...holders, ...preferenceGroups(available, placement), lastResort, former], { count: max, byId })
   if (chosen.length < min) {
     throw new ClusterError(
       { code: 'not_enough_peers', wanted: min, available: chosen.length },
       `not enough peers to allocate CID. Needed at least: ${min}. Wanted at most: ${max}. Available candidates: ${chosen.length}. ${exclusions(placement)}`
     )
   }
-  if (previousMax === undefined || max < previousMax) return chosen.toSorted()
+  if (previousMax === undefined || isLowered(previousMax, max)) return chosen.toSorted()
   // The leader takes a surplus holder off, because it knows which of them have their copies.
   return kept.length > max ? placement.current.filter(id => byId.has(id)) : withLostHolders(chosen, placement, byId)
+}
+
+/** Whether a pin may have fewer copies with the maximum `max` than before. -1 means every peer. */
+export function isLowered(previousMax: number, max: number): boolean {
+  return max !== -1 && (previousMax === -1 || max < previousMax)
+}
+
+/** Sorts peers as {@link ranking} would if their Kubos were empty. */
+function byTotalSpace(peers: readonly PeerId[], placement: Pick<Placement, 'cid' | 'preferred' | 'candidates'>): readonly PeerId[] {
+  if (peers.length < 2) return peers
+  const emptied = placement.candidates.map(one => ({ ...one, freeBytes: one.totalBytes ?? one.maxBytes ?? one.freeBytes }))
+  return peers.toSorted(ranking(placement, remainingById(emptied)))
 }
 
 /**

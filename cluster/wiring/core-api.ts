@@ -3,12 +3,15 @@
 import type { Signed } from '../../src/api/call-options.ts'
 import type { CoreApi } from '../../src/api/core.ts'
 import { formatInvitation, reachable } from '../../src/api/json/invitation-line.ts'
+import { type PinSizesApi, sizedPinsMax } from '../../src/api/pin-sizes.ts'
+import type { ReplicationApi } from '../../src/api/replication.ts'
 import type { StopPlanApi } from '../../src/api/stop-plan.ts'
 import { invalid } from '../../src/errors.ts'
 import { ownRequests, requestsOf } from '../../src/pin-requests.ts'
 import { Secret } from '../../src/secret.ts'
 import type { PeerId, Pin } from '../../src/types.ts'
 import { resolvePath } from '../content/resolve-path.ts'
+import { pinsOf } from '../copies/cid-pages.ts'
 import { planStop } from '../copies/stop-plan.ts'
 import { isSmallList } from '../pins/list-limits.ts'
 import { asSeen, hasExpired, notPinned, shareOf } from '../pins/request-edits.ts'
@@ -17,7 +20,7 @@ import { planned } from '../placement/plan.ts'
 import { withMatched } from '../state/indexes/pin-match.ts'
 import type { Core } from './core.ts'
 
-export function coreApi(core: Core): CoreApi & StopPlanApi {
+export function coreApi(core: Core): CoreApi & StopPlanApi & ReplicationApi & PinSizesApi {
   const { self, settings, pinset, pins, changes, transfer, owners, content, health, events, activity, lists } = core
   const { consensus, requireState, requireFresh, isCutOff } = core.agreed
   const { roster, candidates, absences, duties, invitations, removal, peers, secrets, time } = core.peers
@@ -68,6 +71,16 @@ export function coreApi(core: Core): CoreApi & StopPlanApi {
     pin: (target, options) => (options?.staging ? hooks.stage(target, options.staging, options) : pins.pin(target, options)),
     unpin: async (target, options = {}) => pins.unpin(target, owners.scoped(options)),
     changePins: (requested, options = {}) => changes.change(requested, owners.scoped(options)),
+    setReplication: (change, options = {}) => core.replication.set(change, options),
+    async *pinSizes(cids, { scope, signal } = {}) {
+      requireState()
+      if (cids.length > sizedPinsMax) throw invalid(`one call takes at most ${sizedPinsMax} CIDs`)
+      const pinned = await Array.fromAsync(pinsOf(pinset, cids))
+      const seen = pinned.filter(pin => scope === undefined || shareOf(pin, scope.prefix, time.passedMs()) !== undefined)
+      const sizes = await core.copies.measure(seen, { isStated: true, signal })
+      const byCid = new Map(seen.map(({ cid }, at) => [cid, sizes[at]]))
+      for (const cid of cids) yield { cid, size: byCid.get(cid) ?? null }
+    },
     async requests(cid, options = {}) {
       await requireFresh(options)
       const pin = await pinset.get(cid)

@@ -70,7 +70,7 @@ export async function buildCore(
   const { neighbours, swarmGuard } = kubos
   const admission = buildAdmission(lower, swarmGuard)
   const peers = buildPeers(lower, { neighbours, swarmGuard, onLeft, onRejoined, isFolderEmpty: knownCluster === undefined })
-  const { pins, relocator, owners, changes, transfer } = buildPins(lower, peers)
+  const { pins, relocator, owners, changes, replication, transfer } = buildPins(lower, peers)
   const copies = buildCopies(lower, peers, pins)
   const content = buildContent(lower, peers, admission)
   const pipelines = buildPipelines(lower, { peers, pins, content, admission })
@@ -112,6 +112,7 @@ export async function buildCore(
     pins,
     owners,
     changes,
+    replication,
     transfer,
     copies,
     readiness,

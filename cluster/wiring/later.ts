@@ -44,7 +44,7 @@ export interface LaterParts {
   readonly owners: Pick<Owners, 'latestPrefixOf'>
   /** A removal reads the copies and reallocates pins. Both need the roster, which needs the removals. */
   readonly relocator: Pick<Relocator, 'relocate' | 'agree' | 'findOtherCopies'>
-  readonly view: Pick<CopiesView, 'snapshot' | 'copiesAt' | 'readQuickly'>
+  readonly view: Pick<CopiesView, 'snapshot' | 'copiesAt' | 'readQuickly' | 'recorded'>
   /** Events contain the names of the members, and the roster's own dependencies emit events. */
   readonly roster: Pick<Roster, 'peers' | 'candidates'>
   /** Many parts schedule a report, and the report has a section of each. */

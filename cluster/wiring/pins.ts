@@ -2,6 +2,7 @@
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { nameOf } from '../../src/text/name-lists.ts'
 import type { Cid, IpfsPath, Pin } from '../../src/types.ts'
+import { CompleteHolders } from '../copies/complete-holders.ts'
 import { requireDecodable } from '../kubo/decodable.ts'
 import { BulkChanges } from '../pins/bulk-changes.ts'
 import { expiryWorker } from '../pins/expiry.ts'
@@ -9,6 +10,7 @@ import { ExportImport } from '../pins/export-import.ts'
 import { Owners } from '../pins/owners.ts'
 import { Pins } from '../pins/pins.ts'
 import { Relocator } from '../pins/relocator.ts'
+import { ReplicationChanges } from '../pins/replication-changes.ts'
 import { ExpectedSpace } from '../repair/expected-space.ts'
 import { Repinner } from '../repair/repair-loop.ts'
 import type { CopiesParts } from './copies.ts'
@@ -19,14 +21,16 @@ import type { PeersParts } from './peers.ts'
 /** Rows that one change may write in etcd: a transaction has 128 operations, of which the peer, a quota and an idempotency key take four. */
 const etcdRowsMax = 124
 
-export function buildPins({ self, clock, settings, pinset, agreed, ipfs, features, later }: LowerLayers, peers: PeersParts) {
+export function buildPins({ self, clock, settings, pinset, agreed, ipfs, features, later, emit }: LowerLayers, peers: PeersParts) {
   const { consensus, requireState, isLeader } = agreed
   const { tracker, verifier } = ipfs
   const { candidates, agreedTimeMs, time, capabilities } = peers
   const owners = new Owners(() => pinset.tokens)
   const hooks = () => features.parts.hooks
   const prefixOf = (name: string) => owners.prefixOf(name)
-  const shared = { consensus, pinset, hooks, clock, candidates, requireState, agreedTimeMs, time, prefixOf }
+  const holders = new CompleteHolders({ view: () => later.parts.view, candidates, clock })
+  const completeHolders = (pin: Pin) => holders.of(pin)
+  const shared = { consensus, pinset, hooks, clock, candidates, completeHolders, requireState, agreedTimeMs, time, prefixOf }
   const resolve = (path: IpfsPath, options: Abortable) => hooks().paths.resolve(path, options)
   const uploads = {
     requireDecodable: (cid: Cid, options: Abortable) => requireDecodable(ipfs.kubo, cid, options),
@@ -38,11 +42,13 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, feature
   const rowsMax = settings.etcd === null ? Number.POSITIVE_INFINITY : etcdRowsMax
   const defaults = liveFactors(settings)
   const canBatch = () => capabilities.has('changes')
+  const changes = new BulkChanges({ ...shared, pins, capabilities, isLeader, rowsMax })
   return {
     pins,
     relocator: new Relocator({ ...shared, pins, verifier, canBatch, rowsMax }),
     owners,
-    changes: new BulkChanges({ ...shared, pins, capabilities, isLeader, rowsMax }),
+    changes,
+    replication: new ReplicationChanges({ ...shared, changes, owners, emit }),
     transfer: new ExportImport({ ...shared, canBatch }, defaults)
   }
 }

@@ -19,6 +19,8 @@ import type { Declaration } from './declaration.ts'
 import { type FeedApi, feedCalls } from './feed.ts'
 import { type FollowersApi, followersCalls } from './followers.ts'
 import { type NamesApi, namesCalls, type RemovedNamesApi } from './names.ts'
+import { type PinSizesApi, pinSizesCalls } from './pin-sizes.ts'
+import { type ReplicationApi, replicationCalls } from './replication.ts'
 import type { Right } from './rights.ts'
 import { type SearchApi, searchCalls } from './search.ts'
 import { type StopPlanApi, stopPlanCalls } from './stop-plan.ts'
@@ -33,6 +35,8 @@ export type * from './customers.ts'
 export type * from './feed.ts'
 export type * from './followers.ts'
 export type * from './names.ts'
+export type * from './pin-sizes.ts'
+export type * from './replication.ts'
 export type * from './search.ts'
 export type * from './stop-plan.ts'
 export type * from './takedown.ts'
@@ -41,6 +45,8 @@ export type * from './trash.ts'
 export interface ClusterApi
   extends CoreApi,
     StopPlanApi,
+    ReplicationApi,
+    PinSizesApi,
     CustomersApi,
     TrashApi,
     TakedownApi,
@@ -56,6 +62,8 @@ export interface ClusterApi
 export const declarations: Readonly<Record<keyof ClusterApi, Declaration>> = {
   ...coreCalls,
   ...stopPlanCalls,
+  ...replicationCalls,
+  ...pinSizesCalls,
   ...customersCalls,
   ...trashCalls,
   ...takedownCalls,

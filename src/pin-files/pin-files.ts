@@ -21,8 +21,10 @@ import { textLines } from './text-file.ts'
 export interface PinFileNotes {
   /** Whether the file is an export of this version: UTF-8, one pin on each line. Valid after the last pin. */
   isExport: boolean
-  /** Whether the file has only CIDs, modes and names. Valid from the first pin on. */
+  /** Whether the file has only CIDs, modes and names. Valid after the last pin. */
   isList: boolean
+  /** Whether a JSON document of a pin has more than that. */
+  hasOptions?: boolean
   /** Skipped lines of `ipfs pin ls`: blocks that are pinned through another pin of the list. */
   indirect: number
   /** Number of bare CIDs, without a type or a name. */
@@ -330,6 +332,7 @@ function fromLegacyFormat({ recursive, ...from }: Json, notes: PinFileNotes): Js
 const pinFieldNames = pinFields.map(({ name }) => name)
 /** A pin in a page also has what was observed of its copies. */
 const knownFields = new Set([...pinFieldNames, 'size', 'peer_map', 'owners', 'owner_count'])
+const listFields = ['cid', 'name', 'mode']
 const unknownFieldsMax = 20
 const fieldLengthMax = 100
 
@@ -346,6 +349,8 @@ function pinOf(from: Json, notes: PinFileNotes): Pin {
       throw new Error(`the field "${shorten(field)}" is not known: a pin has ${pinFieldNames.join(', ')}`)
     noteUnknown(field, notes)
   }
+  notes.hasOptions ||= Object.keys(from).some(field => !listFields.includes(field))
+  notes.isList = !notes.hasOptions
   requireKnownChoices(from)
   return pinFromJson(from)
 }
@@ -376,7 +381,7 @@ function requireKnownChoices({ type, mode }: Json): void {
 function pinsOfListLine(text: string, notes: PinFileNotes): readonly Pin[] {
   const [, cid = '', type, name = ''] =
     /^\s*(\S+)(?:\s+(recursive|direct|indirect|queued|pinning|pinned|failed)\b(?:\s(.*))?)?\s*$/.exec(text.trimEnd()) ?? []
-  if (/\| Repl\. Factor: |^\S+ {2}(?:everywhere|1 copy|\d+ (?:to \d+ )?copies)(?: {2}|$)/.test(text)) {
+  if (/\| Repl\. Factor: |^\S+ {2}(?:everywhere(?:, at least \d+)?|1 copy|\d+ (?:to \d+ )?copies)(?: {2}|$)/.test(text)) {
     if (notes.needsOnlyCids) return [plainPin(/\S+/.exec(text)?.[0] ?? '', {})]
     throw new Error('it is a list for people: take what "ipfs-cluster-ctl --enc=json pin ls" or "flotilla pin ls --json" prints')
   }

@@ -96,6 +96,8 @@ async function follow(block: PageBlock, hosts: ReadonlyMap<string, TestHost>, sa
     .replace(/^flotilla health$/m, 'flotilla health || [ $? = 1 ]')
     // For the same reason no copy is known, so the reader has to use the option that the page names.
     .replace(/^flotilla peers rm PEER$/m, 'flotilla peers rm --force PEER')
+    // Nor can any of them take another copy.
+    .replace(/^flotilla pin edit --all --rmin 2 --rmax 2$/m, '$& || [ $? = 1 ]')
     .replace('ADDRESS', hosts.get('a')?.address ?? '')
     .replace('PEER', /^c {2}(\S+)/m.exec(said)?.[1] ?? 'PEER')
   const at = `${block.location}, on ${host.name}`

@@ -47,10 +47,10 @@ export async function commandsIn(checkout: string): Promise<Entries> {
   return JSON.parse(JSON.stringify(entries))
 }
 
-/** `ls <target> [path]` also offers `ls <target>`. */
+/** `ls <target> [path]` also offers `ls <target>`, and `edit [cid..]` offers `edit <cid>`. */
 function formsOf(usage: string): string[] {
   const shorter = usage.replace(/ \[[^\]]+\]$/, '')
-  return shorter === usage ? [usage] : [usage, ...formsOf(shorter)]
+  return shorter === usage ? [usage] : [usage, usage.replace(/\[(\w+)\.\.\]$/, '<$1>'), ...formsOf(shorter)]
 }
 
 function syntaxOf({ type, array, choices, default: initial, demandOption }: Parameter): Entries {
@@ -79,6 +79,8 @@ export function lossesOf(recorded: unknown, current: unknown, path = ''): string
   if (current === undefined) return [`${path} is gone`]
   // A schema that starts to allow further keys accepts all that it did.
   if (recorded === false && path.endsWith('additionalProperties')) return []
+  // An argument that becomes optional can still be given.
+  if (recorded === true && path.endsWith('> isRequired')) return []
   if (Array.isArray(recorded) && Array.isArray(current)) {
     const lost = recorded.filter(item => !current.some(other => lossesOf(item, other).length === 0))
     return lost.map(item => `${path} has lost ${JSON.stringify(item)}`)

@@ -24,7 +24,7 @@ export function trashHook(removals: Removals, onUntrashed: TrashHook['onUntrashe
 }
 
 /** A cluster without tokens, deny rules, names or a trash. */
-export const withoutFeatures = { hooks: pinHooks(), prefixOf: () => undefined, isUnder: () => false }
+export const withoutFeatures = { hooks: pinHooks(), prefixOf: () => undefined, isUnder: () => false, completeHolders: async () => [] }
 
 export const idleTracker: PinsParts['tracker'] = {
   adopt: async () => true,

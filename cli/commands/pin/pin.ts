@@ -1,5 +1,6 @@
 /** `flotilla pin add|ls`, and the list of all `pin` commands. */
 
+import type { Json } from '../../../src/api/json/fields.ts'
 import { pinToJson } from '../../../src/api/json/pins.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid } from '../../../src/errors.ts'
@@ -11,12 +12,14 @@ import { command, group } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { forEachItem, inputItems, warnIfIndirect } from '../../input-items.ts'
 import { parsePastTime, pastTimeFormats } from '../../option-values.ts'
-import { formatUtc, printJson, printLine, printLines } from '../../output.ts'
+import { formatUtc, printJson, printLine, printLines, sizeOrDash } from '../../output.ts'
+import { pinEditCommand } from './edit.ts'
 import { pinExplainCommand } from './explain.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from './options.ts'
 import { pinCancelCommand, pinRecoverCommand } from './recover.ts'
 import { pinRemoveCommand } from './remove.ts'
-import { describeRequests, formatFactors, ownerCount, pinEditCommand, pinRequestsCommand, requestsIn } from './requests.ts'
+import { describeRequests, formatFactors, ownerCount, pinRequestsCommand, requestsIn } from './requests.ts'
+import { largestMax, largestOf, type SizedPin, withSizes } from './sizes.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
 import { pinUpdateCommand } from './update.ts'
 import { printAgreed, waitAndPrint, waitOption, warnIfNotAllocated } from './wait.ts'
@@ -102,9 +105,16 @@ const listCommand = command({
       })
       .option('order', { choices: ['oldest', 'newest'] as const, describe: 'Sort by the time at which the pins were added' })
       .option('limit', { type: 'number', describe: 'Maximum number of pins to list' })
-      .example('$0 pin ls --order newest --limit 10', 'the latest ten pins'),
-  async handler(options) {
+      .option('size', { type: 'boolean', describe: 'Also show the estimated size of one copy of each pin' })
+      .option('largest', { type: 'number', describe: 'Only this many pins, the largest first; asks for the size of every pin' })
+      .conflicts('largest', ['order', 'limit'])
+      .example('$0 pin ls --order newest --limit 10', 'the latest ten pins')
+      .example('$0 pin ls --largest 10', 'the ten pins that take the most space'),
+  async handler({ largest, ...options }) {
     const filter = filterOf(options)
+    if (largest !== undefined && !(Number.isInteger(largest) && largest >= 1 && largest <= largestMax))
+      throw invalid(`--largest takes a number of pins from 1 to ${largestMax}`)
+    if (largest !== undefined && options.cids?.length) throw invalid('give either CIDs or --largest, not both: --size shows their sizes')
     await using input = await inputItems(options.cids ?? [], { parseArgument: typedCid, parseList: cidsInFile })
     if (input.count > 0 && filter.owner !== undefined)
       throw invalid('give either CIDs or --owner, not both: "flotilla pin requests" shows the owners of a CID')
@@ -112,11 +122,12 @@ const listCommand = command({
     if (input.count > 0)
       return await forEachItem(input, {
         async call(cid) {
-          const pin = await withUnpinnedHint(client, client.allocation(cid), input)
+          const found = await withUnpinnedHint(client, client.allocation(cid), input)
+          const [pin = found] = options.size ? await Array.fromAsync(withSizes(client, [found])) : []
           return { pin, requests: process.stdout.isTTY && !options.json ? await describeRequests(client, pin) : [] }
         },
         show: ({ pin, requests }, position) => {
-          if (options.json) printJson(pinToJson(pin))
+          if (options.json) printJson(jsonOf(pin))
           // Scripts expect one line per pin, as in the full list.
           else if (!process.stdout.isTTY) printLine(lineOf(pin))
           else printLines([...(position === 0 ? [] : ['']), ...describePin(pin), ...requests])
@@ -125,8 +136,9 @@ const listCommand = command({
       })
     // Printed as they arrive. A table would first need all pins, and there may be millions.
     const pins = options.search === undefined ? client.allocations(filter) : searchResults(client, { ...filter, search: options.search })
-    for await (const pin of pins) {
-      if (options.json) printJson(pinToJson(pin))
+    const sized = options.size || largest ? withSizes(client, pins) : pins
+    for await (const pin of largest ? await largestOf(sized, largest) : sized) {
+      if (options.json) printJson(jsonOf(pin))
       else printLine(lineOf(pin))
     }
   }
@@ -140,7 +152,7 @@ async function* searchResults(
   let cursor: string | undefined
   for (let left = limit; left > 0; ) {
     const { pins, next } = await client.findPins({ owner, search, after, before, order, limit: Math.min(left, pageLimitMax), cursor })
-    yield* pins
+    for (const { size: _, ...pin } of pins) yield pin
     if (next === null) return
     left -= pins.length
     cursor = next
@@ -182,18 +194,24 @@ export const pinCommand = group('pin', [
   pinExplainCommand
 ])
 
-function lineOf(pin: Pin): string {
-  // Only on a terminal, because scripts take the rest of the line as the name.
-  const owners = process.stdout.isTTY && hasRequests(pin) ? ownerCount(requestsIn(pin)) : 1
-  return `${pin.cid}  ${formatFactors(requestedFactors(pin))}${pin.name && `  ${pin.name}`}${owners > 1 ? `  (${owners} owners)` : ''}`
+function jsonOf(pin: SizedPin): Json {
+  return pin.size === undefined ? pinToJson(pin) : { ...pinToJson(pin), size: pin.size }
 }
 
-function describePin(pin: Pin): readonly string[] {
+function lineOf(pin: SizedPin): string {
+  // Only on a terminal, because scripts take the rest of the line as the name.
+  const owners = process.stdout.isTTY && hasRequests(pin) ? ownerCount(requestsIn(pin)) : 1
+  const size = pin.size === undefined ? '' : `  ${sizeOrDash(pin.size).padStart(10)}`
+  return `${pin.cid}  ${formatFactors(requestedFactors(pin))}${size}${pin.name && `  ${pin.name}`}${owners > 1 ? `  (${owners} owners)` : ''}`
+}
+
+function describePin(pin: SizedPin): readonly string[] {
   const fields: readonly (readonly [string, string])[] = [
     ['cid', pin.cid],
     ['name', pin.name],
     ['mode', pin.type === 'pin' ? pin.mode : `${pin.mode} (${pin.type})`],
     ['copies', formatFactors(requestedFactors(pin))],
+    ['size', pin.size === undefined ? '' : sizeOrDash(pin.size)],
     ...pin.allocations.map(peer => ['held by', peer] as const),
     ['added', formatUtc(pin.timestamp)],
     ['by', pin.createdBy ?? ''],

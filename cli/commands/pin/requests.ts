@@ -1,18 +1,15 @@
-/** `flotilla pin requests` and `flotilla pin edit`: shows who wants a CID, and changes one request. */
+/** `flotilla pin requests`: shows who wants a CID. */
 
 import { requestJson } from '../../../src/api/json/requests.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { invalid, refused } from '../../../src/errors.ts'
 import { hasRequests, type Replication, requestId, requestsOf, storedForm } from '../../../src/pin-requests.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
-import type { Cid, OwnedRequest, Pin } from '../../../src/types.ts'
+import type { OwnedRequest, Pin } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { formatUtc, printJson, printLines, tableOf } from '../../output.ts'
-import { allocationsOf, pinOptionsOf, withPinOptions } from './options.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
-import { printAgreed, warnIfNotAllocated } from './wait.ts'
 
 export const pinRequestsCommand = command({
   command: 'requests <cid>',
@@ -26,39 +23,6 @@ export const pinRequestsCommand = command({
     else printLines(requestTable(requests))
   }
 })
-
-export const pinEditCommand = command({
-  command: 'edit <cid>',
-  describe: 'Change one request for a CID; omitted options keep their values',
-  builder: parser =>
-    withPinOptions(
-      parser
-        .positional('cid', { type: 'string', demandOption: true, describe: 'CID of the pin' })
-        .option('request', { type: 'string', nargs: 1, describe: 'Id of the request, from "pin requests"; needed if there are several' })
-    )
-      .option('permanent', { type: 'boolean', describe: 'Remove the expiry' })
-      .conflicts('permanent', 'expire-in')
-      .example('$0 pin edit bafybei… --request 5f2c9e01b7a43d68 --rmin 3 --rmax 3', 'three copies for one owner')
-      .epilogue('--meta replaces all metadata of the request.'),
-  async handler(options) {
-    const cid = typedCid(options.cid)
-    const wanted = pinOptionsOf(options)
-    if (Object.keys(wanted).length === 0 && !options.permanent && options.allocations === undefined)
-      throw invalid('there is nothing to change: give --name, --meta, --rmin, --rmax, --allocations, --expire-in or --permanent')
-    await using client = connect(options)
-    const request = options.request ?? (await onlyRequest(client, cid))
-    const asked = { ...wanted, ...(options.permanent && { expireAt: null }), ...(await allocationsOf(client, options)) }
-    const pin = await client.pin(cid, { ...asked, request })
-    warnIfNotAllocated(pin, asked)
-    printAgreed(pin, options)
-  }
-})
-
-async function onlyRequest(client: FlotillaClient, cid: Cid): Promise<string> {
-  const [first, ...others] = await withUnpinnedHint(client, client.requests(cid))
-  if (first !== undefined && others.length === 0) return first.id
-  throw refused(`the pin has ${others.length + 1} requests, so choose one by --request: "flotilla pin requests ${cid}" lists them`)
-}
 
 /** The requests in the metadata of a pin. Their owners are the users that made them, because only a peer knows the prefixes. */
 export function requestsIn(pin: Pin): readonly OwnedRequest[] {

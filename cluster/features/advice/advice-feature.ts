@@ -9,6 +9,7 @@ import type { HealthView } from '../../health/feature-health.ts'
 import { reportSection } from '../../reports/report-section.ts'
 import type { Core } from '../../wiring/core.ts'
 import type { Feature } from '../../wiring/feature.ts'
+import { fewerCopiesNotes } from './fewer-copies.ts'
 
 /** The member's `Exposure`, after `flotilla.require_token` is applied. */
 const exposureSection = reportSection('exposure', z.object({ withoutLogin: z.string(), isGatewayUnrestricted: z.boolean() }))
@@ -27,7 +28,8 @@ export function buildAdvice({ settings, pinset }: Core): Feature {
         ...loginNotes(view, { hasCustomers: hasCustomers() }),
         ...gatewayNotes(view),
         ...tagNotes(view, settings.placement.spreadOver),
-        ...repinningNotes(view)
+        ...repinningNotes(view),
+        ...fewerCopiesNotes(view, pinset)
       ]
     }
   }

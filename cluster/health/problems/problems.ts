@@ -305,7 +305,7 @@ function sharedKubos(peers: Peers, reportOf: ReportOf): DetectedProblem[] {
     const former = members.find(isReplaced)
     const remedy = former
       ? `remove the former peer of that machine with "flotilla peers rm ${former.id}"`
-      : 'give each a Kubo of its own (node_multiaddress in service.json)'
+      : 'give each a Kubo of its own (node_multiaddress in service.json); if a repository was copied, stop its Kubo and run "ipfs key rotate -o old"'
     return [detected('kubo-shared', { about: kubo, urgency: 'act', peers: members.map(({ id }) => id) }, what, remedy)]
   })
 }

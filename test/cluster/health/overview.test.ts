@@ -240,7 +240,7 @@ test('members with one Kubo, and pins with too few members, are named', () => {
     [c]: report({ ipfsId: 'own' })
   }
   assert.deepEqual(overviewOf({ reports }).problems, [
-    'peer-a and peer-b have the same Kubo, so their copies count as one: give each a Kubo of its own (node_multiaddress in service.json).',
+    'peer-a and peer-b have the same Kubo, so their copies count as one: give each a Kubo of its own (node_multiaddress in service.json); if a repository was copied, stop its Kubo and run "ipfs key rotate -o old".',
     '2 pins have fewer holders than their minimum (x, ...): add a peer, or free up space in the Kubos.'
   ])
 })

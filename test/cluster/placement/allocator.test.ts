@@ -279,3 +279,17 @@ test('a pin that moves to a named peer leaves one that is away before one that h
   const candidates = [candidate(1, 100, false), candidate(2), candidate(3)]
   assert.deepEqual(moveTo([peer(3)], [peer(1), peer(2)], { replicationMax: 2, candidates }), [peer(2), peer(3)])
 })
+
+test('lowered pins stay with the members in proportion to their total space, however few bytes are free', () => {
+  const candidates = [1e9, 1e9, 2e9].map((totalBytes, at) => ({ ...candidate(at + 1, at === 0 ? 1_000 : 0), totalBytes }))
+  const all = candidates.map(({ id }) => id)
+  for (const before of [{ previousMax: -1 }, { previousMax: 3, current: all }]) {
+    const counts = shares(placement({ replicationMin: 1, replicationMax: 1, complete: all, candidates, ...before }), 2_000)
+    for (const { id, totalBytes } of candidates) assert.ok(Math.abs((counts.get(id) ?? 0) / 2_000 - totalBytes / 4e9) < 0.05, id)
+  }
+})
+
+test('a pin on every peer gets its new maximum of holders, also if no copy is known and they are full, but no lost or drained one', () => {
+  const candidates = [candidate(1), candidate(2, 0), { ...candidate(3), isLost: true }, { ...candidate(4), isDraining: true }]
+  assert.deepEqual(allocate(placement({ replicationMin: 1, previousMax: -1, candidates })), [peer(1), peer(2)])
+})

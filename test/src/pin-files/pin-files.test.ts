@@ -5,7 +5,7 @@ import { gzipSync } from 'node:zlib'
 import { pinFromJson } from '../../../src/api/json/pins.ts'
 import { isFault } from '../../../src/errors.ts'
 import { exportLine, lineBytesMax } from '../../../src/pin-files/lines.ts'
-import { type PinFileNotes, pinsInFile, targetsInFile } from '../../../src/pin-files/pin-files.ts'
+import { cidsInFile, type PinFileNotes, pinsInFile, targetsInFile } from '../../../src/pin-files/pin-files.ts'
 import type { Pin } from '../../../src/types.ts'
 import { inline, testCid } from '../../support/cids.ts'
 import fc from '../../support/fast-check.ts'
@@ -306,4 +306,15 @@ test('the pages of a service are counted together', async () => {
   assert.deepEqual(await pagesOf({ count: 3, results }, { count: 2, results }), { listed: 2, total: 3, hasNext: false })
   assert.deepEqual(await pagesOf(first), { listed: 1, total: 0, hasNext: true })
   assert.deepEqual(await pagesOf(first, { files: [] }), { listed: 1, total: 0, hasNext: false })
+})
+
+test('JSON with only CIDs and names is a list, unless any pin in it has an option', async () => {
+  const named = { cid: a, name: 'site' }
+  assert.equal((await read(JSON.stringify([named, { cid: b }]))).notes.isList, true)
+  assert.equal((await read(JSON.stringify([{ cid: b, metadata: { year: '2026' } }, named]))).notes.isList, false)
+})
+
+test('a line of "flotilla pin ls" gives its CID, with any copies and with a size', async () => {
+  const text = `${a}  everywhere, at least 2  site\n${b}  2 copies     1.0 KiB  other\n`
+  assert.deepEqual(await collect(cidsInFile(streamOf([Buffer.from(text)]))), [a, b])
 })

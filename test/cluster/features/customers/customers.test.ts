@@ -80,6 +80,7 @@ class World {
         capabilities: { has, require },
         clock: systemClock
       },
+      completeHolders: async () => [],
       ...{ requireState: () => {}, isLeader: () => true, prefixOf: (name: string) => owners.prefixOf(name) },
       candidates: () => ['p1', 'p2', 'p3'].map(id => ({ id: id as never, isAlive: true, freeBytes: 1e9 })),
       emit: (_topic: string, text: string, options?: { author?: Author | undefined }) =>

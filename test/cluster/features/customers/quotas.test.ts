@@ -45,7 +45,7 @@ function partsOf({ id: self, consensus, pinset }: ReturnType<(TestPeers | EtcdPe
   const hooks = pinHooks({ quotas, trash: trashHook(removals) })
   const ipfs = { tracker: idleTracker }
   const pins = new Pins(
-    { ...parts, ...ipfs, hooks, isUnder: owners.isUnder, resolve: () => assert.fail() },
+    { ...parts, ...ipfs, hooks, completeHolders: async () => [], isUnder: owners.isUnder, resolve: () => assert.fail() },
     { replicationMin: -1, replicationMax: -1 }
   )
   const changes = new BulkChanges({ ...parts, hooks, pins, rowsMax: 124 })

@@ -73,6 +73,7 @@ class World {
         capabilities: { has, require },
         clock: systemClock
       },
+      completeHolders: async () => [],
       ...{ requireState: () => {}, isLeader: () => true, emit: () => {}, prefixOf: (name: string) => owners.prefixOf(name) }
     }
     const removals = new Removals({ ...parts, delayMs: () => this.delayMs })
