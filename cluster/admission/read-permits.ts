@@ -1,6 +1,6 @@
 /**
  * Keeps reads from filling the disk. Kubo stores what it fetches for a read, and no size is known in advance. So the free space is measured
- * while reads run that may fetch, and they are stopped when Kubo is `full`. From then on only what Kubo has is read.
+ * while reads run that may fetch, and they are stopped at the reserve of the disk. From then on only what Kubo has is read.
  */
 import { type ReadPermit, rootCidOf } from '../../src/api/read-permits.ts'
 import { type ClusterError, refused } from '../../src/errors.ts'
@@ -38,6 +38,7 @@ const askMs = 1_000
 const pace = { bytesPerMs: 1_000_000, minMs: 20, maxMs: 1_000 } as const
 /** What other programs may write to a full disk while a read runs, before that read is taken for the cause. */
 const otherWritesBytes = 1 << 20
+const unknownBytes = Number.POSITIVE_INFINITY
 const copyKnownMs = 2_000
 const stopKnownMs = 600_000
 const rememberedMax = 10_000
@@ -54,7 +55,7 @@ export class ReadPermits {
   readonly #stoppedUntilMs = new Recent<string, number>(rememberedMax)
   readonly #watched = new Set<WatchedRead>()
   #isWatching = false
-  #room: ReadRoom = { diskBytes: Number.POSITIVE_INFINITY, onDiskBytes: Number.POSITIVE_INFINITY, untilFullBytes: Number.POSITIVE_INFINITY }
+  #room: ReadRoom = { diskBytes: unknownBytes, onDiskBytes: unknownBytes, unpromisedBytes: unknownBytes, untilFullBytes: unknownBytes }
   #measuredMs = Number.NEGATIVE_INFINITY
   #measuring: Promise<ReadRoom> | undefined
 
@@ -84,11 +85,11 @@ export class ReadPermits {
     if (await this.hasCopies(paths)) return undefined
     const key = paths.join(' ').slice(0, keyLengthMax)
     const start = await this.#recentRoom()
-    if (start.untilFullBytes > 0) return this.#watch(key, room => room.untilFullBytes <= 0, { mustBeOffline: false })
+    if (start.unpromisedBytes > 0) return this.#watch(key, room => room.unpromisedBytes <= 0, { mustBeOffline: false })
     const isPresent = await this.#requireFirstBlocks(paths)
     if (isPresent && canBeOffline) return { mustBeOffline: true, signal: new AbortController().signal, [Symbol.dispose]() {} }
     if (this.#parts.clock.monotonicMs() < (this.#stoppedUntilMs.get(key) ?? Number.NEGATIVE_INFINITY) && !canBeOffline) throw noRoom()
-    // Uploads go on beyond `Datastore.StorageMax`, so only a shrinking reserve on the disk is a sign that this read fetches.
+    // Running pins go on fetching, so only a shrinking reserve on the disk is a sign that this read fetches.
     const floorBytes = Math.min(0, start.onDiskBytes - otherWritesBytes)
     return this.#watch(key, room => room.onDiskBytes < floorBytes, { mustBeOffline: canBeOffline })
   }

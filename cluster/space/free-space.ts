@@ -39,6 +39,8 @@ export interface ReadRoom {
   readonly diskBytes: number
   /** Until the reserve of the disk. */
   readonly onDiskBytes: number
+  /** The same, without what running pins will take. Like uploads, reads stop there, and not at `Datastore.StorageMax`. */
+  readonly unpromisedBytes: number
   /** Until the threshold `full`. */
   readonly untilFullBytes: number
 }
@@ -103,7 +105,8 @@ export class FreeSpace {
     const diskBytes = this.#roomOf(await this.#read('promised', options), 'reserve')
     const reserveBytes = polled()?.reserveBytes ?? 0
     const onDiskBytes = diskBytes - Math.max(reserveBytes, readAheadBytes)
-    return { diskBytes, onDiskBytes, untilFullBytes: Math.min(onDiskBytes, this.#limitBytes() - reserveBytes) - fetches.promisedBytes }
+    const untilFullBytes = Math.min(onDiskBytes, this.#limitBytes() - reserveBytes) - fetches.promisedBytes
+    return { diskBytes, onDiskBytes, unpromisedBytes: onDiskBytes - fetches.promisedBytes, untilFullBytes }
   }
 
   async #read(share: Share, options: Abortable): Promise<Reading> {

@@ -99,7 +99,7 @@ export function ipfsProxyPage(): string {
     ].join('\n'),
     '### Reads on a full Kubo',
     [
-      'No read fills the disk. Once Kubo is [full](peers.md#disk-space), reads that it would have to fetch for are stopped, and their connections break.',
+      'No read fills the disk. Once only [the reserve](peers.md#disk-space) is left of it, reads that Kubo would have to fetch for are stopped, and their connections break.',
       'New ones get status 500:'
     ].join('\n'),
     '```\nError: the Kubo of this peer is full, and would have to fetch this content: read it at another peer, or have the operator free space with "flotilla ipfs gc"\n```',

@@ -46,27 +46,27 @@ test('a read of a copy needs no permit, and asks Kubo nothing', async () => {
   assert.equal(counts.measurements, 0)
 })
 
-for (const bound of ['diskBytes', 'limitBytes'] as const)
-  test(`a read is stopped when ${bound} reaches the reserve, and is not begun again`, async () => {
-    const kubo = { diskBytes: 1e9, limitBytes: 1e9 }
-    const { reads, clock } = open(kubo)
-    using permit = await reads.admit([cached])
-    await clock.advance(5_000)
-    assert.equal(permit?.signal.aborted, false)
-    kubo[bound] = reserveBytes
-    await clock.advance(1_000)
-    assert.equal(permit?.signal.reason.code, 'refused')
-    await assert.rejects(reads.admit([cached]), /is full/)
-    assert.equal((await reads.admit([cached], { canBeOffline: true }))?.mustBeOffline, true)
-  })
+test('a read goes on beyond StorageMax, is stopped at the reserve of the disk, and is not begun again', async () => {
+  const kubo = { diskBytes: 1e9, limitBytes: 0 }
+  const { reads, clock } = open(kubo)
+  using permit = await reads.admit([cached])
+  using _other = await reads.admit([absent])
+  await clock.advance(5_000)
+  assert.equal(permit?.signal.aborted, false)
+  kubo.diskBytes = reserveBytes
+  await clock.advance(1_000)
+  assert.equal(permit?.signal.reason.code, 'refused')
+  await assert.rejects(reads.admit([cached]), /is full/)
+  assert.equal((await reads.admit([cached], { canBeOffline: true }))?.mustBeOffline, true)
+})
 
 test('a full Kubo serves what it has, until that read is seen to use up the reserve', async () => {
-  const kubo = { diskBytes: 1e9, limitBytes: 0 }
+  const kubo = { diskBytes: reserveBytes }
   const { reads, clock } = open(kubo)
   await assert.rejects(reads.admit([cached, absent], { canBeOffline: true }), /is full/)
   using watched = await reads.admit([cached])
   using offline = await reads.admit([cached], { canBeOffline: true })
-  kubo.diskBytes = 2 * reserveBytes
+  kubo.diskBytes = reserveBytes - 1_000
   await clock.advance(1_000)
   assert.equal(watched?.signal.aborted, false)
   kubo.diskBytes = reserveBytes / 2
