@@ -4,7 +4,7 @@
  */
 import type { UploadPermit } from '../../src/api/upload-pipeline.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
-import type { Clock } from '../../src/runtime/clock.ts'
+import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { formatSize } from '../../src/text/size.ts'
 import { type Candidate, canTake } from '../placement/allocator.ts'
@@ -28,8 +28,13 @@ const askMs = 2_000
 /** The disk is probed once Kubo has taken no byte of an upload for this time, and then at longer intervals, as while it pins a large one. */
 const stall = { ms: 5_000, againMs: 30_000, tickMs: 1_000 } as const
 
+/** The longest time for which an upload is held back. A collection may wait longer for the earlier ones, and in vain. */
+const heldMsMax = 20_000
+
 export class UploadPermits {
   readonly #parts: UploadPermitsParts
+  readonly #holds = new Set<Promise<void>>()
+  #running = 0
   #uncheckedBytes = 0
   #stepBytes: number = step.minBytes
   #checking: Promise<void> | undefined
@@ -39,9 +44,28 @@ export class UploadPermits {
     this.#parts = parts
   }
 
+  /** The uploads that have a permit. */
+  get running(): number {
+    return this.#running
+  }
+
+  /** Holds new uploads back until the result is disposed of. */
+  hold(): Disposable {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#holds.add(promise)
+    return {
+      [Symbol.dispose]: () => {
+        this.#holds.delete(promise)
+        resolve()
+      }
+    }
+  }
+
   /** See `UploadApi.admit`. */
   async admit(options: Abortable): Promise<UploadPermit> {
-    const { space, tracker } = this.#parts
+    const { space, tracker, clock } = this.#parts
+    const [hold] = this.#holds
+    if (hold) await sleepUnlessWoken(clock, heldMsMax, { woken: hold, signal: options.signal })
     if (tracker.isKuboDiskHung) throw diskHangs()
     await this.#requireSwarm(options)
     const roomBytes = space.polledRoom(rules.upload.space)
@@ -72,18 +96,22 @@ export class UploadPermits {
     const { tracker, clock } = this.#parts
     const hung = new AbortController()
     let progressMs = clock.monotonicMs()
+    const held = new DisposableStack()
+    this.#running++
+    held.defer(() => this.#running--)
     const ticker = clock.every(stall.tickMs, () => {
       const nowMs = clock.monotonicMs()
       if (tracker.isKuboDiskHung) hung.abort(diskHangs())
       else if (nowMs - progressMs >= stall.ms) tracker.checkDisk(Math.max(progressMs, nowMs - stall.againMs))
     })
+    held.use(ticker)
     const count = (bytes: number): ClusterError | undefined => {
       progressMs = clock.monotonicMs()
       this.#uncheckedBytes += bytes
       if (this.#uncheckedBytes >= this.#stepBytes) void this.#check()
       return this.#refusal
     }
-    return { count, signal: hung.signal, [Symbol.dispose]: () => ticker[Symbol.dispose]() }
+    return { count, signal: hung.signal, [Symbol.dispose]: () => held.dispose() }
   }
 
   #check(): Promise<void> {

@@ -14,6 +14,8 @@ export interface KnownPeer {
   readonly ipfsId: string | null
   readonly ipfsAddresses: readonly string[]
   readonly isAlive: boolean
+  /** See `GcGuard.isCollecting`. */
+  readonly isCollecting?: boolean
   /** Why it cannot take a copy now. Absent if it can. */
   readonly unavailable?: Unavailability | undefined
 }
@@ -24,7 +26,10 @@ export interface WaitState {
   readonly faults: ReadonlyMap<PeerId, string>
   /** Whether the wanted copies cannot be made without those holders. */
   readonly isStuck: boolean
-  /** Only a garbage collection holds up a wait for one copy, or for all. Unless the copy can move, the call waits, as at a single Kubo. */
+  /**
+   * Only a garbage collection holds up the wait: one that the cluster has started, or any if the wait is for one copy, or for all. Unless
+   * the copy can move, the call waits, as at a single Kubo.
+   */
   readonly awaitsCollection: boolean
 }
 
@@ -61,7 +66,8 @@ export function waitStateOf(pin: Pin, holders: readonly KnownPeer[], copies: Rea
   if (isShort && firstFailed !== undefined)
     throw new ClusterError({ code: 'pin_failed', peers: failed.map(({ id }) => id) }, copies.get(firstFailed.id)?.error ?? 'pin failed')
   const collecting = holders.filter(({ unavailable }) => unavailable === reasons.kuboBlocked)
-  const awaitsCollection = (wanted === 1 || waitFor === 'all') && collecting.length > 0 && countKubos([...working, ...collecting]) >= wanted
+  const mayWait = wanted === 1 || waitFor === 'all' || collecting.every(({ isCollecting }) => isCollecting)
+  const awaitsCollection = mayWait && collecting.length > 0 && countKubos([...working, ...collecting]) >= wanted
   // A holder that restarts must not end a wait for all while the others have hours of fetching ahead.
   const areOthersFetching = countKubos(working) >= minimum && pinned < countKubos(working)
   return {
@@ -84,8 +90,8 @@ export function faultOf({ id, name, unavailable }: KnownPeer, copy: Copy | undef
 
 /** Whether a call waits for the copy of this member even if its minimum does not need it. */
 export function isAwaited({ unavailable }: KnownPeer): boolean {
-  // A member that has just started has not reported its space yet, which is no sign of a fault.
-  return unavailable === undefined || unavailable === reasons.spaceUnknown
+  // A member that has just started has not reported its space yet, which is no sign of a fault. A collection that takes long makes it sick.
+  return unavailable === undefined || unavailable === reasons.spaceUnknown || unavailable === reasons.collecting
 }
 
 function fetchesOf(holders: readonly KnownPeer[], copies: ReadonlyMap<PeerId, Copy>): Pick<PinProgress, 'nodes' | 'bytes' | 'copies'> {

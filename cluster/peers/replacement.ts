@@ -227,7 +227,7 @@ export class Replacement {
       for await (const pins of batches(pinset.list({ where }), findMax)) {
         const own = this.#own
         // A cordoned machine keeps the pins that it has.
-        if (!canTake(own && { ...own, isCordoned: false, isKuboBlocked: false }) || !this.#isSilent(former)) return
+        if (!canTake(own && { ...own, isCordoned: false, isKuboBlocked: false, isCollecting: false }) || !this.#isSilent(former)) return
         const moves = pins.filter(({ cid }) => !except.has(cid)).map(pin => moveOf(pin, { from: former, to: me.id }))
         const moved = await Array.fromAsync(relocator.agree(moves, { signal }))
         hasConflicts ||= moved.length < moves.length

@@ -10,6 +10,7 @@ import { type MemberState, unavailabilityOf } from '../reports/availability.ts'
 import type { Informer } from '../reports/informer.ts'
 import type { Monitor } from '../reports/monitor.ts'
 import { isKuboUpIn, kuboStateOf, type Report } from '../reports/report.ts'
+import type { GcGuard } from '../space/gc-guard.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 import type { StoredTags } from './stored-tags.ts'
 
@@ -22,6 +23,7 @@ export interface RosterParts {
   readonly storedTags: Pick<StoredTags, 'of'>
   readonly informer: Pick<Informer, 'identity' | 'reportSection'>
   readonly tracker: Pick<Tracker, 'kuboError' | 'kuboGoneMs' | 'isKuboBlocked' | 'kuboPinError'>
+  readonly gcGuard: () => Pick<GcGuard, 'isCollecting' | 'isBlockingPins'>
   readonly isInOtherSwarm: () => boolean
   /** Peers that this one is removing from the cluster. */
   readonly leavingHere: () => readonly PeerId[]
@@ -57,6 +59,7 @@ type Summary = Pick<
   | 'kuboError'
   | 'kuboGoneMs'
   | 'isKuboBlocked'
+  | 'isCollecting'
   | 'kuboPinError'
   | 'isInOtherSwarm'
 >
@@ -77,6 +80,7 @@ export class Roster {
   get ownSummary(): Summary {
     const { name, informer } = this.#parts
     const { kuboError, kuboGoneMs, isKuboBlocked, kuboPinError } = this.#parts.tracker
+    const { isCollecting, isBlockingPins } = this.#parts.gcGuard()
     return {
       name,
       ipfsId: informer.identity.id,
@@ -86,7 +90,8 @@ export class Roster {
       kuboError: kuboError || informer.identity.error,
       ...(kuboGoneMs !== null && { kuboGoneMs }),
       ...(this.#parts.isInOtherSwarm() && { isInOtherSwarm: true }),
-      ...(isKuboBlocked && { isKuboBlocked }),
+      ...((isKuboBlocked || isBlockingPins) && { isKuboBlocked: true }),
+      ...(isCollecting && { isCollecting }),
       ...(kuboPinError && { kuboPinError })
     }
   }
@@ -102,6 +107,7 @@ export class Roster {
         ipfsId: summary?.ipfsId ?? null,
         ipfsAddresses: summary?.ipfsAddresses ?? [],
         isAlive: this.isAlive(id),
+        ...(summary?.isCollecting && { isCollecting: true }),
         unavailable: unavailabilityOf(this.#stateOf(id, summary, leaving))
       }
     })
@@ -156,6 +162,7 @@ export class Roster {
       totalBytes: summary?.totalBytes,
       kuboOutage,
       isKuboBlocked,
+      isCollecting: summary?.isCollecting,
       kuboPinError,
       isInOtherSwarm: summary?.isInOtherSwarm,
       isLeaving: leaving.has(peer),

@@ -131,6 +131,6 @@ export function predatesMarks(pin: Pin, marksSince: number): boolean {
 
 /** Whether a member needs a person before it takes pins again. A restart or a garbage collection ends by itself. */
 function isOutOfService(candidate: Candidate): boolean {
-  const unavailable = unavailabilityOf(candidate)
+  const unavailable = unavailabilityOf({ ...candidate, isCollecting: false })
   return candidate.isLost === true || (unavailable?.isSick === false && unavailable !== reasons.spaceUnknown)
 }

@@ -12,6 +12,8 @@ export interface MemberState extends ReportedSpace {
   readonly kuboOutage?: string | undefined
   /** Its Kubo answers, but has been unable to begin a pin for seconds, as during a garbage collection. */
   readonly isKuboBlocked?: boolean | undefined
+  /** See `GcGuard.isCollecting`. */
+  readonly isCollecting?: boolean | undefined
   /** See `Tracker.kuboPinError`. */
   readonly kuboPinError?: string | undefined
   /** See `SwarmGuard.isOutside`. */
@@ -50,7 +52,8 @@ export const reasons = {
   cordoned: { text: 'is cordoned', isSick: false, applies: ({ isCordoned }) => isCordoned === true },
   full: { text: 'is full', isSick: false, applies: ({ freeBytes }) => freeBytes !== null && freeBytes <= 0 },
   kuboFailing: { text: 'has a Kubo that fails to store pins', isSick: false, applies: ({ kuboPinError }) => kuboPinError !== undefined },
-  spaceUnknown: { text: 'does not know the free space of its Kubo', isSick: false, applies: ({ freeBytes }) => freeBytes === null }
+  spaceUnknown: { text: 'does not know the free space of its Kubo', isSick: false, applies: ({ freeBytes }) => freeBytes === null },
+  collecting: { text: 'collects garbage', isSick: false, applies: ({ isCollecting }) => isCollecting === true }
 } as const satisfies Record<string, Unavailability>
 
 const orderedReasons: readonly Unavailability[] = Object.values(reasons)

@@ -66,6 +66,16 @@ export class Informer {
     return diskBytes !== null && diskBytes < Math.max(limitBytes, reserveBytes) ? diskBytes : null
   }
 
+  /** As {@link watchSpace}, without making the polls more frequent. */
+  get lastSpace(): KuboSpace | null {
+    return this.#space
+  }
+
+  /** Polls now. It rejects only if `signal` aborts. */
+  async refresh({ signal }: { readonly signal: AbortSignal }): Promise<void> {
+    await this.#poll(signal)
+  }
+
   /** The free space as of the last poll, or `null` while unknown. Calling this regularly makes the polls more frequent. */
   watchSpace(): KuboSpace | null {
     if (this.#parts.clock.monotonicMs() - this.#polledMs >= watchedMs) this.#wakeup.wake()

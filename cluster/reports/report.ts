@@ -159,6 +159,8 @@ const shape = z.object({
   isKuboDiskHung: z.boolean().optional(),
   /** Its Kubo answers, but has been unable to begin a pin for seconds. */
   isKuboBlocked: z.boolean().optional(),
+  /** See `GcGuard.isCollecting`. */
+  isCollecting: z.boolean().optional(),
   /** See `Tracker.kuboPinError`. */
   kuboPinError: z.string().optional(),
   /** See `Tracker.kuboFailure`. */

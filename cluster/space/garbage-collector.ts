@@ -10,14 +10,18 @@ import { counted } from '../../src/text/counted.ts'
 import type { Cid, Collected, Pin, PinStatus } from '../../src/types.ts'
 import type { PinStatuses } from '../copies/status.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
+import type { Informer } from '../reports/informer.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { Tracker } from '../tracker/tracker-api.ts'
-import type { GcGuard } from './gc-guard.ts'
+import type { KuboTracker } from '../tracker/tracker.ts'
+import { defaultTimeouts, type GcGuard, type GcTimeouts } from './gc-guard.ts'
+import { fullDiskAdvice, type SpareBlock } from './spare-block.ts'
 
 export interface GarbageCollectorParts {
   readonly kubo: Pick<Kubo, 'collect' | 'missing' | 'hasPin'>
-  readonly tracker: Pick<Tracker, 'keep' | 'recover' | 'prioritize' | 'hasPin' | 'kuboGoneMs' | 'counts'>
-  readonly guard: Pick<GcGuard, 'requireNoLongFetch' | 'admit'>
+  readonly tracker: Pick<KuboTracker, 'keep' | 'recover' | 'prioritize' | 'hasPin' | 'kuboGoneMs' | 'counts' | 'operations'>
+  readonly guard: Pick<GcGuard, 'requireNoLongFetch' | 'announce' | 'drainUploads' | 'admit'>
+  readonly spareBlock: Pick<SpareBlock, 'is' | 'removeIfDiskIsFull' | 'renew'>
+  readonly informer: Pick<Informer, 'refresh'>
   readonly clock: Pick<Clock, 'every' | 'sleep'>
   readonly pinset: Pick<Pinset, 'get' | 'onChange'>
   readonly statuses: Pick<PinStatuses, 'many'>
@@ -31,6 +35,10 @@ export interface GarbageCollectorParts {
   readonly readBarrier: (options: Abortable) => Promise<void>
 }
 
+interface GcOptions extends Abortable {
+  readonly timeouts?: GcTimeouts
+}
+
 /** Pins that are checked in Kubo at the same time. */
 const checksMax = 8
 /** Passes over the pins that have changed since the last one. While pins change all the time there would be no last one. */
@@ -41,7 +49,7 @@ const pinMs = 60_000
 const lockMs = 1_000
 /** A collection has no time limit, but those of other members wait for it. */
 const frozenMs = 60_000
-/** The longest wait for queued unpins. While clients keep unpinning, the queue may never be empty. */
+/** The longest wait for queued unpins, of which there may be millions. */
 const unpinsMs = 30_000
 const unpinsPollMs = 100
 
@@ -54,25 +62,36 @@ export class GarbageCollector {
 
   /**
    * Like `Kubo.collect`, but first keeps what pins wait for. Whatever is agreed before the call is taken into account.
-   * If it has to begin before the queued unpins are done, its last item is an error that counts them.
+   * If it has to begin before the unpins of that time are done, its last item is an error that counts them.
    *
    * @throws ClusterError `refused` if parts of a pin are here that is whole nowhere, or as `GcGuard` says; `no_leader` and others if
    * it cannot be found out what is agreed
    */
-  async *collect({ signal }: Abortable = {}): AsyncIterable<Omit<Collected, 'peer'>> {
-    const { kubo, guard, tracker, clock, readBarrier } = this.#parts
+  async *collect({ timeouts = defaultTimeouts, signal }: GcOptions = {}): AsyncIterable<Omit<Collected, 'peer'>> {
+    const { guard, spareBlock, informer, tracker, clock, readBarrier } = this.#parts
     using limit = new AbortScope([signal])
     using _watching = clock.every(lockMs, () => {
       if ((tracker.kuboGoneMs ?? 0) >= frozenMs) limit.abort(new ClusterError({ code: 'timeout' }, 'its Kubo does not answer'))
     })
-    await guard.requireNoLongFetch()
+    await guard.requireNoLongFetch(timeouts)
     await readBarrier(limit)
     const pending = await this.#waitForUnpins(limit)
-    await this.#keepApplied(limit)
-    using held = await guard.admit(limit)
-    // Pins that wait for the lock are what tells the other peers to avoid this one.
-    using _releasing = clock.every(lockMs, () => held[Symbol.dispose]())
-    yield* kubo.collect(limit)
+    using announced = new DisposableStack()
+    using held = new DisposableStack()
+    const drain = async (): Promise<void> => {
+      announced.defer(() => spareBlock.renew())
+      announced.use(guard.announce())
+      held.use(await guard.drainUploads({ ...timeouts, signal: limit.signal }))
+    }
+    await this.#keepApplied({ afterWalk: drain, signal: limit.signal })
+    held.use(await guard.admit({ ...timeouts, signal: limit.signal }))
+    await spareBlock.removeIfDiskIsFull(limit)
+    // Pins that wait for the lock are what tells the other peers that the collection takes long.
+    using _releasing = clock.every(lockMs, () => held.dispose())
+    yield* this.#collectInKubo(limit)
+    held.dispose()
+    // A member that was full takes pins again at once.
+    await informer.refresh(limit)
     if (pending > 0)
       yield { cid: null, error: `the collection began with ${counted(pending, 'unpin')} still pending: run it again to free the rest` }
   }
@@ -83,19 +102,44 @@ export class GarbageCollector {
     await this.#keepApplied({ signal })
   }
 
-  /** An unpin returns once it is agreed, so Kubo may still have the pins whose space the caller wants. @returns how many are left */
+  async *#collectInKubo({ signal }: Abortable): AsyncIterable<Omit<Collected, 'peer'>> {
+    const { kubo, spareBlock } = this.#parts
+    for await (const item of kubo.collect({ signal })) {
+      if (item.error.endsWith('no space left on device')) yield { ...item, error: `${item.error}. ${fullDiskAdvice}` }
+      else if (!spareBlock.is(item.cid)) yield item
+    }
+  }
+
+  /**
+   * An unpin returns once it is agreed, so Kubo may still have the pins whose space the caller wants. Later unpins are not waited for.
+   * @returns how many are left
+   */
   async #waitForUnpins({ signal }: Abortable): Promise<number> {
     const { tracker, clock } = this.#parts
+    const earlier = this.#queuedUnpins()
+    const total = tracker.counts().unpinning
+    // Unpins that do not fit into memory cannot be told from later ones.
+    const countLeft = (): number =>
+      total > earlier.size ? Math.min(total, tracker.counts().unpinning) : earlier.intersection(this.#queuedUnpins()).size
     for (let waitedMs = 0; ; waitedMs += unpinsPollMs) {
-      const { unpinning } = tracker.counts()
+      const left = countLeft()
       // The queue is paused while Kubo is down, so waiting would only delay the error.
-      if (unpinning === 0 || waitedMs >= unpinsMs || tracker.kuboGoneMs !== null) return unpinning
+      if (left === 0 || waitedMs >= unpinsMs || tracker.kuboGoneMs !== null) return left
       await clock.sleep(unpinsPollMs, { signal })
     }
   }
 
-  /** As {@link keepAwaited}, for the pins that this peer has applied. */
-  async #keepApplied({ signal }: Abortable): Promise<void> {
+  #queuedUnpins(): ReadonlySet<Cid> {
+    const cids = new Set<Cid>()
+    for (const [cid, { status }] of this.#parts.tracker.operations()) if (status === 'unpin_queued' || status === 'unpinning') cids.add(cid)
+    return cids
+  }
+
+  /**
+   * As {@link keepAwaited}, for the pins that this peer has applied.
+   * @param options.afterWalk may take long: pins that change meanwhile are kept too
+   */
+  async #keepApplied({ afterWalk, signal }: { readonly afterWalk?: () => Promise<void> } & Abortable): Promise<void> {
     const { pinset, statuses } = this.#parts
     // Pins that are added or changed during the walk may be behind it.
     const changed = new Set<Cid>()
@@ -103,6 +147,7 @@ export class GarbageCollector {
       for (const { cid, after } of changes) if (after) changed.add(cid)
     })
     await this.#keepAll(statuses.many({ signal }), signal)
+    await afterWalk?.()
     // A pin that changes during the last pass is as safe as one that changes while Kubo collects. If it was agreed before the call, the walk
     // has seen it, and no Kubo removes a copy before the new holders have theirs. If it is new, its content has a pin in Kubo if it was
     // uploaded. Content that lay here without a pin could be collected at any time until now.

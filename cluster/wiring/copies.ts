@@ -20,6 +20,8 @@ import { GarbageCollector } from '../space/garbage-collector.ts'
 import { GcGuard } from '../space/gc-guard.ts'
 import { GcSessions } from '../space/gc-sessions.ts'
 import { Repositories } from '../space/repositories.ts'
+import { SpareBlock } from '../space/spare-block.ts'
+import type { AdmissionParts } from './admission.ts'
 import type { LowerLayers } from './lower-layers.ts'
 import type { PeersParts } from './peers.ts'
 
@@ -28,10 +30,11 @@ export type CopiesParts = ReturnType<typeof buildCopies>
 export function buildCopies(
   { self, clock, settings, network: rpc, pinset, agreed, ipfs, tasks, later, features, monitor, emit, log }: LowerLayers,
   { roster, candidates, duties }: PeersParts,
-  pins: Pick<Pins, 'setHolders'>
+  pins: Pick<Pins, 'setHolders'>,
+  { uploads }: AdmissionParts
 ) {
   const { consensus, members, requireState, isLeader } = agreed
-  const { kubo, tracker, records, verifier, reported, isLostCopy } = ipfs
+  const { kubo, tracker, informer, records, verifier, reported, isLostCopy } = ipfs
   const view = new CopiesView({ rpc, clock })
   const reader = { self, pinset, view, clock, members: () => roster.peers, requireState }
   const statuses = new PinStatuses(reader)
@@ -55,8 +58,13 @@ export function buildCopies(
     return { ...options, awaitsAvailable: options.awaitsAvailable ?? (options.until === undefined && pinWait === 'available') }
   }
   const isReceiving = () => later.parts.pipelines.receiver.isBusy
+  const onChange = () => later.parts.reporter.sendNow()
+  const gcGuard = new GcGuard({ pinLock: kubo.pinLock, tracker, uploads, isReceiving, onChange, clock })
+  const spareBlock = new SpareBlock({ self, kubo, informer, isCollecting: () => gcGuard.isCollecting })
   const collection = new GarbageCollector({
-    guard: new GcGuard({ pinLock: kubo.pinLock, tracker, isReceiving, clock }),
+    guard: gcGuard,
+    spareBlock,
+    informer,
     clock,
     kubo,
     tracker,
@@ -71,6 +79,8 @@ export function buildCopies(
   return {
     repositories,
     collection,
+    gcGuard,
+    spareBlock,
     view,
     statuses,
     recovery,

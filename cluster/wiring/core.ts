@@ -71,7 +71,7 @@ export async function buildCore(
   const admission = buildAdmission(lower, swarmGuard)
   const peers = buildPeers(lower, { neighbours, swarmGuard, onLeft, onRejoined, isFolderEmpty: knownCluster === undefined })
   const { pins, relocator, owners, changes, transfer } = buildPins(lower, peers)
-  const copies = buildCopies(lower, peers, pins)
+  const copies = buildCopies(lower, peers, pins, admission)
   const content = buildContent(lower, peers, admission)
   const pipelines = buildPipelines(lower, { peers, pins, content, admission })
   const repair = buildRepair(lower, { peers, pins, relocator, copies })
@@ -95,6 +95,7 @@ export async function buildCore(
     owners,
     relocator,
     view: copies.view,
+    gcGuard: copies.gcGuard,
     roster: peers.roster,
     reporter: health.reporter,
     arrivals: health.arrivals,

@@ -22,6 +22,7 @@ import type { HolderReplacer } from '../repair/holder-replacer.ts'
 import type { SectionSource } from '../reports/report-section.ts'
 import type { ReportSender } from '../reports/report-sender.ts'
 import type { Fragments } from '../space/fragments.ts'
+import type { GcGuard } from '../space/gc-guard.ts'
 import type { MemberKubos } from '../tracker/overdue/supplier.ts'
 import type { Pipelines } from '../tracker/pipelined-fetch.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
@@ -47,8 +48,10 @@ export interface LaterParts {
   readonly view: Pick<CopiesView, 'snapshot' | 'copiesAt' | 'readQuickly'>
   /** Events contain the names of the members, and the roster's own dependencies emit events. */
   readonly roster: Pick<Roster, 'peers' | 'candidates'>
+  /** The roster shows a garbage collection, which needs the statuses of the members. */
+  readonly gcGuard: Pick<GcGuard, 'isCollecting' | 'isBlockingPins'>
   /** Many parts schedule a report, and the report has a section of each. */
-  readonly reporter: Pick<ReportSender, 'schedule'>
+  readonly reporter: Pick<ReportSender, 'schedule' | 'sendNow'>
   /** Uploads and removals need the arrivals, which are built with the reports. */
   readonly arrivals: Pick<Arrivals, 'of' | 'noteUpload'>
   /** A forced removal counts copies, and the count needs the roster. */

@@ -50,6 +50,7 @@ export function buildPeers(
       storedTags,
       informer,
       tracker,
+      gcGuard: () => later.parts.gcGuard,
       isInOtherSwarm: () => swarmGuard.isOutside,
       leavingHere: () => removal.leaving,
       absences,

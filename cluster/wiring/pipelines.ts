@@ -21,7 +21,7 @@ interface Needs {
 }
 
 export function buildPipelines(lower: LowerLayers, { peers, pins, content, admission }: Needs) {
-  const { network: rpc, pinset, agreed, ipfs, tasks, clock, log, settings, features } = lower
+  const { network: rpc, pinset, agreed, ipfs, tasks, clock, log, settings, features, later } = lower
   const { kubo, isRecorded } = ipfs
   const { isDenied } = admission.gate
   const shared = { rpc, kubo, cache: content.cache, candidates: peers.candidates, isDenied, clock, log }
@@ -63,7 +63,8 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
   const uploads: UploadApi = {
     openPipeline: async upload => (settings.hasPipelines ? source.openUpload(await receiversOf(upload)) : undefined),
     admit: async (port, options) => (port === 'proxy' && settings.proxyKubo !== null ? undefined : admission.uploads.admit(options)),
-    refusal: () => (settings.proxyKubo === null ? admission.uploads.refusal() : undefined)
+    refusal: () => (settings.proxyKubo === null ? admission.uploads.refusal() : undefined),
+    isCollecting: () => settings.proxyKubo === null && later.parts.gcGuard.isCollecting
   }
   return { source, receiver, holder, smallUploads, uploads, start }
 }

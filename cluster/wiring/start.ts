@@ -68,7 +68,7 @@ export function startWorkers(core: Core, features: readonly Feature[]): void {
   ipfs.subscriptions.use(pinset.onReplaced(addRequests))
   addRequests()
   ipfs.subscriptions.use(ipfs.reported.watchPins())
-  tasks.spawn(clock, core.storeCheck.worker, pinset.groups.worker(clock), core.admission.fragments.worker)
+  tasks.spawn(clock, core.storeCheck.worker, pinset.groups.worker(clock), core.admission.fragments.worker, copies.spareBlock.worker)
   tasks.spawn(clock, ipfs.missing.worker, copies.lost.worker, core.readiness.refill.worker, activity.worker, health.shortPins.worker)
   tasks.spawn(clock, health.arrivals.copyWorker, health.arrivals.storeWorker)
   tasks.spawn(clock, core.peers.storedTags.worker, repair.repinner.worker, repair.expiry, copies.failover.worker)

@@ -10,13 +10,15 @@ export interface UploadApi {
   /** Chooses the holders of an upload, and never fails. @returns `undefined` if its copies are to be made after it has been pinned */
   openPipeline(upload: PlannedPin): Promise<UploadPipeline | undefined>
   /**
-   * Call it before an upload begins.
+   * Call it before an upload begins. It waits for a while if a garbage collection is about to begin.
    * @returns `undefined` if that port has another Kubo than the peer
    * @throws ClusterError `refused` if Kubo is full or outside the private swarm; `kubo_unreachable`
    */
   admit(port: 'rest' | 'proxy', options: Abortable): Promise<UploadPermit | undefined>
   /** Why the Kubo behind the IPFS proxy must not even get the uploads that pin nothing, and that would pass to it unread. */
   refusal(): ClusterError | undefined
+  /** Whether the Kubo behind the IPFS proxy collects garbage, or is about to. An upload would wait there. */
+  isCollecting(): boolean
 }
 
 /** Dispose of it when the upload has ended. */

@@ -1,31 +1,80 @@
-/** Garbage collections again and again, on every Kubo, while pins are added, repeated, changed, updated and cancelled. */
-
+/** Collections on real Kubos that are busy, or whose disk is full. `test/cluster/features/auto-gc` has the pauses. */
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { rm, statfs, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { test } from 'node:test'
-import { Random } from '../sim/random.ts'
-import { LocalCluster, type LocalPeer } from '../support/local-cluster.ts'
-import { isLongRun, testSeed } from '../support/long-run.ts'
-import { PinStorm } from '../support/pin-storm.ts'
+import type { Cid } from '../../src/types.ts'
+import { KuboWorld } from '../support/kubo-world.ts'
+import { beginUpload } from '../support/open-upload.ts'
+import { smallDisk } from '../support/small-disk.ts'
+import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
-/** Of each kind. */
-const callsMin = 4
-const collectionsMin = 30
-const kinds = ['again', 'change', 'cancel', 'update', 'add']
+const mib = 1 << 20
 
-// Evidence for: Pin; Collect garbage
-test('no block of an agreed pin is ever collected', { timeout: 400_000 }, async () => {
-  await using cluster = await LocalCluster.start()
-  const httpOf = (address: string) => address.replace(/^\/ip4\/([^/]+)\/tcp\/(\d+).*$/, 'http://$1:$2')
-  const siteOf = ({ id, door, rest, kubo }: LocalPeer) => ({ id, proxy: httpOf(door), rest, kubo })
-  const [first, ...others] = cluster.peers
-  assert.ok(first)
-  const storm = new PinStorm([siteOf(first), ...others.map(siteOf)], new Random(testSeed()), { isLight: !isLongRun })
-  await storm.start()
-  const isEnough = () => kinds.every(kind => (storm.done.get(kind) ?? 0) >= callsMin) && storm.collections >= collectionsMin
-  await until('enough calls of every kind, and enough collections', isEnough, 240_000)
-  const missing = await storm.verify()
-  const done = Object.fromEntries(storm.done)
-  console.log(`${storm.collections} collections; calls done: ${JSON.stringify(done)}`)
-  assert.deepEqual(missing, [])
+function formOf(bytes: number): FormData {
+  const form = new FormData()
+  form.append('file', new Blob([randomBytes(bytes)]), 'file')
+  return form
+}
+
+async function upload(world: KuboWorld, query: string, bytes = 100): Promise<Cid> {
+  const response = await fetch(`${world.peer(0).proxy}/api/v0/add?progress=false&${query}`, { method: 'POST', body: formOf(bytes) })
+  const text = await response.text()
+  return JSON.parse(text).Hash ?? assert.fail(text)
+}
+
+const has = async (world: KuboWorld, cid: Cid) => (await world.kubo(0).call(`block/stat?arg=${cid}&offline=true`)).status === 200
+const collectAtFirst = (world: KuboWorld) => collect(world.peer(0).client.collectGarbage({ which: 'local' }))
+const errorsOf = (items: readonly { readonly error: string }[]) => items.flatMap(({ error }) => error || [])
+
+// Evidence for: Collect garbage
+test('a busy member finishes its uploads and then collects, while another member takes the new ones', async () => {
+  await using world = await KuboWorld.open({ peers: 2 })
+  const garbage = await upload(world, 'pin=false')
+  const running = await beginUpload(`${world.peer(0).proxy}/api/v0/add?progress=false`, randomBytes(100), { peer: world.peer(0) })
+  await until('Kubo has the upload', async () => (await world.kubo(0).running()).includes('add'))
+  const collection = collectAtFirst(world)
+  const ready = `http://127.0.0.1:${world.peer(0).rest.split('/').at(-1)}/health/ready`
+  await until('the member turns new work away', async () => (await fetch(ready)).status === 503)
+
+  const later = await upload(world, 'replication=1')
+  assert.deepEqual([await has(world, later), await world.holders(later), await has(world, garbage)], [false, [1], true])
+  const earlier = await running.end()
+  assert.deepEqual(errorsOf(await collection), [])
+  assert.deepEqual([await has(world, earlier), await has(world, garbage)], [true, false])
+})
+
+test('a Kubo collects on a disk without a free byte, and says what to do if it cannot', async t => {
+  const disk = await smallDisk(t, { mebibytes: 20 })
+  if (disk === undefined) return
+  await using world = await KuboWorld.open({
+    peers: 1,
+    within: () => disk,
+    configure: config => {
+      config.Datastore = { ...config.Datastore, StorageMax: '18MiB', BlockKeyCacheSize: 0, WriteThrough: true }
+    }
+  })
+  const blocks = async () => (await world.kubo(0).call('refs/local')).text.match(/bafk\w+/g) ?? []
+  const sizeOf = async (cid: string) => JSON.parse((await world.kubo(0).call(`block/stat?arg=${cid}`)).text).Size
+  const spareBlock = async () => {
+    for (const cid of await blocks()) if ((await sizeOf(cid)) === 256 << 10) return cid
+    return undefined
+  }
+  const fill = async () => {
+    await writeFile(join(disk, 'log'), Buffer.alloc(20 * mib), { flag: 'a' }).catch(() => {})
+    assert.equal((await statfs(disk)).bavail, 0)
+  }
+  await until('space is set aside', spareBlock)
+  const garbage = await upload(world, 'pin=false', 2 * mib)
+  await fill()
+  assert.deepEqual(errorsOf(await collectAtFirst(world)), [])
+  assert.equal(await has(world, garbage), false)
+
+  await world.kubo(0).call(`block/rm?arg=${await until('space is set aside again', spareBlock)}`)
+  await fill()
+  assert.match(errorsOf(await collectAtFirst(world)).join(), /no space left on device.* free 1 MB on that disk/)
+  await rm(join(disk, 'log'))
+  assert.deepEqual(errorsOf(await collectAtFirst(world)), [])
 })

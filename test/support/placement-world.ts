@@ -284,6 +284,7 @@ export class PlacementWorld implements Disposable {
           return tracker
         },
         lag: { isStalled: () => false },
+        gcGuard: () => ({ isCollecting: false, isBlockingPins: false }),
         isInOtherSwarm: () => false,
         leavingHere: () => [],
         absences,

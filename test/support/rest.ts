@@ -52,7 +52,7 @@ export async function openTestServer(
   const server = await openRestServer(
     {
       api,
-      uploads: { openPipeline: async () => undefined, admit: async () => undefined, refusal: () => undefined },
+      uploads: { openPipeline: async () => undefined, admit: async () => undefined, refusal: () => undefined, isCollecting: () => false },
       access: api.access,
       canTakePins: api.canTakePins ?? (async () => true),
       metrics,

@@ -164,16 +164,18 @@ export class CommandRunner {
     }
   }
 
-  /** Sends an upload to Kubo, or to another member if Kubo is down or is lost before the answer has begun. */
+  /** Sends an upload to Kubo, or to another member if Kubo collects garbage, is down, or is lost before the answer has begun. */
   async #upload(
     original: Exchange,
     command: UploadCommand,
     context: CallContext,
     client: Client & { readonly ports: Ports; readonly isKuboUp: boolean }
   ): Promise<void> {
-    const { upstream } = this.#parts
+    const { upstream, uploads } = this.#parts
     const { ports, caller, failover } = client
+    const relayed = { gate: this.gate, ports, hasToken: caller !== undefined }
     using exchange = new ReplayableExchange(original)
+    if (uploads.isCollecting() && (await failover?.offer(exchange, relayed))) return
     const isDown = upstream.state === 'unresponsive' || (upstream.state === 'stopped' && !client.isKuboUp)
     let outage = isDown ? upstream.outage : undefined
     if (outage === undefined) {
@@ -187,7 +189,7 @@ export class CommandRunner {
     }
     if (outage === undefined) return
     if (failover === undefined) sendFailure(exchange.response, outage)
-    else await failover.serve(exchange, { gate: this.gate, ports, hasToken: caller !== undefined }, outage)
+    else await failover.serve(exchange, relayed, outage)
   }
 
   async #forward(

@@ -33,9 +33,11 @@ interface FailoverClient {
   readonly gate: Pick<Gate, 'check'>
   readonly ports: Ports
   readonly hasToken: boolean
+  /** This peer's Kubo takes the call later, so a member that may fail at a large folder is not asked. */
+  readonly canWait?: boolean
 }
 
-interface MemberRequest {
+interface MemberRequest extends Pick<FailoverClient, 'canWait'> {
   readonly target: string
   readonly headers: readonly Header[]
   readonly relay: Relay
@@ -63,26 +65,41 @@ export class MemberRelay {
 
   /** Writes the response. @param outage the error for a call that no member takes */
   async serve(exchange: ReplayableExchange, client: FailoverClient, outage: ClusterError): Promise<void> {
+    await this.#relay(exchange, client, outage).catch(error => fail(exchange.response, error))
+  }
+
+  /**
+   * As {@link serve}, for an upload that this peer's Kubo can take too, but only after its garbage collection.
+   * @returns `false` if no member takes it. Nothing is written then, and the body can be read again
+   */
+  async offer(exchange: ReplayableExchange, client: FailoverClient): Promise<boolean> {
+    const message = 'the Kubo of this peer collects garbage, and the member that got the upload instead has failed: try again'
+    const failure = new ClusterError({ code: 'kubo_unreachable' }, message)
+    try {
+      await this.#relay(exchange, { ...client, canWait: true }, failure)
+    } catch {
+      if (exchange.rewind()) return false
+      fail(exchange.response, failure)
+    }
+    return true
+  }
+
+  async #relay(exchange: ReplayableExchange, client: FailoverClient, outage: ClusterError): Promise<void> {
     const { cluster, profile } = this.#parts
     const { head, response, signal } = exchange
-    try {
-      const call = relayableCall(head)
-      if (call === undefined || !profile.allows(call.command)) throw outage
-      const { refusal, cors } = await client.gate.check(call.command, head.headers, client.ports)
-      if (refusal) return response.send(refusal.status, refusal.headers, refusal.body)
-      const members = call.isUpload ? cluster.membersForUpload() : await cluster.membersForRead(call.cid, { signal })
-      if (members.length === 0) throw outage
-      using answer = await this.#askInTurn(members, this.#requestOf(exchange, call, client), outage)
-      await passOn(answer, response, cors)
-      // The client's next call may be `pin/ls`, which this peer answers. The pins are agreed, whether or not this succeeds.
-      if (call.isUpload) await cluster.readBarrier({ signal: deadline(barrierMs, signal) }).catch(() => {})
-      const trailers = endToEndHeaders(answer.trailers)
-      if (response.isHttp10 && trailers.length > 0) response.abort()
-      else response.end(trailers)
-    } catch (error) {
-      if (response.hasBegun) response.abort()
-      else sendFailure(response, error)
-    }
+    const call = relayableCall(head)
+    if (call === undefined || !profile.allows(call.command)) throw outage
+    const { refusal, cors } = await client.gate.check(call.command, head.headers, client.ports)
+    if (refusal) return response.send(refusal.status, refusal.headers, refusal.body)
+    const members = call.isUpload ? cluster.membersForUpload() : await cluster.membersForRead(call.cid, { signal })
+    if (members.length === 0) throw outage
+    using answer = await this.#askInTurn(members, this.#requestOf(exchange, call, client), outage)
+    await passOn(answer, response, cors)
+    // The client's next call may be `pin/ls`, which this peer answers. The pins are agreed, whether or not this succeeds.
+    if (call.isUpload) await cluster.readBarrier({ signal: deadline(barrierMs, signal) }).catch(() => {})
+    const trailers = endToEndHeaders(answer.trailers)
+    if (response.isHttp10 && trailers.length > 0) response.abort()
+    else response.end(trailers)
   }
 
   /** The answer of a member's Kubo to `dag/resolve`. @throws ClusterError `kubo_error` with Kubo's message; `outage` */
@@ -96,12 +113,12 @@ export class MemberRelay {
     return jsonOf(text)
   }
 
-  #requestOf(exchange: ReplayableExchange, { command, isUpload }: RelayableCall, { hasToken }: FailoverClient): MemberRequest {
+  #requestOf(exchange: ReplayableExchange, { command, isUpload }: RelayableCall, { hasToken, canWait = false }: FailoverClient): MemberRequest {
     const { head, address = '', signal } = exchange
     const { path, query: sent } = splitTarget(head.target)
     // The `ipfs` program repeats its secret in the query.
     const query = changedQuery(sent, ['api-auth'], [])
-    const request = { headers: headersFor(head, { hasToken, waitFor: this.#waitFor() }), isUpload, exchange, signal }
+    const request = { headers: headersFor(head, { hasToken, waitFor: this.#waitFor() }), isUpload, canWait, exchange, signal }
     if (!isUpload || command === 'dag/import') return { ...request, target: `${path}?${query}`, relay: { address } }
     const { imports } = this.#parts.profile
     if (imports === null) throw otherCids('it has not shown its Import settings to this peer, which needs /api/v0/config/show for that')
@@ -124,7 +141,7 @@ export class MemberRelay {
           return answer
         }
         if (status !== otherLayoutStatus) throw new Error(`status ${status}: ${await textOf(answer.content())}`)
-        if (!relay.acceptsOtherSharding) attempts.push({ member, relay: { ...relay, acceptsOtherSharding: true } })
+        if (!relay.acceptsOtherSharding && !request.canWait) attempts.push({ member, relay: { ...relay, acceptsOtherSharding: true } })
         failure = otherCids('their Import settings differ from its own, or cannot be read')
       } catch (error) {
         request.signal.throwIfAborted()
@@ -172,6 +189,11 @@ async function passOn(answer: MemberResponse, response: ResponseWriter, cors: re
   const { status, text } = await answer.head()
   response.begin(status, [...endToEndHeaders(text).filter(([name]) => !isCors(name)), ...cors])
   for await (const bytes of answer.content()) if (!response.writeBytes(bytes)) await response.drained()
+}
+
+function fail(response: ResponseWriter, error: unknown): void {
+  if (response.hasBegun) response.abort()
+  else sendFailure(response, error)
 }
 
 function otherCids(reason: string): ClusterError {

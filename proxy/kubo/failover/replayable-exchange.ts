@@ -1,4 +1,5 @@
 /** A request whose body can be read again from its beginning, if the Kubo or the member that got it first fails before it answers. */
+import { Body } from '../http/body.ts'
 import type { BodyConsumer, Exchange } from '../http/connection.ts'
 
 /** More than the kernel takes for a frozen process. An upload that has got further cannot be replayed. */
@@ -39,11 +40,14 @@ export class ReplayableExchange implements Exchange, Disposable {
     return true
   }
 
-  /** After {@link rewind}, the consumer must have `raw`. */
   consumeBody(consumer: BodyConsumer): void {
     this.#consumer = consumer
     if (!this.#isReading) return void this.#read()
-    for (const piece of this.#pieces ?? []) consumer.raw?.(piece)
+    const body = new Body(this.head.framing)
+    for (const piece of this.#pieces ?? []) {
+      if (consumer.content) body.read(piece, 0, consumer.content)
+      consumer.raw?.(piece)
+    }
     if (this.#isWhole !== undefined) consumer.end(this.#isWhole)
     this.resumeBody()
   }

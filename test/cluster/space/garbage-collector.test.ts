@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { GarbageCollector } from '../../../cluster/space/garbage-collector.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
+import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
 import { isFault } from '../../../src/errors.ts'
 import type { Cid, Pin, PinStatus } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -10,6 +11,7 @@ import { examplePin } from '../../support/pins.ts'
 import { collect } from '../../support/stream.ts'
 
 const [there, loose, own, nowhere, late] = ['there', 'loose', 'own', 'nowhere', 'late'].map(inline) as [Cid, Cid, Cid, Cid, Cid]
+const duringDrain = inline('during the drain')
 
 interface WorldOptions {
   /** Kubo has them without pins. */
@@ -23,20 +25,39 @@ interface WorldOptions {
   readonly isBusy?: boolean
   /** Queued unpins, of which Kubo completes one a second. */
   readonly unpins?: number
+  /** Whether clients unpin faster than that. */
+  readonly isUnpinning?: boolean
   readonly kuboGoneMs?: number | null
 }
 
-function world({ whole, parts = [], lost = [], refusal, isBusy = false, unpins = 0, kuboGoneMs = null }: WorldOptions) {
+function world({ whole, parts = [], lost = [], refusal, isBusy = false, unpins = 0, isUnpinning = false, kuboGoneMs = null }: WorldOptions) {
   const calls: string[] = []
   const agreed = new Set([there, loose, own, ...lost])
   let change: (changes: readonly PinChange[]) => void = () => {}
   let isFirst = true
   let sleptMs = 0
   const unpinning = () => unpins - Math.floor(sleptMs / 1_000)
+  const queued = () => [
+    ...Array.from({ length: unpinning() }, (_, number) => inline(`unpin ${number}`)),
+    ...Array.from({ length: isUnpinning ? sleptMs / 100 : 0 }, (_, number) => inline(`later ${number}`))
+  ]
   const statusOf = (cid: Cid) =>
     ({ cid, peers: new Map([['other', { status: cid === there ? 'pinned' : 'pin_queued' }]]) }) as unknown as PinStatus
   const collection = new GarbageCollector({
-    guard: { requireNoLongFetch: async () => {}, admit: async () => new DisposableStack() },
+    guard: {
+      requireNoLongFetch: async () => {},
+      announce: () => new DisposableStack(),
+      async drainUploads() {
+        if (whole.includes(duringDrain)) {
+          agreed.add(duringDrain)
+          change([{ cid: duringDrain, before: undefined, after: {} } as unknown as PinChange])
+        }
+        return new DisposableStack()
+      },
+      admit: async () => new DisposableStack()
+    },
+    spareBlock: { is: () => false, removeIfDiskIsFull: async () => {}, renew() {} },
+    informer: { refresh: async () => {} },
     clock: {
       every: () => new DisposableStack(),
       async sleep(ms) {
@@ -57,7 +78,8 @@ function world({ whole, parts = [], lost = [], refusal, isBusy = false, unpins =
     },
     tracker: {
       kuboGoneMs,
-      counts: () => ({ queued: 0, pinning: 0, failed: 0, pinned: 0, lost: 0, unpinning: unpinning() }),
+      counts: () => ({ queued: 0, pinning: 0, failed: 0, pinned: 0, lost: 0, unpinning: queued().length }),
+      operations: () => queued().map(cid => [cid, { status: 'unpin_queued' } as LocalStatus] as const),
       keep: async ({ cid }) => {
         if (refusal) throw refusal
         calls.push(`keep ${cid}`)
@@ -101,6 +123,12 @@ test('before Kubo collects, it pins what pins wait for, also one that is agreed 
   assert.deepEqual(calls, ['read', `keep ${loose}`, `recover ${own}`, `keep ${late}`, 'collect'])
 })
 
+test('a pin that is agreed while the collection waits for uploads keeps its content too', async () => {
+  const { collection, calls } = world({ whole: [duringDrain] })
+  await collect(collection.collect())
+  assert.deepEqual(calls, ['read', `keep ${duringDrain}`, 'collect'])
+})
+
 test('what is not whole here holds up no collection, unless it is what is left of a pin that no peer has whole', async () => {
   const without = world({ whole: [], lost: [nowhere] })
   await collect(without.collection.collect())
@@ -123,13 +151,14 @@ test('Kubo collects although pins are agreed all the time', async () => {
   assert.deepEqual(calls, ['read', `keep ${loose}`, `keep ${late}`, 'collect'])
 })
 
-test('a collection waits up to 30 s for queued unpins, unless Kubo is down, and counts those that are left', async () => {
+test('a collection waits up to 30 s for the unpins from before the call, unless Kubo is down, and counts those that are left', async () => {
   const outcome = async (options: Partial<WorldOptions>) => {
     const { collection, calls } = world({ whole: [], ...options })
     const items = await collect(collection.collect())
     return [calls.at(-1), items.at(-1)?.error]
   }
   assert.deepEqual(await outcome({ unpins: 20 }), ['collect', ''])
+  assert.deepEqual(await outcome({ unpins: 20, isUnpinning: true }), ['collect', ''])
   assert.deepEqual(await outcome({ unpins: 100 }), [
     'collect before 70 unpins',
     'the collection began with 70 unpins still pending: run it again to free the rest'
