@@ -23,7 +23,7 @@ import { openStore, type StoreSettings } from './state/store/open-store.ts'
 import type { Store } from './state/store/store.ts'
 import { StoreCheck } from './state/store-check.ts'
 import { isAdmissionNote } from './state/tables/invitations.ts'
-import { type Note, noteRows } from './state/tables/notes.ts'
+import { type Note, noteRows, recoveryPrefix } from './state/tables/notes.ts'
 import type { SkippedEntry } from './state/tables/skipped.ts'
 import { openFolder } from './wiring/open-folder.ts'
 
@@ -118,7 +118,7 @@ export class StoppedPeer implements AsyncDisposable {
     if (lost.length === 0) throw refused('no other peer has a vote, so this peer needs no recovery: start it')
     const { lastTerm, lastIndex, commit } = log.position
     const text =
-      `recovered from cluster ${clusterId} at term ${lastTerm}, index ${lastIndex} (${commit} known to be committed) ` +
+      `${recoveryPrefix} ${clusterId} at term ${lastTerm}, index ${lastIndex} (${commit} known to be committed) ` +
       `by ${this.#settings.self.id}, without ${lost.join(', ')}`
     const operation = encodeOperation({ type: 'note', note: { at: systemClock.wallMs(), text } })
     await log.recover({ clusterId: randomBytes(16).toString('hex'), operation })

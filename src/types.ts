@@ -443,6 +443,15 @@ export interface HeldSpace {
   readonly isComplete: boolean
 }
 
+/** A reason for which members do not collect garbage by themselves (`flotilla.auto_gc`). */
+export interface GcPause {
+  /** A clause that follows "because". */
+  readonly reason: string
+  readonly peers: readonly PeerId[]
+  /** When it ends on the last of them, in Unix milliseconds. `null` if it lasts as long as its cause. */
+  readonly until: number | null
+}
+
 /** The state of the whole cluster, for administrators. */
 export interface Overview {
   readonly clusterId: string
@@ -470,6 +479,8 @@ export interface Overview {
   readonly tolerance?: FaultTolerance
   /** Absent if nothing is held, and for a token with a prefix. */
   readonly held?: HeldSpace
+  /** Absent if there are none, and for a token with a prefix. */
+  readonly gcPauses?: readonly GcPause[]
   /** Absent for a token with a prefix, and if the peer has a version that does not report it. */
   readonly backup?: BackupStatus
   /** Only while a balance is running. Absent for a token with a prefix. */

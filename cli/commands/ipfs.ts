@@ -1,20 +1,56 @@
-/** `flotilla ipfs gc`: runs garbage collection in the Kubos. */
+/** `flotilla ipfs gc`: runs garbage collection in the Kubos, and pauses or resumes the automatic one. */
 
 import { collectedJson } from '../../src/api/json/repositories.ts'
+import { formatDuration } from '../../src/text/codec.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { PeerId, Problem } from '../../src/types.ts'
 import { command, group } from '../command.ts'
 import { canAsk, confirm } from '../confirm.ts'
 import { connect } from '../connection.ts'
+import { parseValidity } from '../option-values.ts'
 import { Failed, noteLine, ProgressLine, printJson, printLine } from '../output.ts'
+
+const pauseCommand = command({
+  command: 'pause',
+  describe: 'Pause the automatic garbage collections of all peers',
+  builder: parser =>
+    parser
+      .option('for', { type: 'string', describe: 'Length of the pause, such as 2h or 3d [default: until it is lifted]' })
+      .option('reason', { type: 'string', describe: 'Text that "flotilla status" shows' })
+      .epilogue('It stops neither "flotilla ipfs gc", nor a Kubo that runs with --enable-gc.'),
+  async handler({ for: time, reason, ...options }) {
+    const forMs = time === undefined ? undefined : parseValidity('--for', time)
+    await using client = connect(options)
+    await client.pauseAutoGc({ forMs, reason })
+    const end = forMs === undefined ? 'until you run "flotilla ipfs gc resume"' : `for ${formatDuration(Math.ceil(forMs / 1_000) * 1_000)}`
+    if (options.json) printJson({ paused: true })
+    else printLine(`Automatic garbage collections are paused ${end}.`)
+  }
+})
+
+const resumeCommand = command({
+  command: 'resume',
+  describe: 'Lift the pauses of automatic garbage collections',
+  builder: parser => parser.epilogue('It also lifts the pauses that the cluster keeps by itself. "flotilla status" lists them.'),
+  async handler(options) {
+    await using client = connect(options)
+    const { gcPauses = [] } = await client.overview()
+    await client.resumeAutoGc()
+    if (options.json) printJson({ paused: false })
+    else if (gcPauses.length === 0) printLine('Automatic garbage collections were not paused.')
+    else for (const { reason } of gcPauses) printLine(`Lifted the pause that began because ${reason}.`)
+  }
+})
 
 const collectCommand = command({
   command: 'gc',
   describe: 'Delete unpinned blocks from the Kubos of all peers',
   builder: parser =>
     parser
-      .option('local', { type: 'boolean', default: false, describe: 'Only in the Kubo of the contacted peer' })
-      .option('yes', { type: 'boolean', alias: 'y', default: false, describe: 'Do not ask before deleting the content of a mass removal' })
+      .option('local', { type: 'boolean', default: false, global: false, describe: 'Only in the Kubo of the contacted peer' })
+      .option('yes', { type: 'boolean', alias: 'y', default: false, global: false, describe: 'Do not ask before deleting the content of a mass removal' })
+      .command(pauseCommand)
+      .command(resumeCommand)
       .epilogue('With --json it prints a line for each removed block. If a peer fails, the others continue, and the exit code is 1.'),
   async handler({ local, yes, ...options }) {
     await using client = connect(options)

@@ -14,6 +14,13 @@ export interface AdmissionParts {
   readonly isDenied: (cid: Cid) => boolean
   readonly swarm: Pick<SwarmGuard, 'requireInside' | 'requireProvenInside'>
   readonly space: Pick<FreeSpace, 'reserve'>
+  readonly beginUnpinnedUpload: () => UnpinnedUpload
+}
+
+/** Pauses automatic garbage collections. Dispose of it when the upload has ended. */
+export interface UnpinnedUpload extends Disposable {
+  /** Resolves once a collection that was running has stopped. Until then it could take the new blocks. Never rejects. */
+  readonly safe: Promise<void>
 }
 
 interface Rule {
@@ -52,6 +59,7 @@ export class Admission implements BlockGate {
     await this.requireSwarm(purpose, { signal })
     const pages = offered.reduce((sum, { bytes }) => sum + Math.ceil((bytes?.length ?? 0) / pageBytes), 0)
     const reservation = await this.#parts.space.reserve(pages * pageBytes, rules[purpose].space, { signal })
+    if (purpose === 'restore') await this.#pauseCollections()
     // This comes last, because a rule may have been added while Kubo was asked.
     return { ...reservation, blocks: offered.filter(({ cid }) => !this.isDenied(cid)) }
   }
@@ -61,5 +69,10 @@ export class Admission implements BlockGate {
     const { swarm } = this.#parts
     if (rules[purpose].swarm === 'inside') await swarm.requireInside(options)
     if (rules[purpose].swarm === 'proven') await swarm.requireProvenInside(options)
+  }
+
+  async #pauseCollections(): Promise<void> {
+    using upload = this.#parts.beginUnpinnedUpload()
+    await upload.safe
   }
 }

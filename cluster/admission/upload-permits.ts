@@ -2,7 +2,7 @@
  * Applies the rules for uploads while they last, and ends those whose Kubo has a hung disk. The check of space goes by what is free and not
  * by an upload's length, because blocks that Kubo has take none. Deny rules apply when a root is pinned: only then is its CID known.
  */
-import type { UploadPermit } from '../../src/api/upload-pipeline.ts'
+import type { UploadOptions, UploadPermit } from '../../src/api/upload-pipeline.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
@@ -10,10 +10,10 @@ import { formatSize } from '../../src/text/size.ts'
 import { type Candidate, canTake } from '../placement/allocator.ts'
 import type { FreeSpace } from '../space/free-space.ts'
 import type { KuboTracker } from '../tracker/tracker.ts'
-import { type Admission, rules } from './admission.ts'
+import { type Admission, type AdmissionParts, rules } from './admission.ts'
 import type { SwarmGuard } from './swarm-guard.ts'
 
-export interface UploadPermitsParts {
+export interface UploadPermitsParts extends Pick<AdmissionParts, 'beginUnpinnedUpload'> {
   readonly admission: Pick<Admission, 'requireSwarm'>
   readonly swarm: Pick<SwarmGuard, 'refusal'>
   readonly space: Pick<FreeSpace, 'polledRoom' | 'polledRefusal' | 'reserve'>
@@ -62,7 +62,7 @@ export class UploadPermits {
   }
 
   /** See `UploadApi.admit`. */
-  async admit(options: Abortable): Promise<UploadPermit> {
+  async admit(options: UploadOptions): Promise<UploadPermit> {
     const { space, tracker, clock } = this.#parts
     const [hold] = this.#holds
     if (hold) await sleepUnlessWoken(clock, heldMsMax, { woken: hold, signal: options.signal })
@@ -72,7 +72,9 @@ export class UploadPermits {
     if (this.#refusal !== undefined || roomBytes < 0) await this.#check()
     if (this.#refusal !== undefined) throw this.#refusal
     this.#stepBytes = Math.min(this.#stepBytes, stepFor(roomBytes))
-    return this.#newPermit()
+    const held = new DisposableStack()
+    if (options.isUnpinned) await held.use(this.#parts.beginUnpinnedUpload()).safe
+    return this.#newPermit(held)
   }
 
   /** See `UploadApi.refusal`. It goes by what Kubo has last said. */
@@ -92,11 +94,11 @@ export class UploadPermits {
     }
   }
 
-  #newPermit(): UploadPermit {
+  /** @param held is disposed of with the permit */
+  #newPermit(held: DisposableStack): UploadPermit {
     const { tracker, clock } = this.#parts
     const hung = new AbortController()
     let progressMs = clock.monotonicMs()
-    const held = new DisposableStack()
     this.#running++
     held.defer(() => this.#running--)
     const ticker = clock.every(stall.tickMs, () => {

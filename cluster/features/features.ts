@@ -4,6 +4,8 @@ import type { Table } from '../state/tables/table.ts'
 import type { Core } from '../wiring/core.ts'
 import type { Hooks } from '../wiring/hooks.ts'
 import { buildAdvice } from './advice/advice-feature.ts'
+import { buildAutoGc } from './auto-gc/auto-gc-feature.ts'
+import { pauseTable } from './auto-gc/pause-table.ts'
 import { buildBackup } from './backup/backup-feature.ts'
 import { backupTable } from './backup/backup-table.ts'
 import { targetTable } from './backup/target-table.ts'
@@ -36,7 +38,8 @@ export const tables: readonly Table[] = [
   balanceTable,
   targetTable,
   removedNameTable,
-  configTable
+  configTable,
+  pauseTable
 ]
 
 /** Builds each feature after those that it needs. */
@@ -47,6 +50,7 @@ export function buildFeatures(core: Core) {
   const feed = buildFeed(core)
   const balance = buildBalance(core, config)
   const trash = buildTrash(core)
+  const autoGc = buildAutoGc(core, trash)
   const blockIndex = buildBlockIndex(core)
   const takedown = buildTakedown(core, { blockIndex, trash })
   const denials = takedown.hook
@@ -69,6 +73,7 @@ export function buildFeatures(core: Core) {
     feed,
     balance,
     trash,
+    autoGc,
     blockIndex,
     takedown,
     ipns,
@@ -87,6 +92,7 @@ export function buildFeatures(core: Core) {
     trash: trash.hook,
     balance: balance.hook,
     locate: blockIndex.locate,
+    beginUnpinnedUpload: autoGc.beginUnpinnedUpload,
     ...names.hooks
   }
   return { all, hooks, accessTo: customers.accessTo, content: gateway.content, awaitPolicy: config.awaitPolicy }

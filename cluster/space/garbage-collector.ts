@@ -17,7 +17,7 @@ import { defaultTimeouts, type GcGuard, type GcTimeouts } from './gc-guard.ts'
 import { fullDiskAdvice, type SpareBlock } from './spare-block.ts'
 
 export interface GarbageCollectorParts {
-  readonly kubo: Pick<Kubo, 'collect' | 'missing' | 'hasPin'>
+  readonly kubo: Pick<Kubo, 'collect' | 'missing' | 'hasPin' | 'isCollecting'>
   readonly tracker: Pick<KuboTracker, 'keep' | 'recover' | 'prioritize' | 'hasPin' | 'kuboGoneMs' | 'counts' | 'operations'>
   readonly guard: Pick<GcGuard, 'requireNoLongFetch' | 'announce' | 'drainUploads' | 'admit'>
   readonly spareBlock: Pick<SpareBlock, 'is' | 'removeIfDiskIsFull' | 'renew'>
@@ -37,6 +37,8 @@ export interface GarbageCollectorParts {
 
 interface GcOptions extends Abortable {
   readonly timeouts?: GcTimeouts
+  /** Called right before Kubo begins, when it unpins nothing any more. The collection ends if this throws. */
+  readonly confirm?: () => void
 }
 
 /** Pins that are checked in Kubo at the same time. */
@@ -67,7 +69,7 @@ export class GarbageCollector {
    * @throws ClusterError `refused` if parts of a pin are here that is whole nowhere, or as `GcGuard` says; `no_leader` and others if
    * it cannot be found out what is agreed
    */
-  async *collect({ timeouts = defaultTimeouts, signal }: GcOptions = {}): AsyncIterable<Omit<Collected, 'peer'>> {
+  async *collect({ timeouts = defaultTimeouts, confirm, signal }: GcOptions = {}): AsyncIterable<Omit<Collected, 'peer'>> {
     const { guard, spareBlock, informer, tracker, clock, readBarrier } = this.#parts
     using limit = new AbortScope([signal])
     using _watching = clock.every(lockMs, () => {
@@ -86,6 +88,7 @@ export class GarbageCollector {
     await this.#keepApplied({ afterWalk: drain, signal: limit.signal })
     held.use(await guard.admit({ ...timeouts, signal: limit.signal }))
     await spareBlock.removeIfDiskIsFull(limit)
+    confirm?.()
     // Pins that wait for the lock are what tells the other peers that the collection takes long.
     using _releasing = clock.every(lockMs, () => held.dispose())
     yield* this.#collectInKubo(limit)
@@ -104,9 +107,14 @@ export class GarbageCollector {
 
   async *#collectInKubo({ signal }: Abortable): AsyncIterable<Omit<Collected, 'peer'>> {
     const { kubo, spareBlock } = this.#parts
-    for await (const item of kubo.collect({ signal })) {
-      if (item.error.endsWith('no space left on device')) yield { ...item, error: `${item.error}. ${fullDiskAdvice}` }
-      else if (!spareBlock.is(item.cid)) yield item
+    try {
+      for await (const item of kubo.collect({ signal })) {
+        if (item.error.endsWith('no space left on device')) yield { ...item, error: `${item.error}. ${fullDiskAdvice}` }
+        else if (!spareBlock.is(item.cid)) yield item
+      }
+    } finally {
+      // Kubo deletes blocks until it notices that the call is gone. This probe waits for its lock, for a second at most.
+      if (signal?.aborted) await kubo.isCollecting()
     }
   }
 

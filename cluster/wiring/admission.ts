@@ -20,7 +20,9 @@ export function buildAdmission({ self, store, ipfs, clock, features, later }: Lo
     tracker.hasOperation(root) && (await tracker.status(root, null)).errorCode !== 'disk_full'
   const fragments = new Fragments({ store, blocks: kubo.localBlocks, isRecorded, isAwaited, isFull: () => informer.freeBytes === 0, clock })
   const space = new FreeSpace({ kubo, polled: () => informer.watchSpace(), fetches: tracker.spaceGuard, fragments, clock })
-  const gate = new Admission({ isDenied: cid => features.parts.hooks.denials.isDenied(cid), swarm, space })
+  const beginUnpinnedUpload = () => features.parts.hooks.beginUnpinnedUpload()
+  const gate = new Admission({ isDenied: cid => features.parts.hooks.denials.isDenied(cid), swarm, space, beginUnpinnedUpload })
   const otherMembers = () => later.parts.roster.candidates.filter(({ id }) => id !== self)
-  return { gate, swarm, fragments, uploads: new UploadPermits({ admission: gate, swarm, space, tracker, otherMembers, clock }) }
+  const uploads = new UploadPermits({ admission: gate, swarm, space, tracker, otherMembers, beginUnpinnedUpload, clock })
+  return { gate, swarm, fragments, uploads }
 }

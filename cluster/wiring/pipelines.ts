@@ -60,10 +60,14 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
       return []
     }
   }
+  /** Such a holder fetches its copy afterwards. Its collection would wait for the upload. */
+  const isCollecting = (peer: PeerId) => peers.candidates().some(({ id, isCollecting }) => id === peer && isCollecting)
   const uploads: UploadApi = {
-    openPipeline: async upload => (settings.hasPipelines ? source.openUpload(await receiversOf(upload)) : undefined),
+    openPipeline: async upload =>
+      settings.hasPipelines ? source.openUpload((await receiversOf(upload)).filter(peer => !isCollecting(peer))) : undefined,
     admit: async (port, options) => (port === 'proxy' && settings.proxyKubo !== null ? undefined : admission.uploads.admit(options)),
     refusal: () => (settings.proxyKubo === null ? admission.uploads.refusal() : undefined),
+    beginUnpinned: () => (settings.proxyKubo === null ? features.parts.hooks.beginUnpinnedUpload() : undefined),
     isCollecting: () => settings.proxyKubo === null && later.parts.gcGuard.isCollecting
   }
   return { source, receiver, holder, smallUploads, uploads, start }

@@ -368,14 +368,16 @@ class IpfsProxy implements OpenServer {
       const isOfPins = found !== undefined || (path !== undefined && (commandIn(path)?.command.arguments ?? 'files') !== 'files')
       if (isOfPins) return refuse(400, 'an argument is missing, or an option cannot be read')
     }
-    const metered = caller?.beginUpload && readUpload(head.target)
-    if (metered) return this.#run(metered, client)
+    // An upload that is left pins nothing. It needs a permit only to be metered, or to wait for a garbage collection.
+    const withPermit = (caller?.beginUpload || this.#uploads.isCollecting()) && readUpload(head.target)
+    if (withPermit) return this.#run(withPermit, client)
     const refusal = hasBody(head) && storesContent(head.target) ? this.#uploads.refusal() : undefined
     if (refusal) return serve(({ response }) => sendFailure(response, refusal))
     const withoutKubo = this.#withoutKubo(head, client)
     if (withoutKubo) return withoutKubo
     if (head.target.includes('ipns') && readsByPath(path)) return runner.passWithPaths(head, ports)
-    return this.#unreplicatedCommand(path) ?? runner.pass(head, ports)
+    const decision = this.#unreplicatedCommand(path) ?? runner.pass(head, ports)
+    return decision.kind === 'pass' && storesUnpinned(head, path) ? { ...decision, held: this.#uploads.beginUnpinned() } : decision
   }
 
   #denyToken(error: ClusterError): Decision {
@@ -435,6 +437,11 @@ function readsByPath(path = ''): boolean {
 /** Whether Kubo stores the body of this call, with or without a pin. */
 function storesContent(target: string): boolean {
   return readUpload(target) !== undefined || /^\/api\/v0\/files\/write(\/|$)/.test(requestPathOf(target) ?? '')
+}
+
+/** For a call that passes to Kubo. What is written into MFS needs no pin. */
+function storesUnpinned(head: RequestHead, path = ''): boolean {
+  return path.startsWith('/api/v0/object/patch/') || (hasBody(head) && readUpload(head.target) !== undefined)
 }
 
 function hasBody({ framing }: RequestHead): boolean {

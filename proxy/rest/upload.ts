@@ -180,7 +180,7 @@ class KuboStorage implements Disposable {
 
   async #begin(): Promise<AsyncGenerator<UploadStep, void, undefined>> {
     const { options, body, type, signal } = this.#call
-    const permit = await this.#parts.uploads.admit('rest', { signal })
+    const permit = await this.#parts.uploads.admit('rest', { isUnpinned: options.pin === null, signal })
     this.#permit = permit
     permit?.signal.addEventListener('abort', () => this.#stop.abort(permit.signal.reason))
     signal.throwIfAborted()

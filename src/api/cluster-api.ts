@@ -9,6 +9,7 @@ import type { ClusterError } from '../errors.ts'
 import type { AgreedPolicy } from '../policy.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import type { Author, Port } from '../types.ts'
+import { type AutoGcApi, autoGcCalls } from './auto-gc.ts'
 import { type BackupApi, backupCalls } from './backup.ts'
 import { type BalanceApi, balanceCalls } from './balance.ts'
 import { type ConfigApi, configCalls } from './config.ts'
@@ -26,6 +27,7 @@ import { type TakedownApi, takedownCalls } from './takedown.ts'
 import { type TrashApi, trashCalls } from './trash.ts'
 
 // The package exports the types of each feature.
+export type * from './auto-gc.ts'
 export type * from './backup.ts'
 export type * from './balance.ts'
 export type * from './config.ts'
@@ -48,6 +50,7 @@ export interface ClusterApi
     RemovedNamesApi,
     BackupApi,
     BalanceApi,
+    AutoGcApi,
     ConfigApi,
     FeedApi,
     SearchApi,
@@ -62,6 +65,7 @@ export const declarations: Readonly<Record<keyof ClusterApi, Declaration>> = {
   ...namesCalls,
   ...backupCalls,
   ...balanceCalls,
+  ...autoGcCalls,
   ...configCalls,
   ...feedCalls,
   ...searchCalls,

@@ -14,11 +14,21 @@ export interface UploadApi {
    * @returns `undefined` if that port has another Kubo than the peer
    * @throws ClusterError `refused` if Kubo is full or outside the private swarm; `kubo_unreachable`
    */
-  admit(port: 'rest' | 'proxy', options: Abortable): Promise<UploadPermit | undefined>
+  admit(port: 'rest' | 'proxy', options: UploadOptions): Promise<UploadPermit | undefined>
   /** Why the Kubo behind the IPFS proxy must not even get the uploads that pin nothing, and that would pass to it unread. */
   refusal(): ClusterError | undefined
   /** Whether the Kubo behind the IPFS proxy collects garbage, or is about to. An upload would wait there. */
   isCollecting(): boolean
+  /**
+   * Call it for an upload that pins nothing and passes to that Kubo without a permit, which it may unless {@link isCollecting}.
+   * Dispose of the result when the upload has ended.
+   */
+  beginUnpinned(): Disposable | undefined
+}
+
+export interface UploadOptions extends Abortable {
+  /** Its client may pin the blocks later, so it pauses automatic garbage collections. */
+  readonly isUnpinned?: boolean
 }
 
 /** Dispose of it when the upload has ended. */

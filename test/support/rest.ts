@@ -52,7 +52,7 @@ export async function openTestServer(
   const server = await openRestServer(
     {
       api,
-      uploads: { openPipeline: async () => undefined, admit: async () => undefined, refusal: () => undefined, isCollecting: () => false },
+      uploads: { openPipeline: async () => undefined, admit: async () => undefined, refusal: () => undefined, isCollecting: () => false, beginUnpinned: () => undefined },
       access: api.access,
       canTakePins: api.canTakePins ?? (async () => true),
       metrics,

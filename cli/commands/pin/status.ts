@@ -29,6 +29,7 @@ import { type CommonOptions, connect } from '../../connection.ts'
 import { byName } from '../../members.ts'
 import { formatUtc, printJson, printLine, printLines, roleOf, roughly, sizeOrDash, tableOf } from '../../output.ts'
 import { copiesOutside, outsideCopies } from '../follower-copies.ts'
+import { describeGcPauses } from '../health/gc-pauses.ts'
 import { describeHeld } from '../health/held.ts'
 import { type RestrictedView, restrictedView } from '../health/restricted-view.ts'
 import { describeShortage, describeTolerance, shortageOf } from '../health/shortage.ts'
@@ -178,6 +179,7 @@ async function showScreen(client: FlotillaClient, overview: Overview): Promise<v
     // The table has the age of each peer's last scrub.
     ...describeScrubs(peers.map(({ scrubEndAgeMs: _, ...peer }) => peer)),
     ...(overview.held ? [describeHeld(overview.held)] : []),
+    ...describeGcPauses(overview),
     ...(await outsideCopies(client))
   ])
   screen.addProblems()
@@ -217,6 +219,7 @@ function describeOverview(overview: Overview, shortage: Shortage | null): readon
     ...describeTransfers(overview),
     ...describeScrubs(peers.toSorted(byName)),
     ...(overview.held ? [describeHeld(overview.held)] : []),
+    ...describeGcPauses(overview),
     '',
     ...describeHealth(overview, shortage)
   ]

@@ -17,7 +17,7 @@ import { reportSection } from '../../reports/report-section.ts'
 import type { PinChange } from '../../state/draft.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { pinOfRow, removedAt, type TrashChange, type TrashRow } from '../../state/tables/trash.ts'
-import { type Burst, RemovalRates, type RemovalRatesParts, windowMs } from './removal-rates.ts'
+import { authorsOfNew, type Burst, RemovalRates, type RemovalRatesParts, windowMs } from './removal-rates.ts'
 import { massRemovalProblem } from './removal-texts.ts'
 
 export interface MassRemovalsParts extends Pick<RemovalRatesParts, 'isTrashOff' | 'nowMs'> {
@@ -32,12 +32,29 @@ export interface MassRemovalsParts extends Pick<RemovalRatesParts, 'isTrashOff' 
 
 /** The report and the file have the same format. */
 const massRemovalRows = z.array(
-  z.object({ by: z.string().nullable(), key: z.number(), since: z.number(), last: z.number(), requests: z.number(), held: z.number() })
+  z.object({
+    by: z.string().nullable(),
+    key: z.number(),
+    since: z.number(),
+    last: z.number(),
+    requests: z.number(),
+    held: z.number(),
+    /**
+     * The requests with which the author has passed the threshold, minus those that it has replaced since: a removal that follows a new
+     * pin counts. Absent if the peer may have missed changes.
+     */
+    unreplaced: z.number().optional()
+  })
 )
 
 export const massRemovalsSection = reportSection('massRemovals', massRemovalRows)
 
-type Row = z.infer<typeof massRemovalRows>[number]
+export type Row = z.infer<typeof massRemovalRows>[number]
+
+/** Whether a garbage collection would delete content that may have been removed by mistake, and not in an application's routine work. */
+export function isContentAtRisk({ requests, held, unreplaced }: Row): boolean {
+  return held < requests && unreplaced !== 0
+}
 
 /**
  * A mass removal covers its author's removals from `since` until one window after `last`, the time at which the threshold was last passed.
@@ -45,6 +62,8 @@ type Row = z.infer<typeof massRemovalRows>[number]
 interface MassRemoval extends Row {
   /** When the mass removal was undone, if it was. It is kept, so that the report of a slower peer does not bring it back. */
   endedAt?: number
+  /** The author's new requests since `last` that no removal has followed yet. */
+  added?: number
   /** When its requests are counted again, on the monotonic clock; absent if nothing has changed. */
   recountMs?: number | undefined
 }
@@ -78,7 +97,7 @@ export class MassRemovals {
   }
 
   get reportSection(): Row[] {
-    return this.#open.map(({ by, key, since, last, requests, held }) => ({ by, key, since, last, requests, held }))
+    return this.#open.map(({ endedAt: _endedAt, added: _added, recountMs: _recountMs, ...row }) => row)
   }
 
   get problems(): readonly DetectedProblem[] {
@@ -109,7 +128,7 @@ export class MassRemovals {
       })
     )
     subscriptions.use(pinset.onTrashChange(count))
-    subscriptions.use(pinset.onReplaced(() => this.#recountIn(0, this.#open)))
+    subscriptions.use(pinset.onReplaced(() => this.#onMissedChanges()))
     return subscriptions
   }
 
@@ -127,6 +146,7 @@ export class MassRemovals {
       }
       if (isLeader) own.key = row.key
       if (row.by === null) own.requests = Math.max(own.requests, row.requests)
+      if (own.unreplaced === undefined || row.last > own.last) adoptUnreplaced(own, row)
       if (row.since < own.since || row.last > own.last) this.#widen(own, row)
     }
   }
@@ -162,6 +182,7 @@ export class MassRemovals {
 
   #count(changes: readonly PinChange[], trash: readonly TrashChange[]): void {
     const known = new Set(this.#all)
+    for (const one of this.#all) if (one.unreplaced) countReplaced(one, changes, trash)
     this.#rates?.count(changes, trash)
     for (const one of this.#all) {
       if (one.endedAt !== undefined) continue
@@ -180,8 +201,15 @@ export class MassRemovals {
   #raise(burst: Burst): void {
     const own = this.#overlapping(burst)
     if (own !== undefined && burst.by === null) own.requests += burst.requests
-    if (own === undefined) this.#add({ ...burst, key: burst.since })
-    else this.#widen(own, burst)
+    if (own === undefined) return this.#add({ ...burst, key: burst.since, unreplaced: burst.requests })
+    if (own.unreplaced !== undefined) own.unreplaced += burst.requests
+    own.added = 0
+    this.#widen(own, burst)
+  }
+
+  #onMissedChanges(): void {
+    for (const one of this.#all) delete one.unreplaced
+    this.#recountIn(0, this.#open)
   }
 
   #add(one: MassRemoval): void {
@@ -249,7 +277,7 @@ export class MassRemovals {
     try {
       this.#written = await readFile(this.#file, 'utf8')
       this.#all = massRemovalRows.parse(JSON.parse(this.#written))
-      this.#recountIn(0, this.#all)
+      this.#onMissedChanges()
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
         this.#parts.log.warn({ reason: messageOf(error) }, 'recent mass removals cannot be read')
@@ -267,6 +295,24 @@ export class MassRemovals {
       this.#parts.log.debug({ reason: messageOf(error) }, 'mass removals not saved')
     }
   }
+}
+
+/** New pins alone replace nothing, because they may be the first of a restore. */
+function countReplaced(one: MassRemoval, changes: readonly PinChange[], trash: readonly TrashChange[]): void {
+  const { by, added = 0, unreplaced = 0 } = one
+  const removed =
+    by === null
+      ? changes.filter(({ after }) => after === undefined)
+      : trash.filter(({ before, after }) => before === undefined && after?.reason === 'removed' && after.by === by)
+  const authors = changes.flatMap(({ before, after }) => (after ? authorsOfNew(before, after) : []))
+  const replaced = Math.min(added, removed.length, unreplaced)
+  one.unreplaced = unreplaced - replaced
+  one.added = added - replaced + authors.filter(author => by === null || author === by).length
+}
+
+function adoptUnreplaced(own: MassRemoval, { unreplaced }: Row): void {
+  if (unreplaced === undefined) delete own.unreplaced
+  else own.unreplaced = unreplaced
 }
 
 function covers({ by, since, last }: Row, row: TrashRow): boolean {

@@ -145,7 +145,7 @@ function trim(tally: Tally, nowMs: number): number {
 }
 
 /** The author of each request that a change adds. It parses only new entries, because a pin may have thousands. */
-function authorsOfNew(before: Pin | undefined, after: Pin): readonly string[] {
+export function authorsOfNew(before: Pin | undefined, after: Pin): readonly string[] {
   if (before === undefined) return hasRequests(after) ? requestsOf(after).map(({ user }) => user) : [authorOf(after)]
   return Object.entries(after.metadata).flatMap(([key, value]) =>
     key in before.metadata ? [] : (requestIn(key, value, after)?.user ?? [])

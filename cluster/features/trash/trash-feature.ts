@@ -7,7 +7,7 @@ import type { TrashHook } from '../../pins/pin-hooks.ts'
 import type { Core } from '../../wiring/core.ts'
 import type { Feature } from '../../wiring/feature.ts'
 import { heldHealth, unpinDelaySection } from './held-space.ts'
-import { MassRemovals, massRemovalsSection } from './mass-removals.ts'
+import { type Row as MassRemovalRow, MassRemovals, massRemovalsSection } from './mass-removals.ts'
 import { RemovalEvents } from './removal-events.ts'
 import { Removals } from './removals.ts'
 import { RestoredContent } from './restored-content.ts'
@@ -18,6 +18,7 @@ export interface TrashFeature extends Feature<TrashApi> {
   readonly trash: Trash
   /** The time for which the content of a pin is held if it is removed now. */
   readonly delayMs: () => number
+  readonly massRemovals: () => readonly MassRemovalRow[]
 }
 
 export function buildTrash(core: Core): TrashFeature {
@@ -47,6 +48,7 @@ export function buildTrash(core: Core): TrashFeature {
   )
   return {
     trash,
+    massRemovals: () => massRemovals.reportSection,
     delayMs: () => longestDelayMs(core),
     api: {
       trash: ({ consistency, reader, ...query } = {}) =>

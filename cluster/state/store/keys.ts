@@ -31,6 +31,7 @@
  * | `p/unscrubbed` | Kubo has lost blocks, and no scrub has ended since | tracker/scrub/loss-check.ts |
  * | `p/swarm` | whether this peer's Kubo is in a private swarm, and with which others | admission/swarm-guard.ts |
  * | `p/tags` | the tags that the other members have last reported | peers/stored-tags.ts |
+ * | `p/unpinned` | when a client last stored blocks without a pin in this peer's Kubo | features/auto-gc/unpinned-uploads.ts |
  * | `p/marks` | since when all members mark pins that are placed by hand | features/balance/marks.ts |
  * | `k/` cid bytes | the record of what this peer's Kubo holds | tracker/records.ts |
  * | `j/f/` cid bytes | the same record again, if it has an error | tracker/records.ts |

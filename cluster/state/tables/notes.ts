@@ -10,6 +10,9 @@ export interface Note {
   readonly text: string
 }
 
+/** With it the note of a forced recovery begins. */
+export const recoveryPrefix = 'recovered from cluster'
+
 const prefix = 'a/'
 const shape = z.tuple([z.number(), z.string()])
 

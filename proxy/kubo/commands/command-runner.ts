@@ -209,7 +209,8 @@ export class CommandRunner {
     let pin: PinOptions = {}
     try {
       if (call.name === 'add') pin = clusterOptionsIn(call.query, this.#settings.optionBytesMax)
-      if (!call.flag('only-hash', false)) permit = held.use(await this.#parts.uploads.admit('proxy', context))
+      const admission = { isUnpinned: upload !== command.upload, signal: context.signal }
+      if (!call.flag('only-hash', false)) permit = held.use(await this.#parts.uploads.admit('proxy', admission))
       if (caller?.beginUpload) meter = meterOf(await caller.beginUpload(context), call, head)
     } catch (error) {
       if (isFault(error, 'kubo_unreachable') && handOver(error)) return

@@ -10,7 +10,13 @@ import { PassThrough } from './pass-through.ts'
 import { ResponseWriter } from './response-writer.ts'
 
 export type Decision =
-  | { readonly kind: 'pass'; readonly head: string | null; readonly rewrite: ((answerHead: string) => string) | undefined }
+  | {
+      readonly kind: 'pass'
+      readonly head: string | null
+      readonly rewrite: ((answerHead: string) => string) | undefined
+      /** Is disposed of once Kubo has answered, or the next request on the connection brings its own. */
+      readonly held?: Disposable | undefined
+    }
   | { readonly kind: 'serve'; readonly serve: Serve }
 
 export type Serve = (exchange: Exchange) => Promise<void>
@@ -76,6 +82,8 @@ export class Connection {
   #lastHead: RequestHead | null = null
   /** The request that was passed on last, if it has no body and no other was waiting for Kubo. */
   #retryable: RequestHead | null = null
+  /** See {@link Decision}. */
+  #held: Disposable | undefined
   #body: Body | null = null
   #serving: ActiveExchange | null = null
   /** Runs when all requests that were passed on have their responses. */
@@ -219,7 +227,8 @@ export class Connection {
     else this.#pass(head, decision, bytes)
   }
 
-  #pass(head: RequestHead, { head: text, rewrite }: Extract<Decision, { kind: 'pass' }>, bytes: Buffer): void {
+  #pass(head: RequestHead, { head: text, rewrite, held }: Extract<Decision, { kind: 'pass' }>, bytes: Buffer): void {
+    if (held) this.#hold(held)
     this.#passThrough ??= new PassThrough({
       client: this.#client,
       connect: this.#parts.connect,
@@ -231,6 +240,11 @@ export class Connection {
     this.#retryable = this.#body === null && this.#passThrough.isIdle ? head : null
     this.#passThrough.sent({ method: head.method, text: text ?? head.text, rewrite })
     this.#passThrough.write(text === null ? bytes : Buffer.from(text, 'latin1'))
+  }
+
+  #hold(held: Disposable | undefined): void {
+    this.#held?.[Symbol.dispose]()
+    this.#held = held
   }
 
   #refuse({ status, body }: HeadRefusal): void {
@@ -248,6 +262,7 @@ export class Connection {
   }
 
   #passThroughIdle(): void {
+    this.#hold(undefined)
     const next = this.#next
     if (next === null || this.#passThrough?.isClosing) return
     this.#next = null
@@ -318,6 +333,7 @@ export class Connection {
     const passThrough = this.#passThrough
     this.#passThrough = null
     passThrough?.close()
+    this.#hold(undefined)
     // The response of the proxy does not need the connection to Kubo. The next request that passes opens a new one.
     if (this.#serving !== null || this.#isOver) return
     if (passThrough?.isUnanswered && this.#retry(error ?? new Error('it closed the connection'))) return
@@ -364,6 +380,7 @@ export class Connection {
 
   #closed(): void {
     this.#isOver = true
+    this.#hold(undefined)
     this.#passThrough?.close()
     this.#next = null
     this.#ahead = []

@@ -2,6 +2,7 @@
 
 import {
   type FaultTolerance,
+  type GcPause,
   type HeldSpace,
   type IndexProgress,
   machineDuties,
@@ -15,7 +16,7 @@ import { backupStatusJson } from './backup-status.ts'
 import { balanceStatusJson } from './balance-status.ts'
 import { field, object, optional } from './fields.ts'
 import { problemJson } from './problems.ts'
-import { choice, count, flag, list, nullable, number, partialRecord, peerId, text, textMap, texts } from './values.ts'
+import { choice, count, flag, list, nullable, number, partialRecord, peerId, text, textMap, texts, time } from './values.ts'
 
 const indexProgressJson = object<IndexProgress>({
   isCurrent: field('is_current', flag),
@@ -94,6 +95,15 @@ component(heldSpaceJson, 'HeldSpace', 'Content of removed pins that the Kubos ke
   is_complete: '`false`: there are at least that many copies and bytes'
 })
 
+const gcPauseJson = object<GcPause>({
+  reason: field('reason', text),
+  peers: field('peers', list(peerId)),
+  until: field('until', nullable(time))
+})
+component(gcPauseJson, 'GcPause', 'A reason for which members do not collect garbage by themselves.', {
+  until: 'when it ends on the last of them; `null` if it lasts as long as its cause'
+})
+
 /** `GET /health/overview`. */
 const domainJson = object<FaultTolerance['domains'][number]>({ tag: field('tag', text), failures: field('failures', count) })
 
@@ -125,6 +135,7 @@ export const overviewJson = object<Overview>({
   moves: optional('moves', transferJson),
   tolerance: optional('tolerance', toleranceJson),
   held: optional('held', heldSpaceJson),
+  gcPauses: optional('gc_pauses', list(gcPauseJson)),
   backup: optional('backup', backupStatusJson),
   balance: optional('balance', balanceStatusJson)
 })

@@ -67,6 +67,7 @@ function world({ whole, parts = [], lost = [], refusal, isBusy = false, unpins =
     isUndecodable: async () => false,
     kubo: {
       hasPin: async () => false,
+      isCollecting: async () => false,
       missing: async ({ cid, mode }) => {
         if (whole.includes(cid) || (mode === 'direct' && parts.includes(cid))) return null
         return { code: 'bad_block', text: 'block x is missing' }
