@@ -31,6 +31,8 @@ x-variables: &variables
   CLUSTER_LISTENMULTIADDRESS: /ip4/0.0.0.0/tcp/9096
   CLUSTER_PINSVCAPI_HTTPLISTENMULTIADDRESS: /ip4/0.0.0.0/tcp/9097
   CLUSTER_GATEWAY_HTTPLISTENMULTIADDRESS: /ip4/0.0.0.0/tcp/9098
+  # Collects garbage in the Kubos that kubo-settings.sh has found new. "true" does so in all, and "false" in none.
+  CLUSTER_FLOTILLA_AUTOGC: marked
 
 services:
   kubo0:

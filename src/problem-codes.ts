@@ -27,6 +27,7 @@ export const problemTitles = {
   'denied-content-kept': 'A manual pin or MFS keeps denied content in a Kubo',
   'takedown-pending': 'Denied content is not removed from a Kubo yet',
   'pins-failed': 'Pins have failed, and will be retried',
+  'auto-gc-blocked': 'A Kubo is running out of space, and cannot collect garbage by itself',
   'kubo-full': 'A Kubo is full',
   'peer-lagging': 'A peer stays behind the agreed changes',
   'disk-slow': 'The disk of a peer is slow',

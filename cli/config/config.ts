@@ -16,6 +16,7 @@ import {
   duration,
   endpoints,
   flag,
+  flagOr,
   headerNames,
   headers,
   hostNames,
@@ -384,6 +385,13 @@ export const rows = {
       duration({ leastMs: 0 }),
       0,
       'The Kubos keep the content of removed and expired pins for this time, safe from garbage collection, so that "flotilla trash restore" brings it back. "flotilla trash empty" ends it earlier.',
+      rare
+    ),
+    autoGc: row(
+      'auto_gc',
+      flagOr('marked'),
+      false,
+      'Collect garbage in the Kubo of this peer when three quarters of its space are in use. That deletes all blocks that are neither pinned nor in MFS, also those of other programs. With marked, only if Datastore.Spec.flotillaAutoGC is true in the configuration of that Kubo.',
       rare
     ),
     scrubIntervalMs: row(

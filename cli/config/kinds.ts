@@ -57,6 +57,15 @@ export const flag: Kind<boolean> = {
   toJson: value => value
 }
 
+export function flagOr<const Word extends string>(word: Word): Kind<boolean | Word> {
+  return {
+    expected: `true, false or ${word}`,
+    fromJson: value => (value === word ? word : flag.fromJson(value)),
+    fromText: value => (value.trim().toLowerCase() === word ? word : flag.fromText(value)),
+    toJson: value => value
+  }
+}
+
 export function integer({ least, most }: { least?: number; most?: number } = {}): Kind<number> {
   return numeric(`a whole number${rangeOf(least, most)}`, value => Number.isSafeInteger(value) && isWithin(value, { least, most }))
 }

@@ -106,6 +106,7 @@ export function peerSettings(
     expiryIntervalMs: cluster.stateSyncIntervalMs,
     scrubIntervalMs: flotilla.scrubIntervalMs,
     massRemovalThreshold: flotilla.massRemovalThreshold,
+    autoGc: flotilla.autoGc,
     unpinDelayMs: flotilla.unpinDelayMs
   }
 }

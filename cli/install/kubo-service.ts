@@ -32,6 +32,12 @@ export async function installedContent(machine: Machine): Promise<string | undef
   return text === undefined ? undefined : (/^Environment=IPFS_PATH=(.*)$/m.exec(text)?.[1] ?? `${machine.root}${defaultContent}`)
 }
 
+/** Whether no installation has made a repository yet. An interrupted one may have chosen its folder. */
+export async function lacksOwnRepository(machine: Machine): Promise<boolean> {
+  const folder = await installedContent(machine)
+  return folder === undefined || !existsSync(join(folder, 'config'))
+}
+
 /** Everything before Kubo's unit. @param content the value of `--content` @throws ClusterError `cannot_start`, `invalid` */
 export async function kuboSteps(machine: Machine, content: string | undefined): Promise<readonly Step[]> {
   const installed = await installedContent(machine)

@@ -13,7 +13,7 @@ import { changesFromVariables, parseConfig } from '../config/parse.ts'
 import { installedFolder, installedVariablesFile, variablesIn } from '../folder/installed-folder.ts'
 import { joinTargetOf, saveJoinTarget } from '../folder/invitation-file.ts'
 import { initFolder } from '../folder/peer-folder.ts'
-import { installedContent, kuboSteps, requireRunningKubo } from './kubo-service.ts'
+import { installedContent, kuboSteps, lacksOwnRepository, requireRunningKubo } from './kubo-service.ts'
 import { type Machine, type Step, userSteps } from './machine.ts'
 import { requireFlotilla } from './programs.ts'
 import { type UnitName, unitPlan, unitState } from './units.ts'
@@ -40,16 +40,17 @@ export interface Plan extends PeerPlan {
   readonly services: readonly UnitName[]
 }
 
+const autoGcNote = 'When Kubo runs short of space, the peer deletes the blocks that have no pin. To turn that off, set flotilla.auto_gc to false.'
+
 /** @throws ClusterError `cannot_start`, `invalid` */
 export async function planInstallation(machine: Machine, options: InstallOptions): Promise<Plan> {
   await requireFlotilla(machine)
   const folder = `${machine.root}${installedFolder}`
   const isNew = !existsSync(configFileOf(folder))
   const variables = await withValuesOfFiles(await variablesIn(`${machine.root}${installedVariablesFile}`))
-  const peer = await (isNew ? planNewPeer : planExistingPeer)(folder, options, variables)
-  const namesKubo =
-    options.kubo !== undefined ||
-    peer.config.ipfsConnector.ipfshttp.nodeMultiaddress !== rows.ipfsConnector.ipfshttp.nodeMultiaddress.default
+  const createsKubo = await lacksOwnRepository(machine)
+  const peer = await (isNew ? planNewPeer(folder, { ...options, createsKubo }, variables) : planExistingPeer(folder, options, variables))
+  const namesKubo = namesOtherKubo(options, peer.config)
   const ownsKubo = (await installedContent(machine)) !== undefined || (isNew && !namesKubo)
   if (!ownsKubo && options.content !== undefined) throw invalid('this peer uses a Kubo that has its own folder: leave out --content')
   if (isNew && namesKubo) await requireRunningKubo(peer.config)
@@ -81,19 +82,27 @@ export async function planInstallation(machine: Machine, options: InstallOptions
   }
 }
 
-async function planNewPeer(folder: string, options: InstallOptions, ofService: Variables): Promise<PeerPlan> {
-  const { invitation, kubo, profile = 'lan', variables } = options
+function namesOtherKubo({ kubo }: InstallOptions, { ipfsConnector }: Config): boolean {
+  return kubo !== undefined || ipfsConnector.ipfshttp.nodeMultiaddress !== rows.ipfsConnector.ipfshttp.nodeMultiaddress.default
+}
+
+/** @param options.createsKubo unless the peer names another one */
+async function planNewPeer(folder: string, options: InstallOptions & { createsKubo: boolean }, ofService: Variables): Promise<PeerPlan> {
+  const { invitation, kubo, profile = 'lan', variables, createsKubo } = options
   const file = configFileOf(folder)
   if (existsSync(join(folder, 'data')))
     throw cannotStart(`${folder} has data, but no service.json: put that back, or move the folder aside`)
   if (invitation === undefined && (await joinTargetOf(folder)) !== undefined)
     throw cannotStart('an earlier installation was about to join a cluster: pass an invitation with --join')
   const { changes: usual, doubts } = newConfig(file, { variables, invitation, profile, addresses: [] })
+  const configOf = (some: ConfigChanges): Config => parseConfig(formatConfig(some), { file, variables: ofService }).config
+  // A Kubo that exists may have content that nobody has pinned.
+  const isKuboNew = createsKubo && !namesOtherKubo(options, configOf(usual))
   const changes: ConfigChanges = {
     ...usual,
     // The service does not inherit the variables for etcd.
     consensus: { ...changesFromVariables(variables).consensus, ...usual.consensus },
-    flotilla: { admission: 'invitation', ...usual.flotilla },
+    flotilla: { admission: 'invitation', ...(isKuboNew && { autoGc: true }), ...usual.flotilla },
     ...(kubo && { ipfsConnector: { ipfshttp: { ...usual.ipfsConnector?.ipfshttp, nodeMultiaddress: kubo } } })
   }
   const create: Step = {
@@ -105,7 +114,8 @@ async function planNewPeer(folder: string, options: InstallOptions, ofService: V
       await initFolder(folder, changes, { force: false, variables })
     }
   }
-  return { steps: [create], notes: doubts, config: parseConfig(formatConfig(changes), { file, variables: ofService }).config }
+  const config = configOf(changes)
+  return { steps: [create], notes: [...doubts, ...(config.flotilla.autoGc === true ? [autoGcNote] : [])], config }
 }
 
 async function planExistingPeer(folder: string, options: InstallOptions, ofService: Variables): Promise<PeerPlan> {

@@ -121,6 +121,7 @@ export class Kubo implements AsyncDisposable {
   readonly #settings: KuboSettings
   readonly #transport: Transport
   readonly #pinRequests = { asked: 0, failed: 0 }
+  #unpins = 0
   #version: { readonly value: string | null; readonly readMs: number } | undefined
 
   constructor(settings: KuboSettings, gate: BlockGate) {
@@ -144,6 +145,11 @@ export class Kubo implements AsyncDisposable {
 
   get pinRequests(): PinRequests {
     return { ...this.#pinRequests }
+  }
+
+  /** The pins that this client has removed. */
+  get unpins(): number {
+    return this.#unpins
   }
 
   /**
@@ -218,6 +224,7 @@ export class Kubo implements AsyncDisposable {
     const { unpinTimeoutMs: idleMs } = this.#settings
     try {
       await this.#transport.call({ path: `pin/rm?arg=${cid}`, signal, idleMs, shouldKeepWaiting: () => this.isHoldingPins() })
+      this.#unpins++
     } catch (error) {
       if (!hasMessage(error, /not pinned( or pinned indirectly)?$/)) throw error
     }

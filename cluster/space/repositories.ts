@@ -102,7 +102,7 @@ export class Repositories {
         yield { peer, cid: null, error: messageOf(error) }
       }
     }
-    const first = waiting.splice(0, Math.max(1, Math.floor(waiting.length * collectingShare)))
+    const first = waiting.splice(0, collectingMax(waiting.length))
     return merged(first, async function* (start): AsyncGenerator<Collected, void, undefined> {
       for (let peer: PeerId | undefined = start; peer !== undefined; peer = waiting.shift()) yield* collectAt(peer)
     })
@@ -152,6 +152,11 @@ export class Repositories {
     const { rpc, members } = this.#parts
     return members().filter(peer => which === 'all' || (peer === rpc.self) === (which === 'local'))
   }
+}
+
+/** How many of these members may collect garbage at a time. */
+export function collectingMax(members: number): number {
+  return Math.max(1, Math.floor(members * collectingShare))
 }
 
 /** Calls the peer repeatedly, each time for what was removed since the last call. The peer stops the collection if no more calls come. */

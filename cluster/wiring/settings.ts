@@ -92,6 +92,8 @@ export interface PeerSettings {
   readonly scrubIntervalMs: number
   /** `flotilla.mass_removal_threshold`. */
   readonly massRemovalThreshold: number
+  /** `flotilla.auto_gc`. */
+  readonly autoGc: boolean | 'marked'
 }
 
 /** What each build function needs. */

@@ -68,6 +68,11 @@ data:
     ipfs repo migrate
     # Nine tenths of the volume "ipfs" below. Kubo's default is 10 GB.
     ipfs config Datastore.StorageMax 450GiB
+    # Only a repository that was created just now is marked for flotilla.auto_gc. An existing one may have content without a pin.
+    if [ -n "$(find "$IPFS_PATH/datastore_spec" -mmin -5)" ] && [ "$(ipfs refs local | head -n 2 | wc -l)" -le 1 ]; then
+      ipfs config --json Datastore.Spec.flotillaAutoGC true
+      echo "This repository is new, so its peer collects garbage when it runs short of space (flotilla.auto_gc)."
+    fi
     # The recommended settings, which production.md explains.
     ipfs config --json Datastore.HashOnRead true
     ipfs config --json Datastore.BlockKeyCacheSize 0
@@ -178,6 +183,8 @@ spec:
             - { name: CLUSTER_IPFSPROXY_LISTENMULTIADDRESS, value: /ip4/0.0.0.0/tcp/9095 }
             # The IPFS proxy has no password. Its clients get tokens from "flotilla token add".
             - { name: CLUSTER_FLOTILLA_REQUIRETOKEN, value: "true" }
+            # Collects garbage in the Kubos that configure.sh has found new. "true" does so in all, and "false" in none.
+            - { name: CLUSTER_FLOTILLA_AUTOGC, value: marked }
             - { name: CLUSTER_METRICS_ENABLESTATS, value: "true" }
             - { name: CLUSTER_METRICS_PROMETHEUSENDPOINT, value: /ip4/0.0.0.0/tcp/8888 }
             - { name: CLUSTER_REPLICATIONFACTORMIN, value: "2" }

@@ -3,6 +3,11 @@
 ipfs repo migrate
 # Kubo's default limit is soon reached. A limit that you have set stays.
 [ "$(ipfs config Datastore.StorageMax)" != 10GB ] || ipfs config Datastore.StorageMax 100GB
+# Only a repository that was created just now is marked for flotilla.auto_gc. An existing one may have content without a pin.
+if [ -n "$(find "$IPFS_PATH/datastore_spec" -mmin -5)" ] && [ "$(ipfs refs local | head -n 2 | wc -l)" -le 1 ]; then
+  ipfs config --json Datastore.Spec.flotillaAutoGC true
+  echo "This repository is new, so its peer collects garbage when it runs short of space (flotilla.auto_gc)."
+fi
 # The recommended settings, which production.md explains.
 ipfs config --json Datastore.HashOnRead true
 ipfs config --json Datastore.BlockKeyCacheSize 0

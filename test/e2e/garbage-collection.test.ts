@@ -46,6 +46,21 @@ test('a busy member finishes its uploads and then collects, while another member
   assert.deepEqual([await has(world, earlier), await has(world, garbage)], [true, false])
 })
 
+test('a member with flotilla.auto_gc frees the space of a removed pin by itself, and keeps its other pins', async () => {
+  await using world = await KuboWorld.open({
+    peers: 1,
+    variables: { CLUSTER_FLOTILLA_AUTOGC: 'true' },
+    configure: config => {
+      config.Datastore = { ...config.Datastore, StorageMax: '10MiB' }
+    }
+  })
+  const removed = await upload(world, '', 4 * mib)
+  await world.peer(0).client.unpin(removed)
+  const kept = await upload(world, '', 4 * mib)
+  await until('the garbage is gone', async () => !(await has(world, removed)), 60_000)
+  assert.equal((await world.kubo(0).call(`dag/stat?arg=${kept}&offline=true&progress=false`)).status, 200)
+})
+
 test('a Kubo collects on a disk without a free byte, and says what to do if it cannot', async t => {
   const disk = await smallDisk(t, { mebibytes: 20 })
   if (disk === undefined) return

@@ -3,7 +3,9 @@ import assert from 'node:assert/strict'
 import { execFile, execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { mkdtempDisposable } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
 import { describe, test } from 'node:test'
 import { promisify } from 'node:util'
 import { parseAllDocuments } from 'yaml'
@@ -92,6 +94,23 @@ test('each shipped set-up syncs the repository after its last change, before Kub
   for (const script of [unitScript(), manifestScript(), production('kubo-settings.sh')]) {
     const commands = script.split('\n').filter(line => /^(?!#|exec )./.test(line))
     assert.match(commands.at(-1) ?? '', /\bsync -f \S*IPFS_PATH/)
+  }
+})
+
+test('the scripts for containers mark a new repository for automatic garbage collection, and none that is old or has content', async () => {
+  const manifest = manifestScript().replace(/^(ipfs init|exec ipfs).*/gm, '')
+  const isMarked = async (script: string, history: string) => {
+    await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-mark-'))
+    const env = { PATH: `${dirname(await kuboProgram())}:${process.env.PATH}`, HOME: folder.path, IPFS_PATH: folder.path }
+    // The settings that follow take most of the time.
+    const [start] = script.split('# The recommended settings')
+    const lines = ['ipfs init --profile=test', history, start, 'cat "$IPFS_PATH/config"']
+    return (await promisify(execFile)('sh', ['-ec', lines.join('\n')], { env })).stdout.includes('"flotillaAutoGC": true')
+  }
+  for (const script of [manifest, production('kubo-settings.sh')]) {
+    assert.equal(await isMarked(script, ''), true)
+    assert.equal(await isMarked(script, 'touch -t 202001010000 "$IPFS_PATH/datastore_spec"'), false)
+    assert.equal(await isMarked(script, 'echo unpinned | ipfs block put'), false)
   }
 })
 

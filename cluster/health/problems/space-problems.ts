@@ -1,39 +1,54 @@
 /** Kubos that are full, or nearly so. `reports/member-space.ts` has the thresholds. */
+import { z } from 'zod'
 import { removedPins } from '../../../src/text/name-lists.ts'
 import { formatSize } from '../../../src/text/size.ts'
 import type { PeerHealth } from '../../../src/types.ts'
 import { freeBytesAt, type ReportedSpace, roomUntil } from '../../reports/member-space.ts'
 import type { Report } from '../../reports/report.ts'
+import { reportSection } from '../../reports/report-section.ts'
 import { type DetectedProblem, detected, ofPeer, type PeerCheck } from '../problem.ts'
 
-export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, { kuboDiskBytes: diskBytes, held }: Report): DetectedProblem {
+/** Whether `flotilla.auto_gc` is off for the member. Absent if its version lacks that setting. */
+export const autoGcOffSection = reportSection('isAutoGcOff', z.boolean())
+
+export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, report: Report): DetectedProblem {
+  const { kuboDiskBytes: diskBytes, held } = report
   if (diskBytes === undefined)
     return detected(
       'kubo-full',
       ofPeer(id, 'act'),
       `${name}: its Kubo is full (Datastore.StorageMax), so it takes no new pins`,
+      ...adviceForGarbage(report),
       adviceForSpace,
       ...adviceForHeld(held)
     )
   const what = `${name}: the disk of its Kubo is full, ${formatSize(diskBytes)} are left, so it takes no new pins`
-  const advice = ['free up disk space, add a peer, or remove pins', ...adviceForHeld(held), adviceForOtherDisk]
+  const advice = [...adviceForGarbage(report), 'If a collection frees too little, free up disk space, add a peer, or remove pins', ...adviceForHeld(held), adviceForOtherDisk]
   return detected('kubo-full', ofPeer(id, 'act', { free_bytes: diskBytes }), what, ...advice)
 }
 
 const adviceForOtherDisk = 'If its blocks are on another disk than $IPFS_PATH, set flotilla.check_kubo_disk to false'
-const adviceForSpace = 'raise that limit if its disk has free space, add a peer, or remove pins'
+const adviceForSpace = 'If a collection frees too little, raise the limit if its disk has free space, add a peer, or remove pins'
 
-export const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, { maxBytes, totalBytes, held }) => {
+export const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, report) => {
+  const { maxBytes, totalBytes, held } = report
   if (!freeBytes || maxBytes === undefined || freeBytes >= freeBytesAt('nearly full', { maxBytes, totalBytes })) return []
   const what = `${name}: its Kubo will be full soon, ${Math.floor((100 * freeBytes) / maxBytes)} % of Datastore.StorageMax are free`
   return detected(
     'kubo-nearly-full',
     ofPeer(id, 'later', { free_bytes: freeBytes, max_bytes: maxBytes }),
     what,
+    ...adviceForGarbage(report),
     adviceForSpace,
     ...adviceForHeld(held),
     whereMovesStop({ freeBytes, maxBytes, totalBytes })
   )
+}
+
+/** Kubo cannot tell how much of its content is garbage, and removing pins frees nothing without a collection. */
+function adviceForGarbage(report: Report): readonly string[] {
+  const setting = 'With flotilla.auto_gc in its service.json, the peer does that by itself'
+  return ['"flotilla ipfs gc" deletes the blocks that have no pin', ...(autoGcOffSection.of(report) ? [setting] : [])]
 }
 
 /** A Kubo that runs out of space can drop the content that it holds for the trash. */

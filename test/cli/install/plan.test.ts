@@ -83,6 +83,24 @@ test('a first installation admits by invitation, sizes its content folder, and l
   await assert.rejects(machine.plan({ invitation }), /another cluster/)
 })
 
+test('only a Kubo that the installation creates collects garbage by itself, and a note says so', async () => {
+  const outcome = async (machine: TestMachine, options: Partial<InstallOptions> = {}) => {
+    const { config, notes } = await machine.plan(options)
+    return [config.flotilla.autoGc, notes.join().includes('flotilla.auto_gc')]
+  }
+  const machine = new TestMachine()
+  assert.deepEqual(await outcome(machine), [true, true])
+  assert.deepEqual(await outcome(machine, { variables: { CLUSTER_FLOTILLA_AUTOGC: 'false' } }), [false, false])
+  await machine.install()
+  assert.deepEqual(await outcome(machine), [true, false])
+  machine.write('/var/lib/ipfs/config')
+  machine.write('/var/lib/flotilla/service.json', '{}')
+  assert.deepEqual(await outcome(machine), [false, false], 'an existing peer')
+  rmSync(`${machine.root}/var/lib/flotilla`, { recursive: true })
+  machine.startedAt.delete('flotilla.service')
+  assert.deepEqual(await outcome(machine), [false, false], 'a new peer beside an existing Kubo')
+})
+
 test('an installation that is interrupted after any step is completed by the next run', async () => {
   const whole = new TestMachine()
   for (const done of (await whole.install({ invitation })).keys()) {
@@ -125,6 +143,7 @@ test('a Kubo that runs gets no user, folder or unit, also in later runs', async 
   assert.deepEqual([...machine.users, ...machine.enabled], ['flotilla', 'flotilla.service'])
   assert.deepEqual((await machine.plan()).services, ['flotilla'])
   assert.equal((await machine.plan()).config.api.ipfsproxy?.nodeMultiaddress, kubo)
+  assert.equal((await machine.plan()).config.flotilla.autoGc, false)
   await running.kill()
   await assert.rejects(new TestMachine().plan({ kubo }), /no Kubo answers/)
 })

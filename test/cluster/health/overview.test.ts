@@ -160,7 +160,7 @@ test('what is wrong is said in sentences, the worst first', () => {
     'peer-c does not answer: peer-a has not heard from it for 1m5s. It catches up when it is back.',
     'peer-b: pins wait, because Kubo does not answer at /ip4/127.0.0.1/tcp/5001: refused. Start it, or correct ipfs_connector.ipfshttp.node_multiaddress in service.json.',
     'peer-b: 2 pins failed and will be tried again: "flotilla status --filter error" says which and why, "flotilla pin recover <cid>" retries now.',
-    'peer-b: its Kubo is full (Datastore.StorageMax), so it takes no new pins: raise that limit if its disk has free space, add a peer, or remove pins.'
+    'peer-b: its Kubo is full (Datastore.StorageMax), so it takes no new pins: "flotilla ipfs gc" deletes the blocks that have no pin. If a collection frees too little, raise the limit if its disk has free space, add a peer, or remove pins.'
   ])
 })
 
@@ -268,7 +268,7 @@ test('a gateway with nothing behind it is named with the setting, unless its Kub
 test('a Kubo with less than a tenth of its space left is named before it is full', () => {
   const withFree = (freeBytes: number) => overviewOf({ reports: { [b]: report({ freeBytes, maxBytes: 1_000 }) } }).problems
   assert.deepEqual(withFree(100), [])
-  assert.match(withFree(99).join(), /^peer-b: its Kubo will be full soon, 9 % of Datastore\.StorageMax are free: raise that limit/)
+  assert.match(withFree(99).join(), /^peer-b: its Kubo will be full soon, 9 % of Datastore\.StorageMax are free: "flotilla ipfs gc"/)
   assert.match(withFree(0).join(), /^peer-b: its Kubo is full [^/]*$/)
 })
 

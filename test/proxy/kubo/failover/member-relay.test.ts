@@ -6,12 +6,13 @@ import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Duplex, duplexPair } from 'node:stream'
+import { text as textOf } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { MemberResponse } from '../../../../proxy/kubo/failover/member-response.ts'
 import { relayedHead } from '../../../../proxy/kubo/failover/relayed-request.ts'
 import type { FailoverApi } from '../../../../src/api/proxy-failover.ts'
 import type { PeerId } from '../../../../src/types.ts'
-import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
+import { call, openTestIpfsProxy, type Scripted, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { testCluster } from '../../../support/test-cluster.ts'
 import { until } from '../../../support/until.ts'
 
@@ -79,4 +80,29 @@ test("clients keep a Kubo that refuses only the peer's secret", async () => {
   await using proxy = await open(kubo, { ...clusterOf(), isKuboSuspected: () => ++checks > 0 })
   await until('the first suspicion has been dismissed', () => checks > 1)
   assert.match((await call(proxy, 'id', { headers: { authorization: 'Bearer ann' } })).text, /own/)
+})
+
+test('while Kubo collects garbage, it still gets the whole of an upload that a member has read and refused', async () => {
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-profile-'))
+  const bodies: string[] = []
+  const reading =
+    (status: number): Scripted =>
+    async (request, response) => {
+      bodies.push(await textOf(request))
+      response.writeHead(status).end()
+    }
+  await using kubo = await ScriptedKubo.start({ 'dag/import': reading(200) })
+  await using member = await ScriptedKubo.start({ 'dag/import': reading(502) })
+  const cluster = await testCluster()
+  cluster.uploads.isCollecting = () => true
+  const profileFile = join(folder.path, 'profile')
+  await using proxy = await openTestIpfsProxy(cluster, kubo, { profileFile }, undefined, clusterOf(member))
+  await until('the settings are known', () => existsSync(profileFile))
+  const body = new FormData()
+  body.append('file', new Blob(['the archive']))
+  assert.equal((await call(proxy, 'dag/import', { body })).status, 200)
+  assert.deepEqual(
+    bodies.map(text => text.includes('the archive')),
+    [true, true]
+  )
 })

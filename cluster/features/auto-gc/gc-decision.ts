@@ -1,0 +1,92 @@
+/** When a member collects garbage by itself, unless it is paused. This is pure. Times are on one monotonic clock. */
+import { nextBackoff } from '../../../src/runtime/backoff.ts'
+import type { PeerId } from '../../../src/types.ts'
+import { hasReached, type ReportedSpace, roomUntil } from '../../reports/member-space.ts'
+import { collectingMax } from '../../space/repositories.ts'
+
+/** A member's last attempt to collect. */
+export interface GcAttempt {
+  readonly endMs: number
+  readonly tookMs: number
+  /** At its end. */
+  readonly space: ReportedSpace
+  /** The wait for the next attempt if nothing changes. 0 if this one has freed much. */
+  readonly backoffMs: number
+  /** Failed attempts in a row, with this one. */
+  readonly failures: number
+}
+
+export interface GcSituation {
+  readonly nowMs: number
+  readonly space: ReportedSpace
+  readonly last: GcAttempt | undefined
+  /** The copies that its Kubo has. */
+  readonly copies: number
+  /** The copies that its Kubo has unpinned since the last attempt began. */
+  readonly unpins: number
+}
+
+/** A member that collects, or is about to. Of two claims, the earlier one wins. */
+export interface GcClaim {
+  readonly peer: PeerId
+  /** Unix milliseconds. */
+  readonly claimedAt: number
+}
+
+/** After an attempt a member rests this many times as long, unless it is filling up. So it collects a tenth of the time at most. */
+const restFactor = 9
+/** Shares of the total space: a collection that frees less has freed little, and less growth is no reason for another. */
+const littleShare = 0.05
+const growthShareMin = 0.01
+/** A collection reads all pins, so a few unpins among very many are worth one only when space is running out. */
+const unpinShareMin = 0.01
+const afterLittle = { minMs: 60_000, maxMs: 86_400_000 } as const
+const afterFailure = { minMs: 2_000, maxMs: 600_000 } as const
+const drain = { minMs: 5_000, maxMs: 600_000 } as const
+
+export function isCollectionDue({ nowMs, space, last, copies, unpins }: GcSituation): boolean {
+  if (!hasReached('short', space)) return false
+  if (last === undefined || hasFilledUp(last.space, space)) return true
+  const restedMs = nowMs - last.endMs
+  if (restedMs < restFactor * last.tookMs) return false
+  const hasNewGarbage = unpins > 0 && (unpins >= unpinShareMin * copies || hasReached('nearly full', space))
+  return restedMs >= last.backoffMs || (hasNewGarbage && last.failures === 0)
+}
+
+/**
+ * As many members collect at a time as for `flotilla ipfs gc`. One that is nearly full need not wait for a slow one, but never takes
+ * the last member away from clients.
+ * @param members those that answer
+ */
+export function hasTurn(own: GcClaim, others: readonly GcClaim[], { members, space }: { members: number; space: ReportedSpace }): boolean {
+  const isAhead = ({ peer, claimedAt }: GcClaim) => claimedAt < own.claimedAt || (claimedAt === own.claimedAt && peer < own.peer)
+  const limit = collectingMax(members) + (hasReached('nearly full', space) && members > 2 ? 1 : 0)
+  return others.filter(isAhead).length < limit
+}
+
+/** How long the next attempt waits for running uploads, and then for fetches. Long ones need long waits, which others would notice. */
+export function drainMsAfter(last: GcAttempt | undefined): number {
+  return Math.min(drain.maxMs, drain.minMs * 2 ** (last?.failures ?? 0))
+}
+
+/** @param attempt.before the space at its start */
+export function attemptAfter(
+  last: GcAttempt | undefined,
+  { before, hasFailed, ...attempt }: Pick<GcAttempt, 'endMs' | 'tookMs' | 'space'> & { before: ReportedSpace; hasFailed: boolean }
+): GcAttempt {
+  const { backoffMs = 0, failures = 0 } = last ?? {}
+  const longer = ({ minMs, maxMs }: { minMs: number; maxMs: number }) => Math.max(minMs, nextBackoff(backoffMs, maxMs))
+  if (hasFailed) return { ...attempt, backoffMs: longer(afterFailure), failures: failures + 1 }
+  const freedBytes = (attempt.space.freeBytes ?? 0) - (before.freeBytes ?? 0)
+  return { ...attempt, backoffMs: freedBytes >= littleShare * totalOf(before) ? 0 : longer(afterLittle), failures: 0 }
+}
+
+/** Whether half of the room until `moves stop` is gone. So attempts come closer together as the member nears it. */
+function hasFilledUp(then: ReportedSpace, now: ReportedSpace): boolean {
+  const grownBytes = (then.freeBytes ?? 0) - (now.freeBytes ?? 0)
+  return grownBytes >= Math.max((roomUntil('moves stop', then) ?? 0) / 2, growthShareMin * totalOf(now))
+}
+
+function totalOf({ maxBytes = 0, totalBytes = maxBytes }: ReportedSpace): number {
+  return totalBytes
+}

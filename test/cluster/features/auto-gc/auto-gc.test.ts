@@ -1,0 +1,222 @@
+/** Automatic collections and their pauses, with real peers and scripted Kubos. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { request } from 'node:http'
+import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Peer } from '../../../../cluster/peer.ts'
+import { StoppedPeer } from '../../../../cluster/stopped-peer.ts'
+import { testCid } from '../../../support/cids.ts'
+import { runner } from '../../../support/command.ts'
+import { blockOf } from '../../../support/dags.ts'
+import type { FakeKubo } from '../../../support/fake-kubo.ts'
+import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
+import { peerIds } from '../../../support/peer-ids.ts'
+import { openTestServer } from '../../../support/rest.ts'
+import { StoredPeers } from '../../../support/stored-peers.ts'
+import { answering, type TestClusterOptions, testCluster } from '../../../support/test-cluster.ts'
+import { until } from '../../../support/until.ts'
+
+const hourMs = 3_600_000
+const author = { name: 'app', address: '' }
+const file = { flotilla: { auto_gc: true } }
+
+function prepare(kubo: FakeKubo): void {
+  kubo.maxBytes = 1e6
+  kubo.faults.set('repo/gc', answering())
+}
+
+/** @param time its `skippedMs` are added to the wall clock */
+const open = (options: TestClusterOptions = {}, time = { skippedMs: 0 }) =>
+  testCluster({ files: [file, file, file], prepare, wallMs: () => Date.now() + time.skippedMs, ...options })
+
+const fill = (kubo: FakeKubo) => void (kubo.repoBytes = 0.95 * kubo.maxBytes)
+const untilCollected = (kubo: FakeKubo) => until('a collection', () => kubo.count('repo/gc') > 0)
+const reasonsOf = async (peer: Peer) => ((await peer.overview()).gcPauses ?? []).map(({ reason }) => reason).join()
+const problemOf = async (peer: Peer, code: string) => (await peer.overview()).problemDetails?.find(problem => problem.code === code)
+
+/** Fills the Kubo, which must then ask the operator instead of collecting. */
+async function assertPaused(peer: Peer, kubo: FakeKubo, reason: RegExp): Promise<void> {
+  fill(kubo)
+  await until(`health names ${reason}`, async () => reason.test((await problemOf(peer, 'auto-gc-blocked'))?.text ?? ''), 30_000)
+  await sleep(2_000)
+  assert.equal(kubo.count('repo/gc'), 0)
+}
+
+function formOf(text: string): RequestInit {
+  const body = new FormData()
+  body.append('file', new Blob([text]))
+  return { body }
+}
+
+// Evidence for: Automatic garbage collection
+test('only a member with the setting collects, and health names the setting for the other', async () => {
+  const cluster = await open({ peers: 2, files: [{}, file], settings: { informerIntervalMs: 500 } })
+  cluster.kubos.forEach(fill)
+  await untilCollected(cluster.member(1).kubo)
+  const problems = await until('both are nearly full', async () => {
+    const texts = (await cluster.overview()).problems.filter(text => text.includes('will be full soon'))
+    return texts.length === 2 && texts.toSorted()
+  })
+  assert.deepEqual(
+    problems.map(text => [text.includes('"flotilla ipfs gc"'), text.includes('flotilla.auto_gc')]),
+    [
+      [true, true],
+      [true, false]
+    ]
+  )
+  assert.equal(cluster.member(0).kubo.count('repo/gc'), 0)
+})
+
+test('with "marked", a member collects only in a Kubo that has the mark', async () => {
+  const cluster = await open({
+    peers: 2,
+    settings: { autoGc: 'marked' },
+    prepare(kubo, number) {
+      prepare(kubo)
+      fill(kubo)
+      kubo.faults.set('config/show', answering({ Datastore: { Spec: number === 1 ? { flotillaAutoGC: true } : {} } }))
+    }
+  })
+  await untilCollected(cluster.member(1).kubo)
+  await sleep(2_000)
+  assert.equal(cluster.member(0).kubo.count('repo/gc'), 0)
+})
+
+test('members that are short at the same time take turns, and an operator stops a running collection', async () => {
+  const cluster = await open({ peers: 3 })
+  const started = () => cluster.kubos.filter(kubo => kubo.count('repo/gc') > 0)
+  for (const kubo of cluster.kubos) {
+    kubo.faults.set('repo/gc', { type: 'hang' })
+    kubo.repoBytes = 0.8 * kubo.maxBytes
+  }
+  await until('one collects', () => started().length > 0)
+  await sleep(3_000)
+  assert.equal(started().length, 1)
+  await cluster.pauseAutoGc()
+  await until('it has stopped', () => started()[0]?.cutOff.includes('repo/gc'))
+  for (const { faults } of cluster.kubos) faults.set('repo/gc', answering())
+  await cluster.resumeAutoGc()
+  await until('all have collected', () => started().length === 3)
+})
+
+test('an operator sets a pause, which status shows, and lifts it', async () => {
+  const cluster = await open()
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
+  assert.equal((await run('ipfs', 'gc', 'pause', '--for', '2h', '--reason', 'takeover')).code, 0)
+  assert.match((await run('status')).out, /^Automatic garbage collection is paused until .*, because an operator has asked for it \(takeover\)\.$/m)
+  assert.match((await run('ipfs', 'gc', 'pause', '--reason', 'a\nb')).err, /must be one line/)
+  assert.equal((await run('ipfs', 'gc', 'paus')).code, 2)
+  await assertPaused(cluster, cluster.member(0).kubo, /an operator/)
+  assert.match((await run('ipfs', 'gc', 'resume')).out, /^Lifted the pause that began because an operator/)
+  await untilCollected(cluster.member(0).kubo)
+})
+
+// Evidence for: Automatic garbage collection
+test('each upload without a pin at the IPFS proxy pauses its member, and other calls do not', async () => {
+  const cluster = await open()
+  const unpinned = ['add?pin=false', 'block/put', 'dag/put', 'dag/import?pin-roots=false', 'object/patch/add-link']
+  const others = ['add?only-hash=true', 'files/write?arg=/a', 'cat?arg=x']
+  await using kubo = await ScriptedKubo.start(Object.fromEntries([...unpinned, ...others].map(path => [path.split('?')[0], says('{}')])))
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  for (const path of others) await call(proxy, path, formOf('a'))
+  await sleep(2_000)
+  assert.equal(await reasonsOf(cluster), '')
+  for (const path of unpinned) {
+    await call(proxy, path, formOf('a'))
+    await until(`${path} pauses`, async () => /pin later/.test(await reasonsOf(cluster)))
+    await cluster.resumeAutoGc()
+    assert.equal(await reasonsOf(cluster), '')
+  }
+})
+
+test('the pause lasts while the upload does, and ends an hour after it', async () => {
+  const time = { skippedMs: 0 }
+  const cluster = await open({}, time)
+  await using kubo = await ScriptedKubo.start({ add: (upload, response) => void upload.resume().on('end', () => response.end('{}')) })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  const upload = request(`${proxy.url}/api/v0/add?pin=false`, { method: 'POST' })
+  upload.write('the first part')
+  await until('the pause', () => reasonsOf(cluster))
+  time.skippedMs += 2 * hourMs
+  await assertPaused(cluster, cluster.member(0).kubo, /pin later/)
+  await once(upload.end(), 'response')
+  time.skippedMs += 0.9 * hourMs
+  await assertPaused(cluster, cluster.member(0).kubo, /pin later/)
+  time.skippedMs += 0.2 * hourMs
+  await untilCollected(cluster.member(0).kubo)
+})
+
+test('an upload without a pin stops a running collection before Kubo gets it', async () => {
+  const cluster = await open()
+  const { kubo: collecting } = cluster.member(0)
+  await using kubo = await ScriptedKubo.start({ 'block/put': (_, response) => void response.end(`${JSON.stringify(collecting.cutOff)}\n`) })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  collecting.faults.set('repo/gc', { type: 'hang' })
+  fill(collecting)
+  await untilCollected(collecting)
+  assert.match((await call(proxy, 'block/put', formOf('a'))).text, /repo\/gc/)
+})
+
+test('a restore pauses the member that gets its blocks, also after a restart', async () => {
+  await using world = await StoredPeers.open({ peers: 1, file })
+  const [kubo = assert.fail()] = world.kubos
+  prepare(kubo)
+  kubo.faults.set('dag/import', answering())
+  await world.peer(0).writeBlocks([blockOf(Buffer.from('restored'))])
+  await world.stop(0)
+  await world.start(0)
+  await assertPaused(world.peer(0), kubo, /a restore/)
+})
+
+// Evidence for: Automatic garbage collection
+test('a mass removal pauses collections until its author has replaced as many pins, which new pins alone do not do', async () => {
+  const cluster = await open()
+  const { kubo } = cluster.member(0)
+  for (let number = 0; number < 10; number++) await cluster.pin(testCid(number), { author })
+  for (let number = 0; number < 10; number++) await cluster.unpin(testCid(number), { author })
+  for (let number = 10; number < 30; number++) await cluster.pin(testCid(number), { author })
+  await assertPaused(cluster, kubo, /a mass removal/)
+  for (let number = 10; number < 20; number++) {
+    await cluster.unpin(testCid(number), { author })
+    await cluster.pin(testCid(number + 100), { author })
+  }
+  await untilCollected(kubo)
+})
+
+test('a mass removal whose content is held pauses nothing', async () => {
+  const cluster = await open({ settings: { massRemovalThreshold: 2, unpinDelayMs: hourMs } })
+  for (const number of [1, 2]) await cluster.pin(testCid(number))
+  for (const number of [1, 2]) await cluster.unpin(testCid(number))
+  await until('the problem', () => problemOf(cluster, 'mass-removal'))
+  fill(cluster.member(0).kubo)
+  await untilCollected(cluster.member(0).kubo)
+})
+
+test('a pin whose holder does not answer pauses the other members', async () => {
+  const cluster = await open({ peers: 3 })
+  await cluster.pin(testCid(1), { replicationMin: 1, replicationMax: 1, userAllocations: peerIds.slice(2, 3) })
+  await cluster.settled()
+  await cluster.member(2).stop()
+  await until('the member is missed', () => problemOf(cluster, 'peer-unreachable'))
+  await assertPaused(cluster, cluster.member(0).kubo, /the holders of some pins/)
+})
+
+test('a recovery from a lost majority pauses collections until an operator lifts that', async () => {
+  await using world = await StoredPeers.open({ peers: 3, file })
+  await until('three voters', async () => (await world.peer(0).overview()).voters === 3)
+  for (const number of [2, 1, 0]) await world.stop(number)
+  {
+    const self = { id: peerIds[0] ?? assert.fail(), name: 'peer-0' }
+    const store = { engine: world.engine, rocksdb: '' }
+    await using stopped = await StoppedPeer.open({ self, dataFolder: world.folderOf(0), store, factors: { min: -1, max: -1 } })
+    await stopped.recover()
+  }
+  const [kubo = assert.fail()] = world.kubos
+  prepare(kubo)
+  await world.start(0)
+  await assertPaused(world.peer(0), kubo, /recovered from a lost majority/)
+  await world.peer(0).resumeAutoGc()
+  await untilCollected(kubo)
+})

@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import {
+  attemptAfter,
+  drainMsAfter,
+  type GcAttempt,
+  type GcSituation,
+  hasTurn,
+  isCollectionDue
+} from '../../../../cluster/features/auto-gc/gc-decision.ts'
+import type { PeerId } from '../../../../src/types.ts'
+
+const used = (percent: number) => ({ freeBytes: (100 - percent) * 1e6, maxBytes: 100e6 })
+
+function attempt(from: number, to: number, { last, hasFailed = false }: { last?: GcAttempt; hasFailed?: boolean } = {}): GcAttempt {
+  return attemptAfter(last, { before: used(from), space: used(to), endMs: 0, tookMs: 1_000, hasFailed })
+}
+
+function isDue(percent: number, situation: Partial<GcSituation> = {}): boolean {
+  return isCollectionDue({ nowMs: 0, space: used(percent), last: undefined, copies: 1_000, unpins: 0, ...situation })
+}
+
+test('a member collects once it is short of space, and not while its space is unknown', () => {
+  assert.deepEqual([isDue(70), isDue(76), isDue(0, { space: { freeBytes: null } })], [false, true, false])
+})
+
+test('after a collection that has freed much, a disk that fills within seconds is collected again at once', () => {
+  const last = attempt(76, 50)
+  assert.deepEqual([isDue(70, { last }), isDue(76, { last })], [false, true])
+})
+
+test('a member that frees little waits twice as long each time, up to a day', () => {
+  let last = attempt(81, 80)
+  assert.deepEqual([isDue(80, { last, nowMs: 59_000 }), isDue(80, { last, nowMs: 60_000 })], [false, true])
+  assert.equal(attempt(80, 80, { last }).backoffMs, 120_000)
+  for (let count = 0; count < 20; count++) last = attempt(80, 80, { last })
+  assert.equal(last.backoffMs, 86_400_000)
+  assert.equal(attempt(90, 80, { last }).backoffMs, 0)
+})
+
+test('removed pins end the backoff, but not the rest, and a few among many only if space is running out', () => {
+  const last = attempt(80, 80)
+  assert.equal(isDue(80, { last, nowMs: 8_000, unpins: 10 }), false)
+  assert.equal(isDue(80, { last, nowMs: 9_000, unpins: 10 }), true)
+  assert.equal(isDue(80, { last, nowMs: 9_000, unpins: 1 }), false)
+  assert.equal(isDue(95, { last: attempt(95, 95), nowMs: 9_000, unpins: 1 }), true)
+})
+
+test('a member that fills up with pins tries a few more times before moves stop, and not all the time', () => {
+  let last = attempt(76, 76)
+  const attempts: number[] = []
+  for (let percent = 76; percent < 94; percent += 0.5) {
+    if (!isDue(percent, { last })) continue
+    attempts.push(percent)
+    last = attempt(percent, percent, { last })
+  }
+  assert.deepEqual(attempts, [85.5, 90, 92.5, 93.5])
+})
+
+test('a member that was too busy tries again soon, and waits longer for its uploads', () => {
+  const first = attempt(80, 80, { hasFailed: true })
+  const second = attempt(80, 80, { last: first, hasFailed: true })
+  assert.equal(isDue(80, { last: first, nowMs: 9_000 }), true)
+  assert.deepEqual([undefined, first, second, attempt(80, 50, { last: second })].map(drainMsAfter), [5_000, 10_000, 20_000, 5_000])
+})
+
+test('a quarter of the members collect at a time, the earliest claims first, and one more if it is nearly full', () => {
+  const claim = (peer: string, claimedAt: number) => ({ peer: peer as PeerId, claimedAt })
+  const turn = (members: number, percent: number, ...others: ReturnType<typeof claim>[]) =>
+    hasTurn(claim('m', 5), others, { members, space: used(percent) })
+  assert.deepEqual([turn(4, 80), turn(4, 80, claim('a', 6)), turn(4, 80, claim('z', 5)), turn(8, 80, claim('a', 4))], [true, true, true, true])
+  assert.deepEqual([turn(4, 80, claim('z', 4)), turn(4, 80, claim('a', 5))], [false, false])
+  assert.deepEqual([turn(4, 92, claim('a', 4)), turn(4, 92, claim('a', 4), claim('b', 4)), turn(2, 92, claim('a', 4))], [true, false, false])
+})

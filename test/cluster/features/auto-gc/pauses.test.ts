@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { automaticPausesOf, isInForce, operatorPause, type PauseFacts } from '../../../../cluster/features/auto-gc/pauses.ts'
+import type { PeerId, ProblemCode } from '../../../../src/types.ts'
+
+const dayMs = 86_400_000
+const [self, other] = ['self', 'other'] as [PeerId, PeerId]
+
+function pausesOf(facts: Partial<PauseFacts>) {
+  return automaticPausesOf({ self, problems: [], massRemovals: [], unpinnedUploadAt: undefined, recoveredAt: undefined, ...facts })
+}
+
+test('lost pins pause all members, and lost or unreadable copies the member that has them', () => {
+  const isPaused = (code: ProblemCode) => [self, other].map(peer => pausesOf({ problems: [{ code, since: 0, peers: [peer] }] }).length > 0)
+  for (const code of ['pins-lost-everywhere', 'holders-unreachable'] as const) assert.deepEqual(isPaused(code), [true, true])
+  for (const code of ['pins-lost', 'pins-unreadable'] as const) assert.deepEqual(isPaused(code), [true, false])
+  for (const code of ['peer-unreachable', 'pins-failed', 'kubo-full'] as const) assert.deepEqual(isPaused(code), [false, false])
+})
+
+test('an author who keeps making mass removals holds up a collection for a day at most', () => {
+  const counts = [dayMs - 1, dayMs].map(waitedMs => pausesOf({ massRemovals: [{ last: 0, waitedMs }] }).length)
+  assert.deepEqual(counts, [1, 0])
+})
+
+test('lifting ends the pauses that have begun, but neither later ones, nor any if its clock was wrong', () => {
+  const holds = (since: number, resumedAt: number) => isInForce({ reason: '', since, until: null }, { pause: null, resumedAt }, 10)
+  assert.deepEqual([holds(4, 5), holds(6, 5), holds(4, dayMs)], [false, true, true])
+})
+
+test("an operator's pause ends at its time", () => {
+  const decision = { pause: { since: 0, until: 5, reason: '' }, resumedAt: 0 }
+  assert.deepEqual([operatorPause(decision, 4).length, operatorPause(decision, 5).length], [1, 0])
+})
