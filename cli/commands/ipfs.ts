@@ -48,7 +48,13 @@ const collectCommand = command({
   builder: parser =>
     parser
       .option('local', { type: 'boolean', default: false, global: false, describe: 'Only in the Kubo of the contacted peer' })
-      .option('yes', { type: 'boolean', alias: 'y', default: false, global: false, describe: 'Do not ask before deleting the content of a mass removal' })
+      .option('yes', {
+        type: 'boolean',
+        alias: 'y',
+        default: false,
+        global: false,
+        describe: 'Do not ask before deleting the content of a mass removal'
+      })
       .command(pauseCommand)
       .command(resumeCommand)
       .epilogue('With --json it prints a line for each removed block. If a peer fails, the others continue, and the exit code is 1.'),

@@ -40,7 +40,8 @@ export interface Plan extends PeerPlan {
   readonly services: readonly UnitName[]
 }
 
-const autoGcNote = 'When Kubo runs short of space, the peer deletes the blocks that have no pin. To turn that off, set flotilla.auto_gc to false.'
+const autoGcNote =
+  'When Kubo runs short of space, the peer deletes the blocks that have no pin. To turn that off, set flotilla.auto_gc to false.'
 
 /** @throws ClusterError `cannot_start`, `invalid` */
 export async function planInstallation(machine: Machine, options: InstallOptions): Promise<Plan> {

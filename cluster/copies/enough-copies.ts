@@ -15,7 +15,7 @@ export interface KnownPeer {
   readonly ipfsAddresses: readonly string[]
   readonly isAlive: boolean
   /** See `GcGuard.isCollecting`. */
-  readonly isCollecting?: boolean
+  readonly isCollecting?: boolean | undefined
   /** Why it cannot take a copy now. Absent if it can. */
   readonly unavailable?: Unavailability | undefined
 }

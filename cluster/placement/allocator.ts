@@ -262,7 +262,11 @@ export function isInService(candidate: Candidate): boolean {
 
 /** A garbage collection ends by itself, and a failed write may not recur. Neither is a reason to refuse a pin, or to give it fewer holders. */
 function isLastResort(candidate: Candidate | undefined): boolean {
-  return candidate !== undefined && !canTake(candidate) && canTake({ ...candidate, isKuboBlocked: false, isCollecting: false, kuboPinError: undefined })
+  return (
+    candidate !== undefined &&
+    !canTake(candidate) &&
+    canTake({ ...candidate, isKuboBlocked: false, isCollecting: false, kuboPinError: undefined })
+  )
 }
 
 /** Whether the copies of this peer count. */

@@ -142,7 +142,9 @@ export class GcGuard {
   }
 
   #unfinished(part: PartialCopy): ClusterError {
-    const state = this.#isFetching(part) ? `is fetching ${part.cid}` : `has a part of ${part.cid}, which is kept until ${formatTime(sparedUntil(part))}`
+    const state = this.#isFetching(part)
+      ? `is fetching ${part.cid}`
+      : `has a part of ${part.cid}, which is kept until ${formatTime(sparedUntil(part))}`
     return skipped(`its Kubo ${state}. Collect again once that pin is complete, or give the part up with "flotilla pin cancel"`)
   }
 }

@@ -52,7 +52,13 @@ export async function openTestServer(
   const server = await openRestServer(
     {
       api,
-      uploads: { openPipeline: async () => undefined, admit: async () => undefined, refusal: () => undefined, isCollecting: () => false, beginUnpinned: () => undefined },
+      uploads: {
+        openPipeline: async () => undefined,
+        admit: async () => undefined,
+        refusal: () => undefined,
+        isCollecting: () => false,
+        beginUnpinned: () => undefined
+      },
       access: api.access,
       canTakePins: api.canTakePins ?? (async () => true),
       metrics,

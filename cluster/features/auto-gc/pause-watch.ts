@@ -1,5 +1,5 @@
 /** Gathers the facts from which the pauses of this member follow (`pauses.ts`). */
-import { recoveryPrefix, noteRows } from '../../state/tables/notes.ts'
+import { noteRows, recoveryPrefix } from '../../state/tables/notes.ts'
 import type { Core } from '../../wiring/core.ts'
 import { isContentAtRisk, massRemovalsSection } from '../trash/mass-removals.ts'
 import type { TrashFeature } from '../trash/trash-feature.ts'
@@ -7,7 +7,8 @@ import { pauseRow, pauseTable } from './pause-table.ts'
 import { automaticPausesOf, isInForce, operatorPause, type Pause, type PauseFacts } from './pauses.ts'
 import type { UnpinnedUploads } from './unpinned-uploads.ts'
 
-export interface PauseWatchParts extends Pick<Core, 'self' | 'clock' | 'state' | 'pinset' | 'monitor' | 'agreed' | 'ipfs' | 'peers' | 'health'> {
+export interface PauseWatchParts
+  extends Pick<Core, 'self' | 'clock' | 'state' | 'pinset' | 'monitor' | 'agreed' | 'ipfs' | 'peers' | 'health'> {
   readonly trash: Pick<TrashFeature, 'massRemovals'>
   readonly uploads: Pick<UnpinnedUploads, 'lastMs'>
 }

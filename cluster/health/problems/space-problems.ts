@@ -23,7 +23,12 @@ export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, report: 
       ...adviceForHeld(held)
     )
   const what = `${name}: the disk of its Kubo is full, ${formatSize(diskBytes)} are left, so it takes no new pins`
-  const advice = [...adviceForGarbage(report), 'If a collection frees too little, free up disk space, add a peer, or remove pins', ...adviceForHeld(held), adviceForOtherDisk]
+  const advice = [
+    ...adviceForGarbage(report),
+    'If a collection frees too little, free up disk space, add a peer, or remove pins',
+    ...adviceForHeld(held),
+    adviceForOtherDisk
+  ]
   return detected('kubo-full', ofPeer(id, 'act', { free_bytes: diskBytes }), what, ...advice)
 }
 

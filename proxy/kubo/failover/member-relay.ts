@@ -113,7 +113,11 @@ export class MemberRelay {
     return jsonOf(text)
   }
 
-  #requestOf(exchange: ReplayableExchange, { command, isUpload }: RelayableCall, { hasToken, canWait = false }: FailoverClient): MemberRequest {
+  #requestOf(
+    exchange: ReplayableExchange,
+    { command, isUpload }: RelayableCall,
+    { hasToken, canWait = false }: FailoverClient
+  ): MemberRequest {
     const { head, address = '', signal } = exchange
     const { path, query: sent } = splitTarget(head.target)
     // The `ipfs` program repeats its secret in the query.

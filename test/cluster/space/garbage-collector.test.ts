@@ -30,7 +30,16 @@ interface WorldOptions {
   readonly kuboGoneMs?: number | null
 }
 
-function world({ whole, parts = [], lost = [], refusal, isBusy = false, unpins = 0, isUnpinning = false, kuboGoneMs = null }: WorldOptions) {
+function world({
+  whole,
+  parts = [],
+  lost = [],
+  refusal,
+  isBusy = false,
+  unpins = 0,
+  isUnpinning = false,
+  kuboGoneMs = null
+}: WorldOptions) {
   const calls: string[] = []
   const agreed = new Set([there, loose, own, ...lost])
   let change: (changes: readonly PinChange[]) => void = () => {}

@@ -22,7 +22,13 @@ async function open(api: TestCluster, settings: Settings = {}) {
   let accept: ((connection: Duplex) => void) | undefined
   const server = await openRestServer(
     {
-      uploads: { admit: async () => undefined, refusal: () => undefined, isCollecting: () => false, beginUnpinned: () => undefined, openPipeline: async () => undefined },
+      uploads: {
+        admit: async () => undefined,
+        refusal: () => undefined,
+        isCollecting: () => false,
+        beginUnpinned: () => undefined,
+        openPipeline: async () => undefined
+      },
       api,
       access: api.access,
       canTakePins: () => api.canTakePins(),

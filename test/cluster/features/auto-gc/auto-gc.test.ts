@@ -56,7 +56,7 @@ test('only a member with the setting collects, and health names the setting for 
   await untilCollected(cluster.member(1).kubo)
   const problems = await until('both are nearly full', async () => {
     const texts = (await cluster.overview()).problems.filter(text => text.includes('will be full soon'))
-    return texts.length === 2 && texts.toSorted()
+    return texts.length === 2 ? texts.toSorted() : undefined
   })
   assert.deepEqual(
     problems.map(text => [text.includes('"flotilla ipfs gc"'), text.includes('flotilla.auto_gc')]),
@@ -105,7 +105,10 @@ test('an operator sets a pause, which status shows, and lifts it', async () => {
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
   assert.equal((await run('ipfs', 'gc', 'pause', '--for', '2h', '--reason', 'takeover')).code, 0)
-  assert.match((await run('status')).out, /^Automatic garbage collection is paused until .*, because an operator has asked for it \(takeover\)\.$/m)
+  assert.match(
+    (await run('status')).out,
+    /^Automatic garbage collection is paused until .*, because an operator has asked for it \(takeover\)\.$/m
+  )
   assert.match((await run('ipfs', 'gc', 'pause', '--reason', 'a\nb')).err, /must be one line/)
   assert.equal((await run('ipfs', 'gc', 'paus')).code, 2)
   await assertPaused(cluster, cluster.member(0).kubo, /an operator/)

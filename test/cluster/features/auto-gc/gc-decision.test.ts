@@ -68,7 +68,13 @@ test('a quarter of the members collect at a time, the earliest claims first, and
   const claim = (peer: string, claimedAt: number) => ({ peer: peer as PeerId, claimedAt })
   const turn = (members: number, percent: number, ...others: ReturnType<typeof claim>[]) =>
     hasTurn(claim('m', 5), others, { members, space: used(percent) })
-  assert.deepEqual([turn(4, 80), turn(4, 80, claim('a', 6)), turn(4, 80, claim('z', 5)), turn(8, 80, claim('a', 4))], [true, true, true, true])
+  assert.deepEqual(
+    [turn(4, 80), turn(4, 80, claim('a', 6)), turn(4, 80, claim('z', 5)), turn(8, 80, claim('a', 4))],
+    [true, true, true, true]
+  )
   assert.deepEqual([turn(4, 80, claim('z', 4)), turn(4, 80, claim('a', 5))], [false, false])
-  assert.deepEqual([turn(4, 92, claim('a', 4)), turn(4, 92, claim('a', 4), claim('b', 4)), turn(2, 92, claim('a', 4))], [true, false, false])
+  assert.deepEqual(
+    [turn(4, 92, claim('a', 4)), turn(4, 92, claim('a', 4), claim('b', 4)), turn(2, 92, claim('a', 4))],
+    [true, false, false]
+  )
 })
