@@ -9,6 +9,7 @@ import { canAsk, confirm } from '../confirm.ts'
 import { connect } from '../connection.ts'
 import { parseValidity } from '../option-values.ts'
 import { Failed, noteLine, ProgressLine, printJson, printLine } from '../output.ts'
+import { describeGcPauses } from './health/gc-pauses.ts'
 
 const pauseCommand = command({
   command: 'pause',
@@ -60,7 +61,9 @@ const collectCommand = command({
       .epilogue('With --json it prints a line for each removed block. If a peer fails, the others continue, and the exit code is 1.'),
   async handler({ local, yes, ...options }) {
     await using client = connect(options)
-    const { peers, answeredBy, problemDetails = [] } = await client.overview()
+    const overview = await client.overview()
+    const { peers, answeredBy, problemDetails = [] } = overview
+    describeGcPauses(overview).forEach(noteLine)
     await warnOfMassRemoval(problemDetails, { yes })
     const names = new Map(peers.map(({ id, name }) => [id, name]))
     const asked = peers.filter(({ id }) => !local || id === answeredBy)

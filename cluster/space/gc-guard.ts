@@ -6,7 +6,6 @@ import { type ClusterError, refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { formatTime } from '../../src/text/time.ts'
-import type { UploadPermits } from '../admission/upload-permits.ts'
 import type { LockUser, PinLock } from '../kubo/pin-lock.ts'
 import { stalledFetchMs } from '../tracker/operation.ts'
 import { longFetchMs, type PartialCopy, sparedUntil } from '../tracker/partial-copies.ts'
@@ -15,7 +14,8 @@ import type { KuboTracker } from '../tracker/tracker.ts'
 export interface GcGuardParts {
   readonly pinLock: Pick<PinLock, 'users'>
   readonly tracker: Pick<KuboTracker, 'partial' | 'operations' | 'holdQueue' | 'yieldToCollection'>
-  readonly uploads: Pick<UploadPermits, 'running' | 'hold'>
+  /** See `admission/upload-permits.ts`. */
+  readonly uploads: { readonly running: number; hold(): Disposable }
   /** Whether blocks are arriving by a pipeline. Those of an upload belong to no pin yet. */
   readonly isReceiving: () => boolean
   /** {@link GcGuard.isCollecting} has changed. */
