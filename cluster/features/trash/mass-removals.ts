@@ -41,7 +41,7 @@ const massRemovalRows = z.array(
     held: z.number(),
     /**
      * The requests with which the author has passed the threshold, minus those that it has replaced since: a removal that follows a new
-     * pin counts. Absent if the peer may have missed changes.
+     * pin counts. Absent if an older version has detected the mass removal.
      */
     unreplaced: z.number().optional()
   })
@@ -128,7 +128,7 @@ export class MassRemovals {
       })
     )
     subscriptions.use(pinset.onTrashChange(count))
-    subscriptions.use(pinset.onReplaced(() => this.#onMissedChanges()))
+    subscriptions.use(pinset.onReplaced(() => this.#recountIn(0, this.#open)))
     return subscriptions
   }
 
@@ -207,11 +207,6 @@ export class MassRemovals {
     this.#widen(own, burst)
   }
 
-  #onMissedChanges(): void {
-    for (const one of this.#all) delete one.unreplaced
-    this.#recountIn(0, this.#open)
-  }
-
   #add(one: MassRemoval): void {
     this.#all = [...this.#all, one].sort((a, b) => b.requests - a.requests || b.last - a.last).slice(0, massRemovalsMax)
     if (!this.#all.includes(one)) return
@@ -277,7 +272,7 @@ export class MassRemovals {
     try {
       this.#written = await readFile(this.#file, 'utf8')
       this.#all = massRemovalRows.parse(JSON.parse(this.#written))
-      this.#onMissedChanges()
+      this.#recountIn(0, this.#all)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
         this.#parts.log.warn({ reason: messageOf(error) }, 'recent mass removals cannot be read')

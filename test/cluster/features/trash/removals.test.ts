@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
 import { test } from 'node:test'
-import { MassRemovals, massRemovalMs } from '../../../../cluster/features/trash/mass-removals.ts'
+import { isContentAtRisk, MassRemovals, massRemovalMs } from '../../../../cluster/features/trash/mass-removals.ts'
 import { RemovalEvents } from '../../../../cluster/features/trash/removal-events.ts'
 import { RemovalRates, windowMs } from '../../../../cluster/features/trash/removal-rates.ts'
 import { massRemovalProblem } from '../../../../cluster/features/trash/removal-texts.ts'
@@ -209,6 +209,23 @@ test('a peer that has missed it learns of it from a report, and it ends after a 
   assert.match(world.texts.join(), /--until 2023-11-14T23:13:20Z"/)
   world.clock.jump(massRemovalMs - windowMs)
   assert.deepEqual(world.texts, [])
+})
+
+test('content is at risk until its author has replaced as many pins, and again after a mass removal that only others have seen', async () => {
+  await using world = await World.open(20)
+  const isAtRisk = () => world.mass.reportSection.some(isContentAtRisk)
+  await world.remove(0, 10)
+  await world.restart()
+  for (const number of range(10, 20)) {
+    assert.equal(isAtRisk(), true)
+    await world.state.apply(world.pin(number + 100))
+    await world.remove(number, number + 1)
+  }
+  await world.restart()
+  assert.equal(isAtRisk(), false)
+  const [row = assert.fail()] = world.mass.reportSection
+  world.mass.merge([{ ...row, last: row.last + 1, unreplaced: 10 }], { isLeader: false })
+  assert.equal(isAtRisk(), true)
 })
 
 test('churn, updates, expiry, slow removals and those of many authors are no mass removal', async () => {
