@@ -43,7 +43,7 @@ export class SpareBlock {
 
   constructor(parts: SpareBlockParts) {
     this.#parts = parts
-    this.#cid = blockOf(parts.self).cid
+    this.#cid = spareBlockOf(parts.self).cid
   }
 
   is(cid: Cid | null): boolean {
@@ -68,7 +68,7 @@ export class SpareBlock {
     const { diskBytes = null, reserveBytes = 0 } = informer.lastSpace ?? {}
     if (diskBytes === null || diskBytes >= ampleBytes || diskBytes < reserveBytes + spareBytes || isCollecting()) return undefined
     try {
-      if (!(await kubo.localBlocks.has(this.#cid, { signal }))) await kubo.batches.write([blockOf(self)], { purpose: 'fetch', signal })
+      if (!(await kubo.localBlocks.has(this.#cid, { signal }))) await kubo.batches.write([spareBlockOf(self)], { purpose: 'fetch', signal })
     } catch (error) {
       // A Kubo that is down or full has a problem of its own.
       if (!(error instanceof ClusterError)) throw error
@@ -78,7 +78,7 @@ export class SpareBlock {
 }
 
 /** No file system can compress these bytes. They differ between peers, so that announcing them does not mark a Kubo as part of a cluster. */
-function blockOf(self: PeerId): Block {
+export function spareBlockOf(self: PeerId): Block {
   const bytes = createHash('shake256', { outputLength: spareBytes }).update(`spare block of ${self}`).digest()
   const digest = createHash('sha256').update(bytes).digest()
   return { cid: blockCidOf(withCodec(rawCodec, Uint8Array.of(0x12, digest.length, ...digest))), bytes }

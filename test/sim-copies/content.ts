@@ -5,7 +5,9 @@ import * as dagPb from '@ipld/dag-pb'
 import { UnixFS } from 'ipfs-unixfs'
 import { CID } from 'multiformats/cid'
 import { create } from 'multiformats/hashes/digest'
+import { spareBlockOf } from '../../cluster/space/spare-block.ts'
 import { cidOf } from '../../src/text/codec.ts'
+import type { PeerId } from '../../src/types.ts'
 import { type Block, blocksOf, keyOf } from '../support/kubo-model/blocks.ts'
 import type { ModelKuboParts } from '../support/kubo-model/model-kubo.ts'
 
@@ -63,9 +65,18 @@ export const blocksByCid: ReadonlyMap<string, Block> = new Map(contents.flatMap(
 /** By {@link keyOf}. */
 const blocksByKey: ReadonlyMap<string, Block> = new Map(blocksByCid.values().map(block => [keyOf(block.cid), block]))
 
+const spareBlocks = new Map<string, Block>()
+
+/** A peer whose disk is full looks for its spare block before it collects. */
+export function addSpareBlock(peer: PeerId): void {
+  const block = spareBlockOf(peer)
+  spareBlocks.set(block.cid, { ...block, name: `spare block of ${peer}`, links: [] })
+}
+
 /** The parts of a Kubo that knows only this content. Each block counts as 1,000 bytes of its repository. */
 export const simulatedContent: Pick<ModelKuboParts, 'blockOf' | 'repoBytes'> = {
-  blockOf: cid => blocksByCid.get(cid) ?? blocksByKey.get(cid) ?? assert.fail(`the simulation has no content ${cid}`),
+  blockOf: cid =>
+    blocksByCid.get(cid) ?? blocksByKey.get(cid) ?? spareBlocks.get(cid) ?? assert.fail(`the simulation has no content ${cid}`),
   repoBytes: ({ blocks }) => 1_000 * blocks.size
 }
 

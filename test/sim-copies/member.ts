@@ -17,6 +17,7 @@ import type { SimulatedServer } from '../support/kubo-model/simulated-server.ts'
 import type { MemoryRpc } from '../support/memory-rpc.ts'
 import { MemoryDisk } from '../support/memory-store.ts'
 import { ModelCarrier } from './carrier.ts'
+import { addSpareBlock } from './content.ts'
 import { type Host, hosts } from './replaced.ts'
 import type { World } from './world.ts'
 
@@ -101,6 +102,7 @@ export class Member {
     hosts.set(name, host)
     const onFatal = (error: unknown) => life.aborted || world.crash(error)
     const onRejoined = () => life.aborted || world.spawn(this.stop().then(() => this.start()))
+    addSpareBlock(this.id)
     const peer = await startPeer(
       {
         io: systemIo,
