@@ -22,8 +22,10 @@ export function buildAdmission({ self, store, ipfs, clock, log, tasks, features,
     tracker.hasOperation(root) && (await tracker.status(root, null)).errorCode !== 'disk_full'
   const fragments = new Fragments({ store, blocks: kubo.localBlocks, isRecorded, isAwaited, isFull: () => informer.freeBytes === 0, clock })
   const space = new FreeSpace({ kubo, polled: () => informer.watchSpace(), fetches: tracker.spaceGuard, fragments, clock })
-  const gate = new Admission({ isDenied: cid => features.parts.hooks.denials.isDenied(cid), swarm, space })
+  const beginUnpinnedUpload = () => features.parts.hooks.beginUnpinnedUpload()
+  const gate = new Admission({ isDenied: cid => features.parts.hooks.denials.isDenied(cid), swarm, space, beginUnpinnedUpload })
   const otherMembers = () => later.parts.roster.candidates.filter(({ id }) => id !== self)
+  const uploads = new UploadPermits({ admission: gate, swarm, space, tracker, otherMembers, beginUnpinnedUpload, clock })
   const reads = new ReadPermits({ space, reported: () => informer.reportSection, records, blocks: kubo.blocks, tasks, clock, log })
-  return { gate, swarm, fragments, reads, uploads: new UploadPermits({ admission: gate, swarm, space, tracker, otherMembers, clock }) }
+  return { gate, swarm, fragments, reads, uploads }
 }

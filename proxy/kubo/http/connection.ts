@@ -24,6 +24,8 @@ export interface Pass {
   readonly rewrite: ((answerHead: string) => string) | undefined
   /** The connection disposes of it. */
   readonly permit?: ReadPermit | undefined
+  /** Is disposed of once Kubo has answered, or the next request on the connection brings its own. */
+  readonly held?: Disposable | undefined
 }
 
 export type Serve = (exchange: Exchange) => Promise<void>
@@ -89,6 +91,8 @@ export class Connection {
   #lastHead: RequestHead | null = null
   /** The request that was passed on last, if it has no body and no other was waiting for Kubo. */
   #retryable: RequestHead | null = null
+  /** See {@link Decision}. */
+  #held: Disposable | undefined
   #body: Body | null = null
   #serving: ActiveExchange | null = null
   /** Runs when all requests that were passed on have their responses. */
@@ -252,7 +256,8 @@ export class Connection {
   }
 
   /** @param bytes the head as the client has sent it */
-  #pass(head: RequestHead, { head: text, rewrite, permit }: Pass, bytes?: Buffer): void {
+  #pass(head: RequestHead, { head: text, rewrite, permit, held }: Pass, bytes?: Buffer): void {
+    if (held) this.#hold(held)
     this.#passThrough ??= new PassThrough({
       client: this.#client,
       connect: this.#parts.connect,
@@ -265,6 +270,11 @@ export class Connection {
     this.#passThrough.sent({ method: head.method, text, rewrite })
     if (permit !== undefined) this.#passThrough.hold(permit)
     this.#passThrough.write(bytes !== undefined && text === head.text ? bytes : Buffer.from(text, 'latin1'))
+  }
+
+  #hold(held: Disposable | undefined): void {
+    this.#held?.[Symbol.dispose]()
+    this.#held = held
   }
 
   #refuse({ status, body }: HeadRefusal): void {
@@ -282,6 +292,7 @@ export class Connection {
   }
 
   #passThroughIdle(): void {
+    this.#hold(undefined)
     const next = this.#next
     if (next === null || this.#passThrough?.isClosing) return
     this.#next = null
@@ -355,6 +366,7 @@ export class Connection {
     const passThrough = this.#passThrough
     this.#passThrough = null
     passThrough?.close()
+    this.#hold(undefined)
     // The response of the proxy does not need the connection to Kubo. The next request that passes opens a new one.
     if (this.#serving !== null || this.#isLookingUp || this.#isOver) return
     if (passThrough?.isUnanswered && this.#retry(error ?? new Error('it closed the connection'))) return
@@ -401,6 +413,7 @@ export class Connection {
 
   #closed(): void {
     this.#isOver = true
+    this.#hold(undefined)
     this.#left?.abort(canceled)
     this.#passThrough?.close()
     this.#next = null
