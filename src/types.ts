@@ -390,6 +390,10 @@ export interface PeerHealth {
   /** Empty if it is not known. */
   readonly stateHash: string
   readonly freeBytes: number | null
+  /** The size of its Kubo's repository, with garbage. Absent if that is unknown, and for a token with a prefix. */
+  readonly usedBytes?: number
+  /** What its Kubo may store: `Datastore.StorageMax`, or less if its disk ends sooner. Absent if `usedBytes` is. */
+  readonly totalBytes?: number
   readonly queued: number
   readonly pinning: number
   readonly failed: number
@@ -468,6 +472,8 @@ export interface Overview {
   readonly moves?: Transfer
   /** Absent while copies are being counted, if no pin has arrived, and for a token with a prefix. */
   readonly tolerance?: FaultTolerance
+  /** Absent if the space of no member is known, for a token with a prefix, and from 0.6.0. */
+  readonly capacity?: Capacity
   /** Absent if nothing is held, and for a token with a prefix. */
   readonly held?: HeldSpace
   /** Absent for a token with a prefix, and if the peer has a version that does not report it. */
@@ -484,6 +490,28 @@ export interface FaultTolerance {
   readonly domains: readonly { readonly tag: string; readonly failures: number }[]
   /** The number of pins with copies in the fewest domains, and among those on the fewest machines. */
   readonly weakest: number
+}
+
+/** Estimates of the room in the cluster, for pins with the default replication factors. Garbage counts as used. */
+export interface Capacity {
+  /** The copies that a new pin gets, as long as no member is full. */
+  readonly copies: number
+  /** The new content that fits with that many copies. */
+  readonly fitBytes: number
+  /** The part of it that fits before a full member keeps copies from being spread over regions and zones. */
+  readonly spreadBytes: number
+  /** The fewest copies with which a new pin is accepted, and the new content that fits until not even those can be made. */
+  readonly minCopies: number
+  readonly minCopiesFitBytes: number
+  /** The members whose room is left out, because it is unknown or they take no new pins. */
+  readonly uncounted: readonly PeerId[]
+  /**
+   * The room that the others lack to replace the copies of one machine, in the worst case. 0 if they can replace any. Absent if that is
+   * unknown, as during an outage or a drain, and if every pin is on all machines.
+   */
+  readonly missingBytes?: number
+  /** That machine. Absent unless room is missing. */
+  readonly hardestToReplace?: PeerId
 }
 
 /** What would happen if some members and their Kubos were stopped now. */
@@ -623,6 +651,18 @@ export interface PlannedPeer {
   readonly losses: number
   /** Only for a drained peer, and only if the version of the answering peer counts them. */
   readonly staying?: StayingPins
+  /** Absent if the size of some pins that move is unknown, and from 0.6.0. */
+  readonly bytes?: PlannedBytes
+}
+
+/** The estimated sizes of the copies that a peer is about to receive and to give away. */
+export interface PlannedBytes {
+  readonly gains: number
+  readonly losses: number
+  /** What moves may still bring to it. They stop before it is full. */
+  readonly room: number
+  /** The part of `gains` that fits neither there nor on another peer. */
+  readonly excess: number
 }
 
 /** A disk in a balance. Its bytes in use leave out `garbageBytes`. */

@@ -10,6 +10,7 @@ import { targetTable } from './backup/target-table.ts'
 import { buildBalance } from './balance/balance-feature.ts'
 import { balanceTable } from './balance/balance-table.ts'
 import { buildBlockIndex } from './block-index/block-index-feature.ts'
+import { buildCapacity } from './capacity/capacity-feature.ts'
 import { buildConfig } from './config/config-feature.ts'
 import { configTable } from './config/config-table.ts'
 import { buildCustomers } from './customers/customers-feature.ts'
@@ -42,6 +43,7 @@ export const tables: readonly Table[] = [
 /** Builds each feature after those that it needs. */
 export function buildFeatures(core: Core) {
   const advice = buildAdvice(core)
+  const capacity = buildCapacity(core)
   const config = buildConfig(core)
   const search = buildSearch(core)
   const feed = buildFeed(core)
@@ -65,6 +67,7 @@ export function buildFeatures(core: Core) {
 
   const all = [
     advice,
+    capacity,
     search,
     feed,
     balance,

@@ -104,6 +104,7 @@ function peerHealthOf({ id, name }: ClusterMember, observed: Observed, consensus
     appliedIndex: current?.applied ?? null,
     stateHash: current?.stateHash ?? '',
     freeBytes: current?.freeBytes ?? null,
+    ...(current && sizeOf(current)),
     queued,
     pinning,
     failed,
@@ -118,6 +119,11 @@ function peerHealthOf({ id, name }: ClusterMember, observed: Observed, consensus
     recordsAgeMs: current?.recordsAgeMs == null ? null : Math.round(current.recordsAgeMs + ageMs),
     silentMs: id === self ? 0 : Math.round(ageMs)
   }
+}
+
+/** The sizes in the report of a Kubo that does not answer are out of date, and an older version reports none. */
+function sizeOf({ freeBytes, repoBytes, totalBytes }: Report): Pick<PeerHealth, 'usedBytes' | 'totalBytes'> {
+  return freeBytes === null || repoBytes === undefined || totalBytes === undefined ? {} : { usedBytes: repoBytes, totalBytes }
 }
 
 function merged<Fields>(all: readonly (Partial<Fields> | undefined)[]): Partial<Fields> {

@@ -53,6 +53,7 @@ type Summary = Pick<
   | 'freeBytes'
   | 'maxBytes'
   | 'totalBytes'
+  | 'repoBytes'
   | 'tags'
   | 'kuboError'
   | 'kuboGoneMs'
@@ -154,6 +155,7 @@ export class Roster {
       freeBytes,
       maxBytes: summary?.maxBytes,
       totalBytes: summary?.totalBytes,
+      usedBytes: summary?.repoBytes,
       kuboOutage,
       isKuboBlocked,
       kuboPinError,

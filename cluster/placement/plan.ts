@@ -1,6 +1,6 @@
 /**
  * Counts how many pins each peer would gain and lose if nothing changed from now on. This is what `repair/repair-loop.ts` will do next, or would do
- * if a peer were drained. For a drained peer it also counts the pins that stay there.
+ * if a peer were drained. For a drained peer it also counts the pins that stay there. `planned-sizes.ts` adds the bytes.
  */
 
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -9,12 +9,12 @@ import type { Cid, PeerId, PlannedPeer } from '../../src/types.ts'
 import type { Allocation } from '../state/indexes/group-rows.ts'
 import type { PinGroups } from '../state/indexes/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { type Candidate, placementOf, relocate, wouldMove } from './allocator.ts'
+import { placementOf, relocate, wouldMove } from './allocator.ts'
+import { PlannedSizes, type PlannedSizesParts } from './planned-sizes.ts'
 import { predatesMarks, SpreadRules } from './spread-rules.ts'
 
-export interface PlanParts {
-  readonly pinset: Pick<Pinset, 'list'> & { readonly groups: Pick<PinGroups, 'count' | 'ready'> }
-  readonly candidates: readonly Candidate[]
+export interface PlanParts extends PlannedSizesParts {
+  readonly pinset: Pick<Pinset, 'list'> & { readonly groups: Pick<PinGroups, 'all' | 'count' | 'ready'> }
   readonly nameOf: (peer: PeerId) => string
   /** Whether lost copies are restored, and pins get as many copies as their maximum. */
   readonly isOn: boolean
@@ -26,7 +26,7 @@ export interface PlanParts {
 const sliceMax = 200
 
 export async function planned(
-  { pinset, candidates, nameOf, isOn, marksSince }: PlanParts,
+  { pinset, candidates, measure, nameOf, isOn, marksSince }: PlanParts,
   { signal }: Abortable = {}
 ): Promise<readonly PlannedPeer[]> {
   const gains = new Map<PeerId, number>()
@@ -44,6 +44,7 @@ export async function planned(
     allocation.allocations.some(id => drained.has(id)) ||
     moving.includes(spread.verdictOf(allocation) ?? '') ||
     wouldMove(allocation, candidates, { isFilling: isFilling && allocation.type === 'pin' })
+  const sizes = new PlannedSizes({ candidates, measure }, pinset.groups.all)
   let read = 0
   for await (const pin of pinset.list({ where })) {
     if (++read % sliceMax === 0) await new Promise(resolve => setImmediate(resolve))
@@ -58,14 +59,22 @@ export async function planned(
       if (known.length < namedMax) named.set(peer, [...known, cid])
     }
     if (holders === current) continue
-    for (const peer of holders) if (!current.includes(peer)) count(gains, peer)
-    for (const peer of current) if (!holders.includes(peer)) count(losses, peer)
+    const added = holders.filter(peer => !current.includes(peer))
+    const removed = current.filter(peer => !holders.includes(peer))
+    for (const peer of added) count(gains, peer)
+    for (const peer of removed) count(losses, peer)
+    sizes.add(pin, { added, removed })
   }
-  return candidates.map(({ id }) => ({
-    peer: id,
-    peerName: nameOf(id),
-    gains: gains.get(id) ?? 0,
-    losses: losses.get(id) ?? 0,
-    ...(drained.has(id) && { staying: { stuck: stuck.get(id) ?? 0, named: named.get(id) ?? [], everywhere } })
-  }))
+  const sized = await sizes.total({ signal })
+  return candidates.map(({ id }) => {
+    const bytes = sized?.get(id)
+    return {
+      peer: id,
+      peerName: nameOf(id),
+      gains: gains.get(id) ?? 0,
+      losses: losses.get(id) ?? 0,
+      ...(drained.has(id) && { staying: { stuck: stuck.get(id) ?? 0, named: named.get(id) ?? [], everywhere } }),
+      ...(bytes && { bytes })
+    }
+  })
 }

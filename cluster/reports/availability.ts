@@ -4,6 +4,8 @@ import type { ReportedSpace } from './member-space.ts'
 
 /** What the rule needs to know of a member. One whose free space is unknown keeps its pins, and gets no new ones. */
 export interface MemberState extends ReportedSpace {
+  /** The size of its Kubo's repository, with garbage, as last reported. An older version reports none. */
+  readonly usedBytes?: number | undefined
   /** This peer is connected to it. */
   readonly isAlive: boolean
   /** It answers, but applies no changes, and so does not learn of new pins. */

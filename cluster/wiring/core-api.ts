@@ -21,7 +21,7 @@ export function coreApi(core: Core): CoreApi & StopPlanApi {
   const { self, settings, pinset, pins, changes, transfer, owners, content, health, events, activity, lists } = core
   const { consensus, requireState, requireFresh, isCutOff } = core.agreed
   const { roster, candidates, absences, duties, invitations, removal, peers, secrets, time } = core.peers
-  const { statuses, wait, recovery, repositories, view } = core.copies
+  const { statuses, wait, recovery, repositories, view, measure } = core.copies
   const { hooks } = core.features.parts
   /** Looks up names quickly, for answers that name many peers. */
   const names = () => {
@@ -45,7 +45,7 @@ export function coreApi(core: Core): CoreApi & StopPlanApi {
       if (drained !== undefined && !all.some(({ id }) => id === drained))
         throw invalid(`${drained} is not a member of this cluster: "flotilla peers ls" lists the members`)
       const isOn = settings.restoring.delayMs !== null
-      return planned({ pinset, candidates: all, nameOf: names(), isOn, marksSince: hooks.balance.marksSince() }, { signal })
+      return planned({ pinset, candidates: all, measure, nameOf: names(), isOn, marksSince: hooks.balance.marksSince() }, { signal })
     },
     async planStop(stopped, options = {}) {
       requireState()

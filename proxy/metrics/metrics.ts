@@ -56,6 +56,26 @@ export const gauges: Readonly<Record<string, GaugeRow>> = {
     // 0 would mean a full disk.
     read: overview => own(overview)?.freeBytes ?? undefined
   },
+  flotilla_kubo_used_bytes: {
+    unit: 'bytes',
+    help: 'Size of the repository of the Kubo of this peer, with garbage; absent while this is unknown',
+    read: overview => own(overview)?.usedBytes
+  },
+  flotilla_kubo_total_bytes: {
+    unit: 'bytes',
+    help: 'What the Kubo of this peer may store: Datastore.StorageMax, or less if its disk ends sooner; absent while this is unknown',
+    read: overview => own(overview)?.totalBytes
+  },
+  flotilla_capacity_fit_bytes: {
+    unit: 'bytes',
+    help: 'Estimate of the new content that fits in the cluster with the default number of copies; absent while no free space is known',
+    read: ({ capacity }) => capacity?.fitBytes
+  },
+  flotilla_capacity_missing_bytes: {
+    unit: 'bytes',
+    help: 'Estimate of the room that the others lack to replace one machine; 0 if they can replace any; absent if unknown, or if no pin could move',
+    read: ({ capacity }) => capacity?.missingBytes
+  },
   flotilla_has_leader: { unit: '0 or 1', help: 'Whether this peer knows a leader', read: ({ leader }) => Number(leader !== null) },
   flotilla_is_leader: { unit: '0 or 1', help: 'Whether this peer leads', read: ({ leader, answeredBy }) => Number(leader === answeredBy) },
   flotilla_pins_short: {

@@ -66,12 +66,12 @@ const panels: readonly Panel[] = [
     look: { color: { mode: 'fixed', fixedColor: 'text' } }
   },
   {
-    title: 'Free space',
-    description: 'On all Kubos together.',
+    title: 'Room for new content',
+    description: 'An estimate, with the default number of copies.',
     kind: 'stat',
     size: [4, 4],
     unit: 'bytes',
-    queries: [{ expression: `sum without (instance, pod) (ipfscluster_informer_disk{${chosen}})` }],
+    queries: [{ expression: `min without (instance, pod) (flotilla_capacity_fit_bytes{${chosen}})` }],
     look: { color: { mode: 'fixed', fixedColor: 'text' } }
   },
   {

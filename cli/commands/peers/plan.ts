@@ -4,17 +4,18 @@ import { planJson } from '../../../src/api/json/placement.ts'
 import { stopPlanJson } from '../../../src/api/stop-plan.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid } from '../../../src/errors.ts'
+import { plannedCopiesOf } from '../../../src/status/capacity.ts'
 import { joinNames } from '../../../src/status/format.ts'
 import { counted } from '../../../src/text/counted.ts'
 import type { Cid, PlannedPeer, StopPlan } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { memberNamed, membersNamed } from '../../members.ts'
-import { Failed, incompleteExitCode, printJson, printLines, tableOf } from '../../output.ts'
+import { Failed, incompleteExitCode, printJson, printLines, sizeOrDash, tableOf } from '../../output.ts'
 
 export const planCommand = command({
   command: 'plan',
-  describe: 'Show how many pins are about to move to and from each peer, or whether peers may be stopped',
+  describe: 'Show how many pins and bytes are about to move to and from each peer, or whether peers may be stopped',
   builder: parser =>
     parser
       .option('drain', { type: 'string', describe: 'Show what draining this peer would do; id or name' })
@@ -24,7 +25,7 @@ export const planCommand = command({
         describe: `Say whether these peers and their Kubos may be stopped now, and exit with ${incompleteExitCode} if not; ids or names`
       })
       .conflicts('drain', 'stop')
-      .example('$0 peers plan --drain peer-b', 'which peers would get its pins')
+      .example('$0 peers plan --drain peer-b', 'which peers would get its pins, and whether they fit')
       .example('$0 peers plan --stop peer-b peer-c', 'whether both machines may reboot now'),
   async handler({ drain, stop, ...options }) {
     await using client = connect(options)
@@ -32,12 +33,20 @@ export const planCommand = command({
     const drained = drain === undefined ? undefined : await memberNamed(client, drain)
     const peers = await client.plan({ drained })
     if (options.json) printJson(planJson.write(peers))
-    else {
-      const rows = peers.map(({ peer, peerName, gains, losses }) => [peerName || peer, gains, losses])
-      printLines([...tableOf(['PEER', 'GETS', 'GIVES'], rows), ...peers.flatMap(stayingLines)])
-    }
+    else printLines([...tableOf(heads, peers.map(rowOf)), ...sizeLines(peers), ...peers.flatMap(stayingLines)])
   }
 })
+
+const heads = ['PEER', 'GETS', 'GIVES', 'INCOMING', 'ROOM']
+
+function rowOf({ peer, peerName, gains, losses, bytes }: PlannedPeer): readonly (string | number)[] {
+  return [peerName || peer, gains, losses, sizeOrDash(bytes?.gains ?? null), sizeOrDash(bytes?.room ?? null)]
+}
+
+function sizeLines(peers: readonly PlannedPeer[]): readonly string[] {
+  const copies = plannedCopiesOf(peers)
+  return copies ? ['', copies.text] : []
+}
 
 async function showStopPlan(client: FlotillaClient, given: readonly string[], { json }: CommonOptions): Promise<void> {
   const names = given.join().split(',')

@@ -7,6 +7,8 @@ import { pinStatusToJson } from '../../../src/api/json/pins.ts'
 import { hasAllCopies } from '../../../src/api/json/shortage.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid } from '../../../src/errors.ts'
+import { capacityText } from '../../../src/status/capacity.ts'
+import { formatBytes } from '../../../src/status/format.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { dutyLabel } from '../../../src/text/duty-label.ts'
 import { recordsAgeMs } from '../../../src/text/records-age.ts'
@@ -159,7 +161,7 @@ export function describeHealth(overview: Pick<Overview, 'pins' | 'copies' | 'pro
   ]
 }
 
-const peerHeads = ['PEER', 'ROLE', 'LAG', 'FREE', 'QUEUED', 'PINNING', 'PINNED', 'FAILED', 'CHECKED']
+const peerHeads = ['PEER', 'ROLE', 'LAG', 'FREE', 'QUEUED', 'PINNING', 'PINNED', 'FAILED', 'CHECKED', 'USED']
 /** A narrow terminal lacks these columns, from the first on. */
 const optionalHeads = ['CHECKED', 'LAG', 'PINNING', 'QUEUED']
 
@@ -173,6 +175,7 @@ async function showScreen(client: FlotillaClient, overview: Overview): Promise<v
     describeConsensus(overview),
     describePins(overview),
     ...describeTolerance(overview),
+    ...describeCapacity(overview),
     ...describeShortage(shortage, '"'),
     ...describeTransfers(overview),
     // The table has the age of each peer's last scrub.
@@ -205,6 +208,10 @@ function describePins(overview: Overview): string {
   return `${counted(overview.pins, 'pin')} agreed; copies: ${copiesOf(overview)}`
 }
 
+function describeCapacity({ capacity, peers }: Overview): readonly string[] {
+  return capacity ? [capacityText(capacity, peers)] : []
+}
+
 function describeOverview(overview: Overview, shortage: Shortage | null): readonly string[] {
   const { peers } = overview
   return [
@@ -214,6 +221,7 @@ function describeOverview(overview: Overview, shortage: Shortage | null): readon
     '',
     describePins(overview),
     ...describeTolerance(overview),
+    ...describeCapacity(overview),
     ...describeTransfers(overview),
     ...describeScrubs(peers.toSorted(byName)),
     ...(overview.held ? [describeHeld(overview.held)] : []),
@@ -246,7 +254,12 @@ function peerRow(peer: PeerHealth): readonly (string | number)[] {
   // The last known counts of a silent peer would look like current ones.
   const counts = peer.role === 'unreachable' ? ['-', '-', '-', '-'] : [queued, pinning, pinned, failed]
   const checked = peer.inspectionAgeMs === null ? '-' : `${roughly(peer.inspectionAgeMs)} ago`
-  return [shortened(peer.name || peer.id, 24), role, peer.lagEntries ?? '-', sizeOrDash(peer.freeBytes), ...counts, checked]
+  return [shortened(peer.name || peer.id, 24), role, peer.lagEntries ?? '-', sizeOrDash(peer.freeBytes), ...counts, checked, usedOf(peer)]
+}
+
+/** `42 % of 50 GB` */
+function usedOf({ usedBytes, totalBytes }: PeerHealth): string {
+  return usedBytes === undefined || !totalBytes ? '-' : `${Math.round((100 * usedBytes) / totalBytes)} % of ${formatBytes(totalBytes)}`
 }
 
 function copiesOf({ copies }: Overview): string {

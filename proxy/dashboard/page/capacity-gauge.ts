@@ -1,10 +1,11 @@
 /** A gauge for one peer. Its fill level is the used part of the disk, or the fetched part of a pin; its width is the size of the disk. */
 
-import { durationInWords, formatBytes, formatCount, formatTransfer, fraction, sanitize } from '../../../src/status/format.ts'
+import { capacityText } from '../../../src/status/capacity.ts'
+import { durationInWords, formatCount, formatTransfer, fraction, sanitize } from '../../../src/status/format.ts'
 import { dutyLabel } from '../../../src/text/duty-label.ts'
 import { type Child, h } from './dom.ts'
 import { live, type Member } from './live.ts'
-import { isDown, isNearlyFull, isUnreachable, queueLabel, spaceOf } from './member-state.ts'
+import { isDown, isNearlyFull, isUnreachable, queueLabel, spaceLabel, spaceOf } from './member-state.ts'
 
 export interface GaugeOptions {
   readonly key: string
@@ -70,11 +71,10 @@ export function gaugeLabel(value: Child, caption: Child): Child {
 
 /** The gauge of a peer's disk. */
 export function diskGauge(member: Member): HTMLElement {
-  const { used, free, max } = spaceOf(member)
+  const { used, max } = spaceOf(member)
   const isOffline = isUnreachable(member)
   const isExpected = member.duty === 'maintenance'
-  const space =
-    free === null ? gaugeLabel('?', 'free') : gaugeLabel(formatBytes(free), max === null ? 'free' : `free of ${formatBytes(max)}`)
+  const [amount, caption] = spaceLabel(member) ?? ['?', 'used']
   return gauge({
     key: member.id,
     name: member.name,
@@ -83,7 +83,7 @@ export function diskGauge(member: Member): HTMLElement {
     link: '#/peers',
     size: gaugeWidth(max),
     level: max === null ? 0 : fraction(used, max),
-    top: space,
+    top: gaugeLabel(amount, caption),
     bottom: gaugeLabel(formatCount(member.pinned), `${member.pinned === 1 ? 'copy' : 'copies'}${isDown(member) ? ', unreachable' : ''}`),
     foot: diskStatus(member)
   })
@@ -97,6 +97,12 @@ function diskStatus(member: Member): Child {
   const queue = member.fetching ? `fetching: ${formatTransfer(member.fetching)}` : queueLabel(member)
   const failed = member.fetching && member.failed > 0 && `${formatCount(member.failed)} failed`
   return [dutyLabel(member), queue, failed].filter(Boolean).join(', ') || 'idle'
+}
+
+/** How much more fits, and whether a machine could be replaced. */
+export function capacityLine(): Child {
+  const { overview } = live
+  return overview?.capacity && h('p.capacity', capacityText(overview.capacity, live.members))
 }
 
 /** How far a repair, a drain or a balance is. */

@@ -1,30 +1,30 @@
 /** What a cluster without pins shows instead of the overview and the pin list. */
 
-import { formatBytes, joinNames, plural, sanitize } from '../../../src/status/format.ts'
+import { capacityText } from '../../../src/status/capacity.ts'
+import { joinNames, plural, sanitize } from '../../../src/status/format.ts'
 import { addDialog, chooseFiles, publicText } from './add-pins.ts'
 import { actionButton, codeBlock, highlight, pageHeader } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { invite } from './invitations.ts'
 import { live, may } from './live.ts'
-import { freeBytesOf } from './member-state.ts'
 import { openProblems, problemList } from './problems.ts'
 import { describeRemoval, trashHref } from './trash-filter.ts'
 import { allowanceSection } from './usage.ts'
 
 export function firstSteps(): Child {
-  const { members } = live
-  const free = freeBytesOf(members)
+  const { members, overview } = live
+  const capacity = overview?.capacity
   const names = members.length > 5 ? '' : `, ${joinNames(members.map(({ name }) => sanitize(name, 40)))},`
   const isAlone = members.length === 1
   const { lastRemoval, isRestricted } = live
   const isReady =
     lastRemoval === null &&
-    free !== null &&
-    free > 0 &&
+    capacity !== undefined &&
+    capacity.fitBytes > 0 &&
     live.readOnlyReason === '' &&
     openProblems().every(({ urgency }) => urgency === 'later')
   const summary = isReady
-    ? `It has ${isAlone ? 'one peer' : plural(members.length, 'peer')}${names} with ${formatBytes(free)} free, and no pins. `
+    ? `It has ${isAlone ? 'one peer' : plural(members.length, 'peer')}${names} and no pins. ${capacityText(capacity, members)} `
     : ''
   const buttons = [actionButton('Choose files', () => chooseFiles(), 'primary'), actionButton('I have a CID', () => addDialog())]
   const step = (title: string, text: string, action: Child) => h('section', h('h2', title), h('p', text), action)

@@ -33,8 +33,6 @@ import { isLocalPage, isLoopbackUrl, ownAddress, pageClient } from './page-clien
 export interface Member extends PeerHealth {
   /** `undefined` until the peer has described itself once. */
   readonly info: PeerInfo | undefined
-  /** What its Kubo stores; `undefined` until that has been read. */
-  readonly usedBytes: number | undefined
 }
 
 type CopyListener = (cid: Cid, peer: PeerId, copy: PeerStatus) => void
@@ -100,7 +98,6 @@ class LiveState {
   #client = this.#newClient()
   #failures = 0
   readonly #infos = new Map<PeerId, PeerInfo>()
-  readonly #usedBytes = new Map<PeerId, number>()
   /** When each poll is next due, and the polls in flight, by name. */
   readonly #dueAtMs = new Map<string, number>()
   readonly #running = new Set<string>()
@@ -132,12 +129,7 @@ class LiveState {
   /** Always in the same order. */
   get members(): readonly Member[] {
     const peers = this.overview?.peers ?? []
-    const all = peers.map(peer => ({
-      ...peer,
-      name: peer.name || peer.id.slice(-6),
-      info: this.#infos.get(peer.id),
-      usedBytes: this.#usedBytes.get(peer.id)
-    }))
+    const all = peers.map(peer => ({ ...peer, name: peer.name || peer.id.slice(-6), info: this.#infos.get(peer.id) }))
     return all.sort((one, other) => one.name.localeCompare(other.name, 'en', { numeric: true }) || (one.id < other.id ? -1 : 1))
   }
 
@@ -363,14 +355,10 @@ class LiveState {
   }
 
   async #readMembers(): Promise<void> {
-    const readSizes = async () => {
-      for await (const { peer, repoBytes, error } of this.#client.repositories({ sizeOnly: true }))
-        if (error === '') this.#usedBytes.set(peer, Number(repoBytes))
-    }
     const readInfos = async () => {
       for await (const info of this.#client.peers()) if (info.error === '' || !this.#infos.has(info.id)) this.#infos.set(info.id, info)
     }
-    await Promise.allSettled([readSizes(), readInfos()])
+    await readInfos().catch(() => {})
     const services = [...this.#infos.values()].flatMap(info => (info.id === this.home ? [] : (serviceAddressOf(info, 'rest') ?? [])))
     // For a browser on another machine, the peers' loopback addresses lead to unrelated programs, which must not get the login.
     const origins = services.map(({ url }) => new URL(url)).flatMap(url => (isLocalPage || !isLoopbackUrl(url) ? [url.origin] : []))

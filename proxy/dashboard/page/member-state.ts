@@ -1,5 +1,5 @@
 /** What the pages derive from a member's health report: reachability, space and queue. */
-import { formatCount } from '../../../src/status/format.ts'
+import { formatBytes, formatCount } from '../../../src/status/format.ts'
 import type { Member } from './live.ts'
 
 export function isUnreachable({ role }: Member): boolean {
@@ -11,18 +11,17 @@ export function isDown(member: Member): boolean {
   return isUnreachable(member) || member.kuboError !== ''
 }
 
-/** The sum over the members whose free space is known; `null` if there is none. */
-export function freeBytesOf(members: readonly Member[]): number | null {
-  const known = members.flatMap(member => spaceOf(member).free ?? [])
-  return known.length === 0 ? null : known.reduce((sum, free) => sum + free, 0)
-}
-
 /** Used, free and total bytes of a peer's Kubo, as far as they are known. */
 export function spaceOf(member: Member): { readonly used: number; readonly free: number | null; readonly max: number | null } {
-  const { usedBytes: used = 0, freeBytes } = member
-  // Not derived from Kubo's `StorageMax`: the disk may have less free space.
-  const free = isDown(member) ? null : freeBytes
-  return { used, free, max: member.usedBytes === undefined || free === null ? null : used + free }
+  const { usedBytes: used = 0, freeBytes, totalBytes = null } = member
+  return isDown(member) ? { used, free: null, max: null } : { used, free: freeBytes, max: totalBytes }
+}
+
+/** Such as `128 MB` and `used of 500 MB`. An older version reports only its free space. */
+export function spaceLabel(member: Member): readonly [amount: string, caption: string] | undefined {
+  const { used, free, max } = spaceOf(member)
+  if (max !== null) return [formatBytes(used), `used of ${formatBytes(max)}`]
+  return free === null ? undefined : [formatBytes(free), 'free']
 }
 
 export function isNearlyFull(member: Member): boolean {

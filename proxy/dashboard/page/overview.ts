@@ -1,18 +1,17 @@
 /** The Overview page: the headline, open problems, and what each peer holds. */
 
-import { formatBytes, formatLocalTime, plural } from '../../../src/status/format.ts'
+import { formatLocalTime, plural } from '../../../src/status/format.ts'
 import { activitySection } from './activity.ts'
 import { recentPins } from './add-pins.ts'
 import { backupSection } from './backup.ts'
 import { balanceSection } from './balance.ts'
-import { diskGauge, gaugeList, movesLine } from './capacity-gauge.ts'
+import { capacityLine, diskGauge, gaugeList, movesLine } from './capacity-gauge.ts'
 import { pageHeader, section } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { eventRow } from './events.ts'
 import { firstSteps } from './first-steps.ts'
 import { type Headline, headlineOf } from './headline.ts'
 import { live } from './live.ts'
-import { freeBytesOf } from './member-state.ts'
 import { ownSites } from './names.ts'
 import type { Page } from './page.ts'
 import { openProblems, problemList } from './problems.ts'
@@ -43,15 +42,13 @@ function draw(sites: Child): Child {
   const top = pageHeader(title, [text, tolerance && [h('br'), tolerance], links.map(({ text, href }) => [h('br'), h('a', { href }, text)])])
   // A token with a prefix does not get the numbers of the cluster, which would show as zeros.
   if (live.isRestricted) return [top, problemList(problems), sites, allowanceSection(live.caller)]
-  const free = freeBytesOf(members)
   const latest = events.filter(({ kind }) => kind !== 'alert_ends').slice(0, latestMax)
-  const total = free !== null && h('small', `${formatBytes(free)} free in total`)
   const rows = latest.map(event => eventRow(event, events))
   const latestEvents = section('Latest', h('a', { href: '#/events' }, 'All events'), h('ul.events.short', rows))
   return [
     top,
     problemList(problems),
-    section(plural(members.length, 'peer'), total, movesLine(), gaugeList(members.map(diskGauge))),
+    section(plural(members.length, 'peer'), undefined, capacityLine(), movesLine(), gaugeList(members.map(diskGauge))),
     balanceSection(),
     publishedSection(),
     backupSection(overview?.backup),

@@ -1,5 +1,6 @@
 /** The dialog that cordons, drains, pauses or removes a peer, with a preview of the consequences. */
 
+import { plannedCopiesOf } from '../../../src/status/capacity.ts'
 import { formatCount, fraction, joinNames, plural, sanitize } from '../../../src/status/format.ts'
 import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
 import { gauge, gaugeList, gaugeWidth } from './capacity-gauge.ts'
@@ -144,8 +145,10 @@ function moves(member: Member, plan: readonly PlannedPeer[] | undefined, isRemov
     ? `${plural(losses, 'copy is', 'copies are')} recreated on other peers.`
     : `${plural(losses, 'copy moves', 'copies move')}. Each stays until another peer has it, and you can stop at any time.`
   const outcome = isRemoval ? `${stuck === 1 ? 'It' : 'They'} will have one copy fewer.` : `${stuck === 1 ? 'It stays' : 'They stay'} here.`
+  const copies = plannedCopiesOf(plan)
   return [
     h('p', losses === 0 ? 'Nothing moves.' : moving),
+    copies && h(copies.fits ? 'p' : 'p.alarm', copies.text),
     stuck > 0 &&
       h(
         'p',
@@ -163,7 +166,7 @@ function moves(member: Member, plan: readonly PlannedPeer[] | undefined, isRemov
 }
 
 /**
- * Gauges of the space before and after. The plan has only the number of moved pins, so their size is estimated from the average.
+ * Gauges of the space before and after.
  *
  * @param counts.left pins that stay on `member`: `null` if it is removed, `undefined` if that is not known
  */
@@ -172,26 +175,25 @@ function spaceAfter(
   plan: readonly PlannedPeer[],
   { losses, left }: { readonly losses: number; readonly left: number | null | undefined }
 ): Child {
-  const pinBytes = spaceOf(member).used / Math.max(1, member.pinned)
   const ownFoot =
     left === null ? 'removed' : left === undefined ? `−${formatCount(losses)}` : left === 0 ? 'empty' : `keeps ${formatCount(left)}`
   const gauges = live.members.map(other => {
     const { used, max } = spaceOf(other)
-    const gains = plan.find(({ peer }) => peer === other.id)?.gains ?? 0
+    const { gains = 0, bytes } = plan.find(({ peer }) => peer === other.id) ?? {}
     const isOwn = other.id === member.id
-    const after = !isOwn ? used + gains * pinBytes : left === null ? 0 : Math.max(0, used - losses * pinBytes)
+    const after = isOwn && left === null ? 0 : bytes && Math.max(0, used + bytes.gains - bytes.losses)
     return gauge({
       key: other.id,
       name: other.name,
       kind: isDown(other) ? 'unreachable' : '',
       size: gaugeWidth(max),
       level: max === null ? 0 : fraction(used, max),
-      after: max === null ? undefined : fraction(after, max),
+      after: max === null || after === undefined ? undefined : fraction(after, max),
       foot: isOwn ? ownFoot : isUnreachable(other) ? 'unreachable' : isDown(other) ? 'Kubo unreachable' : `+${formatCount(gains)}`
     })
   })
   return [
     gaugeList(gauges, 'Space before and after'),
-    h('small', 'Dashed: the space used afterwards, if the moved pins are of average size. Copies that are due anyway are included.')
+    h('small', 'Dashed: an estimate of the space used after the moves and a garbage collection. Copies that are due anyway are included.')
   ]
 }

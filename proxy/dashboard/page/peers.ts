@@ -2,7 +2,6 @@
 
 import {
   durationInWords,
-  formatBytes,
   formatCount,
   formatDone,
   formatEstimate,
@@ -19,7 +18,7 @@ import { actionButton, pageHeader, type TableRow, table } from './components.ts'
 import { h } from './dom.ts'
 import { invitationList, invite } from './invitations.ts'
 import { live, type Member, may } from './live.ts'
-import { isDown, isNearlyFull, isUnreachable, queueLabel, spaceOf } from './member-state.ts'
+import { isDown, isNearlyFull, isUnreachable, queueLabel, spaceLabel, spaceOf } from './member-state.ts'
 import { type Page, poll } from './page.ts'
 import { changePeer } from './peer-change.ts'
 
@@ -86,7 +85,7 @@ function rowOf(member: Member): TableRow {
   const { id, name, role, isVoter, tags = {}, pinned, info, kuboError, inspectionAgeMs, lagEntries } = member
   // One long line would squeeze the other columns.
   const fetching = member.fetching ? [formatDone(member.fetching), formatEstimate(member.fetching)] : []
-  const { used, free, max } = spaceOf(member)
+  const { used, max } = spaceOf(member)
   const isOffline = isUnreachable(member)
   const tagList = Object.values(tags).join(', ')
   const roleLabel = role === 'leader' ? 'leader' : isVoter ? 'voter' : 'no vote'
@@ -95,7 +94,7 @@ function rowOf(member: Member): TableRow {
     : kuboError !== ''
       ? h('span.alarm', 'Kubo unreachable')
       : dutyLabel(member) || ((lagEntries ?? 0) > 100 ? 'catching up' : 'up to date')
-  const space = free === null ? 'unknown' : max === null ? `${formatBytes(free)} free` : `${formatBytes(free)} free of ${formatBytes(max)}`
+  const space = spaceLabel(member)?.join(' ') ?? 'unknown'
   const version = info?.version || '?'
   return {
     key: id,

@@ -1,6 +1,7 @@
 /** The state of the whole cluster as JSON. ipfs-cluster does not have it. */
 
 import {
+  type Capacity,
   type FaultTolerance,
   type HeldSpace,
   type IndexProgress,
@@ -58,6 +59,8 @@ export const peerHealthJson = object<PeerHealth>({
   silentMs: field('silent_ms', number),
   duty: optional('duty', choice(machineDuties, 'full')),
   tags: optional('tags', textMap),
+  usedBytes: optional('used_bytes', number),
+  totalBytes: optional('total_bytes', number),
   heldBytes: optional('held_bytes', number),
   blockIndex: optional('block_index', indexProgressJson),
   fetching: optional('fetching', transferJson),
@@ -78,6 +81,8 @@ component(peerHealthJson, 'PeerHealth', undefined, {
   refilling: 'set while it gets its copies back, and is therefore not ready',
   scrubbing: 'what its running scrub has read; absent between two scrubs',
   scrub_end_age_ms: 'time since its last scrub ended',
+  used_bytes: "the size of its Kubo's repository, with garbage; absent if it is unknown",
+  total_bytes: 'what its Kubo may store: `Datastore.StorageMax`, or less if its disk ends sooner',
   held_bytes: 'the size of the content of removed pins that its Kubo keeps'
 })
 
@@ -108,6 +113,28 @@ component(toleranceJson, 'FaultTolerance', 'What can fail without losing a pin, 
   weakest: 'number of pins with copies in the fewest domains, and among those on the fewest machines'
 })
 
+const capacityJson = object<Capacity>({
+  copies: field('copies', count),
+  fitBytes: field('fit_bytes', number),
+  spreadBytes: field('spread_bytes', number),
+  minCopies: field('min_copies', count),
+  minCopiesFitBytes: field('min_copies_fit_bytes', number),
+  uncounted: field('uncounted', list(peerId)),
+  missingBytes: optional('missing_bytes', number),
+  hardestToReplace: optional('hardest_to_replace', peerId)
+})
+component(capacityJson, 'Capacity', 'Estimates of the room in the cluster, for pins with the default replication factors.', {
+  copies: 'the copies that a new pin gets, as long as no member is full',
+  fit_bytes: 'the new content that fits with that many copies',
+  spread_bytes: 'the part of it that can be spread over regions and zones',
+  min_copies: 'the fewest copies with which a new pin is accepted',
+  min_copies_fit_bytes: 'the new content that fits with at least that many',
+  uncounted: 'the members whose room is left out, because it is unknown or they take no new pins',
+  missing_bytes:
+    'the room that the others lack to replace one machine; 0 if they can replace any; absent if unknown, or if no pin could move',
+  hardest_to_replace: 'that machine, if room is missing'
+})
+
 export const overviewJson = object<Overview>({
   clusterId: field('cluster_id', text),
   answeredBy: field('answered_by', peerId),
@@ -124,6 +151,7 @@ export const overviewJson = object<Overview>({
   notes: optional('notes', texts),
   moves: optional('moves', transferJson),
   tolerance: optional('tolerance', toleranceJson),
+  capacity: optional('capacity', capacityJson),
   held: optional('held', heldSpaceJson),
   backup: optional('backup', backupStatusJson),
   balance: optional('balance', balanceStatusJson)
@@ -133,6 +161,7 @@ component(overviewJson, 'Overview', 'The state of the whole cluster.', {
   copies: 'number of copies in each status',
   moves: 'pins that get new holders in a repair, a drain or a balance',
   tolerance: 'absent while copies are being counted, and if no pin has arrived',
+  capacity: 'estimates of the room that is left; absent if the space of no member is known',
   problems: 'what is wrong, in sentences, the worst first; empty if nothing is',
   problem_details: 'the same problems as data, in the same order',
   notes: 'advice that is not a problem'

@@ -1,5 +1,5 @@
 /** The placement of pins as JSON of the REST API. */
-import type { HolderReach, PeerPlacement, PinPlacement, PlannedPeer, StayingPins } from '../../types.ts'
+import type { HolderReach, PeerPlacement, PinPlacement, PlannedBytes, PlannedPeer, StayingPins } from '../../types.ts'
 import { component, describeFields } from '../descriptions.ts'
 import { converted, field, object, optional } from './fields.ts'
 import { cid, count, flag, integer, list, nullable, number, peerId, text, textList, textMap } from './values.ts'
@@ -47,17 +47,32 @@ describeFields(stayingJson, {
   everywhere: 'pins that are on every peer, and so stay on this one'
 })
 
+const plannedBytesJson = object<PlannedBytes>({
+  gains: field('gains', number),
+  losses: field('losses', number),
+  room: field('room', number),
+  excess: field('excess', number)
+})
+describeFields(plannedBytesJson, {
+  gains: 'the size of the pins that it will get',
+  losses: 'the size of those that it will give',
+  room: 'what moves may still bring to it',
+  excess: 'the part of its gains that fits neither there nor on another peer'
+})
+
 const plannedPeerJson = object<PlannedPeer>({
   peer: field('peer', peerId),
   peerName: field('peername', text),
   gains: field('gains', count),
   losses: field('losses', count),
-  staying: optional('staying', stayingJson)
+  staying: optional('staying', stayingJson),
+  bytes: optional('bytes', plannedBytesJson)
 })
 describeFields(plannedPeerJson, {
   gains: 'pins that the peer will get from others',
   losses: 'pins that it will give to others',
-  staying: 'only for a peer that is drained: the pins that stay on it'
+  staying: 'only for a peer that is drained: the pins that stay on it',
+  bytes: 'estimates; absent if the size of some pins that move is unknown'
 })
 
 export const planJson = converted(object<{ peers: readonly PlannedPeer[] }>({ peers: field('peers', list(plannedPeerJson)) }), {

@@ -35,7 +35,8 @@ async function plan(candidates: readonly Candidate[]) {
   await world.merge(onTwo, onThree, elsewhere, everywhere)
   const { pinset } = world
   await pinset.groups.build()
-  const peers = planJson.read(planJson.write(await planned({ pinset, candidates, nameOf: String, isOn: true, marksSince: 0 })), 'answer')
+  const parts = { pinset, candidates, measure: async () => [], nameOf: String, isOn: true, marksSince: 0 }
+  const peers = planJson.read(planJson.write(await planned(parts)), 'answer')
   return peers.map(({ gains, losses, staying }) => [gains, losses, staying])
 }
 
