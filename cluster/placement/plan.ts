@@ -11,6 +11,7 @@ import type { PinGroups } from '../state/indexes/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { placementOf, relocate, wouldMove } from './allocator.ts'
 import { PlannedSizes, type PlannedSizesParts } from './planned-sizes.ts'
+import { asTargets } from './room.ts'
 import { predatesMarks, SpreadRules } from './spread-rules.ts'
 
 export interface PlanParts extends PlannedSizesParts {
@@ -38,19 +39,20 @@ export async function planned(
   const everywhere = pinset.groups.count(({ type, allocations }) => allocations.length === 0 && type !== 'meta-pin')
   const count = (counts: Map<PeerId, number>, peer: PeerId) => counts.set(peer, (counts.get(peer) ?? 0) + 1)
   const isFilling = isOn && candidates.every(({ isAlive, isLost }) => isAlive && !isLost)
-  const spread = new SpreadRules(candidates)
+  const targets = asTargets(candidates)
+  const spread = new SpreadRules(targets)
   const moving = isOn ? ['surplus', 'improvable'] : ['surplus']
   const where = (allocation: Allocation): boolean =>
     allocation.allocations.some(id => drained.has(id)) ||
     moving.includes(spread.verdictOf(allocation) ?? '') ||
-    wouldMove(allocation, candidates, { isFilling: isFilling && allocation.type === 'pin' })
+    wouldMove(allocation, targets, { isFilling: isFilling && allocation.type === 'pin' })
   const sizes = new PlannedSizes({ candidates, measure }, pinset.groups.all)
   let read = 0
   for await (const pin of pinset.list({ where })) {
     if (++read % sliceMax === 0) await new Promise(resolve => setImmediate(resolve))
     signal?.throwIfAborted()
     const { cid, type, allocations: current } = pin
-    const repaired = relocate(placementOf(pin, candidates), { isFilling: isFilling && type === 'pin' })
+    const repaired = relocate(placementOf(pin, targets), { isFilling: isFilling && type === 'pin' })
     const holders = spread.finalHolders({ ...pin, allocations: repaired }, { mayAdd: isOn && !predatesMarks(pin, marksSince) })
     for (const peer of holders) {
       if (!drained.has(peer)) continue

@@ -2,7 +2,7 @@
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { PeerId, Pin, PlannedBytes } from '../../src/types.ts'
 import type { Candidate } from './allocator.ts'
-import { bytesWithoutRoom, type CountedGroup, groupsByKubo, kuboKeyOf, pinsIn, roomForMoves } from './move-room.ts'
+import { bytesWithoutRoom, type CountedGroup, groupsByKubo, kuboKeyOf, pinsIn, roomForMoves } from './move-estimates.ts'
 
 export interface PlannedSizesParts {
   readonly candidates: readonly Candidate[]

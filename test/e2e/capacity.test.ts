@@ -6,7 +6,7 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { until } from '../support/until.ts'
 
 const limits = ['14MB', '18MB', '30MB']
-/** One block each. With about a hundred files, their random holders change the result by about 2 %. */
+/** One block each. With about a hundred files, their random holders change the result by about 3 %. */
 const fileBytes = 250_000
 
 test('unequal members take what was estimated, within 15 %', { timeout: 300_000 }, async t => {
@@ -16,22 +16,24 @@ test('unequal members take what was estimated, within 15 %', { timeout: 300_000 
     configure: (config, number) => Object.assign(config.Datastore ?? {}, { StorageMax: limits[number] })
   })
   /** These disks fill within seconds, so each round of uploads waits until all peers know the sizes. */
-  const measured = () =>
-    until('all peers know the size of each Kubo', async () => {
-      const sizes = await Promise.all(world.kubos.map(async kubo => JSON.parse((await kubo.call('repo/stat?size-only')).text).RepoSize))
-      const overviews = await Promise.all(world.daemons.map(({ client }) => client.overview()))
-      const isCurrent = overviews.every(({ peers }) =>
-        peers.every(({ name, usedBytes = 0 }) => Math.abs(usedBytes - sizes[Number(name.at(-1))]) < fileBytes / 2)
+  const measured = async () => {
+    const sizes = await Promise.all(world.kubos.map(async kubo => JSON.parse((await kubo.call('repo/stat?size-only')).text).RepoSize))
+    for (const { client } of world.daemons)
+      await until('a peer knows the size of each Kubo', async () =>
+        (await client.overview()).peers.every(({ name, usedBytes = 0 }) => usedBytes > sizes[Number(name.at(-1))] - fileBytes / 2)
       )
-      return isCurrent ? overviews[0]?.capacity : undefined
-    })
+  }
   const upload = async (number: number): Promise<string> => {
     const body = new FormData()
     body.append('file', new Blob([randomBytes(fileBytes)]))
     return (await fetch(`${world.peer(number).proxy}/api/v0/add?progress=false`, { method: 'POST', body })).text()
   }
 
-  const { fitBytes } = await measured()
+  const estimate = async () => (await world.peer(0).client.overview()).capacity
+  const { fitBytes } = await until('the estimate counts all members', async () => {
+    const capacity = await estimate()
+    return capacity?.copies === 2 && capacity.uncounted.length === 0 ? capacity : undefined
+  })
   let storedBytes = 0
   let refusal: string | undefined
   while (refusal === undefined && storedBytes < 2 * fitBytes) {
@@ -45,5 +47,5 @@ test('unequal members take what was estimated, within 15 %', { timeout: 300_000 
   t.diagnostic(`estimated ${fitBytes}, stored ${storedBytes}`)
   assert.match(refusal ?? '', /is full/)
   assert.ok(Math.abs(storedBytes / fitBytes - 1) <= 0.15, `estimated ${fitBytes}, stored ${storedBytes}`)
-  assert.equal((await measured()).fitBytes, 0)
+  await until('nothing more fits', async () => (await estimate())?.fitBytes === 0)
 })

@@ -161,7 +161,7 @@ export function describeHealth(overview: Pick<Overview, 'pins' | 'copies' | 'pro
   ]
 }
 
-const peerHeads = ['PEER', 'ROLE', 'LAG', 'FREE', 'QUEUED', 'PINNING', 'PINNED', 'FAILED', 'CHECKED', 'USED']
+const peerHeads = ['PEER', 'ROLE', 'LAG', 'USED', 'FREE', 'QUEUED', 'PINNING', 'PINNED', 'FAILED', 'CHECKED']
 /** A narrow terminal lacks these columns, from the first on. */
 const optionalHeads = ['CHECKED', 'LAG', 'PINNING', 'QUEUED']
 
@@ -217,11 +217,13 @@ function describeOverview(overview: Overview, shortage: Shortage | null): readon
   return [
     describeConsensus(overview),
     '',
-    ...peerTable(peers.toSorted(byName)),
+    // Scripts rely on the columns of this table, so the used space has lines of its own.
+    ...peerTable(peers.toSorted(byName), ['USED']),
     '',
     describePins(overview),
     ...describeTolerance(overview),
     ...describeCapacity(overview),
+    ...peers.toSorted(byName).flatMap(peer => (peer.totalBytes ? `Used on ${peer.name || peer.id}: ${usedOf(peer)}` : [])),
     ...describeTransfers(overview),
     ...describeScrubs(peers.toSorted(byName)),
     ...(overview.held ? [describeHeld(overview.held)] : []),
@@ -254,7 +256,7 @@ function peerRow(peer: PeerHealth): readonly (string | number)[] {
   // The last known counts of a silent peer would look like current ones.
   const counts = peer.role === 'unreachable' ? ['-', '-', '-', '-'] : [queued, pinning, pinned, failed]
   const checked = peer.inspectionAgeMs === null ? '-' : `${roughly(peer.inspectionAgeMs)} ago`
-  return [shortened(peer.name || peer.id, 24), role, peer.lagEntries ?? '-', sizeOrDash(peer.freeBytes), ...counts, checked, usedOf(peer)]
+  return [shortened(peer.name || peer.id, 24), role, peer.lagEntries ?? '-', usedOf(peer), sizeOrDash(peer.freeBytes), ...counts, checked]
 }
 
 /** `42 % of 50 GB` */

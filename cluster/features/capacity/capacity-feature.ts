@@ -13,20 +13,20 @@ import type { Feature } from '../../wiring/feature.ts'
 import { roomForNewContent } from './new-content.ts'
 import { roomForReplacement } from './replacement-room.ts'
 
-export function buildCapacity(core: Core): Feature {
-  const { settings, pinset } = core
+/** The change feed reads the overview every second. So an estimate serves for a multiple of the time that it took. */
+const reuse = { factor: 100, msMax: 10_000 } as const
+
+export function buildCapacity({ settings, pinset, peers, clock }: Core): Feature {
   const { groups } = pinset
-  let last: { readonly key: string; readonly capacity: Capacity | undefined } | undefined
-  /** The overview is read far more often than the Kubos are measured, so an estimate serves until a member or the set of groups changes. */
+  let last: { readonly capacity: Capacity | undefined; readonly untilMs: number } | undefined
   const estimate = (): Capacity | undefined => {
-    const members = core.peers.candidates()
-    const factors = { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
-    const key = JSON.stringify([members, factors, groups.revision])
-    if (last?.key !== key) {
-      const room = roomForNewContent(members, factors)
-      last = { key, capacity: room && { ...room, ...(groups.isReady && roomForReplacement(members, [...groups.all])) } }
-    }
-    return last.capacity
+    const startMs = clock.monotonicMs()
+    if (last && startMs < last.untilMs) return last.capacity
+    const members = peers.candidates()
+    const room = roomForNewContent(members, { min: settings.pins.replicationMin, max: settings.pins.replicationMax })
+    const capacity = room && { ...room, ...(groups.isReady && roomForReplacement(members, [...groups.all])) }
+    last = { capacity, untilMs: startMs + Math.min(reuse.msMax, reuse.factor * (clock.monotonicMs() - startMs)) }
+    return capacity
   }
   return {
     api: {},

@@ -7,15 +7,15 @@
 import type { Capacity, Cid, PeerId } from '../../../src/types.ts'
 import { allocate, type Candidate } from '../../placement/allocator.ts'
 import { isBetterHolder } from '../../placement/locations.ts'
-import { kuboKeyOf, takersAmong } from '../../placement/move-room.ts'
+import { kuboKeyOf, takersAmong } from '../../placement/move-estimates.ts'
 import type { Factors } from '../../placement/replication.ts'
 import { roomUntil } from '../../reports/member-space.ts'
 
 /** A member in the calculation. Its `freeBytes` are the room that is left. */
 type Disk = Pick<Candidate, 'id' | 'isAlive' | 'location'> & { freeBytes: number }
 
-/** About this many pins stand for all new content. Their random holders cause an error of a few percent. */
-const steps = 200
+/** The pins that stand for all new content. Their random holders cause an error of a few percent, and each costs a hash for each disk. */
+const steps = { least: 200, hashes: 3_000 } as const
 
 /** @returns `undefined` if the space of no member is known */
 export function roomForNewContent(members: readonly Candidate[], { min, max }: Factors): Capacity | undefined {
@@ -47,7 +47,7 @@ function diskOf(member: Candidate): Disk {
 /** Uses up the room of `disks` until fewer than `copies` of them have any. */
 function fill(disks: readonly Disk[], copies: number): Pick<Capacity, 'fitBytes' | 'spreadBytes'> {
   const byId = new Map(disks.map(disk => [disk.id, disk]))
-  const stepBytes = Math.ceil(upperBound(disks, copies) / steps)
+  const stepBytes = Math.ceil(upperBound(disks, copies) / Math.max(steps.least, steps.hashes / disks.length))
   let fitBytes = 0
   let spreadBytes: number | undefined
   for (let step = 0; ; step++) {

@@ -4,7 +4,7 @@
  */
 import type { Capacity } from '../../../src/types.ts'
 import type { Candidate } from '../../placement/allocator.ts'
-import { bytesWithoutRoom, type CountedGroup, groupsByKubo, kuboKeyOf, pinsIn } from '../../placement/move-room.ts'
+import { bytesWithoutRoom, type CountedGroup, groupsByKubo, kuboKeyOf, pinsIn } from '../../placement/move-estimates.ts'
 import { isKuboUp } from '../../reports/availability.ts'
 
 export type ReplacementRoom = Pick<Capacity, 'missingBytes' | 'hardestToReplace'>
@@ -15,7 +15,7 @@ export function roomForReplacement(members: readonly Candidate[], groups: readon
   if (!isAtRest(staying, groups)) return {}
   const byKubo = groupsByKubo(groups, staying)
   const kubos = [...byKubo.values()]
-  const movable = new Set(groups.filter(group => kubos.some(held => held.has(group)) && kubos.some(held => !held.has(group))))
+  const movable = new Set(groups.filter(group => group.allocations.length > 0 && kubos.some(held => !held.has(group))))
   if (movable.size === 0) return {}
   const failures = staying.map(member => {
     const held = [...(byKubo.get(kuboKeyOf(member)) ?? [])]

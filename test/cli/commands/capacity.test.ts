@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { testCid } from '../../support/cids.ts'
-import { start } from '../../support/command.ts'
+import { onTerminal, start } from '../../support/command.ts'
 import { peerIds } from '../../support/peer-ids.ts'
 import { openTestServer } from '../../support/rest.ts'
 import { testCluster } from '../../support/test-cluster.ts'
@@ -20,10 +20,14 @@ test('status shows the space and the estimates, health gives advice and passes, 
     await cluster.pin(testCid(number), { userAllocations: ids.toSpliced(number % 3, 1) })
   }
   await cluster.settled()
-  await until('all of the space is reported', async () => (await cluster.overview()).peers.every(({ freeBytes }) => freeBytes === 30e9))
+  await until('the estimate has all pins and sizes', async () => (await cluster.overview()).capacity?.missingBytes === 21.9e9)
+  await until('no space is kept for running pins', async () =>
+    (await cluster.overview()).peers.every(({ freeBytes }) => freeBytes === 30e9)
+  )
 
   const { out } = await run('status')
-  assert.match(out, /^peer-1 .* 30\.0 GB .* 70 % of 100 GB$/m)
+  assert.match(out, /^Used on peer-1: 70 % of 100 GB$/m)
+  assert.match(await onTerminal(server.url, 'status'), /^peer-1 .* 70 % of 100 GB +30\.0 GB /m)
   assert.match(out, /^About 4\d GB more fit with 2 copies\. If peer-\d fails, the others lack an estimated 22 GB to replace its copies\.$/m)
   const { peers, capacity } = JSON.parse((await run('status', '--json')).out)
   assert.deepEqual([peers[1].used_bytes, peers[1].total_bytes, capacity.copies, capacity.missing_bytes], [70e9, 100e9, 2, 21.9e9])

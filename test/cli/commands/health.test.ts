@@ -46,6 +46,7 @@ test('a token with a prefix is told the state of its own pins, and is reassured 
     assert.match(JSON.parse(out).problems.join(), /1 of your pins has no copy that can be reached.*failed/)
   const { free_bytes, queued, pinning, pinned, failed, held_bytes } = JSON.parse(listed.out).peers[0]
   assert.deepEqual([free_bytes, queued, pinning, pinned, failed, held_bytes], [null, 0, 0, 0, 0, undefined])
+  assert.doesNotMatch(listed.out, /used_bytes|total_bytes|capacity/)
   const metrics = await fetch(`${server.url}/monitor/metrics/pinqueue`, { headers: { authorization: `Bearer ${token}` } })
   assert.deepEqual(await metrics.json(), [])
 })

@@ -52,6 +52,7 @@ test('each pin of a drained peer moves, cannot move, or is on every peer', async
     [0, 0, { stuck: 2, named: sortedAfter([onTwo.cid, onThree.cid], null), everywhere: 1 }],
     'a dead Kubo takes nothing'
   )
+  assert.deepEqual((await plan(candidatesWith({ totalBytes: 100_000 })))[0], drained, 'nor does one at which moves have stopped')
 })
 
 test('the explanation promises a replacement only if there is one, and says nothing of copies', () => {

@@ -24,6 +24,7 @@ test('metrics are read at scrape time, and calls are counted', async () => {
   cluster.hold(testCid(1))
   await cluster.pin(testCid(1))
   await cluster.settled()
+  await until('the space is estimated', async () => (await cluster.overview()).capacity?.fitBytes)
   changeOverview(cluster, {}, [{ freeBytes: 12_345_678_901 }])
   metrics.countUnreplicated('pin/future', 'passed')
   metrics.countUnreplicated('pin/future', 'passed')
@@ -33,6 +34,10 @@ test('metrics are read at scrape time, and calls are counted', async () => {
   assert.ok(received.includes('ipfscluster_pins_pinning 1'))
   assert.ok(received.includes('ipfscluster_pins_ipfs_pins 0'))
   assert.ok(received.includes('ipfscluster_informer_disk 12345678901'))
+  assert.deepEqual(
+    received.filter(line => /^flotilla_(kubo_\w+_bytes|capacity)/.test(line)),
+    ['flotilla_kubo_used_bytes 1000', 'flotilla_kubo_total_bytes 100000000000', 'flotilla_capacity_fit_bytes 98999999000']
+  )
   assert.ok(received.includes('flotilla_unreplicated_pinning_calls_total{command="pin/future",fate="passed"} 2'))
   assert.ok(received.includes('flotilla_unreplicated_pinning_calls_total{command="pin/future",fate="refused"} 1'))
 })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { test } from 'node:test'
 import { roomForReplacement } from '../../../../cluster/features/capacity/replacement-room.ts'
-import type { CountedGroup } from '../../../../cluster/placement/move-room.ts'
+import type { CountedGroup } from '../../../../cluster/placement/move-estimates.ts'
 import { hasReached } from '../../../../cluster/reports/member-space.ts'
 import { gb, memberId, sizedMember } from '../../../support/sized-members.ts'
 

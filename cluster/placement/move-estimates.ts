@@ -19,10 +19,13 @@ export function kuboKeyOf({ id, kuboId }: Candidate): string {
   return kuboId ?? id
 }
 
-/** One member for each Kubo that takes new copies, or would if it were not full. A garbage collection ends by itself, so it is no obstacle. */
+/** A garbage collection ends by itself, so it must not change an estimate. */
+const withoutCollection = { isKuboBlocked: false, isCollecting: false } as const
+
+/** One member for each Kubo that takes new copies, or would if it were not full. */
 export function takersAmong(members: readonly Candidate[]): readonly Candidate[] {
   const able = members.filter(member => {
-    const reason = unavailabilityOf({ ...member, isKuboBlocked: false })
+    const reason = unavailabilityOf({ ...member, ...withoutCollection })
     return !member.isLost && (reason === undefined || reason === reasons.full)
   })
   return [...new Map(able.map(member => [kuboKeyOf(member), member])).values()]
@@ -53,18 +56,18 @@ export function pinsIn(groups: Iterable<CountedGroup>): number {
 
 /** The bytes of these moves that find no room. As in placement, the members that may take a copy share it in proportion to their room. */
 export function bytesWithoutRoom(all: readonly Moves[], members: readonly Candidate[]): number {
-  const disks = takersAmong(members).map(taker => ({
-    ids: members.filter(member => kuboKeyOf(member) === kuboKeyOf(taker)).map(({ id }) => id),
-    roomBytes: roomForMoves(taker)
-  }))
+  const byKubo = new Map(takersAmong(members).map(taker => [kuboKeyOf(taker), { roomBytes: roomForMoves(taker) }]))
+  const byMember = new Map(members.map(member => [member.id, byKubo.get(kuboKeyOf(member))]))
+  const disks = [...byKubo.values()]
   let missingBytes = 0
   // The copies with the least choice go first.
   for (const { holders, copies, bytesEach } of all.toSorted((a, b) => b.holders.length - a.holders.length || b.bytesEach - a.bytesEach)) {
-    const possible = disks.filter(({ ids, roomBytes }) => roomBytes > bytesEach && !ids.some(id => holders.includes(id)))
+    const held = holders.map(id => byMember.get(id))
+    const possible = disks.filter(disk => disk.roomBytes > bytesEach && !held.includes(disk))
     const roomBytes = possible.reduce((sum, disk) => sum + disk.roomBytes, 0)
     const placedBytes = Math.min(roomBytes, copies * bytesEach)
     for (const disk of possible) disk.roomBytes *= 1 - placedBytes / roomBytes
     missingBytes += copies * bytesEach - placedBytes
   }
-  return Math.ceil(missingBytes)
+  return Math.round(missingBytes)
 }
