@@ -8,24 +8,27 @@ import { shortfallText } from '../../../src/status/capacity.ts'
 import { nameOf, peerNames } from '../../../src/text/name-lists.ts'
 import type { Capacity } from '../../../src/types.ts'
 import type { HealthView } from '../../health/feature-health.ts'
+import { unavailabilityOf } from '../../reports/availability.ts'
 import type { Core } from '../../wiring/core.ts'
 import type { Feature } from '../../wiring/feature.ts'
 import { roomForNewContent } from './new-content.ts'
 import { roomForReplacement } from './replacement-room.ts'
 
-/** The change feed reads the overview every second. So an estimate serves for a multiple of the time that it took. */
-const reuse = { factor: 100, msMax: 10_000 } as const
+/** The change feed reads the overview every second. So while only sizes change, an estimate serves for a multiple of the time that it took. */
+const reuse = { factor: 50, msMax: 10_000 } as const
 
 export function buildCapacity({ settings, pinset, peers, clock }: Core): Feature {
   const { groups } = pinset
-  let last: { readonly capacity: Capacity | undefined; readonly untilMs: number } | undefined
+  let last: { readonly state: string; readonly capacity: Capacity | undefined; readonly untilMs: number } | undefined
   const estimate = (): Capacity | undefined => {
     const startMs = clock.monotonicMs()
-    if (last && startMs < last.untilMs) return last.capacity
     const members = peers.candidates()
-    const room = roomForNewContent(members, { min: settings.pins.replicationMin, max: settings.pins.replicationMax })
+    const factors = { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
+    const state = JSON.stringify([factors, members.map(member => unavailabilityOf(member)?.text)])
+    if (last?.state === state && startMs < last.untilMs) return last.capacity
+    const room = roomForNewContent(members, factors)
     const capacity = room && { ...room, ...(groups.isReady && roomForReplacement(members, [...groups.all])) }
-    last = { capacity, untilMs: startMs + Math.min(reuse.msMax, reuse.factor * (clock.monotonicMs() - startMs)) }
+    last = { state, capacity, untilMs: startMs + Math.min(reuse.msMax, reuse.factor * (clock.monotonicMs() - startMs)) }
     return capacity
   }
   return {
