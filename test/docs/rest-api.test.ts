@@ -94,7 +94,8 @@ test('the examples have the fields that the API answers with', async () => {
   reportDenyStates(cluster).set(peerIds[0], { state: 'kept', keptBy: [{ kind: 'mfs', name: '/drafts' }] })
   endFeeds(cluster)
   const tolerance = { machines: 2, domains: [{ tag: 'region', failures: 1 }], weakest: 2 }
-  changeOverview(cluster, { tolerance, copies: { pinned: 2, pinning: 0 }, problems: [], problemDetails: [], notes: [] })
+  const capacity = { copies: 3, fitBytes: 1, spreadBytes: 1, minCopies: 1, minCopiesFitBytes: 1, uncounted: [] }
+  changeOverview(cluster, { tolerance, capacity, copies: { pinned: 2, pinning: 0 }, problems: [], problemDetails: [], notes: [] })
   const [event = assert.fail()] = await Array.fromAsync(cluster.events())
   cluster.events = () => streamOf([{ ...event, problem: { id: 'a', code: 'peer-unreachable', since: 0 } }])
   await until('the copies are counted', () => cluster.shortage())
