@@ -55,6 +55,7 @@ type Summary = Pick<
   | 'freeBytes'
   | 'maxBytes'
   | 'totalBytes'
+  | 'repoBytes'
   | 'tags'
   | 'kuboError'
   | 'kuboGoneMs'
@@ -160,6 +161,7 @@ export class Roster {
       freeBytes,
       maxBytes: summary?.maxBytes,
       totalBytes: summary?.totalBytes,
+      usedBytes: summary?.repoBytes,
       kuboOutage,
       isKuboBlocked,
       isCollecting: summary?.isCollecting,
