@@ -59,7 +59,7 @@ export class ReadHolders {
   async #choose(paths: readonly string[], { signal }: Abortable): Promise<readonly PeerId[]> {
     const { self, reads, blocks } = this.#parts
     if (!this.#settings.readsFromHolders && !(await reads.hasReached('short'))) return []
-    const mayCache = !(await reads.hasReached('caching stops'))
+    const mayCache = !(await reads.hasReached('crowded'))
     const [first = [], ...others] = await Promise.all(paths.map(path => this.#completeHolders(path, { mayCache, signal })))
     const holders = first.filter(peer => others.every(ofPath => ofPath.includes(peer)))
     const near = holders.filter(peer => !this.#isDistant(peer))

@@ -38,5 +38,5 @@ export function afterFetching<Target extends Member>(
 
 /** Whether one of `holders` is so full that a lost holder should get its pins back when it returns. */
 export function isAnyCrowded(holders: readonly PeerId[], byId: ReadonlyMap<PeerId, ReportedSpace>): boolean {
-  return holders.some(id => hasReached('caching stops', byId.get(id) ?? { freeBytes: null }))
+  return holders.some(id => hasReached('crowded', byId.get(id) ?? { freeBytes: null }))
 }

@@ -20,16 +20,16 @@ export interface ReportedSpace {
  *
  * | threshold | from there on |
  * |---|---|
- * | `caching stops` | reads leave no copies of pins that distant members hold |
+ * | `crowded` | reads leave no copies of distant pins, and a lost member gets its pins back when it returns |
  * | `short` | garbage is worth collecting, and reads go to the holders |
  * | `nearly full` | `health` warns |
  * | `moves stop` | no repair, drain or balance brings a pin here, so that the last room is left to clients |
  * | `full` | uploads and new pins go elsewhere, or fail |
  */
-export type Threshold = 'caching stops' | 'short' | 'nearly full' | 'moves stop' | 'full'
+export type Threshold = 'crowded' | 'short' | 'nearly full' | 'moves stop' | 'full'
 
 /** The room that is left at each threshold, as a share of the usable space. */
-const roomShares = { 'caching stops': 0.4, short: 0.25, 'moves stop': 0.05, full: 0 } as const
+const roomShares = { crowded: 0.4, short: 0.25, 'moves stop': 0.05, full: 0 } as const
 /** The free space at `nearly full`, as a share of `Datastore.StorageMax`. Kubo's own periodic collection starts at the same level. */
 const nearlyFullShare = 0.1
 const reserve = { share: 0.01, bytesMax: 1 << 30 } as const

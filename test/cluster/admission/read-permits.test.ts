@@ -77,7 +77,7 @@ test('a full Kubo serves what it has, until that read is seen to use up the rese
 test('the thresholds go by the disk as it is now, and nothing is measured once the reads have ended', async () => {
   const kubo = { diskBytes: 3e9 }
   const { reads, clock } = open(kubo)
-  assert.deepEqual([await reads.hasReached('caching stops'), await reads.hasReached('short')], [true, false])
+  assert.deepEqual([await reads.hasReached('crowded'), await reads.hasReached('short')], [true, false])
   kubo.diskBytes = 2e9
   ;(await reads.admit([absent]))?.[Symbol.dispose]()
   await clock.advance(1_000)

@@ -34,16 +34,16 @@ function open({ readsFromHolders = true, ...parts }: Partial<ReadHoldersParts> &
 test('only holders with complete copies answer, and without the setting only for a member that is short of space', async () => {
   assert.deepEqual(await open().of(`/ipfs/${pin}/a`), [a, b])
   const { of, reached } = open({ readsFromHolders: false })
-  reached.push('caching stops')
+  reached.push('crowded')
   assert.deepEqual(await of(pin), [])
   reached.push('short')
   assert.deepEqual(await of(pin), [a, b])
 })
 
-test('a CID that is no root is looked up only once caching stops', async () => {
+test('a CID that is no root is looked up only once crowded', async () => {
   const { of, reached } = open()
   assert.deepEqual([await of(inner), await of(pin, inner)], [[], []])
-  reached.push('caching stops')
+  reached.push('crowded')
   assert.deepEqual([await of(inner), await of(pin, inner), await of('/ipns/example.com'), await of()], [[b], [b], [], []])
 })
 
@@ -55,7 +55,7 @@ test('near holders come first, and the pins of distant ones are cached while the
   assert.deepEqual(await of(pin), [b, a])
   openSlowly(b, 1)
   assert.deepEqual(await of(pin), [])
-  reached.push('caching stops')
+  reached.push('crowded')
   assert.deepEqual(await of(pin), [a, b])
   reached.pop()
   await clock.advance(600_001)

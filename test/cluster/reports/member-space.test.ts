@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { freeBytesAt, hasReached, roomUntil } from '../../../cluster/reports/member-space.ts'
 
 const gib = 2 ** 30
-const thresholds = ['caching stops', 'short', 'nearly full', 'moves stop', 'full'] as const
+const thresholds = ['crowded', 'short', 'nearly full', 'moves stop', 'full'] as const
 
 test('a filling Kubo reaches the thresholds in order, whatever its limit and its disk', () => {
   const sizes = [0, 1e6, 40e6, gib, 10 * gib, 1e12, 1e15]
