@@ -69,7 +69,9 @@ export class PlannedSizes {
   async #sized({ signal }: Abortable): Promise<readonly (Batch & { readonly bytesEach: number })[] | undefined> {
     const batches = [...this.#batches.values()]
     const sample = batches.slice(0, measuredMax).map(({ pin }) => pin)
-    const sizes = await this.#parts.measure(sample, { isStated: true, signal: deadline(measureMs, signal) }).catch(() => sample.map(() => null))
+    const sizes = await this.#parts
+      .measure(sample, { isStated: true, signal: deadline(measureMs, signal) })
+      .catch(() => sample.map(() => null))
     signal?.throwIfAborted()
     const known = sizes.flatMap(size => size ?? [])
     const ofSample = known.length > 0 ? [sum(known) / known.length] : []

@@ -44,6 +44,7 @@ export type Invariant =
   | 'a tool that waits for readiness loses no content'
   | 'every peer becomes ready'
   | 'a replacement can be undone'
+  | 'small disks keep taking pins'
   | 'small uploads keep working'
   | 'work is not repeated'
   | 'garbage is collected'

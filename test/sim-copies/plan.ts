@@ -34,7 +34,13 @@ export type Call = (typeof calls | typeof trashCalls)[number] | BalanceCall
 export type Fault = (typeof faults)[number]
 
 /** The faults that a profile draws from. */
-export const profiles: Readonly<Record<string, readonly Fault[]>> = { all: faults, calm: [], regions: faults, replacements: faults }
+export const profiles: Readonly<Record<string, readonly Fault[]>> = {
+  all: faults,
+  calm: [],
+  regions: faults,
+  replacements: faults,
+  space: []
+}
 
 /** The profiles that `archive.ts` runs. */
 export const archives = {
@@ -72,7 +78,16 @@ export interface Plan {
   readonly files: number
   readonly steps: number
   /** What the run ends with. */
-  readonly ending?: 'prefetches' | 'balance' | 'sick members' | 'corruption' | 'broken disk' | 'broken pinner' | 'regions' | 'replacements'
+  readonly ending?:
+    | 'prefetches'
+    | 'balance'
+    | 'sick members'
+    | 'corruption'
+    | 'broken disk'
+    | 'broken pinner'
+    | 'regions'
+    | 'replacements'
+    | 'small disks'
   /** The region of each peer. Without it they have no tags. */
   readonly regions?: readonly string[]
   /** Where the ending with sick members begins in its list, so that a few seeds have all sicknesses. */
@@ -128,4 +143,9 @@ export function withRegions(plan: Plan, random: Random): Plan {
 export function withReplacements(plan: Plan): Plan {
   const kinds = plan.kinds.filter(kind => kind !== 'remove peer' && kind !== 'drain')
   return { ...plan, kinds, steps: Math.ceil(plan.steps / 4), isKuboShared: false, repinDelayMs: 30_000, ending: 'replacements' }
+}
+
+/** The plan with small disks and automatic collections. Its ending causes the outages itself. */
+export function withSmallDisks(plan: Plan): Plan {
+  return { ...plan, steps: 0, peers: 4, isKuboShared: false, repinDelayMs: 30_000, ending: 'small disks' }
 }

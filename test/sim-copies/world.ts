@@ -34,7 +34,8 @@ import {
   withEnding,
   withHolds,
   withRegions,
-  withReplacements
+  withReplacements,
+  withSmallDisks
 } from './plan.ts'
 import { takeOverPlatform } from './platform.ts'
 import { runPrefetches } from './prefetches.ts'
@@ -43,6 +44,7 @@ import { hostOf, hosts } from './replaced.ts'
 import { runReplacements } from './replacements.ts'
 import { holdScripts, runScript } from './scripts.ts'
 import { runSickMembers } from './sick-members.ts'
+import { runSmallDisks } from './small-disks.ts'
 import { runUpdates } from './updates.ts'
 
 export interface Outcome extends Run {
@@ -71,6 +73,7 @@ export async function simulate(seed: number, { profile = 'all', ticks, trace }: 
   if (isArchive(profile)) return { seed, ...(await new World(archivePlan, random, trace, new Archive(profile, random.fork())).run()) }
   const drawn = planOf(random, profile)
   if (profile === 'replacements') return { seed, ...(await new World(withReplacements(drawn), random, trace).run()) }
+  if (profile === 'space') return { seed, ...(await new World(withSmallDisks(drawn), random, trace).run()) }
   const plan = seed % 4 === 0 ? withHolds(drawn, new Random(seed)) : drawn
   const ended = profile === 'regions' ? withRegions(drawn, random) : withEnding(plan, seed)
   const world = new World({ ...ended, steps: ticks ?? plan.steps }, random, trace)
@@ -139,6 +142,7 @@ export class World {
           this.invariants.kuboAnswered(kubo, path)
           if (/^(refs\?arg=\w+$|dag\/import)/.test(path) && outcome === 'ok')
             this.count(path.startsWith('refs') ? 'prefetched rounds' : 'imports of blocks')
+          if (path.startsWith('repo/gc') && plan.ending === 'small disks') this.count('collections on small disks')
           if (/^pin\/(add|rm)/.test(path)) this.members.find(({ id }) => id === name)?.onPinChanged?.()
         }
       })
@@ -281,6 +285,7 @@ export class World {
     if (plan.ending === 'prefetches') await runPrefetches(this, steps.fork(), run)
     if (plan.ending === 'regions') await runRegions(this, steps.fork(), run)
     if (plan.ending === 'replacements') await runReplacements(this, steps.fork(), run)
+    if (plan.ending === 'small disks') await runSmallDisks(this, steps.fork(), run)
     if (plan.ending === 'balance') await runBalance(this, steps.fork(), run)
     if (plan.ending === 'sick members') await runSickMembers(this, steps.fork(), run)
     if (plan.ending === 'corruption') await runCorruption(this, steps.fork(), run)
