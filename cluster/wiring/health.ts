@@ -169,6 +169,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { notif
     reporter,
     episodes,
     notices,
+    problems: () => problems(observed()).map(problem => episodes.dated(problem)),
     overview: () => overview(observed(), problem => episodes.dated(problem))
   }
 }

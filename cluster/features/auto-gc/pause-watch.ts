@@ -49,7 +49,7 @@ export class PauseWatch {
     const [nowMs, decision] = [peers.nowMs(), pinset.table(pauseTable).get(pauseRow)]
     const pauses = automaticPausesOf({
       self,
-      problems: health.overview().problemDetails ?? [],
+      problems: health.problems(),
       massRemovals: this.#massRemovals(isDue),
       unpinnedUploadAt: uploads.lastMs,
       recoveredAt: this.#recoveredAt
