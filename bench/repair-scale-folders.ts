@@ -7,7 +7,7 @@ import { type Newcomer, toMember } from '../cluster/consensus/members/member-cod
 import { nothing, pinKey, secondaryKeys } from '../cluster/state/pin-rows.ts'
 import { Pinset } from '../cluster/state/pinset.ts'
 import { encodePin } from '../cluster/state/record.ts'
-import { Spaces } from '../cluster/state/store/key-spaces.ts'
+import { KeySpaces } from '../cluster/state/store/key-spaces.ts'
 import { key } from '../cluster/state/store/keys.ts'
 import { openStore } from '../cluster/state/store/open-store.ts'
 import type { Store, WriteOp } from '../cluster/state/store/store.ts'
@@ -73,7 +73,7 @@ export function copyFolder(from: string, to: string): void {
 
 async function writePins({ pins, members }: Cluster, folder: string): Promise<number> {
   await using store = await openStore(folder, { engine: 'leveldb' })
-  const state = await Spaces.open(store)
+  const state = await KeySpaces.open(store)
   const write = async (rowOf: (pin: Pin, cid: Uint8Array) => readonly [Uint8Array | undefined, Uint8Array]): Promise<void> => {
     for (let from = 0; from < pins; from += batchMax) {
       const writes = Array.from({ length: Math.min(batchMax, pins - from) }, (_, at): WriteOp => {
@@ -116,7 +116,7 @@ async function writeRecords(store: Store, { pins, members }: Cluster, member: nu
 }
 
 async function writeMembership(store: Store, { members, folders }: Cluster, member: number): Promise<void> {
-  const [state, storage, nowMs] = [await Spaces.open(store), new LogStorage(store), Date.now()]
+  const [state, storage, nowMs] = [await KeySpaces.open(store), new LogStorage(store), Date.now()]
   const configuration = { members: members.map((one, number) => toMember(one, number < folders.length)) }
   const { id: nodeId } = members[member] as Newcomer // each folder is that of a member
   await storage.found({ clusterId: '5c'.repeat(16), nodeId }, configuration, { isReady: true, present: configuration, state })

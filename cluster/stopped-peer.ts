@@ -18,7 +18,7 @@ import type { Factors } from './placement/replication.ts'
 import { encodeOperation } from './state/operations.ts'
 import { Pinset } from './state/pinset.ts'
 import { salvagePins } from './state/salvage.ts'
-import { Spaces } from './state/store/key-spaces.ts'
+import { KeySpaces } from './state/store/key-spaces.ts'
 import { openStore, type StoreSettings } from './state/store/open-store.ts'
 import type { Store } from './state/store/store.ts'
 import { StoreCheck } from './state/store-check.ts'
@@ -54,19 +54,19 @@ export interface FolderContents {
 /** The pins that can still be read from a damaged folder. */
 export async function* salvage({ dataFolder, store: settings }: Pick<StoppedPeerSettings, 'dataFolder' | 'store'>): AsyncIterable<Pin> {
   await using store = await openStore(dataFolder, { ...settings, isSalvage: true })
-  yield* salvagePins(await Spaces.open(store))
+  yield* salvagePins(await KeySpaces.open(store))
 }
 
 export class StoppedPeer implements AsyncDisposable {
   readonly #store: Store
-  readonly #state: Spaces
+  readonly #state: KeySpaces
   readonly #pinset: Pinset
   readonly #settings: StoppedPeerSettings
   #log: StoppedLog | undefined
   /** Set if the folder mirrors etcd, and so has no log. */
   #metadata: ClusterMetadata | undefined
 
-  private constructor({ store, state, pinset }: { store: Store; state: Spaces; pinset: Pinset }, settings: StoppedPeerSettings) {
+  private constructor({ store, state, pinset }: { store: Store; state: KeySpaces; pinset: Pinset }, settings: StoppedPeerSettings) {
     this.#store = store
     this.#state = state
     this.#pinset = pinset
@@ -77,7 +77,7 @@ export class StoppedPeer implements AsyncDisposable {
   static async open(settings: StoppedPeerSettings): Promise<StoppedPeer> {
     await using opened = new AsyncDisposableStack()
     const store = opened.use(await openFolder(settings.dataFolder, { self: settings.self.id, ...settings.store }))
-    const state = await Spaces.open(store)
+    const state = await KeySpaces.open(store)
     const pinset = new Pinset({ state, store, tables })
     await using check = new StoreCheck({ store, state, folder: settings.dataFolder, clock: systemClock, onDamage: () => {} })
     await check.passed()

@@ -5,7 +5,7 @@ import type { Rpc } from '../net/rpc.ts'
 import { Raft } from '../raft/raft.ts'
 import type { NodeId, RaftSettings, Restored } from '../raft/types.ts'
 import type { StateMachine } from '../state/state-machine.ts'
-import type { Spaces } from '../state/store/key-spaces.ts'
+import type { KeySpaces } from '../state/store/key-spaces.ts'
 import type { Store } from '../state/store/store.ts'
 import type { LogLimits } from './log/compaction.ts'
 import type { LogStorage } from './log/storage.ts'
@@ -16,7 +16,7 @@ export interface DriverParts {
   readonly store: Store
   readonly storage: LogStorage
   /** In the same store. */
-  readonly state: Spaces
+  readonly state: KeySpaces
   readonly rpc: Rpc
   readonly machine: StateMachine
   readonly clock: Clock

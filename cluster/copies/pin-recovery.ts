@@ -11,7 +11,7 @@ import { operationStatuses } from './copy.ts'
 import { cancelFetch, recoverCopy, recoverWaitMs } from './endpoints.ts'
 import type { PinStatuses } from './status.ts'
 
-export interface RecoveryParts {
+export interface PinRecoveryParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly pinset: Pick<Pinset, 'get'>
   readonly tracker: Pick<Tracker, 'recover' | 'scrubAll' | 'cancel'>
@@ -24,10 +24,10 @@ interface RecoveryOptions extends Abortable {
   readonly local?: boolean | undefined
 }
 
-export class Recovery {
-  readonly #parts: RecoveryParts
+export class PinRecovery {
+  readonly #parts: PinRecoveryParts
 
-  constructor(parts: RecoveryParts) {
+  constructor(parts: PinRecoveryParts) {
     this.#parts = parts
   }
 

@@ -71,7 +71,7 @@ import { Moves, type MovesParts, type MoveWeight } from './moves.ts'
 import { notLeading, RepairQueue } from './repair-queue.ts'
 import { Spreader, type SpreaderParts } from './spreader.ts'
 
-export interface RepinnerParts extends MovesParts, SpreaderParts, Pick<FailingCopiesParts, 'rpc'> {
+export interface RepairLoopParts extends MovesParts, SpreaderParts, Pick<FailingCopiesParts, 'rpc'> {
   readonly pinset: Pick<Pinset, 'get' | 'list' | 'count' | 'groups'>
   readonly relocator: Pick<Relocator, 'relocate' | 'agree' | 'findOtherCopies'>
   readonly isLeader: () => boolean
@@ -84,7 +84,7 @@ export interface RepinnerParts extends MovesParts, SpreaderParts, Pick<FailingCo
   readonly log: Log
 }
 
-export interface RepinnerSettings extends MoveLimits {
+export interface RepairLoopSettings extends MoveLimits {
   /**
    * A member may be away for this time before other members get its pins. `null` means that this never happens, that failing copies stay,
    * and that no pin gets more copies than it has.
@@ -103,11 +103,11 @@ const repairNeeds = needs.filter(need => need !== 'filling')
 const failingCopy: MoveWeight = { bytes: null, hasSource: true }
 const none: PinTally['summary'] = { count: 0, named: [] }
 
-export class Repinner implements CountObserver {
+export class RepairLoop implements CountObserver {
   readonly moves: Moves
   readonly failing: FailingCopies
-  readonly #parts: RepinnerParts
-  readonly #settings: RepinnerSettings
+  readonly #parts: RepairLoopParts
+  readonly #settings: RepairLoopSettings
   /** The moved pins that are in no event yet, by reason. */
   readonly #unreported = new Map<string, Cid[]>()
   /** Set while this peer leads, and has its index. */
@@ -124,7 +124,7 @@ export class Repinner implements CountObserver {
   #reportedMs = Number.NEGATIVE_INFINITY
   #moved = 0
 
-  constructor(parts: RepinnerParts, settings: RepinnerSettings) {
+  constructor(parts: RepairLoopParts, settings: RepairLoopSettings) {
     this.#parts = parts
     this.#settings = settings
     this.moves = new Moves(parts, settings)

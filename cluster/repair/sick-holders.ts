@@ -28,7 +28,7 @@ import type { Pinset } from '../state/pinset.ts'
 import type { HolderGrace } from './holder-grace.ts'
 import type { HolderFailure, HolderReplacer } from './holder-replacer.ts'
 
-export interface FailoverParts {
+export interface SickHoldersParts {
   readonly pinset: Pick<Pinset, 'onChange'>
   readonly replacer: HolderReplacer
   readonly view: Pick<CopiesView, 'read'>
@@ -53,14 +53,14 @@ const recentPinsMax = 10_000
 /** Pins that are moved in parallel, so that their entries share writes of the log. */
 const batchMax = 100
 
-export class Failover {
+export class SickHolders {
   readonly worker: Worker
-  readonly #parts: FailoverParts
+  readonly #parts: SickHoldersParts
   readonly #recent = new Recent<Cid, RecentPin>(recentPinsMax)
   /** The members that were sick at the last run. One must be sick at two runs in a row, because a broken connection is restored sooner. */
   #sickBefore: ReadonlySet<PeerId> = new Set()
 
-  constructor(parts: FailoverParts) {
+  constructor(parts: SickHoldersParts) {
     this.#parts = parts
     this.worker = { name: 'failover', intervalMs: 1_000, work: signal => this.#work({ signal }) }
   }

@@ -41,7 +41,7 @@ export interface SpreaderParts extends Pick<RepairQueueParts, 'pinset' | 'measur
 }
 
 /** What the spreader shares with repairs. */
-interface RepairLoop {
+interface SharedWithRepairs {
   readonly queue: RepairQueue
   readonly moves: Pick<Moves, 'trackFetch'>
   /** Waits for the limits, for a short time. @returns how many of `next` may begin */
@@ -62,7 +62,7 @@ const takenOffAtOnce = 100
 
 export class Spreader {
   readonly #parts: SpreaderParts
-  readonly #loop: RepairLoop
+  readonly #loop: SharedWithRepairs
   readonly #surplus: GroupPass<'incomplete'>
   #improvable: GroupPass<'incomplete' | 'older' | 'no room'>
   /** As it was at the last step. */
@@ -70,7 +70,7 @@ export class Spreader {
   /** The pins of the last page that wait for the limits. */
   #additions: Addition[] = []
 
-  constructor(parts: SpreaderParts, loop: RepairLoop) {
+  constructor(parts: SpreaderParts, loop: SharedWithRepairs) {
     this.#parts = parts
     this.#loop = loop
     this.#surplus = new GroupPass(parts)

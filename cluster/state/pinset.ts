@@ -29,7 +29,7 @@ import { agreedWrites, guardsOf } from './plan.ts'
 import { decodePin } from './record.ts'
 import type { AgreedRow, Applied, Operation, Plan, RowMachine, StateMachine, Step } from './state-machine.ts'
 import { StoreDamage } from './store/damage.ts'
-import type { Space, Spaces } from './store/key-spaces.ts'
+import type { KeySpaces, Space } from './store/key-spaces.ts'
 import { allKeys, isSameBytes, key, keyText, numberKey, numberOf, prefixRange } from './store/keys.ts'
 import type { Rows, Store, WriteOp } from './store/store.ts'
 import {
@@ -68,7 +68,7 @@ const lookupsMin = 1_000
 const lookupsAtOnce = 200
 
 export interface PinsetParts {
-  readonly state: Rows & Pick<Spaces, 'prefixedPages'>
+  readonly state: Rows & Pick<KeySpaces, 'prefixedPages'>
   /** For the index of groups. */
   readonly store: Store
   /** All tables that this version knows. An operation or a row of any other one is an error. */

@@ -7,13 +7,13 @@ import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import { StateTally } from './checksum.ts'
 import type { Pinset } from './pinset.ts'
 import { damageOf, recordDamage, StoreDamage } from './store/damage.ts'
-import type { Spaces } from './store/key-spaces.ts'
+import type { KeySpaces } from './store/key-spaces.ts'
 import type { Store } from './store/store.ts'
 import { hashKey } from './summary.ts'
 
 export interface StoreCheckParts {
   readonly store: Store
-  readonly state: Spaces
+  readonly state: KeySpaces
   /** The folder of the store. */
   readonly folder: string
   readonly clock: Pick<Clock, 'monotonicMs'>

@@ -25,7 +25,7 @@ import { type FetchOptions, fetchPipelined, type Pipelines } from './pipelined-f
 import type { Prefetcher } from './prefetch/prefetcher.ts'
 import type { Queue } from './queue/queue.ts'
 import { type CopyRecord, eitherName, isManualPin, isName, type Records } from './records.ts'
-import { describeStuck, type Repairer, type StuckBlock } from './scrub/block-repairer.ts'
+import { type BlockRepairer, describeStuck, type StuckBlock } from './scrub/block-repairer.ts'
 import type { Wanted } from './tracker-api.ts'
 
 /** One run of an operation. It changes the operation only by reporting events to the scheduler. */
@@ -47,7 +47,7 @@ export type Waiter = 'progress' | 'result'
 
 export interface ExecutorParts extends Pick<PinBatchesParts, 'onBatchBytes'> {
   readonly kubo: Pick<Kubo, 'hasPin' | 'nameOf' | 'fewPins' | 'pin' | 'pinTogether' | 'unpin' | 'connect'>
-  readonly repairer: Pick<Repairer, 'repair' | 'replaceStored'>
+  readonly repairer: Pick<BlockRepairer, 'repair' | 'replaceStored'>
   readonly names: Pick<PinNames, 'nameOf' | 'areHidden'>
   readonly records: Records
   readonly updates: Pick<PinUpdates, 'predecessorOf' | 'make'>

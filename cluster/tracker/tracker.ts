@@ -30,7 +30,7 @@ import { StartGroups } from './queue/start-groups.ts'
 import { Reconciler, type ReconcilerSettings } from './reconciler.ts'
 import { type CopyRecord, isManualPin, meets, type RecordListener, Records } from './records.ts'
 import { Scheduler, type SchedulerSettings } from './scheduler.ts'
-import { Repairer, type RepairerParts } from './scrub/block-repairer.ts'
+import { BlockRepairer, type BlockRepairerParts } from './scrub/block-repairer.ts'
 import { CheckQueue } from './scrub/check-queue.ts'
 import { LossCheck } from './scrub/loss-check.ts'
 import { Scrubber, type ScrubberParts } from './scrub/scrubber.ts'
@@ -43,7 +43,7 @@ export interface TrackerParts
     Pick<PartialCopiesParts, 'graceMsMax'>,
     Pick<ExecutorParts, 'isSpare' | 'pipelines' | 'originPeerings'> {
   readonly kubo: ExecutorParts['kubo'] &
-    RepairerParts['kubo'] &
+    BlockRepairerParts['kubo'] &
     FetchMonitorParts['kubo'] &
     SpaceGuardParts['kubo'] &
     PinUpdatesParts['kubo'] &
@@ -243,7 +243,7 @@ export class KuboTracker implements Tracker {
       }
     })
     const onBatchBytes = (bytes: number) => this.#scheduler.addBytes(bytes)
-    const repairer = new Repairer({ ...parts.prefetchSources, kubo: parts.kubo, clock: parts.clock })
+    const repairer = new BlockRepairer({ ...parts.prefetchSources, kubo: parts.kubo, clock: parts.clock })
     const executor = new Executor(
       {
         ...parts,

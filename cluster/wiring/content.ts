@@ -10,7 +10,7 @@ import { KuboBlocks } from '../content/kubo-blocks.ts'
 import { type OtherMember, ProxyService, type ProxyServiceParts } from '../content/proxy-service.ts'
 import { ReadHolders } from '../content/read-holders.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
-import { Repairer } from '../tracker/scrub/block-repairer.ts'
+import { BlockRepairer } from '../tracker/scrub/block-repairer.ts'
 import type { AdmissionParts } from './admission.ts'
 import type { LowerLayers } from './lower-layers.ts'
 import type { PeersParts } from './peers.ts'
@@ -75,7 +75,7 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts, admissi
     },
     farHolder: (block, options) => blocks.farHolder(block, options)
   }
-  const repairer = new Repairer({ kubo: ipfs.kubo, members: () => memberBlocks, isDenied, clock })
+  const repairer = new BlockRepairer({ kubo: ipfs.kubo, members: () => memberBlocks, isDenied, clock })
   const failedReads = new FailedReads({
     rpc: network,
     kubo: ipfs.kubo,

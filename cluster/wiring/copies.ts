@@ -5,7 +5,7 @@ import type { Cid, Pin } from '../../src/types.ts'
 import { type MeasureOptions, sizesAtHolders } from '../copies/holder-sizes.ts'
 import { serveLocalCopies } from '../copies/local-copies.ts'
 import { LostPins } from '../copies/lost-pins.ts'
-import { Recovery } from '../copies/pin-recovery.ts'
+import { PinRecovery } from '../copies/pin-recovery.ts'
 import { Renewals } from '../copies/renewals.ts'
 import { PinStatuses } from '../copies/status.ts'
 import { CopiesView } from '../copies/view.ts'
@@ -15,7 +15,7 @@ import type { Pins } from '../pins/pins.ts'
 import { holds } from '../placement/allocator.ts'
 import { HolderGrace } from '../repair/holder-grace.ts'
 import { HolderReplacer } from '../repair/holder-replacer.ts'
-import { Failover } from '../repair/sick-holders.ts'
+import { SickHolders } from '../repair/sick-holders.ts'
 import { GarbageCollector } from '../space/garbage-collector.ts'
 import { GcGuard } from '../space/gc-guard.ts'
 import { GcSessions } from '../space/gc-sessions.ts'
@@ -38,7 +38,7 @@ export function buildCopies(
   const view = new CopiesView({ rpc, clock })
   const reader = { self, pinset, view, clock, members: () => roster.peers, requireState }
   const statuses = new PinStatuses(reader)
-  const recovery = new Recovery({ rpc, pinset, tracker, statuses, members })
+  const recovery = new PinRecovery({ rpc, pinset, tracker, statuses, members })
   const readBarrier = (options: Abortable) => consensus.readBarrier(options)
   const grace = new HolderGrace({
     longFetchesOf: peer => (peer === self ? tracker.partial.reportSection : monitor.of(peer)?.report.longFetches) ?? [],
@@ -48,7 +48,7 @@ export function buildCopies(
   })
   const isRepinningEnabled = (): boolean => settings.restoring.delayMs !== null
   const replacer = new HolderReplacer({ pins, candidates, dutyOf: peer => duties.of(peer), isRepinningEnabled, clock })
-  const failover = new Failover({ ...reader, grace, replacer, reported, isLeader, emit, log })
+  const failover = new SickHolders({ ...reader, grace, replacer, reported, isLeader, emit, log })
   const takedownOf = (cid: Cid) => features.parts.hooks.denials.takedownOf({ cid, mode: 'recursive' })
   const renewals = new Renewals({ pinset, reported, candidates, clock })
   const waitParts = { ...reader, renewals, readBarrier, failover, grace, takedownOf }

@@ -12,7 +12,7 @@ import { RowWriter } from '../peers/row-writer.ts'
 import { ListLimiter } from '../pins/list-limits.ts'
 import { Monitor } from '../reports/monitor.ts'
 import { Pinset } from '../state/pinset.ts'
-import { Spaces } from '../state/store/key-spaces.ts'
+import { KeySpaces } from '../state/store/key-spaces.ts'
 import { StoreCheck } from '../state/store-check.ts'
 import type { Table } from '../state/tables/table.ts'
 import { buildAdmission } from './admission.ts'
@@ -50,7 +50,7 @@ export async function buildCore(
   const entrance = await openNetwork(basis, { io, knownCluster, later, onWait })
   const { network } = entrance
   const kubo = opened.use(new Kubo(settings.kubo, { admit: (blocks, options) => later.parts.admission.gate.admit(blocks, options) }))
-  const state = await Spaces.open(store)
+  const state = await KeySpaces.open(store)
   const storeCheck = opened.use(new StoreCheck({ store, state, folder: settings.dataFolder, clock, log, onDamage: onFatal }))
   const pinset = new Pinset({ state, store, tables, log, onDamage: damage => storeCheck.noteError(damage) })
   await storeCheck.load(pinset)

@@ -4,7 +4,7 @@ import type { EmitEvent } from '../events/events.ts'
 import type { PeerNetwork } from '../net/network.ts'
 import type { Monitor } from '../reports/monitor.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { Spaces } from '../state/store/key-spaces.ts'
+import type { KeySpaces } from '../state/store/key-spaces.ts'
 import type { Store } from '../state/store/store.ts'
 import type { StoreCheck } from '../state/store-check.ts'
 import type { FeatureParts, Later, LaterParts } from './later.ts'
@@ -13,7 +13,7 @@ import type { Basis } from './settings.ts'
 export interface Foundation extends Basis {
   readonly store: Store
   readonly storeCheck: StoreCheck
-  readonly state: Spaces
+  readonly state: KeySpaces
   readonly pinset: Pinset
   readonly network: PeerNetwork
   readonly monitor: Monitor

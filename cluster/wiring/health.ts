@@ -8,7 +8,7 @@ import type { CopyHolder } from '../copies/copy-counts.ts'
 import { giveUpCopiesOf } from '../copies/given-up.ts'
 import { ShortageCounter } from '../copies/shortage.ts'
 import { Episodes, emitAlerts, type Membership } from '../health/episodes.ts'
-import { Notices } from '../health/notifications/notifier.ts'
+import { Notifier } from '../health/notifications/notifier.ts'
 import { SentNotifications } from '../health/notifications/sent-notifications.ts'
 import { majorityOf, overview, problems } from '../health/overview.ts'
 import type { Observed } from '../health/problems/problems.ts'
@@ -101,9 +101,9 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { notif
   })
   const episodes: Episodes = new Episodes({ ...membership, detect: () => problems(observed()), clock })
   episodes.subscribe(emitAlerts({ isLeader, emit, clock }))
-  const notices: Notices | undefined =
+  const notices: Notifier | undefined =
     notify &&
-    new Notices({
+    new Notifier({
       ...membership,
       self,
       name: settings.name,

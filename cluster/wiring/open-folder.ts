@@ -3,7 +3,7 @@ import type { Log } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
 import { type FolderIdentity, folderIdentityOf, formatVersion, identityWrite } from '../consensus/folder-identity.ts'
 import { appliedBefore, markersBefore, withoutApplied } from '../consensus/log/upgrade.ts'
-import { Spaces } from '../state/store/key-spaces.ts'
+import { KeySpaces } from '../state/store/key-spaces.ts'
 import { openStore, type StoreSettings } from '../state/store/open-store.ts'
 import type { Store } from '../state/store/store.ts'
 import { indexPins, moveState } from '../state/upgrade.ts'
@@ -33,7 +33,7 @@ async function upgrade(store: Store, identity: FolderIdentity): Promise<void> {
     await indexPins(store, await appliedBefore(store))
     await store.write([identityWrite(identity, 2)], { sync: true })
   }
-  const { current } = await Spaces.open(store)
+  const { current } = await KeySpaces.open(store)
   await moveState(store, current)
   const markers = current.writes(await markersBefore(store))
   await store.write([...markers, withoutApplied(), identityWrite(identity, formatVersion)], { sync: true })

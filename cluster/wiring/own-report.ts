@@ -4,7 +4,7 @@ import type { SwarmGuard } from '../admission/swarm-guard.ts'
 import type { Arrivals } from '../copies/arrivals.ts'
 import type { ShortageCounter } from '../copies/shortage.ts'
 import type { Episodes } from '../health/episodes.ts'
-import type { Notices } from '../health/notifications/notifier.ts'
+import type { Notifier } from '../health/notifications/notifier.ts'
 import type { Neighbours } from '../kubo/neighbours.ts'
 import type { DiskSpace } from '../reports/data-disk.ts'
 import type { Report } from '../reports/report.ts'
@@ -28,7 +28,7 @@ interface HealthSources {
   readonly disk: DiskSpace
   readonly writeWatch: WriteWatch
   readonly episodes: Episodes
-  readonly notices: Notices | undefined
+  readonly notices: Notifier | undefined
   readonly arrivals: Arrivals
   readonly shortPins: ShortageCounter
 }

@@ -12,7 +12,7 @@ import { Pins } from '../pins/pins.ts'
 import { Relocator } from '../pins/relocator.ts'
 import { ReplicationChanges } from '../pins/replication-changes.ts'
 import { ExpectedSpace } from '../repair/expected-space.ts'
-import { Repinner } from '../repair/repair-loop.ts'
+import { RepairLoop } from '../repair/repair-loop.ts'
 import type { CopiesParts } from './copies.ts'
 import { liveFactors } from './live-settings.ts'
 import type { LowerLayers } from './lower-layers.ts'
@@ -64,7 +64,7 @@ export function buildRepair(
   const shared = { pinset, pins, candidates, isLeader: agreed.isLeader, emit, clock, log }
   return {
     expiry: expiryWorker(shared, { intervalMs: settings.expiryIntervalMs }),
-    repinner: new Repinner(
+    repinner: new RepairLoop(
       {
         ...shared,
         relocator,

@@ -13,7 +13,7 @@ import type { JoiningSettings } from '../peers/joining.ts'
 import type { RosterSettings } from '../peers/roster.ts'
 import type { SecretKeeper } from '../peers/secret-rotation.ts'
 import type { PinsSettings } from '../pins/pins.ts'
-import type { RepinnerSettings } from '../repair/repair-loop.ts'
+import type { RepairLoopSettings } from '../repair/repair-loop.ts'
 import type { StoreSettings } from '../state/store/open-store.ts'
 import type { TrackerSettings } from '../tracker/tracker.ts'
 import type { openFolder } from './open-folder.ts'
@@ -77,7 +77,7 @@ export interface PeerSettings {
   readonly invitesOnly: boolean
   readonly demotesSilentVoters: boolean
   readonly placement: Pick<RosterSettings, 'tags' | 'spreadOver'>
-  readonly restoring: RepinnerSettings
+  readonly restoring: RepairLoopSettings
   /** Whether this peer takes part in pipelines (`cluster/pipeline`). */
   readonly hasPipelines: boolean
   /** Whether holders answer reads at the IPFS proxy also while this member has room. */

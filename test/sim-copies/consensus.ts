@@ -10,7 +10,7 @@ import type { RaftConsensusParts } from '../../cluster/consensus/raft-consensus.
 import { tables } from '../../cluster/features/features.ts'
 import type { PinChange } from '../../cluster/state/draft.ts'
 import { Pinset } from '../../cluster/state/pinset.ts'
-import { Spaces } from '../../cluster/state/store/key-spaces.ts'
+import { KeySpaces } from '../../cluster/state/store/key-spaces.ts'
 import { key, keyText, numberKey, numberOf } from '../../cluster/state/store/keys.ts'
 import type { Row, Store, WriteOp } from '../../cluster/state/store/store.ts'
 import { cidOfRow, pinOfRow } from '../../cluster/state/tables/trash.ts'
@@ -147,8 +147,8 @@ export class AgreedLog {
     })
   }
 
-  async #open(): Promise<{ state: Spaces; pinset: Pinset }> {
-    const state = await Spaces.open(this.#store)
+  async #open(): Promise<{ state: KeySpaces; pinset: Pinset }> {
+    const state = await KeySpaces.open(this.#store)
     const pinset = new Pinset({ state, store: this.#store, tables })
     await pinset.start()
     pinset.onChange(changes => {

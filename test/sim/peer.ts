@@ -6,7 +6,7 @@ import { decodeMessage } from '../../cluster/consensus/codec.ts'
 import type { Newcomer } from '../../cluster/consensus/members/member-codec.ts'
 import { type Bootstrap, RaftConsensus } from '../../cluster/consensus/raft-consensus.ts'
 import type { Ready } from '../../cluster/raft/types.ts'
-import { Spaces } from '../../cluster/state/store/key-spaces.ts'
+import { KeySpaces } from '../../cluster/state/store/key-spaces.ts'
 import { isFault } from '../../src/errors.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import type { PeerId } from '../../src/types.ts'
@@ -188,7 +188,7 @@ export class SimPeer implements Endpoint {
   async #boot(life: Life): Promise<void> {
     const { history, invariants, plan } = this.#world
     const store = this.disk.open(life, () => this.hasCore && invariants.written(this))
-    const state = await Spaces.open(store)
+    const state = await KeySpaces.open(store)
     const machine = new SimMachine(this.name, history)
     this.#machine = machine
     await machine.load(state, this.disk.durable.applied)

@@ -9,7 +9,7 @@ import type { SnapshotLimits } from '../../cluster/consensus/settings.ts'
 import { tables } from '../../cluster/features/features.ts'
 import { Invitations } from '../../cluster/peers/invitations.ts'
 import { Pinset } from '../../cluster/state/pinset.ts'
-import { Spaces } from '../../cluster/state/store/key-spaces.ts'
+import { KeySpaces } from '../../cluster/state/store/key-spaces.ts'
 import { openStore } from '../../cluster/state/store/open-store.ts'
 import type { Store } from '../../cluster/state/store/store.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
@@ -96,7 +96,7 @@ export class TestPeers implements AsyncDisposable {
   ): Promise<TestPeer> {
     const id = peerId(number)
     const opened = store ?? (await openStore(this.folderOf(number), { engine: 'leveldb' }))
-    const state = await Spaces.open(opened)
+    const state = await KeySpaces.open(opened)
     const pinset = new Pinset({ state, store: opened, tables: this.tables })
     const rpc = this.network.open(id)
     await pinset.start()

@@ -8,7 +8,7 @@ import type { EtcdSettings } from '../../cluster/consensus/etcd/settings.ts'
 import { tables } from '../../cluster/features/features.ts'
 import { Invitations } from '../../cluster/peers/invitations.ts'
 import { Pinset } from '../../cluster/state/pinset.ts'
-import { Spaces } from '../../cluster/state/store/key-spaces.ts'
+import { KeySpaces } from '../../cluster/state/store/key-spaces.ts'
 import { openStore } from '../../cluster/state/store/open-store.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { openLog } from '../../src/runtime/log.ts'
@@ -25,7 +25,7 @@ export interface EtcdPeer {
   readonly id: PeerId
   readonly consensus: EtcdConsensus
   readonly pinset: Pinset
-  readonly state: Spaces
+  readonly state: KeySpaces
   readonly invitations: Invitations
   /** Ends the peer. */
   kill(): Promise<void>
@@ -76,7 +76,7 @@ export class EtcdPeers implements AsyncDisposable {
   ): Promise<EtcdPeer> {
     const id = peerId(number)
     const store = await openStore(this.folderOf(number), { engine: 'leveldb' })
-    const state = await Spaces.open(store)
+    const state = await KeySpaces.open(store)
     const pinset = new Pinset({ state, store, tables: this.tables })
     await pinset.start()
     const rpc = this.network.open(id)

@@ -16,7 +16,7 @@ import { Relocator } from '../../cluster/pins/relocator.ts'
 import { type Candidate, holds } from '../../cluster/placement/allocator.ts'
 import { ExpectedSpace } from '../../cluster/repair/expected-space.ts'
 import { HolderReplacer } from '../../cluster/repair/holder-replacer.ts'
-import { Repinner } from '../../cluster/repair/repair-loop.ts'
+import { RepairLoop } from '../../cluster/repair/repair-loop.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import { openLog } from '../../src/runtime/log.ts'
@@ -39,7 +39,7 @@ export interface Member {
   readonly pins: Pins
   readonly transfer: ExportImport
   readonly removal: PeerRemoval
-  readonly repinner: Repinner
+  readonly repinner: RepairLoop
 }
 
 export class Members implements AsyncDisposable {
@@ -185,7 +185,7 @@ export class Members implements AsyncDisposable {
       // A fast clock, so that waiting for other members to fetch ends within 300 ms.
       clock: { ...clock, monotonicMs: () => 50 * clock.monotonicMs() }
     })
-    const repinner = new Repinner(
+    const repinner = new RepairLoop(
       {
         rpc,
         view,

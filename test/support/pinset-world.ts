@@ -7,7 +7,7 @@ import { tables } from '../../cluster/features/features.ts'
 import { encodeOperation, type PinOperation } from '../../cluster/state/operations.ts'
 import { Pinset } from '../../cluster/state/pinset.ts'
 import { recordOf } from '../../cluster/state/record.ts'
-import { Spaces } from '../../cluster/state/store/key-spaces.ts'
+import { KeySpaces } from '../../cluster/state/store/key-spaces.ts'
 import { openStore } from '../../cluster/state/store/open-store.ts'
 import type { Store, WriteOp } from '../../cluster/state/store/store.ts'
 import type { Pin, PinFilter } from '../../src/types.ts'
@@ -17,7 +17,7 @@ import { collect } from './stream.ts'
 export class PinsetWorld implements AsyncDisposable {
   readonly folder: string
   store!: Store
-  state!: Spaces
+  state!: KeySpaces
   pinset!: Pinset
   tables = tables
   index = 0
@@ -49,7 +49,7 @@ export class PinsetWorld implements AsyncDisposable {
       this.read += keys.length
       return getMany(keys)
     }
-    this.state = await Spaces.open(store)
+    this.state = await KeySpaces.open(store)
     this.pinset = new Pinset({ state: this.state, store, tables: this.tables })
     await this.pinset.start()
   }

@@ -21,14 +21,14 @@ import type { Candidate } from '../../cluster/placement/allocator.ts'
 import { holds } from '../../cluster/placement/allocator.ts'
 import { ExpectedSpace } from '../../cluster/repair/expected-space.ts'
 import { HolderReplacer } from '../../cluster/repair/holder-replacer.ts'
-import { Repinner, type RepinnerSettings } from '../../cluster/repair/repair-loop.ts'
+import { RepairLoop, type RepairLoopSettings } from '../../cluster/repair/repair-loop.ts'
 import { Absences } from '../../cluster/reports/absences.ts'
 import { Monitor } from '../../cluster/reports/monitor.ts'
 import type { Report } from '../../cluster/reports/report.ts'
 import { encodeOperation } from '../../cluster/state/operations.ts'
 import { Pinset } from '../../cluster/state/pinset.ts'
 import { recordOf } from '../../cluster/state/record.ts'
-import { Spaces } from '../../cluster/state/store/key-spaces.ts'
+import { KeySpaces } from '../../cluster/state/store/key-spaces.ts'
 import { DesiredPins } from '../../cluster/tracker/desired.ts'
 import { Records } from '../../cluster/tracker/records.ts'
 import { KuboTracker } from '../../cluster/tracker/tracker.ts'
@@ -59,7 +59,7 @@ const reportMs = 2_000
 /** Start of each simulation on the clocks of the peers, in Unix milliseconds. */
 const epochMs = Date.parse('2026-05-11T10:17:41Z')
 
-export interface WorldSettings extends RepinnerSettings {
+export interface WorldSettings extends RepairLoopSettings {
   readonly peers: number
   /** Time that a Kubo needs for one pin. */
   readonly fetchMs: number
@@ -78,7 +78,7 @@ interface Life {
   readonly monitor: Monitor
   readonly absences: Absences
   readonly duties: MachineDuties
-  readonly repinner: Repinner
+  readonly repinner: RepairLoop
   readonly balance: BalanceCalls
   readonly record: BalanceRecord
   /** Index of the last applied log entry. */
@@ -218,7 +218,7 @@ export class PlacementWorld implements Disposable {
     const rpc = this.network.open(id)
     const members = () => this.members.map(one => ({ id: one.id, name: one.id, addresses: [], isVoter: true }))
     rpc.setMembers(members())
-    const state = await Spaces.open(store)
+    const state = await KeySpaces.open(store)
     const pinset = new Pinset({ state, store, tables })
     await pinset.start()
     await pinset.groups.load()
@@ -372,7 +372,7 @@ export class PlacementWorld implements Disposable {
       isRepinningEnabled: () => delayMs !== null,
       clock
     })
-    const repinner = new Repinner(
+    const repinner = new RepairLoop(
       {
         measure,
         pinset,
@@ -536,7 +536,7 @@ export class PlacementWorld implements Disposable {
   async #apply(
     member: Member,
     life: Life,
-    { state, store, clock }: { state: Spaces; store: ReturnType<MemoryDisk['open']>; clock: Clock }
+    { state, store, clock }: { state: KeySpaces; store: ReturnType<MemoryDisk['open']>; clock: Clock }
   ): Promise<void> {
     life.pinset.onChange(changes => {
       // Counted once, when the leader applies the change.

@@ -10,7 +10,7 @@ import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { RowMachine } from '../../state/state-machine.ts'
-import type { Spaces } from '../../state/store/key-spaces.ts'
+import type { KeySpaces } from '../../state/store/key-spaces.ts'
 import type { Store } from '../../state/store/store.ts'
 import { IndexWaiters } from '../index-waiters.ts'
 import { applyEvents, type ClusterMetadata, decodeCluster, emptyMetadata, metadataWrites, readMetadata } from './cluster-metadata.ts'
@@ -29,7 +29,7 @@ const watchMethod = '/etcdserverpb.Watch/Watch'
 export interface MirrorParts {
   readonly store: Store
   /** In the same store. */
-  readonly state: Spaces
+  readonly state: KeySpaces
   readonly machine: RowMachine
   readonly etcd: Pick<EtcdConnection, 'call' | 'watch'>
   readonly keys: Keys

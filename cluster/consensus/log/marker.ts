@@ -6,7 +6,7 @@
 import { z } from 'zod'
 import { uint } from '../../net/endpoint.ts'
 import type { Configuration, Entry, Snapshot } from '../../raft/types.ts'
-import type { Spaces } from '../../state/store/key-spaces.ts'
+import type { KeySpaces } from '../../state/store/key-spaces.ts'
 import { key } from '../../state/store/keys.ts'
 import { seal, unseal } from '../../state/store/seal.ts'
 import type { Rows, WriteOp } from '../../state/store/store.ts'
@@ -37,7 +37,7 @@ export function configurationWrite(index: number, configuration: Configuration):
 }
 
 /** The first rows of a state, before anything is applied. */
-export function foundingState(state: Spaces, founding: Configuration): readonly WriteOp[] {
+export function foundingState(state: KeySpaces, founding: Configuration): readonly WriteOp[] {
   return state.current.writes([configurationWrite(0, founding)])
 }
 

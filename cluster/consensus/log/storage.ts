@@ -9,7 +9,7 @@ import { z } from 'zod'
 import { ClusterError } from '../../../src/errors.ts'
 import { uint } from '../../net/endpoint.ts'
 import type { Configuration, Entry, Fetch, HardState, IndexedConfiguration, Position, Ready, Restored, Snapshot } from '../../raft/types.ts'
-import type { Spaces } from '../../state/store/key-spaces.ts'
+import type { KeySpaces } from '../../state/store/key-spaces.ts'
 import { key, numberKey, numberOf, prefixRange } from '../../state/store/keys.ts'
 import { seal, unseal } from '../../state/store/seal.ts'
 import type { Rows, Store, WriteOp } from '../../state/store/store.ts'
@@ -60,7 +60,7 @@ export class LogStorage {
   async found(
     identity: Identity,
     founding: Configuration,
-    { isReady, present, state }: { readonly isReady: boolean; readonly present: Configuration; readonly state: Spaces }
+    { isReady, present, state }: { readonly isReady: boolean; readonly present: Configuration; readonly state: KeySpaces }
   ): Promise<void> {
     const writes: WriteOp[] = [
       identityWrite(identity, formatVersion),

@@ -12,14 +12,14 @@ import type { PeerId } from '../../../src/types.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import type { StateMachine, Tally } from '../../state/state-machine.ts'
 import { damageOf, StoreDamage } from '../../state/store/damage.ts'
-import type { Spaces } from '../../state/store/key-spaces.ts'
+import type { KeySpaces } from '../../state/store/key-spaces.ts'
 import type { Row } from '../../state/store/store.ts'
 import { readMarker } from '../log/marker.ts'
 import { type Chunk, type ChunkRequest, chunkEndpoint, packedSize, packRows } from './chunk.ts'
 
 export interface SourceParts {
   readonly rpc: Pick<Rpc, 'handle'>
-  readonly state: Spaces
+  readonly state: KeySpaces
   readonly machine: Pick<StateMachine, 'tally'>
   /** The state is damaged. */
   readonly onFatal: (error: unknown) => void

@@ -16,7 +16,7 @@ import type { MeasureOptions } from '../../copies/holder-sizes.ts'
 import type { CopiesView } from '../../copies/view.ts'
 import type { Pins } from '../../pins/pins.ts'
 import type { HolderGrace } from '../../repair/holder-grace.ts'
-import type { Repinner, RepinnerParts, RepinnerSettings } from '../../repair/repair-loop.ts'
+import type { RepairLoop, RepairLoopParts, RepairLoopSettings } from '../../repair/repair-loop.ts'
 import { unavailabilityOf } from '../../reports/availability.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { type BalanceCallsParts, type MeasuredMember, measuredMembers } from './balance-calls.ts'
@@ -25,12 +25,12 @@ import { type BalanceRecord, movedTotalsOf } from './balance-record.ts'
 import { type AgreedBalance, type Move, movesMax } from './balance-table.ts'
 
 export interface BalancerParts
-  extends Pick<RepinnerParts, 'replacer' | 'candidates' | 'isLeader' | 'emit' | 'clock' | 'log'>,
+  extends Pick<RepairLoopParts, 'replacer' | 'candidates' | 'isLeader' | 'emit' | 'clock' | 'log'>,
     Pick<BalanceCallsParts, 'sizes' | 'reportOf'> {
   readonly record: BalanceRecord
   readonly pinset: Pick<Pinset, 'get' | 'list'>
   readonly pins: Pick<Pins, 'setHolders'>
-  readonly repinner: Pick<Repinner, 'moves' | 'isRepairing'>
+  readonly repinner: Pick<RepairLoop, 'moves' | 'isRepairing'>
   readonly view: Pick<CopiesView, 'copy' | 'manual'>
   readonly grace: Pick<HolderGrace, 'applies'>
   /** The bytes of pins; `null` where no holder knows them. Calls `onMeasuring` if one of those is still being measured. */
@@ -73,9 +73,9 @@ const waitMs = 5_000
 
 export class Balancer {
   readonly #parts: BalancerParts
-  readonly #settings: RepinnerSettings
+  readonly #settings: RepairLoopSettings
 
-  constructor(parts: BalancerParts, settings: RepinnerSettings) {
+  constructor(parts: BalancerParts, settings: RepairLoopSettings) {
     this.#parts = parts
     this.#settings = settings
   }

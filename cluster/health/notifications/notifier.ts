@@ -18,7 +18,7 @@ import { isImmediate, problemCodeOf } from '../problem.ts'
 import { Resends } from './resends.ts'
 import type { SentNotification, SentNotifications } from './sent-notifications.ts'
 
-export interface NoticesParts extends Membership {
+export interface NotifierParts extends Membership {
   readonly self: PeerId
   readonly name: string
   readonly clusterId: () => string
@@ -57,8 +57,8 @@ interface Incident {
   readonly isInherited: boolean
 }
 
-export class Notices {
-  readonly #parts: NoticesParts
+export class Notifier {
+  readonly #parts: NotifierParts
   readonly #incidents = new Map<string, Incident>()
   readonly #resends = new Resends()
   #failure: { readonly error: string; readonly at: number; readonly since: number; readonly times: number } | null = null
@@ -67,7 +67,7 @@ export class Notices {
   #ongoing: readonly Readonly<Episode>[] = []
   #nextMs = 0
 
-  constructor(parts: NoticesParts) {
+  constructor(parts: NotifierParts) {
     this.#parts = parts
     // Delivery has its own loop, so that a slow receiver does not delay the other subscriber.
     parts.episodes.subscribe(episodes => {

@@ -10,7 +10,7 @@ import type { PinChange } from '../draft.ts'
 import { outlineOfRecord } from '../outline.ts'
 import { pins } from '../pin-rows.ts'
 import { decodePin } from '../record.ts'
-import { type Spaces, spaceNameBytes } from '../store/key-spaces.ts'
+import { type KeySpaces, spaceNameBytes } from '../store/key-spaces.ts'
 import { prefixRange } from '../store/keys.ts'
 
 export interface PinPagesSettings {
@@ -42,7 +42,7 @@ const cidStart = spaceNameBytes + pins.length
 const defaults: PinPagesSettings = { cacheBytesMax: 8 << 20, unreadChangesMax: 20_000, changesDuringFillMax: 10_000, readersMax: 8 }
 
 export class PinPages {
-  readonly #state: Pick<Spaces, 'prefixedPages'>
+  readonly #state: Pick<KeySpaces, 'prefixedPages'>
   readonly #settings: PinPagesSettings
   #cache: readonly PinPage[] | null = null
   #cacheBytes = 0
@@ -51,7 +51,7 @@ export class PinPages {
   /** The list that is filling the cache. */
   #fill: Fill | null = null
 
-  constructor({ state }: { state: Pick<Spaces, 'prefixedPages'> }, settings: Partial<PinPagesSettings> = {}) {
+  constructor({ state }: { state: Pick<KeySpaces, 'prefixedPages'> }, settings: Partial<PinPagesSettings> = {}) {
     this.#state = state
     this.#settings = { ...defaults, ...settings }
   }

@@ -8,14 +8,14 @@ import type { Pause, Worker } from '../../../src/runtime/worker.ts'
 import { cidFromBytes } from '../../../src/text/codec.ts'
 import { pins } from '../pin-rows.ts'
 import { decodePin } from '../record.ts'
-import type { Spaces } from '../store/key-spaces.ts'
+import type { KeySpaces } from '../store/key-spaces.ts'
 import { prefixRange } from '../store/keys.ts'
 import type { Store, WriteOp } from '../store/store.ts'
 import { requestWrites } from './request-rows.ts'
 
 export interface BackfillParts {
   readonly store: Pick<Store, 'write'>
-  readonly state: Pick<Spaces, 'current'>
+  readonly state: Pick<KeySpaces, 'current'>
   readonly pinset: { readonly lacksRequestRows: boolean; addedRequestRows(): void }
 }
 

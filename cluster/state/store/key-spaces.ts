@@ -72,7 +72,7 @@ export class Space implements Rows {
   }
 }
 
-export class Spaces implements Rows {
+export class KeySpaces implements Rows {
   #current: Space
   #spare: Space
   #isSecond: boolean
@@ -85,8 +85,8 @@ export class Spaces implements Rows {
     this.#spare = isSecond ? first : second
   }
 
-  static async open(store: Store): Promise<Spaces> {
-    return new Spaces(store, (await store.get(choiceKey))?.[0] === 1)
+  static async open(store: Store): Promise<KeySpaces> {
+    return new KeySpaces(store, (await store.get(choiceKey))?.[0] === 1)
   }
 
   get current(): Space {

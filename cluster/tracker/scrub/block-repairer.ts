@@ -18,7 +18,7 @@ import type { KuboPin } from '../../kubo/kubo-pin.ts'
 import type { MemberBlocks } from '../prefetch/stream.ts'
 import { fetchMissing } from './missing-blocks.ts'
 
-export interface RepairerParts {
+export interface BlockRepairerParts {
   readonly kubo: Pick<Kubo, 'links' | 'complete'> & {
     readonly checker: Pick<CopyChecker, 'badBlocks'>
     readonly replacer: Pick<BlockReplacer, 'replace' | 'refetch' | 'count' | 'obstacle'>
@@ -67,13 +67,13 @@ const shortWalkMs = 60_000
 const restoreAdvice = 'restore it with "flotilla backup restore TARGET --lost"'
 const followerAdvice = 'Kubo replaces a corrupt block from the network if Datastore.HashOnRead is true and Datastore.BlockKeyCacheSize is 0'
 
-export class Repairer {
-  readonly #parts: RepairerParts
+export class BlockRepairer {
+  readonly #parts: BlockRepairerParts
   readonly #slots = new Mutexes<number>()
   readonly #resting = new Recent<Cid, { readonly stuck: readonly StuckBlock[]; readonly untilMs: number }>(200)
   #turn = 0
 
-  constructor(parts: RepairerParts) {
+  constructor(parts: BlockRepairerParts) {
     this.#parts = parts
   }
 

@@ -7,7 +7,7 @@ import { ReportedCopies } from '../../../cluster/copies/reported-copies.ts'
 import { waitForCopies } from '../../../cluster/copies/wait.ts'
 import { HolderGrace } from '../../../cluster/repair/holder-grace.ts'
 import { HolderReplacer } from '../../../cluster/repair/holder-replacer.ts'
-import { Failover } from '../../../cluster/repair/sick-holders.ts'
+import { SickHolders } from '../../../cluster/repair/sick-holders.ts'
 import { type MemberState, unavailabilityOf } from '../../../cluster/reports/availability.ts'
 import { Monitor } from '../../../cluster/reports/monitor.ts'
 import type { Report } from '../../../cluster/reports/report.ts'
@@ -68,7 +68,7 @@ function cluster(first: Partial<Pin> = {}, ids: readonly PeerId[] = [a, b, c]) {
     },
     candidates
   })
-  const failover = new Failover({
+  const failover = new SickHolders({
     ...parts,
     pinset,
     replacer,

@@ -7,7 +7,7 @@ import { appliedWrite } from '../../../cluster/consensus/log/marker.ts'
 import { StateTally } from '../../../cluster/state/checksum.ts'
 import { allRows } from '../../../cluster/state/indexes/group-rows.ts'
 import { StoreDamage } from '../../../cluster/state/store/damage.ts'
-import { Spaces } from '../../../cluster/state/store/key-spaces.ts'
+import { KeySpaces } from '../../../cluster/state/store/key-spaces.ts'
 import { key, keyText } from '../../../cluster/state/store/keys.ts'
 import { openStore } from '../../../cluster/state/store/open-store.ts'
 import type { Row, WriteOp } from '../../../cluster/state/store/store.ts'
@@ -53,7 +53,7 @@ async function applyAs(version: 'this' | '0.4.0', world: PinsetWorld, write: Wri
 // Evidence for: A bit that flips on disk
 test('the sums show any row that is lost or changed: pins, indexes, the trash, tokens, names and deny rules', async () => {
   await using peers = await filledPeer()
-  const rows = (await collect((await Spaces.open(peers.store(0))).current.everything())).flat()
+  const rows = (await collect((await KeySpaces.open(peers.store(0))).current.everything())).flat()
   const flipped = (bytes: Uint8Array) => Uint8Array.from(bytes).with(-1, (bytes.at(-1) ?? 0) ^ 1)
   assert.equal(flawOf(rows), undefined)
   for (const [at, [name, value]] of rows.entries()) {

@@ -5,7 +5,7 @@ import { appliedWrite, configurationWrite } from '../../../../cluster/consensus/
 import { type Chunk, chunkEndpoint } from '../../../../cluster/consensus/snapshots/chunk.ts'
 import { SnapshotSource } from '../../../../cluster/consensus/snapshots/source.ts'
 import type { CallHandler } from '../../../../cluster/net/rpc.ts'
-import type { Spaces } from '../../../../cluster/state/store/key-spaces.ts'
+import type { KeySpaces } from '../../../../cluster/state/store/key-spaces.ts'
 import { key } from '../../../../cluster/state/store/keys.ts'
 import { isFault } from '../../../../src/errors.ts'
 import { systemClock } from '../../../../src/runtime/clock.ts'
@@ -30,7 +30,7 @@ class World {
     const state = {
       get: async (row: Uint8Array) => writes.flatMap(op => (op.type === 'put' && Buffer.compare(op.key, row) === 0 ? [op.value] : []))[0],
       current: { everything: () => this.#everything() }
-    } as unknown as Spaces // as much of it as is read
+    } as unknown as KeySpaces // as much of it as is read
     let transfers = 0
     const rpc = { handle: (_: string, handler: CallHandler) => void (this.#handler = handler) }
     const sleep = async (ms: number) => {

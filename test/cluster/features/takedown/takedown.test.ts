@@ -7,7 +7,7 @@ import { blockKey, denyTable } from '../../../../cluster/features/takedown/deny-
 import { Takedown, type TakedownParts } from '../../../../cluster/features/takedown/takedown.ts'
 import { encodeOperation, type PinOperation, tableOperation } from '../../../../cluster/state/operations.ts'
 import { Pinset } from '../../../../cluster/state/pinset.ts'
-import { Spaces } from '../../../../cluster/state/store/key-spaces.ts'
+import { KeySpaces } from '../../../../cluster/state/store/key-spaces.ts'
 import { keyText, numberKey } from '../../../../cluster/state/store/keys.ts'
 import type { Store } from '../../../../cluster/state/store/store.ts'
 import type { LocalStatus } from '../../../../cluster/tracker/tracker-api.ts'
@@ -60,7 +60,7 @@ class World implements AsyncDisposable {
   saved: { readonly cid: Cid; readonly links: readonly Cid[] } | undefined
   pinset!: Pinset
   #takedown!: Takedown
-  #state!: Spaces
+  #state!: KeySpaces
   #index = 0
   #running = new AsyncDisposableStack()
   readonly #store: Store = new MemoryDisk().open({ isOver: false })
@@ -112,7 +112,7 @@ class World implements AsyncDisposable {
   async restart(): Promise<void> {
     await this.#running.disposeAsync()
     this.#running = new AsyncDisposableStack()
-    this.#state = await Spaces.open(this.#store)
+    this.#state = await KeySpaces.open(this.#store)
     this.pinset = new Pinset({ state: this.#state, store: this.#store, tables })
     await this.pinset.start()
     this.#takedown = new Takedown(this.#parts())

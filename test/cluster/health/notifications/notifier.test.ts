@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { Episodes, type Membership } from '../../../../cluster/health/episodes.ts'
-import { Notices } from '../../../../cluster/health/notifications/notifier.ts'
+import { Notifier } from '../../../../cluster/health/notifications/notifier.ts'
 import { SentNotifications } from '../../../../cluster/health/notifications/sent-notifications.ts'
 import type { DetectedProblem } from '../../../../cluster/health/problem.ts'
 import type { Report } from '../../../../cluster/reports/report.ts'
@@ -29,7 +29,7 @@ class World implements AsyncDisposable {
   needsRepeats = false
   readonly folder: string
   readonly #clock = new ManualClock()
-  readonly #peers = new Map<PeerId, { readonly notices: Notices; readonly episodes: Episodes; readonly sent: SentNotifications }>()
+  readonly #peers = new Map<PeerId, { readonly notices: Notifier; readonly episodes: Episodes; readonly sent: SentNotifications }>()
   readonly #reports = new Map<PeerId, Report['notices']>()
   readonly #listeners = new Map<PeerId, () => void>()
 
@@ -58,7 +58,7 @@ class World implements AsyncDisposable {
           .map(id => ({ id, name: `peer-${id}`, isConnected: !this.down.has(id), report: { notices: this.#reports.get(id) } }))
     }
     const episodes = new Episodes({ ...membership, detect: () => this.problems, clock })
-    const notices = new Notices({
+    const notices = new Notifier({
       ...{ self, name: `peer-${self}`, clusterId: () => 'cluster', episodes, ...membership },
       receiver: {
         needsRepeats: this.needsRepeats,
@@ -256,7 +256,7 @@ test('the workers deliver after 30 s, and a receiver that hangs does not hold up
   }
   const sent = Object.assign(new SentNotifications({ folder: '', log }), { read: async () => {}, write: async () => {} })
   const receiver = { needsRepeats: false, send }
-  const notices = new Notices({
+  const notices = new Notifier({
     ...membership,
     self: a,
     name: 'a',

@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { Spaces } from '../../../../cluster/state/store/key-spaces.ts'
+import { KeySpaces } from '../../../../cluster/state/store/key-spaces.ts'
 import { key, prefixRange } from '../../../../cluster/state/store/keys.ts'
 import { openStore } from '../../../../cluster/state/store/open-store.ts'
 import type { Rows, Store, WriteOp } from '../../../../cluster/state/store/store.ts'
@@ -24,7 +24,7 @@ test('a snapshot is written to the spare space unseen, replaces the state by one
   try {
     {
       await using store = await openStore(folder, { engine: 'leveldb' })
-      const state = await Spaces.open(store)
+      const state = await KeySpaces.open(store)
       await store.write([...state.current.writes([put('s/a', 'old')]), ...state.spare.writes([put('s/b', 'new')])], { sync: false })
       assert.deepEqual([await listed(state, 's/'), await state.get(key('s/b'))], ['s/a=old', undefined])
       await store.write([state.choice()], { sync: true })
@@ -34,10 +34,10 @@ test('a snapshot is written to the spare space unseen, replaces the state by one
       await state.spare.clear()
     }
     await using store = await openStore(folder, { engine: 'leveldb' })
-    const state = await Spaces.open(store)
+    const state = await KeySpaces.open(store)
     assert.deepEqual([await listed(state, 's/'), await listed(state.spare, 's/')], ['s/b=new', ''])
     await store.write([state.choice()], { sync: true })
-    assert.equal(await listed(await Spaces.open(store), 's/'), '', 'and back')
+    assert.equal(await listed(await KeySpaces.open(store), 's/'), '', 'and back')
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
@@ -56,7 +56,7 @@ test('a read that is overtaken by the exchange answers from the new state, not f
       return undefined
     }
   } as Pick<Store, 'get'> as Store
-  const state = await Spaces.open(store)
+  const state = await KeySpaces.open(store)
   const value = state.get(key('s/a'))
   state.exchange()
   gate.resolve()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { BlockFault, FaultyBlock } from '../../../../cluster/kubo/block-faults.ts'
-import { describeStuck, Repairer, type RepairerParts } from '../../../../cluster/tracker/scrub/block-repairer.ts'
+import { BlockRepairer, type BlockRepairerParts, describeStuck } from '../../../../cluster/tracker/scrub/block-repairer.ts'
 import { linksOf } from '../../../../src/blocks/links.ts'
 import type { Block, WantedBlock } from '../../../../src/blocks/types.ts'
 import type { Cid } from '../../../../src/types.ts'
@@ -21,7 +21,7 @@ function open({ isFollower = false, walkMs = 0, obstacle }: { isFollower?: boole
     const fault = bad.get(cid)
     return fault ? [{ cid, fault, message: '' }] : linksOf(blockOf(cid)).flatMap(badBelow)
   }
-  const kubo: RepairerParts['kubo'] = {
+  const kubo: BlockRepairerParts['kubo'] = {
     links: async () => null,
     async complete() {
       for (const cid of onNetwork) if (bad.get(cid) === 'absent') bad.delete(cid)
@@ -49,7 +49,7 @@ function open({ isFollower = false, walkMs = 0, obstacle }: { isFollower?: boole
     for (const { cid } of wanted) yield nowhere.has(cid) ? ({ cid, kind: 'damaged', reason: '' } as const) : blockOf(cid)
   }
   const members = isFollower ? undefined : () => ({ readBlocks })
-  const repairer = new Repairer({ kubo, members, isDenied: cid => denied.has(cid), clock: { monotonicMs: () => state.nowMs } })
+  const repairer = new BlockRepairer({ kubo, members, isDenied: cid => denied.has(cid), clock: { monotonicMs: () => state.nowMs } })
   const { signal } = new AbortController()
   const repair = () =>
     repairer.repair({ cid: root, mode: 'recursive' }, { signal, onProgress() {}, onStuck: block => (state.status = describeStuck(block)) })
