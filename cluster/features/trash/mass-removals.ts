@@ -198,11 +198,12 @@ export class MassRemovals {
     }
   }
 
-  #raise(burst: Burst): void {
+  #raise({ isDrift, ...burst }: Burst): void {
+    const unreplaced = isDrift ? 0 : burst.requests
     const own = this.#overlapping(burst)
     if (own !== undefined && burst.by === null) own.requests += burst.requests
-    if (own === undefined) return this.#add({ ...burst, key: burst.since, unreplaced: burst.requests })
-    if (own.unreplaced !== undefined) own.unreplaced += burst.requests
+    if (own === undefined) return this.#add({ ...burst, key: burst.since, unreplaced })
+    if (own.unreplaced !== undefined) own.unreplaced += unreplaced
     own.added = 0
     this.#widen(own, burst)
   }

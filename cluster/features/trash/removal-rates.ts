@@ -28,6 +28,8 @@ export interface Burst {
   readonly last: number
   readonly requests: number
   readonly held: number
+  /** The author has passed the threshold bit by bit, while it replaced many more pins, as an application with steady traffic does. */
+  readonly isDrift: boolean
 }
 
 /** Removals of about one minute. */
@@ -40,12 +42,17 @@ interface Slot {
 interface Tally {
   readonly slots: Slot[]
   count: number
+  /** The removals that new requests have cancelled, and those since the last new request. */
+  cancelled: number
+  inARow: number
 }
 
 export const windowMs = 3_600_000
 export const thresholdMin = 10
 export const thresholdMax = 10_000
 const thresholdShare = 0.1
+/** A drift has cancelled at least this multiple of the removals that count. */
+const driftFactor = 4
 const slotMs = 60_000
 /** A peer that catches up may not see the additions between older removals. It learns of those mass removals from the others. */
 const lateMs = 300_000
@@ -109,11 +116,14 @@ export class RemovalRates {
       slot.count += count
     }
     tally.count += count
+    tally.inARow += count
     const requests = trim(tally, at)
     const share = Math.ceil(thresholdShare * (this.#parts.pins() + requests))
     if (requests < (this.#threshold || Math.min(Math.max(share, thresholdMin), thresholdMax))) return
     this.#tallies.delete(by)
-    this.#parts.onMass({ by, since: Math.min(...tally.slots.map(({ since }) => since)), last: at, requests, held: isHeld ? requests : 0 })
+    const since = Math.min(...tally.slots.map(slot => slot.since))
+    const isDrift = tally.cancelled >= driftFactor * requests && tally.inARow < requests / 2
+    this.#parts.onMass({ by, since, last: at, requests, held: isHeld ? requests : 0, isDrift })
   }
 
   #open(by: Burst['by']): Tally {
@@ -121,7 +131,7 @@ export class RemovalRates {
       const bySize = [...this.#tallies].sort(([, one], [, other]) => other.count - one.count)
       for (const [smaller] of bySize.slice(authorsMax)) this.#tallies.delete(smaller)
     }
-    const tally = { slots: [], count: 0 }
+    const tally = { slots: [], count: 0, cancelled: 0, inARow: 0 }
     this.#tallies.set(by, tally)
     return tally
   }
@@ -132,6 +142,8 @@ export class RemovalRates {
       const tally = this.#tallies.get(author)
       const slot = tally?.slots.at(-1)
       if (tally === undefined || slot === undefined) continue
+      tally.cancelled++
+      tally.inARow = 0
       if (--slot.count === 0) tally.slots.pop()
       if (--tally.count === 0) this.#tallies.delete(author)
     }

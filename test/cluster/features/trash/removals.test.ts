@@ -263,3 +263,21 @@ test('a shell passes any name in the command as it is', { skip: withoutBash }, (
     assert.deepEqual(words.slice(2, -3), by.startsWith('-') ? [`--by=${by}`] : ['--by', by])
   }
 })
+
+test('removals are a drift if they add up amid many replacements, but not if they come in a row, or beside a few', () => {
+  const isDrift = (steps: string) => {
+    const bursts: boolean[] = []
+    const onMass = ({ isDrift }: { isDrift: boolean }) => bursts.push(isDrift)
+    const rates = new RemovalRates({ pins: () => 100, isTrashOff: () => true, nowMs: () => 1, onMass }, { threshold: 10 })
+    const pin = pinOf(1)
+    for (const [index, step] of [...steps].entries()) {
+      const [before, after] = step === '+' ? [undefined, pin] : [pin, undefined]
+      rates.count([{ cid: pin.cid, cidBytes: new Uint8Array(), before, after, record: undefined, index }], [])
+    }
+    return bursts
+  }
+  const steady = '-+'.repeat(5)
+  assert.deepEqual(isDrift(`${`-${steady}`.repeat(8)}--`), [true])
+  assert.deepEqual(isDrift(`-${steady.repeat(20)}${'-'.repeat(9)}`), [false])
+  assert.deepEqual(isDrift('--+'.repeat(9)), [false])
+})
