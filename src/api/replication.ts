@@ -81,7 +81,10 @@ const bodyLimit = serverOnly({ bytesMax: 4 << 20, tooLong: `the body is too long
 export const replicationCalls: Declarations<ReplicationApi> = {
   setReplication: {
     route: 'POST /replication',
-    doc: doc('changes the number of copies of existing pins', { id: 'set_replication' }),
+    doc: doc('changes the number of copies of existing pins', {
+      id: 'set_replication',
+      errors: { 409: 'the owner is unknown, or its token or the cluster allows fewer copies' }
+    }),
     right: 'pin',
     customers: 'scoped',
     isSigned: true,
