@@ -1,4 +1,5 @@
 /** A read that holders answer in place of this peer's Kubo. If one fails in the middle of a download, the next continues at the same byte. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { PeerId } from '../../../src/types.ts'
 import { beginResponse, endResponse } from '../failover/member-relay.ts'
 import type { MemberResponse } from '../failover/member-response.ts'
@@ -14,6 +15,12 @@ export type Ask = (
   limits: { silenceMs: number | undefined; signal: AbortSignal }
 ) => Promise<MemberResponse | undefined>
 
+interface HolderReadParts {
+  readonly ask: Ask
+  /** The holders that can answer now. Never rejects. */
+  readonly findHolders: (signal: AbortSignal) => Promise<readonly PeerId[]>
+}
+
 interface Attempt {
   readonly holder: PeerId
   readonly answer: MemberResponse
@@ -26,11 +33,13 @@ interface Attempt {
 const silenceMs = 5_000
 /** Ends a download whose holders keep failing after a few bytes. */
 const resumesMax = 16
+/** A holder whose Kubo has just restarted is unknown or refuses for a moment, so a download looks for one this often before it breaks off. */
+const search = { times: 10, pauseMs: 500 } as const
 /** Kubo dates the entries of a TAR archive with the current time, so two archives differ in these bytes of each header. */
 const tarTime = { recordBytes: 512, from: 136, to: 156 } as const
 
 export class HolderRead {
-  readonly #ask: Ask
+  readonly #parts: HolderReadParts
   readonly #target: string
   readonly #query: ReadonlyMap<string, readonly string[]>
   readonly #waiting: PeerId[]
@@ -41,8 +50,8 @@ export class HolderRead {
   /** The last piece that the client has got. */
   #tail: Buffer = Buffer.alloc(0)
 
-  constructor(ask: Ask, { holders, target }: { readonly holders: readonly PeerId[]; readonly target: string }) {
-    this.#ask = ask
+  constructor(parts: HolderReadParts, { holders, target }: { readonly holders: readonly PeerId[]; readonly target: string }) {
+    this.#parts = parts
     this.#target = target
     this.#query = readQuery(splitTarget(target).query)
     this.#waiting = [...holders]
@@ -59,7 +68,7 @@ export class HolderRead {
     beginResponse(response, first.head, cors)
     // Only bytes are continued: a stream of values may come in another order from another Kubo.
     let resumesLeft = /^x-stream-output:/im.test(first.head.text) ? resumesMax : 0
-    for (let attempt: Attempt | undefined = first; attempt !== undefined; attempt = await this.#askNext(signal)) {
+    for (let attempt: Attempt | undefined = first; attempt !== undefined; attempt = await this.#resume(signal)) {
       using _answer = attempt.answer
       const sentBefore = this.#sentBytes
       const hasOther = resumesLeft > 0 && this.#waiting.length > 0
@@ -71,13 +80,24 @@ export class HolderRead {
     response.abort()
   }
 
+  /** The holders that were known at the start come first, but a download may last for hours. */
+  async #resume(signal: AbortSignal): Promise<Attempt | undefined> {
+    let attempt = await this.#askNext(signal)
+    for (let searches = 0; attempt === undefined && searches < search.times && !signal.aborted; searches++) {
+      await sleep(search.pauseMs)
+      this.#waiting.push(...(await this.#parts.findHolders(signal)))
+      attempt = await this.#askNext(signal)
+    }
+    return attempt
+  }
+
   async #askNext(signal: AbortSignal): Promise<Attempt | undefined> {
     const startBytes = this.#canSeek ? this.#sentBytes : 0
     const target = startBytes > 0 ? `${this.#target}&offset=${startBytes}` : this.#target
     for (let holder = this.#waiting.shift(); holder !== undefined && !signal.aborted; holder = this.#waiting.shift()) {
       // A large list may take long at any holder, so only the first is given up for that.
       const mayGiveUp = this.#askedCount++ === 0 && this.#waiting.length > 0
-      const answer = await this.#ask(holder, target, { silenceMs: mayGiveUp ? silenceMs : undefined, signal })
+      const answer = await this.#parts.ask(holder, target, { silenceMs: mayGiveUp ? silenceMs : undefined, signal })
       if (answer === undefined) continue
       const head = await answer.head()
       if (head.status !== 500 || !this.#retriesError()) return { holder, answer, head, startBytes }

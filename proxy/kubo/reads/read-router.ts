@@ -65,7 +65,8 @@ export class ReadRouter {
     if (access === undefined || access.refusal !== null) return undefined
     const { address, hasToken } = client
     const ask: Ask = (holder, target, limits) => relay.askHolder(holder, withTarget(head, target), { address, hasToken, ...limits })
-    return new HolderRead(ask, { holders, target: head.target }).begin(access.cors, client.signal)
+    const findHolders = (signal: AbortSignal): Promise<readonly PeerId[]> => cluster.holdersForRead(read.paths, { signal })
+    return new HolderRead({ ask, findHolders }, { holders, target: head.target }).begin(access.cors, client.signal)
   }
 }
 

@@ -89,6 +89,20 @@ for (const end of ['cut', 'silence', 'error'] as const)
     assert.deepEqual(asked, ['cat?arg=x', 'cat?arg=x&offset=1000'])
   })
 
+test('a holder that was not ready when a download began continues it, also if it refuses at first', async () => {
+  let [lookups, calls] = [0, 0]
+  const diesMidway: Scripted = (...args) => (calls++ === 0 ? download({ cutAt: 1_000, end: 'cut' }) : answers('', 502))(...args)
+  await using dying = await ScriptedKubo.start({ cat: diesMidway })
+  await using late = await ScriptedKubo.start({ cat: (...args) => (lookups > 2 ? download() : answers('', 502))(...args) })
+  await using kubo = await ScriptedKubo.start()
+  const holdersForRead = () => clusterOf(lookups++ === 0 ? dying : late).holdersForRead([], {})
+  await using proxy = await open(kubo, { ...clusterOf(dying, late), holdersForRead })
+
+  const response = await fetch(`${proxy.url}/api/v0/cat?arg=x`, { method: 'POST' })
+
+  assert.ok(file.equals(await response.bytes()))
+})
+
 test('an archive is continued only by one that differs in nothing but its times', async () => {
   const changedAt = (at: number) => Buffer.from(file).fill((file[at] ?? 0) ^ 1, at, at + 1)
   const first = download({ cutAt: 1_000, end: 'cut' })
