@@ -4,6 +4,7 @@
  */
 import type { FailoverApi } from '../../../src/api/proxy-failover.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
+import type { PeerId } from '../../../src/types.ts'
 import type { Gate } from '../access/gate.ts'
 import type { Ports } from '../access/origins.ts'
 import { CommandAnswer } from '../commands/command-answer.ts'
