@@ -22,6 +22,8 @@ interface MemberSettings {
   /** The Kubo gets a file system of its own, in memory, which can be made full. */
   readonly isInMemory: boolean
   readonly storageMaxMiB?: number
+  /** The Kubo has none of the recommended settings. */
+  readonly hasDefaultKubo?: boolean
   /** Of `flotilla init`. */
   readonly profile?: 'wan'
   /** Of ipfs-cluster. Default: Raft. */
@@ -46,12 +48,15 @@ export class Member implements AsyncDisposable {
   }
 
   async init(): Promise<void> {
-    const { system, isInMemory, storageMaxMiB, profile, consensus = 'raft' } = this.#settings
+    const { system, isInMemory, storageMaxMiB, hasDefaultKubo, profile, consensus = 'raft' } = this.#settings
     await mkdir(this.kuboFolder)
     if (isInMemory) shell('mount -t tmpfs tmpfs "$1"', this.kuboFolder)
-    await prepareKubo(ipfs, this.kuboFolder, { rpc: 5001, gateway: 8080, swarm: 4001 })
+    if (hasDefaultKubo) await this.host.run([ipfs, 'init', '--profile', 'test'], { env: this.#env })
+    else await prepareKubo(ipfs, this.kuboFolder, { rpc: 5001, gateway: 8080, swarm: 4001 })
     const file = join(this.kuboFolder, 'config')
-    const config = JSON.parse(await readFile(file, 'utf8'), (_, value) => (value?.type === 'flatfs' ? { ...value, sync: true } : value))
+    const synced = (_: string, value: { type?: string } | null) => (value?.type === 'flatfs' ? { ...value, sync: true } : value)
+    const config = JSON.parse(await readFile(file, 'utf8'), hasDefaultKubo ? undefined : synced)
+    if (hasDefaultKubo) setSetting(config, 'Routing.Type', 'none')
     setSetting(config, 'Addresses.API', '/ip4/0.0.0.0/tcp/5001')
     setSetting(config, 'Addresses.Swarm', [`/ip4/${this.host.address}/tcp/4001`])
     if (storageMaxMiB) setSetting(config, 'Datastore.StorageMax', `${storageMaxMiB}MiB`)

@@ -13,6 +13,7 @@ const benchmarks: Readonly<Record<string, string>> = {
   etcd: 'commits with etcd',
   'etcd-catching-up': 'a million pins in etcd',
   'etcd-failover': 'the pause after a member of etcd fails',
+  everyday: 'small uploads, reads and unpins at the IPFS proxy, beside ipfs-cluster',
   followers: 'a simulation of 10,000 followers',
   gateway: 'the gateway, beside nginx',
   joining: 'clusters of up to thirty peers',

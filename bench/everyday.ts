@@ -1,0 +1,137 @@
+/**
+ * `npm run bench -- everyday`, as root: what applications do all day at port 9095. They add a small file, read it, and remove it. Four
+ * members keep two copies, and are called in turn, as by a balancer. Kubos are real, and have their default settings.
+ *
+ * Environment: SYSTEMS, separated by commas: ipfs-cluster, flotilla, or the path of another checkout; ROUNDS, each with new clusters (3);
+ * SCALE, which multiplies the calls (1); TMPDIR (/var/tmp); KUBO_BIN.
+ */
+import { randomBytes } from 'node:crypto'
+import { Agent, request } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { withoutIpfsCluster } from '../test/support/optional-programs.ts'
+import { until } from '../test/support/until.ts'
+import { Member } from './links-member.ts'
+import { Host, isolate } from './links-network.ts'
+import { cpuMs, median, settled } from './processes.ts'
+
+interface StoredFile {
+  readonly cid: string
+  readonly bytes: Buffer
+}
+
+interface Result {
+  readonly system: string
+  readonly name: string
+  readonly perSecond: number
+  /** Processor time for one call, until all processes are idle again. */
+  readonly peersMs: number
+  readonly kubosMs: number
+}
+
+const memberCount = 4
+const fileBytes = 8 << 10
+const boundary = 'everyday'
+const unit = 100 * Number(process.env.SCALE ?? 1)
+const rounds = Number(process.env.ROUNDS ?? 3)
+const systems = process.env.SYSTEMS?.split(',') ?? [...(withoutIpfsCluster ? [] : ['ipfs-cluster']), 'flotilla']
+
+await isolate()
+const hosts: Host[] = []
+while (hosts.length < memberCount) hosts.push(await Host.open(hosts.length + 1, { mbit: 0, roundTripMs: 0 }))
+const results: Result[] = []
+for (let round = 1; round <= rounds; round++)
+  for (const system of systems) {
+    console.log(`round ${round} of ${rounds}: ${system}`)
+    await using opened = new AsyncDisposableStack()
+    await runCases(system, await start(system, opened))
+  }
+report()
+
+async function start(system: string, opened: AsyncDisposableStack): Promise<readonly Member[]> {
+  const members = hosts.map(host => opened.use(new Member(host, { system, replication: 2, isInMemory: false, hasDefaultKubo: true })))
+  await Promise.all(members.map(member => member.init()))
+  for (const [at, member] of members.entries()) await member.start(members.slice(0, at))
+  const knowsAll = async (member: Member) => (await member.askPeer<unknown[]>('/monitor/metrics/freespace')).length === memberCount
+  for (const member of members) await until('all members know each other', () => knowsAll(member), 120_000)
+  await sleep(3_000)
+  return members
+}
+
+async function runCases(system: string, members: readonly Member[]): Promise<void> {
+  const peers = members.flatMap(({ peer }) => peer?.pid ?? [])
+  const kubos = members.flatMap(({ kubo }) => kubo?.pid ?? [])
+  const agent = new Agent({ keepAlive: true })
+  const files: StoredFile[] = []
+  const call = (turn: number, path: string, form?: Buffer) => post(agent, members[turn % memberCount] as Member, path, form)
+
+  const add = async (turn: number): Promise<void> => {
+    const bytes = randomBytes(fileBytes)
+    const head = `--${boundary}\r\nContent-Disposition: form-data; name="file"; filename="file"\r\n\r\n`
+    const answer = await call(turn, 'add', Buffer.concat([Buffer.from(head), bytes, Buffer.from(`\r\n--${boundary}--\r\n`)]))
+    files.push({ cid: JSON.parse(String(answer).trim().split('\n').at(-1) ?? '').Hash, bytes })
+  }
+  /** Each file is read once at each member. */
+  const catFrom = (first: number) => async (turn: number) => {
+    const { cid, bytes } = files[first + Math.floor(turn / memberCount)] as StoredFile // enough were added
+    if (!bytes.equals(await call(turn, `cat?arg=${cid}`))) throw new Error(`${cid} has other bytes`)
+  }
+  const measure = async (name: string, clients: number, calls: number, one: (turn: number) => Promise<unknown>): Promise<void> => {
+    const [peersBefore, kubosBefore] = [cpuMs(peers), cpuMs(kubos)]
+    const seconds = await inTurns(clients, calls, one)
+    await settled([...peers, ...kubos], 60_000, { share: 0.3 })
+    const costs = { peersMs: (cpuMs(peers) - peersBefore) / calls, kubosMs: (cpuMs(kubos) - kubosBefore) / calls }
+    results.push({ system, name, perSecond: calls / seconds, ...costs })
+  }
+
+  await inTurns(8, 3 * unit, add)
+  await settled([...peers, ...kubos], 60_000)
+  files.length = 0
+  await measure('add, 1 client', 1, unit, add)
+  await measure('add, 32 clients', 32, 6 * unit, add)
+  // Without this, a member could read blocks that an upload has left there.
+  await sleep(3_000)
+  for (const member of members) await member.askKubo('repo/gc')
+  await measure('cat, 1 client', 1, memberCount * unit, catFrom(0))
+  await measure('cat, 32 clients', 32, memberCount * 6 * unit, catFrom(unit))
+  await measure('pin/rm, 1 client', 1, unit, turn => call(turn, `pin/rm?arg=${files[turn]?.cid}`))
+  agent.destroy()
+}
+
+/** @returns the seconds that all calls took */
+async function inTurns(clients: number, calls: number, one: (turn: number) => Promise<unknown>): Promise<number> {
+  const startMs = performance.now()
+  let next = 0
+  const client = async (): Promise<void> => {
+    while (next < calls) await one(next++)
+  }
+  await Promise.all(Array.from({ length: clients }, client))
+  return (performance.now() - startMs) / 1_000
+}
+
+function post(agent: Agent, { host }: Member, path: string, form?: Buffer): Promise<Buffer> {
+  const headers = form && { 'content-type': `multipart/form-data; boundary=${boundary}` }
+  return new Promise((resolve, reject) => {
+    const options = { agent, host: host.controlAddress, port: 9095, method: 'POST', path: `/api/v0/${path}`, headers }
+    const sent = request(options, async response => {
+      const body = Buffer.concat(await response.toArray())
+      if (response.statusCode === 200) resolve(body)
+      else reject(new Error(`${path}: ${body}`))
+    })
+    sent.on('error', reject).end(form)
+  })
+}
+
+/** Medians of the rounds. Rates are also given relative to that of the first system. */
+function report(): void {
+  console.log('case | system | calls a second | relative | each round | CPU ms of the peers | of the Kubos')
+  for (const [name, ofCase] of Map.groupBy(results, result => result.name)) {
+    const medianOf = (system: string | undefined, key: 'perSecond' | 'peersMs' | 'kubosMs'): number =>
+      median(ofCase.filter(result => result.system === system).map(result => result[key]))
+    for (const system of systems) {
+      const rate = medianOf(system, 'perSecond')
+      const each = ofCase.filter(result => result.system === system).map(({ perSecond }) => perSecond.toFixed(0))
+      const rates = [rate.toFixed(0), (rate / medianOf(systems[0], 'perSecond')).toFixed(2), each.join(' ')]
+      console.log([name, system, ...rates, medianOf(system, 'peersMs').toFixed(1), medianOf(system, 'kubosMs').toFixed(1)].join(' | '))
+    }
+  }
+}
